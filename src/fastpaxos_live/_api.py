@@ -81,6 +81,7 @@ class Status(TypedDict):
     clients: int
     log_position: int
     log_begins: int  # the values up to this instance are only in snapshots
+    snapshot_kept_percent: int  # of the memory that the snapshot under way may hold; above 100 it is given up
     disk_full: bool  # writes are refused, or will be soon
     time_ms: int  # the time in force
     promised: int

@@ -8,9 +8,11 @@ import pytest
 from bench.systems.disks import SNAPSHOTS, Call, Disks, Fault
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.disk.segments import file_number
-from fastpaxos_live.disk.snapshots import KEPT, snapshot_instance
+from fastpaxos_live.disk.files import OBSOLETE, UNFINISHED
+from fastpaxos_live.disk.segments import file_name, file_number
+from fastpaxos_live.disk.snapshots import KEPT, snapshot_instance, snapshot_name
 from fastpaxos_live.server.again import AGAIN
+from fastpaxos_live.server.removals import STEP_BYTES
 from fastpaxos_live.spec.limits import SLOTS
 from fastpaxos_live.testing import Cell, wait_until
 
@@ -145,3 +147,20 @@ def test_the_past_stays_as_long_as_wanted(tmp_path: Path) -> None:
         assert len(snapshots(cell, 1)) == KEPT + 1
         assert cell.stop(1) == 0
     assert run(["replay", str(cell.data(1)), "--until", str(first), "--get", "key"]) == 0
+
+
+def test_large_files_that_snapshots_replace_are_removed_also_after_a_kill(tmp_path: Path) -> None:
+    with Cell(tmp_path, 1, limits={"segment_bytes": 2 * STEP_BYTES, "snapshot_log_bytes": 0}) as cell:
+        for mark in (b"1", b"2", b"3"):
+            fill(cell, mark)
+            assert cell.client(1).save()
+        wait_until(lambda: not any(cell.data(1).glob("log.0000000[01]*")), "a shorter log")
+        wait_until(lambda: not any(cell.data(1).glob(f"*{OBSOLETE}")), "the end of all removals")
+        assert len(snapshots(cell, 1)) == KEPT
+        cell.kill(1)
+        for name in (file_name(0), snapshot_name(1), snapshot_name(2) + UNFINISHED):
+            (cell.data(1) / (name + OBSOLETE)).write_bytes(b"the rest")
+        assert run(["verify", str(cell.data(1))]) == 0
+        cell.start(1)
+        assert cell.client(cell.wait_ready()).get("key 7") == b"3" + VALUE
+        assert not any(cell.data(1).glob(f"*{OBSOLETE}"))

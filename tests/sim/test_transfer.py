@@ -258,7 +258,7 @@ def test_a_full_disk_costs_no_log_that_only_a_damaged_snapshot_replaces(
         if instance in damaged:
             disk.files[snapshot_name(instance)].flip(400, 1)
     face: Any = SimpleNamespace(delivered=lambda: 9, needs_from=lambda instance: 0, forget_log=lambda *log: None)
-    storage: Any = SimpleNamespace(drop_before=lambda position: None)
+    storage: Any = SimpleNamespace(drop_before=lambda position, remove: None)
 
     async def shorten() -> None:
         files = SnapshotFiles(asyncio.get_running_loop(), face, data_dir, storage, set)

@@ -482,7 +482,7 @@ def test_a_snapshot_waits_until_another_replica_has_the_same_state(
     replica = SimpleNamespace(
         begin_snapshot=lambda: (9, *[1] * 6), step_snapshot=lambda: (SNAPSHOT_LAST, 0, 0, 0, b""),
         end_snapshot=lambda: None, checks=lambda: {"same_us": same_us}, members=lambda: b"", needs_from=lambda _: 0,
-        status=lambda: {"disk_full": False, "log_position": 1}, counts=lambda: {"changes": 0}, delivered=lambda: 9)
+        status=Cell("python", 1).start().replicas[1].status, counts=lambda: {"changes": 0}, delivered=lambda: 9)
     complete = []
 
     class Files:
@@ -491,6 +491,11 @@ def test_a_snapshot_waits_until_another_replica_has_the_same_state(
         async def save(self, handle: Any, copy: Callable[[Any], Any]) -> None:
             await copy(SimpleNamespace(size=0))
             complete.append(handle.instance)
+
+        def haste(self) -> int:
+            return 1
+
+        async def work(self, haste: int, work: Callable[[], None]) -> None: ...
 
         async def shorten(self) -> None: ...
 

@@ -6,26 +6,74 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from tests.hand import Cell
 
 from fastpaxos_live.disk.offline import members_value
 from fastpaxos_live.disk.snapshots import Handle, SnapshotWriter
 from fastpaxos_live.server.edge.interface import wall_ms
+from fastpaxos_live.server.pace import (
+    EARNED_S_MAX,
+    GROWN,
+    GROWN_BYTES,
+    HASTE_MAX,
+    Pace,
+    haste_for_log,
+    haste_for_memory,
+)
 from fastpaxos_live.server.saving import Saving
-from fastpaxos_live.server.snapshots import GROWN, GROWN_BYTES, HASTE_MAX, RETRY_S, Snapshots, hurry
+from fastpaxos_live.server.snapshots import RETRY_S, Snapshots
 from fastpaxos_live.sim.cell.disk import Disk
+from fastpaxos_live.spec.limits import SNAPSHOT_KEPT_BYTES_MAX
 
 CELL = 7
 
 
-@pytest.mark.parametrize(("haste", "grown", "written", "expected"), [
-    (1, 0, 0, 1),
-    (3, GROWN_BYTES, 0, 3),
-    (1, GROWN_BYTES + 1, 0, HASTE_MAX),
-    (1, GROWN_BYTES + GROWN * 1000, 1000, 1),
-    (1, GROWN_BYTES + GROWN * 1000 + 1, 1000, HASTE_MAX),
+@pytest.mark.parametrize(("values_per_s", "step_s", "haste", "share"), [
+    (0, 0.001, 1, 1.0),
+    (10, 0.001, 1, 0.92),
+    (1000, 0.001, 1, 1 / 80),
+    (1000, 0.001, HASTE_MAX, 0.16),
+    (100, 0.02, 1, 0.2),  # on a slow disk it must end, too
 ])  # fmt: skip
-def test_a_snapshot_rests_less_when_the_log_grows_too_fast(haste: int, grown: int, written: int, expected: int) -> None:
-    assert hurry(haste, grown, written) == expected
+def test_the_share_of_the_disk_depends_on_the_log(values_per_s: int, step_s: float, haste: int, share: float) -> None:
+    pace, now, steps = Pace(), 0.0, 5000
+    for _ in range(steps):
+        now += step_s
+        now += pace.rest_s(step_s, int(now * values_per_s), haste)
+    assert steps * step_s / now == pytest.approx(share, rel=0.02)
+
+
+def test_rests_end_soon_after_the_writes() -> None:
+    pace = Pace()
+    assert sum(pace.rest_s(0.001, 1_000_000) for _ in range(1000)) == pytest.approx(EARNED_S_MAX)
+
+
+@pytest.mark.parametrize(("grown", "written", "expected"), [
+    (GROWN_BYTES, 0, 1),
+    (GROWN_BYTES + 1, 0, HASTE_MAX),
+    (GROWN_BYTES + GROWN * 1000, 1000, 1),
+    (GROWN_BYTES + GROWN * 1000 + 1, 1000, HASTE_MAX),
+])  # fmt: skip
+def test_a_snapshot_rests_less_when_the_log_grows_too_fast(grown: int, written: int, expected: int) -> None:
+    assert haste_for_log(grown, written) == expected
+
+
+def test_a_snapshot_rests_less_long_before_it_would_be_given_up() -> None:
+    assert [haste_for_memory(percent) for percent in (0, 33, 50, 66, 110)] == [1, 1, 7, HASTE_MAX, HASTE_MAX]
+
+
+@pytest.mark.parametrize("core", ["cython", "python"])
+def test_a_replica_shows_the_memory_that_its_snapshot_holds(core: str) -> None:
+    cell = Cell(core, 1).start()
+    replica = cell.replicas[cell.master()]
+    for key in range(30):
+        assert cell.ask(1, b"SETRANGE %d %d x" % (key, SNAPSHOT_KEPT_BYTES_MAX // 1000)).startswith(b":")
+    assert replica.begin_snapshot()
+    for key in range(30):
+        assert replica.status()["snapshot_kept_percent"] == key // 10
+        assert cell.ask(1, b"DEL %d" % key) == b":1\r\n"
+    replica.end_snapshot()
+    assert replica.status()["snapshot_kept_percent"] == 0
 
 
 def snapshots_of(

@@ -390,3 +390,11 @@ def test_settling_syncs_what_a_killed_process_left(storage, tmp_path, monkeypatc
     assert len(synced) == 2
     again.close()
 
+
+
+def test_a_file_that_shrinks_while_it_is_removed_is_no_loss(storage, tmp_path):
+    storage.write(0, pattern(SEGMENT + 100))
+    assert storage.read(0, 100) == pattern(100)
+    storage.drop_before(SEGMENT, lambda name: os.truncate(tmp_path / name, 0))
+    with pytest.raises(BlockingIOError, match="begins later"):
+        storage.read(0, 100)

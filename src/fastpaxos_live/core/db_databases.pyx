@@ -255,6 +255,11 @@ cdef void db_end_snapshot(Databases *all) noexcept nogil:
     all.taking = False
 
 
+cdef uint64_t db_kept_percent(Databases *all) noexcept nogil:
+    # Return the memory that the snapshot under way holds, in percent of the most that it may.
+    return 100 * all.shared.kept_bytes // all.shared.kept_max if all.taking else 0
+
+
 cdef uint32_t db_taken(Databases *all) noexcept nogil:
     # Return the number of the first database that is still to be written, or STORES_MAX.
     cdef uint32_t number = 0

@@ -42,6 +42,7 @@ cdef dict replica_status(ReplicaState *replica):
         "clients": replica.clients_count,
         "log_position": seen.position,
         "log_begins": log_begins(&replica.log),
+        "snapshot_kept_percent": db_kept_percent(&replica.dbs),
         "disk_full": bool(seen.disk_full),
         "time_ms": replica.time_ms,
         "promised": seen.promised,

@@ -20,7 +20,7 @@ from xxhash import xxh64_hexdigest
 from ..spec.formats import HEADER_BYTES
 from ..spec.limits import GROUP_ALIGN, MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX, SEGMENT_BYTES
 from .beginning import Beginning
-from .files import ARRIVING, LACKS, PASSES, UNFINISHED, Directory, File, LostState
+from .files import ARRIVING, LACKS, OBSOLETE, PASSES, UNFINISHED, Directory, File, LostState
 from .segments import (
     SEGMENT_HEADER_BYTES,
     BadSegment,
@@ -487,11 +487,11 @@ def _is_unused(directory: Directory, found: set[str]) -> bool:
         file.close()
 
 def _found(directory: Directory) -> set[str]:
-    # Returns the names of the relevant files, and removes leftovers of unfinished writes.
+    # Returns the names of the relevant files, and removes leftovers of unfinished writes and removals.
     found = set()
     unknown = []
     for name in sorted(directory.names()):
-        stem = name.removesuffix(UNFINISHED)
+        stem = name.removesuffix(OBSOLETE).removesuffix(UNFINISHED)
         if name in (LOCK, _RESERVE) or name in _FOREIGN or name.startswith(ASIDE):
             continue
         if arriving_instance(name) is not None:

@@ -9,6 +9,7 @@ from typing import Protocol
 
 LACKS = frozenset({ENOSPC, EDQUOT, EMFILE, ENFILE})  # there may be room again
 UNFINISHED = ".new"  # suffix of a file while it is written; after a crash such a file is removed
+OBSOLETE = ".obsolete"  # suffix of a large file while it is removed in steps; a start removes the rest
 ARRIVING = ".part"  # suffix of another replica's snapshot while it comes; the next process goes on with it
 PASSES = frozenset({ENOMEM, EMFILE, ENFILE, EINTR, EAGAIN})  # a read may succeed later; after any other error it won't
 

@@ -41,6 +41,7 @@ from .segments import file_number
 
 KEPT = 2  # snapshots of which none is removed
 SYNC_BYTES = 1 << 18  # written between two syncs, so that no other sync waits long
+READ_BYTES = 1 << 20  # read back in one step, which takes about as long as such a sync
 
 _PAYLOAD_BYTES_MAX = SNAPSHOT_CHUNK_BYTES + FRAME_BYTES_MAX  # no entry is longer than the frame that brought it
 
@@ -123,11 +124,13 @@ def snapshots(directory: Directory, prefix: str = "") -> list[int]:
     return sorted((instance for instance in found if instance is not None), reverse=True)
 
 
-def drop_snapshots(directory: Directory, keep: int = 0, pinned: Collection[int] = ()) -> None:
-    """Remove all snapshots except for the newest ones, and for those that are pinned."""
+def drop_snapshots(
+    directory: Directory, keep: int = 0, pinned: Collection[int] = (), remove: Callable[[str], None] | None = None
+) -> None:
+    """Unlink, or `remove`, all snapshots except for the newest ones, and for those that are pinned."""
     for instance in snapshots(directory)[keep:]:
         if instance not in pinned:
-            directory.unlink(snapshot_name(instance))
+            (remove or directory.unlink)(snapshot_name(instance))
 
 
 @contextmanager
@@ -189,7 +192,6 @@ class SnapshotWriter:
         self._unfinished = False  # the file exists, and has not got its name yet
         self._unread: Iterator[_Chunk] | None = None  # its chunks, once it is complete
         self.size = 0  # bytes so far
-        self.syncs = 0  # of the file
 
     def begin(self) -> None:
         """Create the file. Call this first."""
@@ -215,7 +217,6 @@ class SnapshotWriter:
 
     def _sync(self, file: File) -> None:
         file.sync()
-        self.syncs += 1
         self._unsynced = 0
 
     def add(self, section: int, database: int, count: int, payload: bytes) -> None:
@@ -231,7 +232,7 @@ class SnapshotWriter:
         self.add(SECTION_DATA, 0, 0, data)
 
     def read_back(self) -> bool:
-        """Read the next chunk of the complete snapshot, and return whether there is one; first complete the snapshot.
+        """Read the next chunks of the complete snapshot, and return whether more may follow; first complete it.
 
         Raises BadSnapshot if other bytes are read than were written.
         """
@@ -241,10 +242,15 @@ class SnapshotWriter:
             self._sync(self._file)
             self._unread = _chunks(self._file, self._cell_id, self._handle)
         self._go_on()
-        return next(self._unread, None) is not None
+        size = 0
+        for chunk in self._unread:
+            size += len(chunk.payload)
+            if size >= READ_BYTES:
+                return True
+        return False
 
-    def finish(self, pinned: Collection[int] = ()) -> int:
-        """Read back the rest, and remove old snapshots that are not pinned; return the size in bytes.
+    def finish(self, pinned: Collection[int] = (), remove: Callable[[str], None] | None = None) -> int:
+        """Read back the rest, and remove old snapshots as `drop_snapshots` does; return the size in bytes.
 
         Call this when the log on the disk leads to it (`_api.Face.keeps`), or a start could not use it.
 
@@ -259,11 +265,11 @@ class SnapshotWriter:
         self._directory.rename(self._name + UNFINISHED, self._name)
         self._unfinished = False
         self._directory.sync()
-        drop_snapshots(self._directory, KEPT, pinned)
+        drop_snapshots(self._directory, KEPT, pinned, remove)
         return self.size
 
-    def discard(self) -> None:
-        """Remove the unfinished file, if that is possible; otherwise the next start does."""
+    def discard(self, remove: Callable[[str], None] | None = None) -> None:
+        """Unlink, or `remove`, the unfinished file, if that is possible; otherwise the next start does."""
         file, self._file = self._file, None
         if file is not None:
             with suppress(OSError):
@@ -271,7 +277,7 @@ class SnapshotWriter:
         if self._unfinished:
             self._unfinished = False
             with suppress(OSError):
-                self._directory.unlink(self._name + UNFINISHED)
+                (remove or self._directory.unlink)(self._name + UNFINISHED)
 
 
 def sync_log(directory: Directory) -> None:

@@ -13,6 +13,7 @@ is written to, since there may be no descriptor left by then.
 Appending (`write`, `sync`) and reading (`read`) may run in two threads, but each in only one thread at a time.
 """
 
+from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from errno import EAGAIN, ENOMEM
 
@@ -116,13 +117,13 @@ class Storage:
                 file.close()
         return self.first + len(numbers)
 
-    def drop_before(self, position: int) -> None:
-        """Remove the files whose part of the log ends before `position`: the log begins there now."""
+    def drop_before(self, position: int, remove: Callable[[str], None] | None = None) -> None:
+        """Unlink, or `remove`, the files whose part of the log ends before `position`: the log begins there now."""
         self.first = position // self.segment_bytes  # first: a read that finds no file any more sees why
         for name in sorted(self.directory.names()):
             number = file_number(name)
             if number is not None and number < self.first:
-                self.directory.unlink(name)
+                (remove or self.directory.unlink)(name)
 
     def read(self, position: int, size: int) -> bytes:
         """Return exactly these bytes of the log.
@@ -144,17 +145,21 @@ class Storage:
                 raise
             raise StorageError(f"lost state: {path} can't be read: {error.strerror or error}") from None
         if len(data) != piece.size:
-            raise StorageError(f"lost state: {path} ends at byte {piece.offset + len(data)}")
+            raise self._lack(piece.number, f"ends at byte {piece.offset + len(data)}")
         return data
+
+    def _lack(self, number: int, how: str) -> Exception:
+        # Another thread may be removing the file, which is no loss.
+        if number < self.first:
+            return OSError(EAGAIN, "The log begins later by now")
+        return StorageError(f"lost state: {self._path(number)} {how}")
 
     def _file_to_read(self, number: int) -> File:
         if self._reading is None or self._reading[0] != number:
             try:
                 file = self.directory.open(file_name(number))
             except FileNotFoundError:
-                if number < self.first:
-                    raise OSError(EAGAIN, "The log begins later by now") from None
-                raise StorageError(f"lost state: {self._path(number)} is missing") from None
+                raise self._lack(number, "is missing") from None
             self._stop_reading()
             self._reading = (number, file)
         return self._reading[1]

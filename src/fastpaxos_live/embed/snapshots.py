@@ -19,7 +19,7 @@ import structlog
 
 from ..disk.datadir import DataDir
 from ..disk.files import Directory
-from ..disk.snapshots import KEPT, BadSnapshot, SnapshotWriter, data_in, read_handle, snapshots
+from ..disk.snapshots import KEPT, SYNC_BYTES, BadSnapshot, SnapshotWriter, data_in, read_handle, snapshots
 from ..server.snapshot_files import SnapshotFiles
 from ..spec.limits import SNAPSHOT_CHUNK_BYTES
 from .progress import Moment
@@ -211,11 +211,12 @@ class Saver:
         source: BinaryIO = BytesIO(data) if isinstance(data, bytes) else await self._files.run(open, data, "rb")
 
         def step() -> bool:
-            part = source.read(SNAPSHOT_CHUNK_BYTES)
-            if part:
+            for _ in range(SYNC_BYTES // SNAPSHOT_CHUNK_BYTES):
+                if not (part := source.read(SNAPSHOT_CHUNK_BYTES)):
+                    return False
                 writer.add_data(part)
-            return bool(part)
+            return True
 
         with source:
-            while await self._files.work(1, step):
+            while await self._files.work(self._files.haste(), step):
                 pass

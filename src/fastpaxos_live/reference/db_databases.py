@@ -175,6 +175,10 @@ class Databases:
         step = self.shared.snapshot.step()
         return (SNAPSHOT_GIVEN_UP, 0, 0, 0, b"") if self.shared.fault else step
 
+    def kept_percent(self) -> int:
+        """See `Snapshot.kept_percent`; 0 without a snapshot."""
+        return 0 if self.shared.snapshot is None else self.shared.snapshot.kept_percent()
+
     def end_snapshot(self) -> None:
         """End the snapshot, complete or not."""
         self.shared.snapshot = None

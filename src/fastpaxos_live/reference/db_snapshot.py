@@ -113,6 +113,10 @@ class Snapshot:
         """Begin to count what the next value copies."""
         self._copied = 0
 
+    def kept_percent(self) -> int:
+        """Return the memory that it holds, in percent of the most that it may."""
+        return 100 * self._kept_bytes // self._kept_max
+
     def _is_overloaded(self) -> bool:
         return self._kept_bytes > self._kept_max or self._copied > SNAPSHOT_COPIED_BYTES_MAX
 

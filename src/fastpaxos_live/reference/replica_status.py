@@ -39,6 +39,7 @@ def status(replica: "ReplicaState") -> dict:
         "clients": len(replica.clients),
         "log_position": seen.position,
         "log_begins": replica.log.begins(),
+        "snapshot_kept_percent": replica.dbs.kept_percent(),
         "disk_full": seen.disk_full,
         "time_ms": replica.time_ms,
         "promised": seen.promised,

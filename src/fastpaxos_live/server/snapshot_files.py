@@ -18,13 +18,10 @@ from ..disk.datadir import DataDir
 from ..disk.retention import NOTHING, Mark, Retention, past_begins, readable, retained
 from ..disk.snapshots import KEPT, BadSnapshot, Handle, SnapshotWriter, drop_snapshots
 from ..disk.storage import Storage
+from .pace import Pace, haste_for_log
+from .removals import free_all, free_gently, retire
 
 WAIT_S = 0.05  # until the log on the disk leads to the snapshot
-PAUSE = 9  # times as long as a step of the loop: then a snapshot rests
-DISK_PAUSE = 59  # the same for each step of the thread, since syncs of the log wait for those of a snapshot ...
-IDLE_S = 1.0  # ... unless no value was applied for this time
-REST_S_MAX = 0.06  # a slow disk delays a snapshot enough, ...
-CACHED_REST_S_MAX = 0.01  # ... and so does a busy processor, which also stretches steps that use no disk
 
 T = TypeVar("T")
 
@@ -48,9 +45,9 @@ class SnapshotFiles:
         self._since = TIME_MAX  # each moment since then should be there
         self._thread = ThreadPoolExecutor(1, "snapshot")  # one: a discard waits for the write under way
         self._writer: SnapshotWriter | None = None
-        self._haste = 1  # of its last step
-        self._applied = 0  # the last instance seen ...
-        self._busy_until = 0.0  # ... and for how long the log counts as busy since then
+        self._began_at = 0  # where the log ended when it began
+        self._pace = Pace()
+        self._freeing: asyncio.Task[None] | None = None
         self.size = 0  # of the last snapshot, complete or not
 
     async def run(self, work: Callable[..., T], *args: object) -> T:
@@ -58,19 +55,19 @@ class SnapshotFiles:
         return await self._loop.run_in_executor(self._thread, lambda: work(*args))
 
     async def work(self, haste: int, work: Callable[..., T], *args: object) -> T:
-        """Work in the thread. If the log needs the disk, too, rest DISK_PAUSE times as long, and less in haste."""
-        assert self._writer is not None
-        self._haste = haste
-        syncs, began = self._writer.syncs, time.monotonic()
+        """Work in the thread, then leave the disk to the log for a while: `haste` times less than usual."""
+        began = time.monotonic()
         result = await self.run(work, *args)
-        now = time.monotonic()
-        if self._face.delivered() != self._applied:
-            self._applied = self._face.delivered()
-            self._busy_until = now + IDLE_S
-        if now < self._busy_until:
-            longest = REST_S_MAX if self._writer.syncs > syncs else CACHED_REST_S_MAX
-            await asyncio.sleep(min(DISK_PAUSE / haste * (now - began), longest))
+        await asyncio.sleep(self._pace.rest_s(time.monotonic() - began, self._face.delivered(), haste))
         return result
+
+    def haste(self) -> int:
+        """Return the least haste of the snapshot under way, by the growth of the log."""
+        assert self._writer is not None
+        return haste_for_log(self._log_end() - self._began_at, self._writer.size)
+
+    def _log_end(self) -> int:
+        return self._face.needs_from(self._face.delivered())
 
     def abandon(self) -> None:
         """Give up the snapshot under way, if there is one."""
@@ -79,6 +76,8 @@ class SnapshotFiles:
 
     def close(self) -> None:
         """Accept no more work."""
+        if self._freeing is not None:
+            self._freeing.cancel()
         self._thread.shutdown(wait=False, cancel_futures=True)
 
     async def save(self, handle: Handle, copy: Callable[[SnapshotWriter], Awaitable[None]]) -> None:
@@ -87,18 +86,29 @@ class SnapshotFiles:
         Raises OSError, BadSnapshot, and the exceptions of `copy`.
         """
         writer = self._writer = SnapshotWriter(self._data_dir.directory, self._data_dir.meta.cell_id, handle)
+        self._began_at = self._log_end()
         try:
             await self.run(writer.begin)
             await copy(writer)
             while not self._leads_to(handle.instance) and not writer.abandoned:
                 await asyncio.sleep(WAIT_S)
-            while await self.work(self._haste, writer.read_back):  # the log still grows meanwhile
+            while await self.work(self.haste(), writer.read_back):  # the log still grows meanwhile
                 pass
-            await self.run(writer.finish, {*self._pinned(), *await self._retained(handle)})
+            await self.run(writer.finish, {*self._pinned(), *await self._retained(handle)}, self._retire)
         finally:
             self.size = writer.size
             self._writer = None
-            await self.run(writer.discard)
+            await self.run(writer.discard, None if writer.abandoned else self._retire)
+            self._free()
+
+    def _retire(self, name: str) -> None:
+        retire(self._data_dir.directory, name)
+
+    def _free(self) -> None:
+        # Begins anew, since the task under way may have just found nothing left.
+        if self._freeing is not None:
+            self._freeing.cancel()
+        self._freeing = self._loop.create_task(free_gently(self._data_dir.directory, self._face, self.run))
 
     def _leads_to(self, instance: int) -> bool:
         # A log that was lost is learned again, after a program has got its values.
@@ -110,7 +120,7 @@ class SnapshotFiles:
             return set()
         face, meta = self._face, self._data_dir.meta
         known = *await self.run(readable, self._data_dir.directory, meta.cell_id), *newest
-        end = face.needs_from(face.delivered())
+        end = self._log_end()
         marks = [
             Mark(handle.instance, handle.time_ms, end - face.needs_from(handle.instance))
             for handle in known if meta.begins.instance <= handle.instance <= face.delivered()
@@ -121,21 +131,24 @@ class SnapshotFiles:
     async def tidy(self) -> None:
         """Remove what the newest snapshots replace: the last process may have ended before it did."""
         kept = {*self._pinned(), *await self._retained()}
-        await self.run(drop_snapshots, self._data_dir.directory, KEPT, kept)
+        await self.run(drop_snapshots, self._data_dir.directory, KEPT, kept, self._retire)
         await self.shorten()
 
     async def shorten(self, keep: int = KEPT) -> None:
         """Let the log begin after the oldest snapshot. Without room for the log, `keep` only the newest one."""
         data_dir, face, meta = self._data_dir, self._face, self._data_dir.meta
         try:
-            if keep < KEPT and not await self.run(data_dir.keep_newest):
-                return
+            if keep < KEPT:
+                await self.run(free_all, data_dir.directory)
+                if not await self.run(data_dir.keep_newest):
+                    return
             since = self._since if keep == KEPT else TIME_MAX
             handle = await self.run(next_begin, data_dir.directory, meta.cell_id, meta.begins, keep, since)
             if handle is not None and handle.instance <= face.delivered():
                 begins = beginning_after(face, handle)
                 if await self.run(data_dir.cut, begins):
                     face.forget_log(begins.instance, begins.position)
-                    await self.run(self._storage.drop_before, begins.position)
+                    await self.run(self._storage.drop_before, begins.position, self._retire if keep == KEPT else None)
         except (OSError, RuntimeError, BadSnapshot) as error:
             log.warning("the log was not shortened", reason=getattr(error, "strerror", None) or str(error))
+        self._free()

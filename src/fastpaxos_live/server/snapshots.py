@@ -1,8 +1,8 @@
 """Takes snapshots of one replica's store while it serves (PML 5.5).
 
-The loop makes one chunk at a time, and a thread writes it. Both rest in between: the loop spends at most a tenth of its
-time on a snapshot, and the disk a sixtieth, unless the log grows too fast for that (`hurry`). The replicas of a cell
-begin at different lengths of their logs.
+The loop makes one chunk at a time, and a thread writes them. Both rest in between while clients are served: the loop
+spends at most a tenth of its time on a snapshot, and the disk far less (pace.py). The replicas of a cell begin at
+different lengths of their logs.
 """
 
 import asyncio
@@ -14,33 +14,24 @@ import structlog
 
 from .._api import Replica
 from ..disk.datadir import DataDir
-from ..disk.snapshots import BadSnapshot, Handle, SnapshotWriter, read_handle, snapshot_name, snapshots
+from ..disk.snapshots import SYNC_BYTES, BadSnapshot, Handle, SnapshotWriter, read_handle, snapshot_name, snapshots
 from ..spec.formats import SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE
 from .edge.interface import boot_us, wall_ms
+from .pace import HASTE_MAX, haste_for_memory
 from .saving import Saving
-from .snapshot_files import PAUSE, WAIT_S, SnapshotFiles
+from .snapshot_files import WAIT_S, SnapshotFiles
 
 CHECK_S = 1.0
+PAUSE = 9  # times as long as a step of the loop: then it rests, unless it had nothing else to do
 SIZES = 2  # the log grows by this many times the last snapshot before the next one: a large store is written seldom
 TURNS = 4  # the replicas of a cell begin within this part of the way to the next snapshot
 STOP_S = 3.0  # how long the file operation under way may take at a stop
 RETRY_S = 300.0  # by time: the next attempt after one that failed; replicas that are late begin within a part of this
 SAME_S = 10.0  # how long another replica may take to confirm the state
-HASTE_MAX = 15  # times less than usual a snapshot rests in haste: then the disk spends a fifth of its time on it
-GROWN_BYTES = 1 << 30  # while a snapshot is written, the log may grow by this much, ...
-GROWN = 4  # ... and by this many times the size of its file. Beyond that the snapshot rests as little as it can
 
 T = TypeVar("T")
 
 log = structlog.get_logger()
-
-
-def hurry(haste: int, grown: int, written: int) -> int:
-    """Return how many times less than usual a snapshot rests, since the log ends only with it.
-
-    `haste` is the least; `grown` and `written` are the bytes by which the log and the snapshot have grown meanwhile.
-    """
-    return HASTE_MAX if grown > GROWN_BYTES + GROWN * written else haste
 
 
 def _age_s(data_dir: DataDir, instance: int) -> float:
@@ -174,15 +165,27 @@ class Snapshots:
             self._longest_s = max(self._longest_s, self._held_s)
 
     async def _copy(self, writer: SnapshotWriter) -> None:
-        state, began_at = SNAPSHOT_MORE, self._position()
+        chunks: list[tuple[int, int, int, bytes]] = []  # for one sync: waking the thread costs as much as a chunk
+
+        def write() -> None:
+            for chunk in chunks:
+                writer.add(*chunk)
+
+        state, served = SNAPSHOT_MORE, 0
         while state == SNAPSHOT_MORE:
-            haste = hurry(self._haste, self._position() - began_at, writer.size)
-            state, *chunk = self._step(self._replica.step_snapshot)
+            status = self._replica.status()
+            haste = max(self._haste, self._files.haste(), haste_for_memory(status["snapshot_kept_percent"]))
+            served_before, served = served, status["operations"] + status["reads"]
+            state, section, database, count, payload = self._step(self._replica.step_snapshot)
             if state == SNAPSHOT_GIVEN_UP:
                 raise GivenUp("too much has changed meanwhile")
-            if chunk[-1]:
-                await self._files.work(haste, writer.add, *chunk)
-            await asyncio.sleep(PAUSE / haste * self._held_s)
+            rested_at = time.monotonic() + (PAUSE / haste * self._held_s if served != served_before else 0)
+            if payload:
+                chunks.append((section, database, count, payload))
+            if state != SNAPSHOT_MORE or sum(len(chunk[-1]) for chunk in chunks) >= SYNC_BYTES:
+                await self._files.work(haste, write)
+                chunks.clear()
+            await asyncio.sleep(max(0, rested_at - time.monotonic()))
 
     async def _confirm(self, since_us: int) -> None:
         # Waits until another replica has had the same state since the snapshot began. So a wrong state gets neither to

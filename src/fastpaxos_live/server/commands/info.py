@@ -200,6 +200,7 @@ def persistence_section(view: View) -> Fields:
         "rdb_current_bgsave_time_sec": view.saving.elapsed(),
         "rdb_saves": view.saving.taken,
         "snapshot_instance": view.saving.instance,
+        "snapshot_kept_percent": view.status["snapshot_kept_percent"],
         "aof_enabled": 1,
         "aof_rewrite_in_progress": int(view.saving.busy),
         "aof_rewrite_scheduled": 0,
