@@ -2,7 +2,6 @@
 
 import statistics
 import tempfile
-import time
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
@@ -23,14 +22,13 @@ from ..load.redis_benchmark import Shape
 from ..report import machine, results
 from ..report.results import Row
 from ..systems.contestants import REPLICAS, SHIPPED
-from ..systems.snapshots import ONLY_ASKED, Snapshots
+from ..systems.snapshots import ONLY_ASKED, Snapshots, settle
 from .against import RESAMPLES, interval
 
 KEY_BYTES, VALUE_BYTES = 16, 100
 WITH, WITHOUT = "with", "without"
 PART = 3  # of the peak: the load is one such part
 PEAK_S, PEAKS = 1.0, 3
-SETTLE_S = 1.0  # after a snapshot, for the removal of files that it replaces
 RATIO_TARGETS = {100: 1.25, 1000: 1.4}  # of p99, by megabytes
 STEP_TARGET_MS = 2.0
 
@@ -92,7 +90,7 @@ def _measure_load(
             # With, without, without, with ...: a drift affects both alike.
             for which in (WITH, WITHOUT) if number % 2 == 0 else (WITHOUT, WITH):
                 step(f"{name}, pair {number + 1}: {which}")
-                time.sleep(SETTLE_S)
+                settle(cell)
                 with snapshots.in_turn(cell) if which == WITH else nullcontext():
                     found[which].append(measure(load, seconds))
     return row(load, megabytes, peak, found, snapshots) | {"longest_control_ms": max(controls_ms)}

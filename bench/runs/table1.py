@@ -1,7 +1,6 @@
 """`python -m bench table1`: the paper's table 1 on both cores, compared with its figures of 2006."""
 
 import tempfile
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -21,7 +20,7 @@ from ..load.redis_benchmark import Shape
 from ..report import machine, paper, results
 from ..report.results import Row
 from ..systems.contestants import SHIPPED
-from ..systems.snapshots import ONLY_ASKED, Snapshots
+from ..systems.snapshots import ONLY_ASKED, Snapshots, settle
 from .against import HOW, interval
 
 CORES = {"compiled": "cython", "reference": "python"}
@@ -32,7 +31,6 @@ KEYS_MAX = 10_000_000
 KEYS_BYTES = 64 << 20
 BOTH_WAYS = (("to_paper", 1), ("of_paper", 4))
 SNAPSHOTS = 3  # under way in each round, for two pairs of windows with and without each
-SETTLE_S = 1.0  # after a snapshot, for the removal of files that it replaces
 SNAPSHOT_TARGET = 0.95  # least throughput with snapshots, relative to that without
 
 
@@ -75,8 +73,9 @@ def run(settings: Settings, console: Console) -> dict[str, Any]:
         "load": "redis-benchmark; each worker waits for its answer before it writes again",
         "where": "all processes and the load share this machine; the other core's cell idles meanwhile",
         "latency_of_the_paper": paper.NO_LATENCY,
-        "snapshots": f"median over {2 * SNAPSHOTS * settings.rounds} pairs of neighbouring windows; in one of each, "
-        "replicas of the compiled cell take snapshots in turn; the other figures are without snapshots",
+        "snapshots": f"median over {2 * SNAPSHOTS * settings.rounds} pairs of neighbouring windows, each of which "
+        "fills a log file; in one of a pair, a replica of the compiled cell writes a snapshot, each in turn; "
+        "the other figures are without snapshots",
         "interval": HOW,
         "snapshot_target": SNAPSHOT_TARGET,
     }
@@ -124,16 +123,15 @@ def _measure_line(
     of = {row["core"]: row["rps"] for row in rows}
     rows = [{**row, "compiled_to_reference": of["compiled"] / of["reference"]} for row in rows]
     if line.snapshot_ratio is not None:
-        rows[0]["snapshots"] = _measure_snapshots(
-            cells["compiled"], writers["compiled"], requests["compiled"], settings.rounds, step
-        )
+        rows[0]["snapshots"] = _measure_snapshots(cells["compiled"], writers["compiled"], settings.rounds, step)
     return rows
 
 
-def _measure_snapshots(
-    cell: Cell, writer: writes.Writer, requests: int, rounds: int, step: Callable[[str], None]
-) -> dict[str, Any]:
+def _measure_snapshots(cell: Cell, writer: writes.Writer, rounds: int, step: Callable[[str], None]) -> dict[str, Any]:
     """Return the ratio of throughput with snapshots to that without, its interval, and figures of the snapshots."""
+    # A window fills one file of the log. The next file is prepared during the first half of each, which is much slower
+    # than the second half. So windows of another length differ by where they begin, more than by a snapshot.
+    requests = SHIPPED["segment_bytes"] // writer.value_bytes
     snapshots = Snapshots()
     rates: dict[bool, list[float]] = {True: [], False: []}
 
@@ -141,14 +139,14 @@ def _measure_snapshots(
         step(f"{writer.shape.clients} x {writer.value_bytes} B, {'with' if taken else 'without'} snapshots")
         rates[taken].append(writer.measure(requests)["rps"])
 
-    # Throughput drifts by a tenth within seconds, so each window with snapshots has a neighbour without. Both are
-    # shorter than a snapshot: together, those of a round see all parts of one.
+    # Throughput drifts, so each window with snapshots has a neighbour without. Both are shorter than a snapshot:
+    # those of a round begin in each third of one.
     for number in range(rounds * SNAPSHOTS):
         measure(False)
         with snapshots.in_turn(cell, number % SNAPSHOTS / SNAPSHOTS, number // SNAPSHOTS):
             measure(True)
             measure(True)
-        time.sleep(SETTLE_S)
+        settle(cell)
         measure(False)
     ratios = [each / other for each, other in zip(rates[True], rates[False], strict=True)]
     ratio, low, high = interval(ratios, [1.0] * len(ratios))

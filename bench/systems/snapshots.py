@@ -11,15 +11,17 @@ from itertools import cycle, islice
 from pathlib import Path
 from threading import Event
 
-from fastpaxos_live.disk.files import UNFINISHED
+from fastpaxos_live.disk.files import OBSOLETE, UNFINISHED
 from fastpaxos_live.testing import Cell, wait_until
 
 from ..load.redis_benchmark import LoadError
 
 LIMIT_S = 1800.0  # for one snapshot
+POLL_S = 0.2  # for its end: looking more often takes time from the clients, in the windows with snapshots only
 ENDED = re.compile(
     r"event='snapshot taken' .*size=(\d+) seconds=([\d.]+) longest_step_ms=([\d.]+)|event='no snapshot was taken'"
 )
+SETTLE_S = 0.5  # after a snapshot, until the removal of the files that it replaces has begun
 ONLY_ASKED = {"snapshot_log_bytes": 0}  # a limit of cells that take snapshots only for BGSAVE
 
 
@@ -38,6 +40,7 @@ def take(cell: Cell, i: int) -> Snapshot | None:
     offset = log.stat().st_size
 
     def ended() -> re.Match[str] | None:
+        time.sleep(POLL_S)
         cell.check_alive()
         if i not in cell.running():
             raise LoadError(f"replica {i} was killed during its snapshot")
@@ -75,6 +78,12 @@ def taken_by_all(cell: Cell) -> list[Snapshot]:
     """Have all running replicas take a snapshot at once. Raises LoadError if one was given up."""
     with _threads(len(cell.ids)) as pool:
         return list(pool.map(lambda i: taken(cell, i), cell.running()))
+
+
+def settle(cell: Cell) -> None:
+    """Wait until the files are gone that snapshots have replaced, so that no window without snapshots pays for them."""
+    time.sleep(SETTLE_S)
+    wait_until(lambda: not any(any(cell.data(i).glob(f"*{OBSOLETE}")) for i in cell.ids), "removed files", LIMIT_S)
 
 
 def _size(path: Path) -> int:

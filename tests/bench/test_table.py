@@ -58,7 +58,7 @@ def test_table1(tmp_path: Path) -> None:
         assert ("snapshots" in row) == (row["core"] == "compiled" and row["paper_snapshot_ratio"] is not None)
     for row in (row["snapshots"] for row in rows if "snapshots" in row):
         assert 0 < row["low"] <= row["ratio"] <= row["high"]
-        assert (len(row["rps_with"]), len(row["rps_without"])) == (3, 3)
+        assert (len(row["rps_with"]), len(row["rps_without"])) == (6, 6)
         assert row["snapshots"] + row["snapshots_given_up"] >= 3
     assert "prints no latencies" in result["settings"]["latency_of_the_paper"]
 
