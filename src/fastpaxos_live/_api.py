@@ -450,6 +450,9 @@ class Replica(Face, Protocol):
         0: all. 1: none to this call and the next request. 2: none.
         """
 
+    def omitted_bytes(self, conn: int) -> int:
+        """Return the size of all replies so far that a connection did not want."""
+
     def select_client(self, conn: int, database: int) -> None:
         """Choose the database of a connection's next requests; SELECT does so, too."""
 

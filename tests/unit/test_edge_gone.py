@@ -158,3 +158,15 @@ def test_a_slow_reader_after_a_half_close(cell: Cell) -> None:
         for _ in range(8):
             assert client.reply() == b"x" * MIB
         assert client.is_closed()
+
+
+@pytest.mark.parametrize("how", [b"OFF", b"SKIP"])
+def test_all_writes_of_a_client_that_wants_no_replies(cell: Cell, how: bytes) -> None:
+    """It closes long before its last request is executed, and takes nothing meanwhile."""
+    choice = request(b"CLIENT", b"REPLY", how)
+    step = choice + request(b"DEBUG", b"SLEEP", b"0.05") + choice + request(b"INCR", how)
+    with cell.client(cell.wait_ready()) as reader:
+        for me in cell.ids:
+            with Connection(cell.ports[me]) as client:
+                client.send(step * 30)
+        wait_until(lambda: reader.get(how) == b"90", "all writes", 2 * GONE_S)

@@ -83,6 +83,7 @@ cdef struct Client:
     Buf output              # replies to be sent
     uint32_t replies        # requests answered in `output`
     size_t audible          # if the client does not want all: of `output`, the first bytes that it does want
+    uint64_t omitted        # bytes of the replies that it did not want, so far
     uint32_t pending        # hooks that have not run yet
     uint32_t hooked_reads   # reads hooked since no reply was outstanding
     uint64_t hooked_bytes   # upper bound for the bytes of their replies

@@ -157,6 +157,9 @@ cdef class Replica(Face):
     def mute_client(self, uint32_t conn, int how):
         replica_mute(&self.state, self.client(conn), how)
 
+    def omitted_bytes(self, uint32_t conn) -> int:
+        return self.client(conn).omitted
+
     def select_client(self, uint32_t conn, uint32_t database):
         self.client(conn).database = database % DATABASES_MAX
 

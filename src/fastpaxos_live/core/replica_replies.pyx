@@ -276,6 +276,7 @@ cdef void replica_emptied(ReplicaState *replica, Client *c) noexcept nogil:
 cdef void replica_omit(ReplicaState *replica, Client *c) noexcept nogil:
     # Discard the replies that the client does not want.
     expect(c.audible <= buf_size(&c.output), b"a client wants more replies than there are")
+    c.omitted += buf_size(&c.output) - c.audible
     c.output.end = c.output.start + c.audible
     if not c.audible:
         replica_emptied(replica, c)

@@ -58,7 +58,7 @@ class Client:
     __slots__ = (
         "id", "peer", "stream", "connection", "sending", "receiving", "transaction", "hearing", "lists", "resp",
         "database", "redirect", "readonly", "counts", "command", "active_at", "input", "parser", "kind", "data",
-        "consumed", "output", "replies", "audible", "pending", "hooked_reads", "hooked_bytes", "counted",
+        "consumed", "output", "replies", "audible", "omitted", "pending", "hooked_reads", "hooked_bytes", "counted",
         "batch", "held_since", "last_word", "reason", "waiting_since", "wanted", "late_at", "outbox", "outbox_count",
         "forward_peer", "forward_seq", "forwarded", "forward_bytes", "forward_at", "received", "reported", "expected",
         "answered", "shipped", "taken", "queue",
@@ -93,6 +93,7 @@ class Client:
         self.output = bytearray()
         self.replies = 0  # requests answered in `output`
         self.audible = 0  # if the client does not want all: of `output`, the first bytes that it does want
+        self.omitted = 0  # bytes of the replies that it did not want, so far
         self.pending = 0  # hooks that have not run yet
         self.hooked_bytes = 0  # upper bound of the replies in them, without those of writes that return no value
         self.counted = 0  # its share of Keeping.bytes

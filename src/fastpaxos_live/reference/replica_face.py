@@ -120,6 +120,9 @@ class Replica(Face, ReplicaState):
     def mute_client(self, conn: int, how: int) -> None:
         self.replies.mute(self.clients[conn], how)
 
+    def omitted_bytes(self, conn: int) -> int:
+        return self.clients[conn].omitted
+
     def select_client(self, conn: int, database: int) -> None:
         self.clients[conn].database = database
 

@@ -161,6 +161,7 @@ class Replies:
 
     def omit(self, client: Client) -> None:
         """Discard the replies that the client does not want."""
+        client.omitted += len(client.output) - client.audible
         del client.output[client.audible :]
         if not client.output:
             self.emptied(client)

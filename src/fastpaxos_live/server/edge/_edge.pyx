@@ -461,15 +461,16 @@ cdef class Edge:
             self._tell()
 
     cdef void _watch(self, uint32_t conn) noexcept:
+        self.loop.call_later(GONE_S, self._end_watch, conn, self.conns[conn].generation, self._taken(conn))
+
+    def _taken(self, uint32_t conn):
         cdef Socket *client = &self.conns[conn]
-        self.loop.call_later(
-            GONE_S, self._end_watch, conn, client.generation, client.sent - edge_unsent(client.file)
-        )
+        return client.sent - edge_unsent(client.file) + self.replica.omitted_bytes(conn)
 
     def _end_watch(self, uint32_t conn, uint32_t generation, uint64_t taken):
         cdef Socket *client = &self.conns[conn]
         cdef bint here = client.file >= 0 and client.generation == generation and not self.halted
-        if here and client.sent - edge_unsent(client.file) != taken:
+        if here and self._taken(conn) != taken:
             self._watch(conn)
         else:
             self._end_linger(conn, generation)

@@ -19,7 +19,7 @@ LINGER_S = 10.0  # how long a closing connection may take to read its last reply
 # A client that sends no more may still read. It must take something within each period of this length. With the time to
 # notice its end, a client that is gone is removed within a second. A client that waits for a reply gets no longer: what
 # it sent looks the same as from one that is gone, and only a reply would show the difference. Redis does not wait for
-# such clients at all.
+# such clients at all. A reply that the client does not want (CLIENT REPLY) counts as taken.
 GONE_S = 0.7
 
 

@@ -300,7 +300,8 @@ class Client(Connection):
         # Bytes in the system's buffer are not taken: these may be megabytes.
         size = bytearray(4)
         fcntl.ioctl(self.file, termios.TIOCOUTQ, size)
-        return self._written - int(self.transport.get_write_buffer_size()) - int.from_bytes(size, sys.byteorder)
+        unsent = int(self.transport.get_write_buffer_size()) + int.from_bytes(size, sys.byteorder)
+        return self._written - unsent + self.edge.replica.omitted_bytes(self.conn)
 
     def _end_watch(self, taken: int) -> None:
         if self._lost or self.edge.halted:
