@@ -34,6 +34,7 @@ class Client:
     readonly: bool = False
     container: str = ""  # the container of `last`, if that is a subcommand
     sleep: Timer | None = None  # until then it waits for its reply
+    muted: bool = False  # since CLIENT REPLY OFF
     ends: bool = False  # after its next reply
     head: str = ""  # parts of `line`, which seldom change
     flags: str = ""

@@ -71,7 +71,9 @@ def reset(context: Context, client: Client, args: Args) -> object:
     client.rename()
     context.tell_core(client)
     context.replica.select_client(client.conn, 0)
-    context.replica.mute_client(client.conn, 0)
+    if client.muted:  # a reply that is only skipped stays so
+        client.muted = False
+        context.replica.mute_client(client.conn, 0)
     return Simple("RESET")
 
 
@@ -129,9 +131,11 @@ def client_kill(context: Context, client: Client, args: Args) -> object:
 
 
 def client_reply(context: Context, client: Client, args: Args) -> object:
-    if option(args[2]) not in REPLIES:
+    if (how := option(args[2])) not in REPLIES:
         raise CommandError(SYNTAX)
-    context.replica.mute_client(client.conn, REPLIES.index(option(args[2])))
+    if how != b"SKIP":
+        client.muted = how == b"OFF"
+    context.replica.mute_client(client.conn, REPLIES.index(how))
     return OK
 
 
