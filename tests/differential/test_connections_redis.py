@@ -93,3 +93,17 @@ def test_a_client_ends_itself(served: Served) -> None:
     assert served.replies(id, conn, END) == b":1\r\n"
     assert served.replicas[id].is_closing(conn)
     served.close(id, conn)
+
+
+def test_a_client_is_ended_once(served: Served) -> None:
+    """The edge may keep its socket for seconds, if the system's buffer is full."""
+    id = served.serving
+    other, conn = served.open(id), served.open(id)
+    number = b"%d" % served.commands[id].context.clients[other].id
+    for command in (b"KILL", b"KILL", b"LIST"):
+        served.feed(id, conn, request(b"CLIENT", command, b"ID", number))
+    served.feed(id, conn, request(b"ECHO", b"end"))
+    replies = served.replies(id, conn, END)
+    served.close(id, other)
+    served.close(id, conn)
+    assert replies == b":1\r\n:0\r\n$0\r\n\r\n" + END

@@ -117,7 +117,7 @@ def client_list(context: Context, client: Client, args: Args) -> object:
 
 def client_kill(context: Context, client: Client, args: Args) -> object:
     if len(args) == 3:
-        chosen = [one for one in context.clients.values() if one.address == text(args[2])]
+        chosen = [one for one in context.numbered.values() if one.address == text(args[2])]
         if not chosen:
             raise CommandError("ERR No such client")
     else:
@@ -229,7 +229,7 @@ def unwanted(context: Context, client: Client, options: Args) -> list[Client]:
                 raise CommandError(SYNTAX)
     return [
         one
-        for one in context.clients.values()
+        for one in context.numbered.values()
         if normal
         and not (spared and one is client)
         and all(getattr(one, name) == value for name, value in fields.items())

@@ -47,7 +47,7 @@ class Context:
         self.messages = Few("more messages of clients")
         self.failures = Few("more requests failed")
         self.clients: dict[int, Client] = {}
-        self.numbered: dict[int, Client] = {}  # the same clients, by CLIENT ID
+        self.numbered: dict[int, Client] = {}  # the same clients, by CLIENT ID, until they are cut
 
     def tell_core(self, client: Client) -> None:
         self.replica.set_client(client.conn, client.resp, client.redirect, client.readonly)
@@ -62,6 +62,7 @@ class Context:
 
     def cut(self, client: Client) -> None:
         """End the connection of another client at once."""
+        del self.numbered[client.id]
         with suppress(KeyError):  # it is gone, but `on_close` has not run yet
             self.replica.cut_client(client.conn)
 

@@ -64,7 +64,7 @@ class Commands:
     def on_close(self, conn: int) -> None:
         """Forget a connection that is gone."""
         if (client := self.context.clients.pop(conn, None)) is not None:
-            del self.context.numbered[client.id]
+            self.context.numbered.pop(client.id, None)
             if client.sleep is not None:
                 client.sleep.cancel()
 
