@@ -107,3 +107,16 @@ def test_a_client_is_ended_once(served: Served) -> None:
     served.close(id, other)
     served.close(id, conn)
     assert replies == b":1\r\n:0\r\n$0\r\n\r\n" + END
+
+
+@pytest.mark.parametrize("command", ["CLIENT REPLY OFF", "CLIENT REPLY SKIP", "CLIENT KILL SKIPME no"])
+def test_no_queued_command_takes_replies_from_its_transaction(served: Served, command: str) -> None:
+    id = served.serving
+    other, conn = served.open(id), served.open(id)
+    served.feed(id, conn, data_of(f"MULTI;{command};INCR k;EXEC;CLIENT REPLY ON;EXISTS k"))
+    replies, ended = served.replies(id, conn, END), served.replicas[id].is_closing(other)
+    served.close(id, other)
+    served.close(id, conn)
+    codes = [line.split()[0] for line in replies.removesuffix(END).splitlines()]
+    assert codes == [b"+OK", b"+OK", b"-ERR", b"+QUEUED", b"-EXECABORT", b"+OK", b":0"]
+    assert not ended

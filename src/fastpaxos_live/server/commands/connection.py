@@ -7,7 +7,7 @@ from .arguments import SYNTAX, c_text, option, parse_integer, parse_name, text
 from .client import Client
 from .context import Args, Context
 from .info import VERSION_OF_REDIS
-from .reply import OK, CommandError, Simple, Verbatim
+from .reply import OK, CommandError, NotQueued, Simple, Verbatim
 
 NO_PASSWORD = (
     "ERR AUTH <password> called without any password configured for the default user. "
@@ -122,6 +122,8 @@ def client_kill(context: Context, client: Client, args: Args) -> object:
             raise CommandError("ERR No such client")
     else:
         chosen = unwanted(context, client, args[2:])
+    if any(one is client for one in chosen):
+        _refuse_in_transaction(context, client)
     for one in chosen:
         if one is client:
             client.ends = True
@@ -133,10 +135,19 @@ def client_kill(context: Context, client: Client, args: Args) -> object:
 def client_reply(context: Context, client: Client, args: Args) -> object:
     if (how := option(args[2])) not in REPLIES:
         raise CommandError(SYNTAX)
+    if how != b"ON":
+        _refuse_in_transaction(context, client)
     if how != b"SKIP":
         client.muted = how == b"OFF"
     context.replica.mute_client(client.conn, REPLIES.index(how))
     return OK
+
+
+def _refuse_in_transaction(context: Context, client: Client) -> None:
+    # The request would take effect when it is queued, and the client would miss the replies up to that of EXEC.
+    *_, queued = context.replica.client_seen(client.conn)
+    if queued >= 0:
+        raise NotQueued("ERR Command not allowed inside a transaction")
 
 
 def _lines(context: Context, clients: Iterable[Client]) -> str:

@@ -21,7 +21,7 @@ from .context import Args, Context, Later
 from .hints import hint_of
 from .info import statm
 from .introspection import described, documented, help_lines, lookup
-from .reply import LATER, CommandError, encode, encode_error
+from .reply import LATER, CommandError, NotQueued, encode, encode_error
 
 Handler = Callable[[Context, Client, Args], object]
 HANDLERS: dict[str, Handler] = {
@@ -89,7 +89,7 @@ class Commands:
             return encode_error(str(error)), False, True
         except CommandError as error:
             counters.failed_calls[client.last] += 1
-            return encode_error(str(error)), False, False
+            return encode_error(str(error)), False, isinstance(error, NotQueued)
         except Exception:  # a bug here, or a lack of resources: only this request fails
             return encode_error(str(self.context.failed(client))), False, False
 

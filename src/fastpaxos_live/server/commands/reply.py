@@ -25,6 +25,10 @@ class CommandError(Exception):
     """An error reply; the text is what the client sees, its code first ("ERR ...")."""
 
 
+class NotQueued(CommandError):
+    """A request can't be a part of a transaction, so EXEC executes nothing."""
+
+
 OK = Simple("OK")
 LATER = object()
 """The handler answers later, with `Context.answer`; the connection waits."""
