@@ -25,6 +25,7 @@ from urllib.parse import urlsplit, urlunsplit
 
 import redis
 import redis.asyncio
+from redis.client import EMPTY_RESPONSE
 from redis.connection import parse_url
 from redis.exceptions import BusyLoadingError, ClusterDownError, MovedError, TryAgainError
 
@@ -213,9 +214,10 @@ class Following:
     def _results(self, stack: Stack, replies: list[Any], raise_on_error: bool) -> list[Any]:
         # Returns the results of a pipeline.
         if raise_on_error:
-            raise_first([args for args, _ in stack], replies[1])
-        results = []
-        for (args, options), reply in zip(stack, replies[1], strict=True):
+            raise_first(sent(stack), replies[1])
+        results, rest = [], iter(replies[1])
+        for args, options in stack:
+            reply = options[EMPTY_RESPONSE] if EMPTY_RESPONSE in options else next(rest)
             if not isinstance(reply, Exception):
                 reply = self._parsed(reply, args[0], **{name: one for name, one in options.items() if name != "keys"})
             results.append(reply)
@@ -228,10 +230,15 @@ def taken(pipeline: Any) -> Stack:
     return stack
 
 
+def sent(stack: Stack) -> list[Any]:
+    """Return the commands that the cell gets: redis-py knows the result of others, such as an MGET without keys."""
+    return [args for args, options in stack if EMPTY_RESPONSE not in options]
+
+
 def joined(stack: Stack) -> list[Any]:
     """Return the request that executes these commands."""
     commands = MultiOp()
-    for args, _ in stack:
+    for args in sent(stack):
         commands.then(*args)
     return commands.request()
 

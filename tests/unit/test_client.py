@@ -113,6 +113,14 @@ def test_a_pipeline_begins_anew() -> None:
     assert len(replicas.asked) == 3
 
 
+def test_a_pipeline_asks_for_no_keys() -> None:
+    """As in redis-py, such an MGET is not sent: it would make the whole request an error."""
+    replicas = Replicas("s", [[], [1]])
+    pipeline = replicas.client(Client).pipeline()
+    assert pipeline.mget([]).incr("n").mget([]).execute() == [[], 1, []]
+    assert replicas.asked[1:] == ["FPL.SESSION s 1 FPL.MULTIOP THEN 3 INCRBY n 1"]
+
+
 def test_a_pipeline_splits_commands_as_well() -> None:
     commands = [(("INCR n",), {}), (("GET", "a b"), {})]
     assert joined(commands) == ["FPL.MULTIOP", "THEN", 2, "INCR", "n", "THEN", 2, "GET", "a b"]
