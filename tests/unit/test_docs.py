@@ -26,7 +26,7 @@ from fastpaxos_live.smc.compile import compile_files
 from fastpaxos_live.smc.emit_docs import diagram
 from fastpaxos_live.smc.tables import Table
 from fastpaxos_live.spec import CONNECTION, MACHINES, SPECS, formats
-from fastpaxos_live.spec.commands import COMMANDS
+from fastpaxos_live.spec.commands import COMMANDS, Command
 from fastpaxos_live.spec.drops import DROPS
 
 ROOT = Path(__file__).parents[2]
@@ -36,6 +36,20 @@ SPECIFICATION = (ROOT / "docs/specification.md").read_text()
 SPEC = ROOT / "src/fastpaxos_live/spec"
 REWRITE = os.environ.get("FPL_REWRITE", "0") not in ("", "0")
 PROTOCOL = (ROOT / "docs/protocol.md").read_text()
+# The commands on data by their complexity; docs/commands.md explains the letters.
+COMPLEXITIES = {
+    "O(1)": "dbsize decr decrby expire expireat expiretime flushall flushdb fpl.epoch getbit incr incrby incrbyfloat "
+    "memory object persist pexpire pexpireat pexpiretime pttl randomkey strlen swapdb ttl type",
+    "O(A)": "bitfield_ro del exists touch unlink watch",
+    "O(R)": "bitcount bitpos getrange substr",
+    "O(V)": "append copy dump fpl.version get getdel getex getset move psetex rename renamenx restore set setbit setex "
+    "setnx setrange",
+    "O(A + V)": "bitfield bitop mget mset msetnx",
+    "O(V * V)": "lcs",
+    "O(N)": "keys",
+    "O(count)": "scan",
+    "that of its parts": "exec fpl.multiop fpl.session",
+}
 # A mark, and the table or diagram below it.
 MARKED = re.compile(r"^(<!-- (\w+) -->\n)(?:(?:\|.*\n)+|```mermaid\n(?:.*\n)*?```\n)?", re.M)
 EVERYTHING = "\n".join(path.read_text() for path in DOCUMENTS)
@@ -60,7 +74,7 @@ def test_every_command_and_option_is_documented(command: str) -> None:
 def table_of(name: str) -> str:
     """Return the table below the mark `<!-- name -->`, made from the specification."""
     if name == "COMMANDS":
-        return lines_of(("command", "arguments", "since", ""), list(command_rows()))
+        return lines_of(("command", "arguments", "since", "guarantee", "complexity", ""), list(command_rows()))
     if name == "CONNECTION":
         return "\n".join(diagram(compile_files(CONNECTION).machines["connection"])) + "\n"
     if name == "DROPS":
@@ -90,7 +104,17 @@ def command_rows() -> Iterator[tuple[str, ...]]:
                 continue
             name = one.name.upper().replace("|", " ")
             syntax = re.sub(r"([\[<])[a-z_-]+=|:[a-z]+(?![a-z:])", r"\1", one.syntax).replace("|", "\\|")
-            yield f"`{name}`", syntax and f"`{syntax}`", one.since, one.summary
+            yield f"`{name}`", syntax and f"`{syntax}`", one.since, *promises(one), one.summary
+
+
+def promises(command: Command) -> tuple[str, str]:
+    """Return the guarantee and the complexity of a command; each one on data must have a complexity."""
+    name, flags = command.name.partition("|")[0], command.flags.split()
+    complexity = next((one for one, names in COMPLEXITIES.items() if name in names.split()), "")
+    if not complexity:
+        assert not command.core or not {"readonly", "write"} & {*flags}, name
+        return "local", ""
+    return "write" if "write" in flags or name == "exec" else "read", complexity
 
 
 @pytest.mark.parametrize(("name", "tables"), [("design", 15), ("commands", 1), ("operations", 1)])
