@@ -242,13 +242,16 @@ def test_the_master_dies(cell: Cell, library: Library) -> None:
             cell.start(master)
 
 
-def test_sessions_of_django(first: int) -> None:
+def test_sessions_of_django(cell: Cell, first: int) -> None:
+    """A session outlives the master."""
     library = Django()
     session = SessionStore()
     session["user"] = 7
     session.set_expiry(100)
     session.save()
     old = session.session_key
+    assert SessionStore(old)["user"] == 7
+    cell.restart(cell.master())
     assert SessionStore(old)["user"] == 7
     session.cycle_key()
     assert not session.exists(old) and SessionStore(session.session_key)["user"] == 7
