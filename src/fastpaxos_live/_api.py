@@ -434,7 +434,7 @@ class Replica(Face, Protocol):
         """Answer a request of `drain_calls`.
 
         `close`: the connection ends after the reply. `refused`: there is no such command, or not with that many
-        arguments, so a transaction that it belongs to fails.
+        arguments, or not after MULTI, so a transaction that it belongs to fails.
         """
 
     def set_client(self, conn: int, resp: int, redirect: bool, readonly: bool = False) -> None:

@@ -204,7 +204,7 @@ cdef bint transaction_queue(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef void transaction_answered(Client *c, const char *reply, size_t size, bint refused) noexcept nogil:
-    # Queue what Python has replied to a request after MULTI. `refused`: there is no such command.
+    # Queue what Python has replied to a request after MULTI. `refused`: the transaction fails.
     cdef const char *said
     if refused:
         transaction_fail(c)

@@ -191,7 +191,7 @@ class Transactions:
         return error or QUEUED
 
     def answered(self, client: Client, reply: bytes, refused: bool) -> None:
-        """Queue what Python has replied to a request after MULTI. `refused`: there is no such command."""
+        """Queue what Python has replied to a request after MULTI. `refused`: the transaction fails."""
         if refused:
             self.fail(client)
         client.write(reply if refused else self._add(client, self._literal(reply)))
