@@ -11,7 +11,9 @@ sessions; otherwise they count for ten more minutes, and a cell has a limited nu
 A pipeline is one request as well, and executed at one moment (FPL.MULTIOP). There is no WATCH: `fastpaxos_live.multiop`
 has tests of values and versions. If a pipeline or a MultiOp has a write, it can't have commands to which replicas may
 reply differently: `ttl`, `pttl`, `object`, `scan`, `keys` and `randomkey` are errors. Use `pexpiretime` instead of
-`ttl`.
+`ttl`. A command with wrong arguments makes the whole pipeline raise an error, and nothing is executed.
+
+There is no SELECT, since requests use many connections: the option `db` chooses the database.
 """
 
 import asyncio
@@ -20,7 +22,7 @@ import time
 from collections import deque
 from collections.abc import Generator
 from contextlib import closing, suppress
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, NoReturn
 from urllib.parse import urlsplit, urlunsplit
 
 import redis
@@ -44,6 +46,13 @@ NOT_DONE_NOW = {"NOSESSION", "request"}
 # be room later, and a repetition needs none in memory once an earlier attempt was executed.
 NO_ROOM = {"disk", "OOM", "command"}
 POOL_FULL = "Too many connections"  # an error of redis-py, without a class in some releases: nothing was sent
+# These would change one connection, but the next request or attempt may use another one. With each: the alternative.
+OF_CONNECTION = {
+    "select": "make a client with db=NUMBER",
+    "reset": "make another client",
+    "multi": "use a pipeline",
+    "watch": "fastpaxos_live.multiop tests values and versions",
+}
 
 Stack = list[Any]
 """The commands of a pipeline, each with its options for redis-py."""
@@ -73,9 +82,19 @@ def code_of(error: redis.RedisError) -> str:
     return CODES.get(type(error)) or str(error).partition(" ")[0]
 
 
+def name_of(word: str | bytes) -> str:
+    """Return the name of a command in lower case."""
+    return (word.decode() if isinstance(word, bytes) else word).lower()
+
+
+def refusal(name: str) -> redis.RedisError:
+    """Return the error for a command of OF_CONNECTION."""
+    return redis.RedisError(f"there is no {name.upper()}: {OF_CONNECTION[name]}")
+
+
 def is_write(name: str | bytes) -> bool:
     """Return whether this command may change data."""
-    command = COMMANDS.get((name.decode() if isinstance(name, bytes) else name).lower())
+    command = COMMANDS.get(name_of(name))
     return command is not None and "write" in command.flags.split()
 
 
@@ -100,6 +119,10 @@ class Following:
         found = {name: value for name, value in found.items() if name not in ("host", "port")}
         make: Any = cls
         return make(*(host if ":" in host else f"{host or 'localhost'}:6379" for host in hosts.split(",")), **found)
+
+    def client(self) -> NoReturn:
+        """Refuse redis-py's client with a single connection, which could not follow the master."""
+        raise redis.RedisError("a client of a cell has no single connection: use redis.Redis for one replica")
 
     def _follow(self, kind: type, addresses: tuple[str, ...], patience: float, options: dict[str, Any]) -> None:
         self._kind, self._addresses, self._patience, self._options = kind, addresses, patience, options
@@ -134,7 +157,9 @@ class Following:
         """Return the reply to a command."""
         deadline = time.monotonic() + self._patience
         words = split(args)
-        if not is_write(words[0]):
+        if (name := name_of(words[0])) in OF_CONNECTION:
+            raise refusal(name)
+        if not is_write(name):
             return (yield from self._repeated(args, options, deadline))
         while True:
             session = yield from self._session(deadline)
@@ -245,7 +270,7 @@ def joined(stack: Stack) -> list[Any]:
 
 def no_watch(*_: Any, **__: Any) -> Any:
     """Refuse WATCH in a pipeline."""
-    raise redis.RedisError("there is no WATCH: fastpaxos_live.multiop tests values and versions")
+    raise refusal("watch")
 
 
 def settings(options: dict[str, Any], on_connect: Any) -> dict[str, Any]:

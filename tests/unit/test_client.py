@@ -113,6 +113,20 @@ def test_a_pipeline_begins_anew() -> None:
     assert len(replicas.asked) == 3
 
 
+@pytest.mark.parametrize("words", [("SELECT", 3), (b"select 3",), ("RESET",), ("MULTI",), ("WATCH", "key")])
+def test_no_command_changes_one_of_the_connections(words: tuple[Any, ...]) -> None:
+    """After SELECT, writes would go to one database until the master changes, and then to another one."""
+    replicas = Replicas("OK")
+    with pytest.raises(redis.RedisError, match="there is no"):
+        replicas.client(Client).execute_command(*words)
+    assert not replicas.asked
+
+
+def test_there_is_no_client_with_a_single_connection() -> None:
+    with pytest.raises(redis.RedisError, match="no single connection"):
+        Replicas().client(Client).client()
+
+
 def test_a_pipeline_asks_for_no_keys() -> None:
     """As in redis-py, such an MGET is not sent: it would make the whole request an error."""
     replicas = Replicas("s", [[], [1]])
