@@ -12,6 +12,7 @@ from typing import BinaryIO
 import pytest
 
 from fastpaxos_live.cli.application import run
+from fastpaxos_live.disk.datadir import DataDirError
 from fastpaxos_live.disk.segments import file_name
 from fastpaxos_live.disk.snapshots import snapshot_name
 from fastpaxos_live.embed import Log, Snapshot
@@ -246,3 +247,13 @@ def test_a_log_without_room_keeps_one_snapshot_and_takes_no_other(tmp_path: Path
         assert str(snapshot.taken(data).exception(WAIT_S)) == "the log needs the room"
         log._wake(lambda: log._on_room(""))
         assert snapshot.taken(data).result(WAIT_S) is None
+
+
+def test_no_backup_is_advised_for_a_smaller_log(tmp_path: Path) -> None:
+    members = addresses("a", "b")
+    one, other = (Program(members, name, tmp_path, "cython", new=True) for name in members)
+    with one.running(), other.running():
+        one.submit("one")
+        one.submit("two")
+    with pytest.raises(DataDirError, match="1 more member .* name all members again$"):
+        Program({"a": members["a"]}, "a", tmp_path, "cython").log.run()

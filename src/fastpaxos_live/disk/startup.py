@@ -12,7 +12,7 @@ from .snapshots import drop_unused, making_room, snapshots
 from .storage import Storage
 
 REFUSALS = (DataDirError, LostState)  # the replica must not start, and trying again does not help
-
+SMALLER = "`backup` and `restore` make a smaller cell"
 
 
 class Restarts(Replays, Begins, Protocol):
@@ -40,12 +40,13 @@ class Started(NamedTuple, Generic[R]):
 def start_up(
     data_dir: DataDir, boot_id: str, make_replica: Callable[[int], R],
     preparing: AbstractContextManager[object] | None = None, progress: Progress | None = None,
-    load: Load[R] | None = None,
+    load: Load[R] | None = None, smaller: str = SMALLER,
 ) -> Started[R]:
     """Check the files, replay the log, and settle its tail. If the disk has lost something, begin anew (PML 5.1).
 
     `make_replica` gets the incarnation. Without `load` no snapshot is used. The caller must call `data_dir.begin`
-    before the replica serves. Raises LostState if the replica can't begin anew, or OSError.
+    before the replica serves. Raises LostState if the replica can't begin anew, OSError, and DataDirError with the
+    advice `smaller` if members were taken out.
     """
     def start() -> Started[R]:
         meta = data_dir.meta
@@ -65,7 +66,7 @@ def start_up(
         try:
             restored = restore(
                 lambda: make_replica(meta.incarnation), begins, snapshots(directory) if load else (), load_one, feed)
-            check_members(restored.replica, directory)
+            check_members(restored.replica, directory, smaller)
         except (DataDirError, LostState, OSError):
             storage.close()
             raise
@@ -82,12 +83,12 @@ def start_up(
         return start()
 
 
-def check_members(replica: Restarts, directory: Directory) -> None:
+def check_members(replica: Restarts, directory: Directory, advice: str) -> None:
     """Raise DataDirError if the cell had more members. Some of its values may be only in the logs of these."""
     if lacking := replica.beyond():
         raise DataDirError(
             f"data directory {directory.path}: the cell has {lacking} more member{'s' if lacking > 1 else ''} than the "
-            "configuration, and may lose writes without them: `backup` and `restore` make a smaller cell")
+            f"configuration, and may lose writes without them: {advice}")
 
 
 def _doubtful(data_dir: DataDir, found: Recovery) -> int:

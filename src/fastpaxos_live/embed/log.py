@@ -268,7 +268,7 @@ class Log:
         config, loop = self._config, asyncio.get_running_loop()
         boot_id = kernel_boot_id()
         storage, driven, found, _, unused = start_up(
-            data_dir, boot_id, partial(self._make, data_dir), Lock(), load=self._load)
+            data_dir, boot_id, partial(self._make, data_dir), Lock(), load=self._load, smaller="name all members again")
         meta = data_dir.meta
         tell_if_lost(data_dir)
         for reason in unused:
