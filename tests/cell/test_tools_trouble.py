@@ -4,6 +4,7 @@ import errno
 import io
 import json
 import os
+import signal
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -19,6 +20,7 @@ from tests.differential.witness import redis_server
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.cli.entries import Format, lines_of
+from fastpaxos_live.cli.files import unwinding
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES
 from fastpaxos_live.disk.snapshots import Entry
 from fastpaxos_live.server.files import OsFile
@@ -285,3 +287,12 @@ def test_keys_that_had_expired_by_then(
     assert "no key 'brief'" in asked(capsys, "replay", data, "--until", "59m", "--get", "brief", code=1)
     assert asked(capsys, "replay", data, "--until", "59m", "--diff", left / data.name) == ""
     assert asked(capsys, "replay", data, "--until", "1h", "--get", "brief") == "x\n"
+
+
+def test_a_command_under_nohup_outlives_its_terminal() -> None:
+    before = signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    try:
+        with unwinding():
+            assert signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
+    finally:
+        signal.signal(signal.SIGHUP, before)
