@@ -296,3 +296,24 @@ def test_a_command_under_nohup_outlives_its_terminal() -> None:
             assert signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
     finally:
         signal.signal(signal.SIGHUP, before)
+
+
+@pytest.mark.parametrize("command", ["strlen", "get", "pttl"])
+def test_a_redis_server_that_refuses_to_show_a_key(target: Cell, capsys: Capture, tmp_path: Path, command: str) -> None:
+    """That is no key that has gone meanwhile."""
+    with redis_server(tmp_path) as port:
+        connect(port).set("key", "x")
+        connect(port).execute_command("ACL", "SETUSER", "default", f"-{command}")
+        said = asked(capsys, "import", f"redis://{HOST}:{port}", f"{HOST}:{target.ports[1]}", code=1)
+    assert "key 'key'" in said and command in said
+
+
+def test_the_latest_deadline_of_a_redis_server(
+    target: Cell, capsys: Capture, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    later = time.time_ns() + 10**11
+    with redis_server(tmp_path) as port:
+        connect(port).set("key", "x", pxat=(1 << 63) - 1)
+        monkeypatch.setattr(time, "time_ns", lambda: later)
+        asked(capsys, "import", f"redis://{HOST}:{port}", f"{HOST}:{target.ports[1]}")
+    assert target.client(1).pexpiretime("key") == (1 << 63) - 1

@@ -16,6 +16,7 @@ import typer
 
 from ..client import code_of
 from ..disk.snapshots import Entry
+from ..reference.db_ops import DEADLINE_MAX
 from ..server.config import parse_address
 from ..spec.limits import DATABASES_MAX
 from .asking import Asker
@@ -133,7 +134,7 @@ def write_once(target: redis.Redis, batch: list[Entry]) -> None:
         for entry, reply in zip(entries, pipeline.execute(raise_on_error=False)[1:], strict=True):
             if isinstance(reply, redis.RedisError):
                 kind = NotNow if code_of(reply) in PASSING else CommandFailed
-                raise kind(f"key {entry.key[:SHOWN_BYTES].decode(errors='replace')!r}: {reply}")
+                raise kind(refusal(entry.key, reply))
 
 
 def from_lines(source: str) -> Iterator[Entry]:
@@ -192,7 +193,7 @@ def short_strings(server: redis.Redis, keys: Any, longest: int, left: Counter[st
     group: list[Any] = []
     size = 0
     for key, length in zip(found, pipeline.execute(raise_on_error=False), strict=True):
-        if not isinstance(length, int):  # of another type by now
+        if not is_string(key, length):
             continue
         if length > longest:
             left["longer than the cell allows"] += 1
@@ -215,5 +216,19 @@ def strings(server: redis.Redis, database: int, keys: list[Any]) -> Iterator[Ent
     replies: list[Any] = pipeline.execute(raise_on_error=False)
     now_ms = time.time_ns() // 1_000_000  # after the replies: a key may live a little longer, but not shorter
     for key, value, left_ms in zip(keys, replies[::2], replies[1::2], strict=True):
-        if isinstance(value, bytes) and left_ms != GONE:
-            yield Entry(key, value, now_ms + left_ms if left_ms >= 0 else 0, database)
+        if is_string(key, value) and is_string(key, left_ms) and left_ms != GONE:
+            yield Entry(key, value, min(now_ms + left_ms, DEADLINE_MAX) if left_ms >= 0 else 0, database)
+
+
+def is_string(key: bytes, reply: object) -> bool:
+    """Return whether a key may still be a string, by a reply about it. Raises RedisError if the server does not say."""
+    if not isinstance(reply, redis.RedisError):
+        return reply is not None
+    if code_of(reply) != "WRONGTYPE":
+        raise redis.RedisError(refusal(key, reply))
+    return False
+
+
+def refusal(key: bytes, error: redis.RedisError) -> str:
+    """Return the text for an error reply about a key."""
+    return f"key {key[:SHOWN_BYTES].decode(errors='replace')!r}: {error}"
