@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from importlib import import_module
 from pathlib import Path
 from random import Random
-from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import redis
@@ -240,27 +240,36 @@ def test_a_redis_server_with_more_than_a_cell_takes(target: Cell, capsys: Captur
             assert "secret" not in asked(capsys, "import", url, f"{HOST}:{target.ports[1]}", code=1)
 
 
-def test_an_import_goes_on_with_the_next_master(capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("redirect", ["auto", "moved"])
+def test_an_import_goes_on_with_the_next_master(
+    tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch, redirect: str
+) -> None:
+    """The replica that the operator has named dies, or only names the master."""
     importing = import_module("fastpaxos_live.cli.import_")
-    said: list[Any] = [redis.ConnectionError("gone"), [redis.ResponseError("TRYAGAIN no master")], ["OK"]]
+    cell = Cell(tmp_path)
+    cell.config.write_text(cell.config.read_text().replace("[cell]", f'[cell]\nredirect = "{redirect}"'))
 
-    class Target:
-        """A cell that changes its master."""
+    def entries(_: str) -> Iterator[Entry]:
+        for number in range(1200):
+            if number == 700:
+                cell.kill(cell.master())
+            yield Entry(b"%d" % number, b"v", database=3)
 
-        def pipeline(self, transaction: bool) -> "Target":
-            return self
+    monkeypatch.setattr(importing, "from_lines", entries)
+    with cell:
+        cell.wait_counting()
+        named = cell.master() if redirect == "auto" else cell.master() % 3 + 1
+        assert "1200 keys" in asked(capsys, "import", "-", f"{HOST}:{cell.ports[named]}")
+        assert cell.client(cell.master(), db=3).dbsize() == 1200
 
-        def execute_command(self, *words: object) -> None:
-            pass
 
-        def execute(self, raise_on_error: bool) -> list[Any]:
-            reply = said.pop(0)
-            if isinstance(reply, Exception):
-                raise reply
-            return ["OK", *reply]
-
-    importing.write(Target(), [Entry(b"k", b"v")])
-    assert said == []
+def test_an_import_repeats_writes_that_were_refused_for_now() -> None:
+    importing = import_module("fastpaxos_live.cli.import_")
+    target = Mock()
+    execute = target.client.pipeline().execute
+    execute.side_effect = [["OK", redis.ResponseError("TRYAGAIN no master")], ["OK", "OK"]]
+    importing.write(target, [Entry(b"k", b"v")])
+    assert execute.call_count == 2
 
 
 def test_requests_for_any_redis_server() -> None:

@@ -66,6 +66,14 @@ class Asker:
         """Query several replicas in parallel, as `ask` does."""
         return list(self._pool.map(self.ask, [member.client for member in members]))
 
+    def ask_master(self, info: Info) -> Info | None:
+        """Return INFO of the master of the cell that a replica with this INFO is in; None if no master answers.
+
+        If that replica was reached through a tunnel, another cell may have the members' addresses here.
+        """
+        answers = self.ask_all(members_of(info))
+        return find_master([each for each in answers if each and each["cell_id"] == info["cell_id"]])
+
     def begin(self, members: Sequence[Member]) -> Future[list[Info | None]]:
         """Begin to query several replicas, as `ask_all` does."""
         return self._pool.submit(self.ask_all, members)

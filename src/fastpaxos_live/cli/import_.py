@@ -6,6 +6,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from contextlib import closing
 from io import TextIOWrapper
 from itertools import groupby
 from pathlib import Path
@@ -13,13 +14,15 @@ from typing import Annotated, Any
 
 import redis
 import typer
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
 from ..client import code_of
 from ..disk.snapshots import Entry
 from ..reference.db_ops import DEADLINE_MAX
-from ..server.config import parse_address
+from ..server.config import Address, parse_address
 from ..spec.limits import DATABASES_MAX
-from .asking import Asker
+from .asking import Asker, members_of
 from .bar import progress
 from .entries import parse_line, request_of
 from .failure import CommandFailed
@@ -31,11 +34,35 @@ SHOWN_BYTES = 100  # of a key that was refused
 GONE = -2  # the reply to PTTL: the key was removed meanwhile
 PATIENCE_S = 30.0  # for a cell that changes its master
 PAUSE_S = 0.1  # between two attempts
-PASSING = {"TRYAGAIN", "CLUSTERDOWN", "UNKNOWN"}  # errors after which a SET may be repeated
+PASSING = {"TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MOVED"}  # errors after which a SET may be repeated
 
 
 class NotNow(CommandFailed):
     """The cell changes its master."""
+
+
+class Target:
+    """The cell that gets the keys. `client` is connected to one of its replicas."""
+
+    def __init__(self, address: Address) -> None:
+        """Begin with the replica at that address. Raises CommandFailed."""
+        with closing(Asker()) as asker:
+            info = asker.ask(address)
+        if info is None:
+            raise CommandFailed(f"no replica answers at {address}")
+        self._info = info
+        self._connect(address)
+
+    def _connect(self, address: Address) -> None:
+        self.client = redis.Redis(address.host, address.port, socket_timeout=TIMEOUT_S, retry=Retry(NoBackoff(), 0))
+
+    def follow_master(self) -> None:
+        """Go on with the master, if one answers."""
+        with closing(Asker()) as asker:
+            master = asker.ask_master(self._info)
+        if master is not None:
+            self.client.close()
+            self._connect(next(member.client for member in members_of(master) if member.name == master["replica"]))
 
 
 def import_(
@@ -51,17 +78,13 @@ def import_(
     From a redis-server come the strings with their deadlines, from all databases or from the one that the URL names
     (redis://HOST:PORT/3). Keys that change meanwhile may come in either state.
     """
-    place, asker = parse_address(address), Asker()
-    if asker.ask(place) is None:
-        raise CommandFailed(f"no replica answers at {place}")
-    asker.close()
-    target = redis.Redis(place.host, place.port, socket_timeout=TIMEOUT_S)
+    target = Target(parse_address(address))
     left: Counter[str] = Counter()  # keys that are left out, by type
     written = 0
     with progress() as bar:
         task = bar.add_task("keys", total=None)
         if source.startswith(("redis://", "rediss://", "unix://")):
-            entries = from_redis(source, longest_value(target), left)
+            entries = from_redis(source, longest_value(target.client), left)
         else:
             entries = from_lines(source)
         try:
@@ -104,19 +127,21 @@ def longest_value(target: redis.Redis) -> int:
         raise CommandFailed(f"the cell does not say how long its values may be: {error}") from None
 
 
-def write(target: redis.Redis, batch: list[Entry]) -> None:
+def write(target: Target, batch: list[Entry]) -> None:
     """Write some keys, if need be again with the next master.
 
     Raises RedisError, and CommandFailed with the first key that was refused.
     """
-    patient_until = time.monotonic() + PATIENCE_S
+    patient_until = 0.0
     while True:
         try:
-            write_once(target, batch)
+            write_once(target.client, batch)
         except (redis.ConnectionError, redis.TimeoutError, NotNow):
+            patient_until = patient_until or time.monotonic() + PATIENCE_S  # a time-out alone takes that long
             if time.monotonic() > patient_until:
                 raise
             time.sleep(PAUSE_S)
+            target.follow_master()
         else:
             return
 
