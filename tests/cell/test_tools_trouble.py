@@ -326,3 +326,29 @@ def test_the_latest_deadline_of_a_redis_server(
         monkeypatch.setattr(time, "time_ns", lambda: later)
         asked(capsys, "import", f"redis://{HOST}:{port}", f"{HOST}:{target.ports[1]}")
     assert target.client(1).pexpiretime("key") == (1 << 63) - 1
+
+
+@pytest.mark.parametrize("field", ["client", "admin"])
+def test_no_backup_of_another_cell(
+    target: Cell, capsys: Capture, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, field: str
+) -> None:
+    """A replica is reached through a tunnel, and another cell has its addresses on this machine."""
+    other = Cell(tmp_path / "other", 1)
+    other.config.write_text(other.config.read_text().replace("id = 4711", "id = 4712"))
+    asking = import_module("fastpaxos_live.cli.asking")
+    parse_info = asking.parse_info
+
+    def tunneled(text: bytes, **_: object) -> object:
+        info = parse_info(text)
+        info["member1"][field] = f"{HOST}:{(other.ports if field == 'client' else other.admin_ports)[1]}"
+        return info
+
+    monkeypatch.setattr(asking, "parse_info", tunneled)
+    monkeypatch.setattr("fastpaxos_live.cli.snapshot.PATIENCE_S", 1.0)
+    with other:
+        for number in range(20):
+            (target if field == "client" else other).client(1).set("key", number)
+        other.client(1).save()
+        said = asked(capsys, "backup", f"{HOST}:{target.ports[1]}", tmp_path / "backup", code=1)
+    assert ("no replica serves as master" if field == "client" else "another cell") in said
+    assert not (tmp_path / "backup").exists()

@@ -76,7 +76,9 @@ def fetch(taken: Taken, directory: OsDirectory, limit: float | None = None) -> H
             if response.length:
                 raise CommandFailed(f"{taken.replica} closed the connection before the end: try again")
         copy.sync()
-        handle = check_snapshot(copy, cell_of(copy))
+        if cell_of(copy) != taken.cell_id:
+            raise CommandFailed(f"another cell answers here at {taken.admin}, the admin address of {taken.replica}")
+        handle = check_snapshot(copy, taken.cell_id)
     except HTTPException as error:
         raise CommandFailed(f"{taken.admin}: {error!r}") from None
     except (ConnectionError, TimeoutError) as error:

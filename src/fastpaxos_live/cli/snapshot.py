@@ -2,14 +2,13 @@
 
 import json
 import time
-from collections.abc import Sequence
 from typing import Annotated, NamedTuple
 
 import redis
 import typer
 
 from ..server.config import Address, parse_address
-from .asking import Asker, Info, Member, find_master, members_of
+from .asking import Asker, Info, members_of
 from .failure import CommandFailed
 
 POLL_S = 0.1
@@ -24,6 +23,7 @@ class Taken(NamedTuple):
     admin: Address
     instance: int  # the last one in it
     seconds: int
+    cell_id: int
 
 
 def snapshot(
@@ -46,8 +46,7 @@ def take(address: Address) -> Taken:
     asker = Asker()
     try:
         info = _ask(asker, address)
-        members = members_of(info)
-        master = _master(asker, members)
+        master = _master(asker, info)
         wanted, patient_until = master["instance_committed"], time.monotonic() + PATIENCE_S
         while info["instance_applied"] < wanted:
             if time.monotonic() > patient_until:
@@ -62,24 +61,26 @@ def take(address: Address) -> Taken:
                 break  # otherwise it may have been started again meanwhile
         else:
             raise CommandFailed(f"{info['replica']} could not take a snapshot; its log says why")
-        admin = next(member.admin for member in members if member.name == info["replica"])
+        admin = next(member.admin for member in members_of(info) if member.name == info["replica"])
         return Taken(
-            str(info["replica"]), parse_address(admin), info["snapshot_instance"], info["rdb_last_bgsave_time_sec"])
+            str(info["replica"]), parse_address(admin), info["snapshot_instance"], info["rdb_last_bgsave_time_sec"],
+            int(info["cell_id"], 16))
     except redis.RedisError as error:
         raise CommandFailed(f"{address}: {error}") from None
     finally:
         asker.close()
 
 
-def _master(asker: Asker, members: Sequence[Member]) -> Info:
+def _master(asker: Asker, info: Info) -> Info:
     # Returns INFO of the master. While it holds its lease, no other one has acknowledged later writes.
     patient_until = time.monotonic() + PATIENCE_S
     while True:
-        master = find_master([each for each in asker.ask_all(members) if each])
+        master = asker.ask_master(info)
         if master is not None and master["lease_held"]:
             return master
         if time.monotonic() > patient_until:
-            raise CommandFailed("no replica serves as master, so the snapshot might lack acknowledged writes")
+            raise CommandFailed(
+                "no replica serves as master at the cell's addresses, so the snapshot might lack acknowledged writes")
         time.sleep(POLL_S)
 
 
