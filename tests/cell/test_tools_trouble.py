@@ -4,6 +4,7 @@ import errno
 import io
 import json
 import os
+import re
 import signal
 import subprocess
 import time
@@ -15,11 +16,13 @@ from unittest.mock import Mock
 
 import pytest
 import redis
+from bench.systems.disks import SNAPSHOTS, Call, Fault
+from tests.cell.test_disk_full import full_cell, no_new_logs, write_until_refused
 from tests.cell.test_tools import Capture, asked
 from tests.differential.witness import redis_server
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.entries import Format, lines_of
+from fastpaxos_live.cli.entries import Format, lines_of, parse_line
 from fastpaxos_live.cli.files import unwinding
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES
 from fastpaxos_live.disk.snapshots import Entry
@@ -352,3 +355,25 @@ def test_no_backup_of_another_cell(
         said = asked(capsys, "backup", f"{HOST}:{target.ports[1]}", tmp_path / "backup", code=1)
     assert ("no replica serves as master" if field == "client" else "another cell") in said
     assert not (tmp_path / "backup").exists()
+
+
+@pytest.mark.parametrize("lacking", ["log", "snapshot"])
+def test_a_backup_of_a_full_disk(tmp_path: Path, capsys: Capture, lacking: str) -> None:
+    """The error names another way, which leads to each acknowledged write."""
+    backup, keys = tmp_path / "backup", {"key": b"x"}
+    with full_cell(tmp_path, "cython", 1) as (cell, disks):
+        address = f"{HOST}:{cell.ports[1]}"
+        cell.client(1).mset(keys)
+        if lacking == "log":
+            disks.strike(no_new_logs(errno.ENOSPC))
+            write_until_refused(cell.client(1), keys)
+            assert "its disk is full" in asked(capsys, "export", address, code=1)
+            assert "replay" not in asked(capsys, "snapshot", address, code=1)
+        else:
+            disks.strike(Fault(SNAPSHOTS, Call.WRITE, errno.ENOSPC))
+        said = asked(capsys, "backup", address, backup, code=1)
+        assert cell.stop(1) == 0
+    (advice,) = re.findall("`fastpaxos-live (.*?)`", said)
+    asked(capsys, *({"DIR": cell.data(1), "FILE": backup}.get(word, word) for word in advice.split()))
+    found = map(parse_line, asked(capsys, "export", backup).splitlines())
+    assert {entry.key.decode(): entry.value for entry in found} == keys

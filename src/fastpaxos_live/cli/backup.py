@@ -10,13 +10,13 @@ import typer
 
 from ..disk.files import UNFINISHED
 from ..disk.snapshots import BadSnapshot, Handle, cell_of, check_snapshot, keys_in, snapshot_name
-from ..server.config import parse_address
+from ..server.config import Address, parse_address
 from ..server.files import OsDirectory
 from .bar import progress
 from .failure import CommandFailed
 from .files import placed, read
 from .replay import time_text
-from .snapshot import Taken, take
+from .snapshot import NotTaken, Taken, take
 
 PART_BYTES = 1 << 20
 TIMEOUT_S = 30.0
@@ -33,7 +33,7 @@ def backup(
     The file has each write that was acknowledged before the command began. It is read back before the command ends.
     """
     with placed(file) as directory:
-        handle = fetch(take(parse_address(address)), directory, limit)
+        handle = fetch(take_for_copy(parse_address(address)), directory, limit)
     with read(file) as copy:
         keys = keys_in(copy, handle)
     said = {
@@ -45,6 +45,16 @@ def backup(
     else:
         print(f"{file}: {keys} keys, {said['bytes']} bytes, everything up to instance {handle.instance}, at "
               f"{said['time']}")
+
+
+def take_for_copy(address: Address) -> Taken:
+    """Have a replica take a snapshot. Raises CommandFailed, which names the way to a copy without one."""
+    try:
+        return take(address)
+    except NotTaken as error:
+        raise CommandFailed(
+            f"{error}. Ask another replica, or stop this one: `fastpaxos-live replay DIR --until {error.instance} "
+            "--save FILE` writes a backup of its directory to another disk, and `export FILE` prints that") from None
 
 
 def fetch(taken: Taken, directory: OsDirectory, limit: float | None = None) -> Handle:

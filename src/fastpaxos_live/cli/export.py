@@ -11,11 +11,10 @@ from ..disk.files import LACKS
 from ..disk.snapshots import BadSnapshot, cell_of, entries_in, snapshot_name
 from ..server.config import ConfigError, parse_address
 from ..server.files import OsDirectory
-from .backup import fetch
+from .backup import fetch, take_for_copy
 from .entries import Format, lines_of
 from .failure import CommandFailed
 from .files import read, unwinding
-from .snapshot import take
 
 
 def export(
@@ -38,7 +37,7 @@ def export(
         directory = OsDirectory(Path(name))
         directory.enter(make=False)
         try:
-            handle = fetch(take(address), directory)
+            handle = fetch(take_for_copy(address), directory)
         except (BadSnapshot, OSError) as error:
             lacks = isinstance(error, OSError) and error.errno in LACKS
             place = f"{tempfile.gettempdir()} (TMPDIR can name another place)" if lacks else source

@@ -26,6 +26,15 @@ class Taken(NamedTuple):
     cell_id: int
 
 
+class NotTaken(CommandFailed):
+    """A replica that has all values up to `instance` could not write a snapshot."""
+
+    def __init__(self, info: Info, instance: int) -> None:
+        why = "its disk is full" if info["disk_full"] else "its log says why, such as no room on its disk"
+        super().__init__(f"{info['replica']} could not take a snapshot: {why}")
+        self.instance = instance
+
+
 def snapshot(
     address: Annotated[str, typer.Argument(metavar="HOST:PORT", help="A replica's client address.")],
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
@@ -60,7 +69,7 @@ def take(address: Address) -> Taken:
             if info["rdb_last_bgsave_status"] == "ok" and info["snapshot_instance"] >= wanted:
                 break  # otherwise it may have been started again meanwhile
         else:
-            raise CommandFailed(f"{info['replica']} could not take a snapshot; its log says why")
+            raise NotTaken(info, wanted)
         admin = next(member.admin for member in members_of(info) if member.name == info["replica"])
         return Taken(
             str(info["replica"]), parse_address(admin), info["snapshot_instance"], info["rdb_last_bgsave_time_sec"],
