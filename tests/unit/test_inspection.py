@@ -30,7 +30,7 @@ class Growing:
         self.reads = 0
 
     def pread(self, size: int, offset: int) -> bytes:
-        self.reads += 1
+        self.reads += size > 1  # single bytes only show where the file ends
         data = encode_header(HEADER) + b"".join(self.groups[: 1 if self.reads <= 2 else 2])
         return data.ljust(SEGMENT_HEADER_BYTES + HEADER.segment_bytes, b"\0")[offset : offset + size]
 
@@ -41,6 +41,24 @@ class Growing:
 def test_a_group_that_is_written_meanwhile_is_no_damage() -> None:
     parts = list(log_groups(Growing()))
     assert [part.get("what") for part in parts] == [None, None, "written meanwhile"]
+
+
+def parts_of(data: bytes) -> list[dict[str, Any]]:
+    file: Any = SimpleNamespace(pread=lambda size, offset: data[offset : offset + size])
+    return list(log_groups(file))[1:]
+
+
+def test_a_file_that_is_cut_short_does_not_look_unused() -> None:
+    first, second = Growing().groups
+    for kept in (first, first + second[:-10], first + bytes(1000)):
+        parts = parts_of(encode_header(HEADER) + kept)
+        assert parts[-1] == {"position": len(kept), "bytes": HEADER.segment_bytes - len(kept), "what": "missing"}
+        assert "next file" not in str(parts)
+
+
+def test_no_group_began_before_the_first_file() -> None:
+    groups = b"??" + b"".join(Growing().groups)[2:]
+    assert parts_of(encode_header(HEADER) + groups.ljust(HEADER.segment_bytes, b"\0"))[0]["what"] == "damaged"
 
 
 def shown(body: bytes, count: int) -> list[str]:

@@ -1,5 +1,6 @@
 """Describes single files of a replica, for people who look for a fault (PML 7)."""
 
+from bisect import bisect_left
 from collections.abc import Iterator
 from itertools import islice
 from typing import Any
@@ -42,7 +43,7 @@ def snapshot_fields(file: Readable) -> Fields:
 
 
 def log_groups(file: Readable) -> Iterator[Fields]:
-    """Yield a log file's header, then each write group with its records, and each part that is damaged.
+    """Yield a log file's header, then each write group with its records, and each part that is damaged or missing.
 
     A group may begin in the file before, or end in the next one. Raises BadSegment, OSError.
     """
@@ -51,7 +52,7 @@ def log_groups(file: Readable) -> Iterator[Fields]:
         "file": header.number, "replica": header.replica, "cell_id": f"{header.cell_id:#018x}",
         "disk_id": f"{header.disk_id:#018x}", "segment_bytes": header.segment_bytes,
     }
-    first, size = header.number * header.segment_bytes, header.segment_bytes
+    first, size = header.number * header.segment_bytes, _size(file, header)
     at, bad = 0, 0  # `bad`: where a part without groups began
     while at < size:
         chunk = file.pread(min(CHUNK_BYTES, size - at), SEGMENT_HEADER_BYTES + at)
@@ -68,17 +69,24 @@ def log_groups(file: Readable) -> Iterator[Fields]:
                 bad = at + inside
             if inside + group.length > len(chunk):
                 break
-            yield _group(chunk[inside : inside + group.length], header.cell_id)
+            yield _group(chunk[inside : inside + group.length], header)
             inside += group.length
             bad = at + inside
         if inside == 0 and group is not None:  # larger than a chunk, or it ends in the next file
             data = file.pread(min(group.length, size - at), SEGMENT_HEADER_BYTES + at)
-            yield _group(data, header.cell_id)
+            yield _group(data, header)
             inside = group.length
             bad = at + inside
         at += inside
     if bad < size:
         yield _between(file, header, bad, size)
+    if size < header.segment_bytes:
+        yield {"position": first + size, "bytes": header.segment_bytes - size, "what": "missing"}
+
+
+def _size(file: Readable, header: SegmentHeader) -> int:
+    # Returns how many bytes of the log the file has.
+    return bisect_left(range(header.segment_bytes), True, key=lambda at: not file.pread(1, SEGMENT_HEADER_BYTES + at))
 
 
 def _between(file: Readable, header: SegmentHeader, start: int, end: int) -> Fields:
@@ -87,7 +95,7 @@ def _between(file: Readable, header: SegmentHeader, start: int, end: int) -> Fie
     position = header.number * header.segment_bytes + start
     if not any(map(any, parts)):
         what = "unused"
-    elif not start:
+    elif not start and header.number:
         what = "the end of a group that began in the file before"
     else:  # the replica may run
         group = group_header(file.pread(HEADER_BYTES, SEGMENT_HEADER_BYTES + start), 0, header.cell_id)
@@ -95,7 +103,8 @@ def _between(file: Readable, header: SegmentHeader, start: int, end: int) -> Fie
     return {"position": position, "bytes": end - start, "what": what}
 
 
-def _group(data: bytes, cell_id: int) -> Fields:
+def _group(data: bytes, header: SegmentHeader) -> Fields:
+    cell_id = header.cell_id
     group = group_header(data, 0, cell_id)
     assert group is not None
     records: list[Fields] = []
@@ -104,7 +113,8 @@ def _group(data: bytes, cell_id: int) -> Fields:
         while at < HEADER_BYTES + group.frames:
             length = frame_length(cell_id, data, at)
             if not length or at + length > len(data):
-                records.append({"what": "the rest is in the next file"})
+                is_cut = (group.position + len(data)) % header.segment_bytes
+                records.append({"what": "the rest is missing" if is_cut else "the rest is in the next file"})
                 break
             records.append(_record(data, at, length, cell_id))
             at += length
