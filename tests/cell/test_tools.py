@@ -57,6 +57,8 @@ def test_a_backup_has_each_write_before_it(left: tuple[Cell, Path], capsys: Capt
     (binary,) = (each for each in found if "key" not in each)
     assert binary["key_base64"] == "/w==" and binary["value_base64"] == "/g==" and binary["expires_ms"] > 1 << 40
     assert json.loads(asked(capsys, "inspect", "snapshot", backup, "--json"))["keys"] == 1001
+    assert asked(capsys, "export", backup, "--json") == asked(capsys, "export", backup)
+    asked(capsys, "export", backup, "--json", "--format", "resp", code=2)
 
 
 def test_a_damaged_backup_is_refused(left: tuple[Cell, Path], capsys: Capture, tmp_path: Path) -> None:

@@ -24,8 +24,11 @@ def export(
     format: Annotated[
         Format, typer.Option(help="json: an object a line; resp: requests that `redis-cli --pipe` takes.")
     ] = Format.JSON,
+    as_json: Annotated[bool, typer.Option("--json", help="The same as --format json.")] = False,
 ) -> None:
     """Print all keys with their values and deadlines, as they were at one instant."""
+    if as_json and format != Format.JSON:
+        raise typer.BadParameter(f"choose one of --json and --format {format}")
     if Path(source).exists():
         write(Path(source), format)
         return
