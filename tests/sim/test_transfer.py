@@ -354,7 +354,7 @@ def test_parts_stay_while_the_log_may_need_them_and_has_room(
     part = snapshot_name(7) + ARRIVING
     disk.put(part, bytes(sources[1].files[snapshot_name(7)].data[:SNAPSHOT_PART_BYTES]))
     face: Any = SimpleNamespace(lacks=lambda: lacks, delivered=lambda: delivered, send_part=lambda *_: True)
-    for name in ("CHECK_S", "ANSWER_S", "PIN_S", "FULL_S"):
+    for name in ("CHECK_S", "ANSWER_S", "FULL_S"):
         monkeypatch.setattr(transfers, name, 0.01)
 
     async def parts() -> list[bool]:

@@ -36,6 +36,8 @@ class Begins(Protocol):
 class Needs(Protocol):
     """The part of a running replica that a new beginning depends on."""
 
+    def delivered(self) -> int: ...
+
     def needs_from(self, instance: int) -> int: ...
 
 
@@ -64,6 +66,11 @@ def next_begin(
         return None
     handle = read_handle(directory, cell_id, known[-1])
     return handle if handle.time_ms <= since_ms else None
+
+
+def log_end(replica: Needs) -> int:
+    """Return the position in the log up to which all values are applied and durable."""
+    return replica.needs_from(replica.delivered())
 
 
 def beginning_after(replica: Needs, handle: Handle) -> Beginning:

@@ -15,6 +15,7 @@ from contextlib import suppress
 import structlog
 
 from .._api import Face
+from ..disk.beginning import log_end
 from ..disk.files import OBSOLETE, Directory
 from .pace import Pace
 
@@ -80,10 +81,10 @@ def _truncate(path: str, size: int) -> bool:
 
 async def free_gently(directory: Directory, face: Face, run: Callable[..., Awaitable[bool]]) -> None:
     """Free retired files until none are left, while the log of `face` goes on. `run` works in a thread."""
-    pace, position = Pace(), face.needs_from(face.delivered())
+    pace, position = Pace(), log_end(face)
     try:
         while True:
-            began, before, position = time.monotonic(), position, face.needs_from(face.delivered())
+            began, before, position = time.monotonic(), position, log_end(face)
             if not await run(free, directory, max(STEP_BYTES, FASTER * (position - before))):
                 return
             await asyncio.sleep(pace.rest_s(time.monotonic() - began, face.delivered()))

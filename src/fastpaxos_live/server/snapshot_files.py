@@ -13,7 +13,7 @@ from typing import TypeVar
 import structlog
 
 from .._api import Face
-from ..disk.beginning import TIME_MAX, beginning_after, next_begin
+from ..disk.beginning import TIME_MAX, beginning_after, log_end, next_begin
 from ..disk.datadir import DataDir
 from ..disk.retention import NOTHING, Mark, Retention, past_begins, readable, retained
 from ..disk.snapshots import KEPT, BadSnapshot, Handle, SnapshotWriter, drop_snapshots
@@ -64,10 +64,7 @@ class SnapshotFiles:
     def haste(self) -> int:
         """Return the least haste of the snapshot under way, by the growth of the log."""
         assert self._writer is not None
-        return haste_for_log(self._log_end() - self._began_at, self._writer.size)
-
-    def _log_end(self) -> int:
-        return self._face.needs_from(self._face.delivered())
+        return haste_for_log(log_end(self._face) - self._began_at, self._writer.size)
 
     def abandon(self) -> None:
         """Give up the snapshot under way, if there is one."""
@@ -86,7 +83,7 @@ class SnapshotFiles:
         Raises OSError, BadSnapshot, and the exceptions of `copy`.
         """
         writer = self._writer = SnapshotWriter(self._data_dir.directory, self._data_dir.meta.cell_id, handle)
-        self._began_at = self._log_end()
+        self._began_at = log_end(self._face)
         try:
             await self.run(writer.begin)
             await copy(writer)
@@ -120,7 +117,7 @@ class SnapshotFiles:
             return set()
         face, meta = self._face, self._data_dir.meta
         known = *await self.run(readable, self._data_dir.directory, meta.cell_id), *newest
-        end = self._log_end()
+        end = log_end(self._face)
         marks = [
             Mark(handle.instance, handle.time_ms, end - face.needs_from(handle.instance))
             for handle in known if meta.begins.instance <= handle.instance <= face.delivered()

@@ -13,17 +13,17 @@ from typing import Any, TypeVar
 import structlog
 
 from .._api import Face
-from ..disk.beginning import beginning_after
+from ..disk.beginning import beginning_after, log_end
 from ..disk.datadir import DataDir, InstallFailed
 from ..disk.snapshots import BadSnapshot, Handle
 from ..disk.transfer import Part, Receiver, read_part
 from ..spec.formats import SNAPSHOT_FETCH, SNAPSHOT_PART
 from .again import AGAIN
 from .edge.interface import EdgeFailed
+from .pins import Pins
 
 CHECK_S = 0.5
 ANSWER_S = 2.0  # after this time another replica is asked
-PIN_S = 60.0  # a snapshot that was asked for is kept for so long, with the log after it
 FULL_S = 10.0  # the next attempt after an error of the disk; if the log lacks room, unneeded parts stay for so long
 PROGRESS_S = 10.0  # between two lines about the progress
 STOP_S = 3.0  # how long the file operation under way may take at a stop
@@ -61,7 +61,7 @@ class Transfers:
         self._asked = self._told = -ANSWER_S  # when another replica was asked, and the progress was logged, last
         self._busy = False  # with a part that came
         self._full = False  # the log lacks room
-        self._pins: dict[int, float] = {}
+        self._pins = Pins()
         self._tasks: set[asyncio.Task[None]] = set()
 
     def start(self) -> None:
@@ -87,8 +87,7 @@ class Transfers:
 
     def pinned(self) -> Collection[int]:
         """Return the snapshots that others are getting."""
-        self._pins = {instance: until for instance, until in self._pins.items() if until > self._loop.time()}
-        return self._pins.keys()
+        return self._pins.held(self._loop.time(), log_end(self._face))
 
     def hear(self, parts: list[tuple[int, int, int, int, int, bytes]]) -> None:
         """Take what `_api.Face.drain_parts` returned."""
@@ -110,7 +109,7 @@ class Transfers:
         except (OSError, RuntimeError):
             return  # it asks again
         if part.instance:
-            self._pins[part.instance] = self._loop.time() + PIN_S
+            self._pins.renew(self._loop.time(), log_end(self._face), part.instance, part.size)
         self._face.send_part(peer, SNAPSHOT_PART, *part)
         self._sent()
 
