@@ -1,7 +1,6 @@
 """Disks that fail on command, while their replicas run: a preloaded library strikes the calls that a fault names.
 
-No fault makes a disk forget data that it synced. After a crash, such a disk has an earlier state of its files: tests
-put back a copy of them, and the simulator also loses parts.
+A disk that only pretends to sync lacks those writes after a loss of power. Here it lacks them at once (`Fault.lost`).
 """
 
 import mmap
@@ -13,7 +12,7 @@ from typing import NamedTuple
 
 SOURCE = Path(__file__).with_name("faulty_disk.c")
 PLACES = 64
-FAULT = struct.Struct("=5I44s")  # the library's `struct fault`
+FAULT = struct.Struct("=6I40s")  # the library's `struct fault`
 FOREVER_MS = (1 << 32) - 1  # until the fault is over
 
 NEW_LOGS = "log.*.new"  # log files in preparation
@@ -40,6 +39,7 @@ class Fault(NamedTuple):
     error: int = 0  # their errno; 0: they succeed
     delay_ms: int = 0  # how much longer they take
     bytes_max: int = 0  # the most that one of them writes; 0: no limit
+    lost: bool = False  # writes and syncs report success, and do nothing
 
 
 HANGS = Fault("*", Call.SYNC, delay_ms=FOREVER_MS)
@@ -72,12 +72,12 @@ class Disks:
             files = fault.files.encode()
             FAULT.pack_into(
                 self._controls[i].cast("B"), self._place(i),
-                fault.calls, fault.error, fault.delay_ms, fault.bytes_max, 0, files)
+                fault.calls, fault.error, fault.delay_ms, fault.bytes_max, fault.lost, 0, files)
             self._controls[i][0] = self._numbers[i]  # last: the library reads the fault from now on
 
     def struck(self, i: int) -> int:
         """Return how many calls of replica i its last fault has struck."""
-        calls: int = FAULT.unpack_from(self._controls[i].cast("B"), self._place(i))[4]
+        calls: int = FAULT.unpack_from(self._controls[i].cast("B"), self._place(i))[5]
         return calls
 
     def release(self, *ids: int) -> None:

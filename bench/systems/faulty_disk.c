@@ -24,8 +24,9 @@ struct fault {
     uint32_t error;     /* errno of these calls; 0: they succeed */
     uint32_t delay_ms;  /* how much longer they take, if the fault lasts */
     uint32_t bytes_max; /* the most that one of them writes; 0: no limit */
+    uint32_t lost;      /* writes and syncs report success, and do nothing */
     uint32_t struck;    /* calls so far */
-    char files[44];     /* pattern that the names of their files match */
+    char files[40];     /* pattern that the names of their files match */
 };
 
 static struct control {
@@ -63,20 +64,22 @@ static int concerns(const struct fault *fault, uint32_t call, int fd)
     return fnmatch(fault->files, strrchr(path, '/') ? strrchr(path, '/') + 1 : path, 0) == 0;
 }
 
-/* Return whether this call fails, with errno, after its delay. It may write at most `size` bytes, which can shrink. */
-static int fails(uint32_t call, int fd, size_t *size)
+enum fate { DONE, FAILS, LOST };
+
+/* Return the fate of this call, with errno, after its delay. It may write at most `size` bytes, which can shrink. */
+static enum fate fate_of(uint32_t call, int fd, size_t *size)
 {
     uint32_t number = in_force();
     struct fault *fault = &control->faults[number % PLACES];
     if (!number || !concerns(fault, call, fd))
-        return 0;
+        return DONE;
     __atomic_add_fetch(&fault->struck, 1, __ATOMIC_RELAXED);
     for (uint32_t ms = 0; ms < fault->delay_ms && in_force() == number; ms++)
         usleep(1000);
     if (size && fault->bytes_max && *size > fault->bytes_max)
         *size = fault->bytes_max;
     errno = fault->error;
-    return fault->error != 0;
+    return fault->error ? FAILS : fault->lost ? LOST : DONE;
 }
 
 int openat(int directory, const char *name, int flags, ...)
@@ -86,7 +89,7 @@ int openat(int directory, const char *name, int flags, ...)
     mode_t mode = va_arg(rest, mode_t);
     va_end(rest);
     int fd = NEXT(openat)(directory, name, flags, mode);
-    if (fd < 0 || !fails(OPEN, fd, NULL))
+    if (fd < 0 || fate_of(OPEN, fd, NULL) != FAILS)
         return fd;
     int error = errno;
     close(fd);
@@ -96,22 +99,25 @@ int openat(int directory, const char *name, int flags, ...)
 
 ssize_t pread(int fd, void *data, size_t size, off_t offset)
 {
-    return fails(READ, fd, NULL) ? -1 : NEXT(pread)(fd, data, size, offset);
+    return fate_of(READ, fd, NULL) == FAILS ? -1 : NEXT(pread)(fd, data, size, offset);
 }
 
 ssize_t pwrite(int fd, const void *data, size_t size, off_t offset)
 {
-    return fails(WRITE, fd, &size) ? -1 : NEXT(pwrite)(fd, data, size, offset);
+    enum fate fate = fate_of(WRITE, fd, &size);
+    return fate == FAILS ? -1 : fate == LOST ? (ssize_t)size : NEXT(pwrite)(fd, data, size, offset);
 }
 
 int fdatasync(int fd)
 {
-    return fails(SYNC, fd, NULL) ? -1 : NEXT(fdatasync)(fd);
+    enum fate fate = fate_of(SYNC, fd, NULL);
+    return fate == FAILS ? -1 : fate == LOST ? 0 : NEXT(fdatasync)(fd);
 }
 
 int fsync(int fd)
 {
-    return fails(SYNC, fd, NULL) ? -1 : NEXT(fsync)(fd);
+    enum fate fate = fate_of(SYNC, fd, NULL);
+    return fate == FAILS ? -1 : fate == LOST ? 0 : NEXT(fsync)(fd);
 }
 
 /* Modules built with large file support call these names. */

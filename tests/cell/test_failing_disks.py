@@ -5,6 +5,7 @@ import os
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from pathlib import Path
 
 import pytest
 import redis
@@ -86,6 +87,36 @@ def test_a_snapshot_that_fails_is_given_up(cell: Cell, disks: Disks, error: int,
     disks.release()
     assert [save(cell, i) for i in cell.ids] == ["ok"] * 3
     check(cell, said)
+
+
+def test_a_snapshot_whose_syncs_are_lost_replaces_nothing(cell: Cell, disks: Disks) -> None:
+    write(cell)
+    before = sorted(cell.data(1).glob(SNAPSHOTS))
+    disks.strike(Fault(SNAPSHOTS, Call.WRITE | Call.SYNC, lost=True), 1)
+    assert save(cell, 1) == "err"
+    assert sorted(cell.data(1).glob(SNAPSHOTS)) == before
+
+
+def test_a_replica_whose_syncs_were_lost_learns_everything_again(tmp_path: Path) -> None:
+    disks = Disks(tmp_path)
+    with Cell(tmp_path / "cell", env=disks.env) as cell:
+        write(cell, 5)
+        master = cell.master()
+        disks.strike(Fault(LOGS, Call.WRITE | Call.SYNC, lost=True), master)
+        said = write(cell, 5)
+        cell.wait_equal()
+        cell.kill(master)
+        assert not any(said["k4"] in path.read_bytes() for path in cell.data(master).glob(LOGS))
+        disks.release()
+        cell.start(master)
+
+        def counts_anew() -> bool:
+            cell.revive()
+            return "lost state" in cell.log(master).read_text() and bool(cell.info(master)["voting"])
+
+        wait_until(counts_anew, "a replica that has noticed its loss, and votes again")
+        cell.wait_equal()
+        check(cell, said)
 
 
 def test_a_snapshot_that_an_operator_wants_is_tried_again(cell: Cell, disks: Disks) -> None:
