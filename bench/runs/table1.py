@@ -1,11 +1,13 @@
 """`python -m bench table1`: the paper's table 1 on both cores, compared with its figures of 2006."""
 
 import tempfile
+import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
+from statistics import harmonic_mean
 from typing import Any
 
 from rich import box
@@ -20,7 +22,7 @@ from ..load.redis_benchmark import Shape
 from ..report import machine, paper, results
 from ..report.results import Row
 from ..systems.contestants import SHIPPED
-from ..systems.snapshots import ONLY_ASKED, Snapshots, settle
+from ..systems.snapshots import ONLY_ASKED, Snapshots, settle, whole
 from .against import HOW, interval
 
 CORES = {"compiled": "cython", "reference": "python"}
@@ -56,7 +58,7 @@ def run(settings: Settings, console: Console) -> dict[str, Any]:
     results.BUILD.mkdir(exist_ok=True)
     with_snapshots = sum(line.snapshot_ratio is not None for line in settings.lines)
     total = len(settings.replicas) * len(CORES) * (1 + len(settings.lines) * (settings.rounds + 1))
-    total += len(settings.replicas) * with_snapshots * 4 * SNAPSHOTS * settings.rounds
+    total += len(settings.replicas) * with_snapshots * (4 * SNAPSHOTS * settings.rounds + 1)
     rows: list[Row] = []
     with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as name:
         directory = Path(name)
@@ -75,6 +77,7 @@ def run(settings: Settings, console: Console) -> dict[str, Any]:
         "latency_of_the_paper": paper.NO_LATENCY,
         "snapshots": f"median over {2 * SNAPSHOTS * settings.rounds} pairs of neighbouring windows, each of which "
         "fills a log file; in one of a pair, a replica of the compiled cell writes a snapshot, each in turn; "
+        "a whole one: at the master, once, until it is read back and the files that it replaces are gone; "
         "the other figures are without snapshots",
         "interval": HOW,
         "snapshot_target": SNAPSHOT_TARGET,
@@ -150,10 +153,29 @@ def _measure_snapshots(cell: Cell, writer: writes.Writer, rounds: int, step: Cal
         measure(False)
     ratios = [each / other for each, other in zip(rates[True], rates[False], strict=True)]
     ratio, low, high = interval(ratios, [1.0] * len(ratios))
+    step(f"{writer.shape.clients} x {writer.value_bytes} B, a whole snapshot")
     return {
+        "whole": _measure_whole(cell, lambda: writer.measure(requests)["rps"], rounds),
         "ratio": ratio, "low": low, "high": high, "rps_with": rates[True], "rps_without": rates[False],
         **snapshots.figures(),
     }  # fmt: skip
+
+
+def _measure_whole(cell: Cell, window: Callable[[], float], around: int) -> Figures:
+    """Compare all windows of one snapshot of the master with `around` windows before it, and as many after it.
+
+    This includes the time in which it is read back, and in which the files that it replaces are removed. But it takes
+    so long that the drift of the machine counts, too.
+    """
+    without, began = [window() for _ in range(around)], time.monotonic()
+    with whole(cell, cell.master()) as is_over:
+        during = [window()]
+        while not is_over():
+            during.append(window())
+    seconds = time.monotonic() - began
+    without += [window() for _ in range(around)]
+    usual = harmonic_mean(without)  # all windows have equally many requests
+    return {"ratio": harmonic_mean(during) / usual, "slowest": min(during) / usual, "seconds": seconds}
 
 
 def _row(line: paper.Line, replicas: int, core: str, keys: int, requests: int, runs: list[Figures]) -> Row:
@@ -251,12 +273,14 @@ def _latency(rows: list[Row]) -> Table:
 
 
 def _snapshots(rows: list[Row]) -> Table:
-    table = _table("throughput with snapshots / without", "Paxos", "compiled", "95 %", "snapshots", "share\nof time")
+    columns = ("Paxos", "compiled", "95 %", "a whole\none", "slowest\nwindow", "seconds")
+    table = _table("throughput with snapshots / without", *columns)
     for row in rows:
         if found := row.get("snapshots"):
             table.add_row(
                 *_what(row), f"{row['paper_snapshot_ratio']:.2f}", f"{found['ratio']:.3f}",
-                f"{found['low']:.3f} to {found['high']:.3f}", f"{found['snapshots']}", f"{found['snapshot_share']:.0%}",
+                f"{found['low']:.3f} to {found['high']:.3f}", f"{found['whole']['ratio']:.2f}",
+                f"{found['whole']['slowest']:.2f}", f"{found['whole']['seconds']:.0f}",
             )  # fmt: skip
     return table
 

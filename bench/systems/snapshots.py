@@ -3,7 +3,7 @@
 import re
 import statistics
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -21,7 +21,7 @@ POLL_S = 0.2  # for its end: looking more often takes time from the clients, in 
 ENDED = re.compile(
     r"event='snapshot taken' .*size=(\d+) seconds=([\d.]+) longest_step_ms=([\d.]+)|event='no snapshot was taken'"
 )
-SETTLE_S = 0.5  # after a snapshot, until the removal of the files that it replaces has begun
+SETTLE_S = 0.3  # after a snapshot, until the removal of the files that it replaces has begun
 ONLY_ASKED = {"snapshot_log_bytes": 0}  # a limit of cells that take snapshots only for BGSAVE
 
 
@@ -83,7 +83,30 @@ def taken_by_all(cell: Cell) -> list[Snapshot]:
 def settle(cell: Cell) -> None:
     """Wait until the files are gone that snapshots have replaced, so that no window without snapshots pays for them."""
     time.sleep(SETTLE_S)
-    wait_until(lambda: not any(any(cell.data(i).glob(f"*{OBSOLETE}")) for i in cell.ids), "removed files", LIMIT_S)
+
+    def are_gone() -> bool:
+        time.sleep(POLL_S)
+        cell.check_alive()
+        return not any(any(cell.data(i).glob(f"*{OBSOLETE}")) for i in cell.running())
+
+    wait_until(are_gone, "the removal of old files", LIMIT_S)
+
+
+@contextmanager
+def whole(cell: Cell, i: int) -> Iterator[Callable[[], bool]]:
+    """Have replica i take a snapshot; yield the question whether it is over, and the files that it replaces are gone.
+
+    Raises LoadError if it was given up.
+    """
+
+    def work() -> None:
+        taken(cell, i)
+        settle(cell)
+
+    with _threads(1) as pool:
+        working = pool.submit(work)
+        yield working.done
+        working.result()
 
 
 def _size(path: Path) -> int:

@@ -59,6 +59,7 @@ def test_table1(tmp_path: Path) -> None:
     for row in (row["snapshots"] for row in rows if "snapshots" in row):
         assert 0 < row["low"] <= row["ratio"] <= row["high"]
         assert (len(row["rps_with"]), len(row["rps_without"])) == (6, 6)
+        assert 0 < row["whole"]["slowest"] <= row["whole"]["ratio"]
         assert row["snapshots"] + row["snapshots_given_up"] >= 3
     assert "prints no latencies" in result["settings"]["latency_of_the_paper"]
 
