@@ -4,11 +4,11 @@ import asyncio
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, cast
 
 import pytest
 
-from fastpaxos_live.server import removals
+from fastpaxos_live.server import removals, snapshot_files
 from fastpaxos_live.server.files import OsDirectory
 from fastpaxos_live.server.removals import STEP_BYTES, free, free_gently, retire
 
@@ -68,3 +68,20 @@ def test_with_little_room_files_go_at_once(directory: OsDirectory, monkeypatch: 
     retire(directory, "a")
     assert not free(directory, STEP_BYTES)
     assert directory.names() == ["b"]
+
+
+def test_no_snapshot_goes_if_retired_files_make_room(directory: OsDirectory, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(snapshot_files, "ROOM_S", 0)
+    retire(directory, "a")
+    data_dir: Any = SimpleNamespace(directory=directory, meta=None, keep_newest=lambda: directory.unlink("b"))
+    face: Any = SimpleNamespace(delivered=lambda: 0, needs_from=lambda _: 0)
+
+    async def make_room() -> None:
+        files = snapshot_files.SnapshotFiles(asyncio.get_running_loop(), face, data_dir, cast(Any, None), tuple)
+        await files.make_room(lambda: len(directory.names()) > 1)
+        assert directory.names() == ["b"]
+        await files.make_room(lambda: True)
+        assert directory.names() == []
+        files.close()
+
+    asyncio.run(make_room())

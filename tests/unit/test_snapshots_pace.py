@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, cast
 
 import pytest
 from tests.hand import Cell
@@ -21,6 +21,7 @@ from fastpaxos_live.server.pace import (
     haste_for_memory,
 )
 from fastpaxos_live.server.saving import Saving
+from fastpaxos_live.server.snapshot_files import SnapshotFiles
 from fastpaxos_live.server.snapshots import RETRY_S, Snapshots
 from fastpaxos_live.sim.cell.disk import Disk
 from fastpaxos_live.spec.limits import SNAPSHOT_KEPT_BYTES_MAX
@@ -34,6 +35,7 @@ CELL = 7
     (1000, 0.001, 1, 1 / 80),
     (1000, 0.001, HASTE_MAX, 0.16),
     (100, 0.02, 1, 0.2),  # on a slow disk it must end, too
+    (100, 0.02, HASTE_MAX, 0.5),
 ])  # fmt: skip
 def test_the_share_of_the_disk_depends_on_the_log(values_per_s: int, step_s: float, haste: int, share: float) -> None:
     pace, now, steps = Pace(), 0.0, 5000
@@ -74,6 +76,31 @@ def test_a_replica_shows_the_memory_that_its_snapshot_holds(core: str) -> None:
         assert cell.ask(1, b"DEL %d" % key) == b":1\r\n"
     replica.end_snapshot()
     assert replica.status()["snapshot_kept_percent"] == 0
+
+
+@pytest.mark.parametrize(("kept_percent", "haste"), [(0, 1), (70, HASTE_MAX)])
+def test_a_snapshot_rests_with_that_haste(monkeypatch: pytest.MonkeyPatch, kept_percent: int, haste: int) -> None:
+    cell, rests = Cell("python", 1).start(), []
+    replica = cell.replicas[cell.master()]
+    assert cell.ask(1, b"SET key value") == b"+OK\r\n"
+    status = replica.status() | {"snapshot_kept_percent": kept_percent}
+    monkeypatch.setattr(type(replica), "status", lambda _: status)
+    monkeypatch.setattr(type(replica), "keeps", lambda *_: True)
+    monkeypatch.setattr(Pace, "rest_s", lambda _, step_s, applied, haste=1: haste)
+    data_dir: Any = SimpleNamespace(alone=True, directory=Disk("r1"), meta=SimpleNamespace(replica_id=0, cell_id=CELL))
+
+    async def sleep(seconds: float) -> None:
+        rests.append(seconds)
+
+    async def take() -> None:
+        loop = asyncio.get_running_loop()
+        files = SnapshotFiles(loop, replica, data_dir, cast(Any, None), tuple)
+        await Snapshots(loop, replica, data_dir, files, 0, 1, Saving())._take()
+        files.close()
+
+    monkeypatch.setattr(asyncio, "sleep", sleep)
+    asyncio.run(take())
+    assert max(rests) == haste
 
 
 def snapshots_of(

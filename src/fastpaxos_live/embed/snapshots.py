@@ -164,6 +164,7 @@ class Saver:
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait([self._task])
+        await self._files.settle()
         self._files.close()
 
     async def _run(self) -> None:
@@ -171,7 +172,7 @@ class Saver:
             await self._woken.wait()
             self._woken.clear()
             if self._full:
-                await self._files.shorten(1)
+                await self._files.make_room(lambda: self._full)
             while (report := self._reports.first()) is not None:
                 error = await self._save(report)
                 for done in self._reports.end():

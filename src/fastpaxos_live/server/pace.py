@@ -7,7 +7,7 @@ PAUSE = 79  # times as long as a step: the longest rest after it, ...
 REST_S_MAX = 0.08  # ... up to this time, since a slow disk or a busy processor delays the work enough
 EARNED = 8  # times as long as a step: the rest that each value earns
 EARNED_S_MAX = 0.5  # the work goes on at full speed once no value was applied for this time
-HASTE_MAX = 15  # times less than usual a snapshot rests in haste: then it takes a sixth of the disk's time, or more
+HASTE_MAX = 15  # times less than usual a snapshot rests in haste: then it takes a sixth to half of the disk's time
 GROWN_BYTES = 1 << 30  # while a snapshot is written, the log may grow by this much, ...
 GROWN = 4  # ... and by this many times the size of its file. Beyond that the snapshot rests as little as it can
 KEPT_PERCENT = 33  # of the memory for changed entries: the haste grows from here, and is full at twice as much
@@ -36,10 +36,10 @@ class Pace:
     def rest_s(self, step_s: float, applied: int, haste: int = 1) -> float:
         """Return how long to rest after a step that took `step_s`, by when the log had `applied` this instance.
 
-        In `haste` the work rests that many times less.
+        In `haste` the work rests that many times less, but still leaves half of the time to the log.
         """
         self._earned_s = min(self._earned_s + (applied - self._applied) * EARNED * step_s, EARNED_S_MAX)
         self._applied = applied
-        rest_s = min(min(PAUSE * step_s, REST_S_MAX) / haste, self._earned_s)
+        rest_s = min(max(step_s, min(PAUSE * step_s, REST_S_MAX) / haste), self._earned_s)
         self._earned_s -= rest_s
         return rest_s

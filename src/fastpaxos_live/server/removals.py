@@ -37,10 +37,12 @@ def retire(directory: Directory, name: str) -> None:
     directory.unlink(name)
 
 
-def free_all(directory: Directory) -> None:
-    """Remove all retired files at once. Raises OSError."""
-    for name in _retired(directory):
+def free_all(directory: Directory) -> bool:
+    """Remove all retired files at once; return whether there were any. Raises OSError."""
+    names = _retired(directory)
+    for name in names:
         directory.unlink(name)
+    return bool(names)
 
 
 def free(directory: Directory, size: int) -> bool:

@@ -8,6 +8,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from typing import TypeVar
 
 import structlog
@@ -22,6 +23,7 @@ from .pace import Pace, haste_for_log
 from .removals import free_all, free_gently, retire
 
 WAIT_S = 0.05  # until the log on the disk leads to the snapshot
+ROOM_S = 1.5  # until the log has noticed that there is room again
 
 T = TypeVar("T")
 
@@ -71,10 +73,14 @@ class SnapshotFiles:
         if self._writer is not None:
             self._writer.abandoned = True
 
+    async def settle(self) -> None:
+        """Leave retired files to the next start, and wait for the file operation under way."""
+        self._stop_freeing()
+        await self.run(lambda: None)
+
     def close(self) -> None:
         """Accept no more work."""
-        if self._freeing is not None:
-            self._freeing.cancel()
+        self._stop_freeing()
         self._thread.shutdown(wait=False, cancel_futures=True)
 
     async def save(self, handle: Handle, copy: Callable[[SnapshotWriter], Awaitable[None]]) -> None:
@@ -92,6 +98,9 @@ class SnapshotFiles:
             while await self.work(self.haste(), writer.read_back):  # the log still grows meanwhile
                 pass
             await self.run(writer.finish, {*self._pinned(), *await self._retained(handle)}, self._retire)
+        except OSError:
+            self.abandon()  # so its file goes at once: the log may need the room
+            raise
         finally:
             self.size = writer.size
             self._writer = None
@@ -101,10 +110,12 @@ class SnapshotFiles:
     def _retire(self, name: str) -> None:
         retire(self._data_dir.directory, name)
 
-    def _free(self) -> None:
-        # Begins anew, since the task under way may have just found nothing left.
+    def _stop_freeing(self) -> None:
         if self._freeing is not None:
             self._freeing.cancel()
+
+    def _free(self) -> None:
+        self._stop_freeing()  # the task under way may have just found nothing left
         self._freeing = self._loop.create_task(free_gently(self._data_dir.directory, self._face, self.run))
 
     def _leads_to(self, instance: int) -> bool:
@@ -131,14 +142,20 @@ class SnapshotFiles:
         await self.run(drop_snapshots, self._data_dir.directory, KEPT, kept, self._retire)
         await self.shorten()
 
+    async def make_room(self, is_full: Callable[[], bool]) -> None:
+        """Free retired files at once. If the log still `is_full` then, keep only the newest snapshot."""
+        with suppress(OSError):
+            if await self.run(free_all, self._data_dir.directory):
+                await asyncio.sleep(ROOM_S)
+        if is_full():
+            await self.shorten(1)
+
     async def shorten(self, keep: int = KEPT) -> None:
         """Let the log begin after the oldest snapshot. Without room for the log, `keep` only the newest one."""
         data_dir, face, meta = self._data_dir, self._face, self._data_dir.meta
         try:
-            if keep < KEPT:
-                await self.run(free_all, data_dir.directory)
-                if not await self.run(data_dir.keep_newest):
-                    return
+            if keep < KEPT and not await self.run(data_dir.keep_newest):
+                return
             since = self._since if keep == KEPT else TIME_MAX
             handle = await self.run(next_begin, data_dir.directory, meta.cell_id, meta.begins, keep, since)
             if handle is not None and handle.instance <= face.delivered():

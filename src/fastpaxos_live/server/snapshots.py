@@ -1,8 +1,8 @@
 """Takes snapshots of one replica's store while it serves (PML 5.5).
 
-The loop makes one chunk at a time, and a thread writes them. Both rest in between while clients are served: the loop
-spends at most a tenth of its time on a snapshot, and the disk far less (pace.py). The replicas of a cell begin at
-different lengths of their logs.
+The loop makes one chunk at a time, and a thread writes them. A loop that is busy with clients spends a tenth of its
+time on a snapshot, and a disk that is busy with the log far less; both spend more in haste (pace.py). The replicas of a
+cell begin at different lengths of their logs.
 """
 
 import asyncio
@@ -93,6 +93,9 @@ class Snapshots:
         # Returns where the log ends.
         return self._replica.status()["log_position"]
 
+    def _is_full(self) -> bool:
+        return self._replica.status()["disk_full"]
+
     def _is_due(self) -> bool:
         if self._saving.asked or self._every > 0 and self._position() >= self._due:
             return True
@@ -104,8 +107,8 @@ class Snapshots:
         while True:
             await asyncio.sleep(CHECK_S)
             try:
-                if self._replica.status()["disk_full"]:
-                    await self._files.shorten(1)
+                if self._is_full():
+                    await self._files.make_room(self._is_full)
                 elif interrupted:
                     interrupted = False
                     await self._files.tidy()
@@ -137,7 +140,7 @@ class Snapshots:
 
     async def _take(self) -> int:
         # Returns the snapshot's instance. Raises OSError, BadSnapshot or GivenUp.
-        if self._replica.status()["disk_full"]:
+        if self._is_full():
             raise GivenUp("the log needs the room")
         self._longest_s = 0.0
         begun = self._step(self._replica.begin_snapshot)
