@@ -1,6 +1,8 @@
 """Snapshots of real replicas: taken under load, used after kill -9, and no obstacle to a stop."""
 
 import errno
+import os
+import shutil
 from pathlib import Path
 from threading import Event, Thread
 
@@ -12,7 +14,7 @@ from fastpaxos_live.disk.files import OBSOLETE, UNFINISHED
 from fastpaxos_live.disk.segments import file_name, file_number
 from fastpaxos_live.disk.snapshots import KEPT, snapshot_instance, snapshot_name
 from fastpaxos_live.server.again import AGAIN
-from fastpaxos_live.server.removals import STEP_BYTES
+from fastpaxos_live.server.removals import ROOM_BYTES, STEP_BYTES
 from fastpaxos_live.spec.limits import SLOTS
 from fastpaxos_live.testing import Cell, wait_until
 
@@ -151,11 +153,16 @@ def test_the_past_stays_as_long_as_wanted(tmp_path: Path) -> None:
 
 def test_large_files_that_snapshots_replace_are_removed_also_after_a_kill(tmp_path: Path) -> None:
     with Cell(tmp_path, 1, limits={"segment_bytes": 2 * STEP_BYTES, "snapshot_log_bytes": 0}) as cell:
-        for mark in (b"1", b"2", b"3"):
+        first = os.open(cell.data(1) / file_name(0), os.O_PATH)  # shows the last size, and does not count as open
+        for mark in (b"1", b"2"):
             fill(cell, mark)
             assert cell.client(1).save()
-        wait_until(lambda: not any(cell.data(1).glob("log.0000000[01]*")), "a shorter log")
+        wait_until(lambda: not os.fstat(first).st_nlink, "a shorter log")
+        fill(cell, b"3")
+        assert cell.client(1).save()
         wait_until(lambda: not any(cell.data(1).glob(f"*{OBSOLETE}")), "the end of all removals")
+        assert os.fstat(first).st_size <= STEP_BYTES or shutil.disk_usage(tmp_path).free < ROOM_BYTES
+        os.close(first)
         assert len(snapshots(cell, 1)) == KEPT
         cell.kill(1)
         for name in (file_name(0), snapshot_name(1), snapshot_name(2) + UNFINISHED):

@@ -5,7 +5,9 @@ import os
 import resource
 import stat
 import time
+from glob import glob
 from threading import Thread
+from types import SimpleNamespace
 
 import pytest
 
@@ -392,9 +394,19 @@ def test_settling_syncs_what_a_killed_process_left(storage, tmp_path, monkeypatc
 
 
 
+@pytest.mark.parametrize("doubtful", [0, 100])
+def test_no_file_that_is_removed_stays_open(storage, tmp_path, doubtful):
+    """It would keep its room, also on a full disk."""
+    storage.prepare(1)
+    storage.read(0, 100)
+    storage.settle(SimpleNamespace(position=100, dirty=0), doubtful)
+    storage.drop_before(SEGMENT)
+    opened = [os.path.realpath(path) for path in glob("/proc/self/fd/*")]
+    assert [path for path in opened if str(tmp_path / file_name(0)) in path] == []
+
+
 def test_a_file_that_shrinks_while_it_is_removed_is_no_loss(storage, tmp_path):
     storage.write(0, pattern(SEGMENT + 100))
-    assert storage.read(0, 100) == pattern(100)
     storage.drop_before(SEGMENT, lambda name: os.truncate(tmp_path / name, 0))
     with pytest.raises(BlockingIOError, match="begins later"):
         storage.read(0, 100)

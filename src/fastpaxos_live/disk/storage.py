@@ -16,6 +16,7 @@ Appending (`write`, `sync`) and reading (`read`) may run in two threads, but eac
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from errno import EAGAIN, ENOMEM
+from math import inf
 
 from .files import LACKS, PASSES, UNFINISHED, Directory, File, LostState
 from .recovery import Recovery
@@ -69,11 +70,12 @@ class Storage:
         self.segment_bytes = header.segment_bytes
         self._preparing = preparing or nullcontext()
         self._begun: tuple[File, int] | None = None  # the file under preparation, and how many bytes of it are done
-        self._made: dict[int, File] = {}  # prepared files that are not written to yet, by number
+        self._made: dict[int, File] = {}  # open files that `write` has not used yet, by number
         self._open: dict[int, File] = {}  # files being written, by number
         self._dirty: set[int] = set()  # numbers of files written to since they were synced
         self._failed: OSError | None = None  # the error of the first sync that failed
-        self._reading: tuple[int, File] | None = None  # number and file of the last read
+        # The file of the last read, by number. A read takes it out meanwhile, so `drop_before` never closes it in use.
+        self._reading: dict[int, File] = {}
         self.first = begins // self.segment_bytes  # number of the first file
         self.files = self._check_files()  # number of the next file
         if self.files == self.first:
@@ -120,6 +122,8 @@ class Storage:
     def drop_before(self, position: int, remove: Callable[[str], None] | None = None) -> None:
         """Unlink, or `remove`, the files whose part of the log ends before `position`: the log begins there now."""
         self.first = position // self.segment_bytes  # first: a read that finds no file any more sees why
+        for files in (self._made, self._reading):  # a file keeps its room while it is open
+            _close(files, self.first)
         for name in sorted(self.directory.names()):
             number = file_number(name)
             if number is not None and number < self.first:
@@ -139,7 +143,11 @@ class Storage:
     def _read(self, piece: Piece) -> bytes:
         path = self._path(piece.number)
         try:
-            data = self._file_to_read(piece.number).pread(piece.size, piece.offset)
+            file = self._reading.pop(piece.number, None) or self._file_to_read(piece.number)
+            try:
+                data = file.pread(piece.size, piece.offset)
+            finally:
+                self._reading[piece.number] = file
         except OSError as error:
             if error.errno in PASSES:
                 raise
@@ -155,19 +163,12 @@ class Storage:
         return StorageError(f"lost state: {self._path(number)} {how}")
 
     def _file_to_read(self, number: int) -> File:
-        if self._reading is None or self._reading[0] != number:
-            try:
-                file = self.directory.open(file_name(number))
-            except FileNotFoundError:
-                raise self._lack(number, "is missing") from None
-            self._stop_reading()
-            self._reading = (number, file)
-        return self._reading[1]
-
-    def _stop_reading(self) -> None:
-        if self._reading is not None:
-            self._reading[1].close()
-            self._reading = None
+        try:
+            file = self.directory.open(file_name(number))
+        except FileNotFoundError:
+            raise self._lack(number, "is missing") from None
+        _close(self._reading)
+        return file
 
     def write(self, position: int, data: bytes) -> None:
         """Write all of `data` at `position`; `sync` makes it durable. After NoRoom nothing has been written."""
@@ -254,6 +255,8 @@ class Storage:
                 file.pwrite(file.pread(piece.size, piece.offset), piece.offset)
                 file.sync()
             doubtful += size
+        self._made, self._open = self._made | self._open, {}  # the compiled writer never uses them, nor closes them
+        self._dirty.clear()
         for number in range(self.first, self.files):
             file = self.directory.open(file_name(number))
             try:
@@ -266,7 +269,7 @@ class Storage:
         at, end = piece.offset, piece.offset + piece.size
         while at < end:
             at = _zero(self._file_to_write(piece.number), at, end)
-        self._stop_reading()  # recovery read to the end, and another file will have that number
+        _close(self._reading)  # recovery read to the end, and another file will have that number
         while self.files > piece.number + 1:
             self.directory.unlink(file_name(self.files - 1))
             self.directory.sync()  # one by one: a crash of the machine must not leave a gap
@@ -274,11 +277,17 @@ class Storage:
 
     def close(self) -> None:
         """Close all files without syncing them."""
-        self._stop_reading()
-        for file in (*self._open.values(), *self._made.values()):
-            file.close()
+        for files in (self._reading, self._open, self._made):
+            _close(files)
         if self._begun is not None:
             self._begun[0].close()
+
+
+def _close(files: dict[int, File], before: float = inf) -> None:
+    # Closes the files with a lower number, except for those that another thread takes out first.
+    for number in list(files):
+        if number < before and (file := files.pop(number, None)) is not None:
+            file.close()
 
 
 def _zero(file: File, start: int, end: int) -> int:
