@@ -334,6 +334,7 @@ STATUS: Status = {
     "clients": 1,
     "log_position": 4096,
     "log_begins": 12,
+    "snapshot_kept_percent": 0,
     "disk_full": False,
     "time_ms": WALL_MS,
     "promised": 7,
