@@ -114,7 +114,7 @@ def snapshots_of(
         counts=lambda: {"changes": changes})
     data_dir: Any = SimpleNamespace(
         alone=True, directory=disk or Disk("r1"), meta=SimpleNamespace(replica_id=0, cell_id=CELL))
-    files: Any = SimpleNamespace(abandon=lambda: None, close=lambda: None, size=0)
+    files: Any = SimpleNamespace(abandon=lambda: None, close=lambda: None, shorten=lambda: asyncio.sleep(0), size=0)
     return Snapshots(loop, replica, data_dir, files, 100, 1, saving, period_s)
 
 
@@ -132,6 +132,19 @@ def test_when_the_next_one_begins(position: int, waited_s: int, changes: int, du
     now += waited_s
     assert taker._is_due() == due
     asyncio.run(taker.stop())
+
+
+def test_the_log_that_grows_during_one_counts_for_the_next(monkeypatch: pytest.MonkeyPatch) -> None:
+    taker = snapshots_of(lambda: 1000.0, Saving(), 150, 9)
+
+    async def take() -> int:
+        monkeypatch.setattr(taker, "_position", lambda: 250)
+        return 1
+
+    monkeypatch.setattr(taker, "_take", take)
+    for due in (True, False):
+        asyncio.run(taker._try())
+        assert taker._is_due() == due
 
 
 def test_one_that_fails_is_tried_again_soon() -> None:

@@ -122,11 +122,13 @@ class Snapshots:
     async def _try(self) -> None:
         began, self._late_at = time.monotonic(), self._loop.time() + self._period_s
         self._saving.begin(self._replica.counts()["changes"])
+        since = self._position()  # the snapshot replaces nothing that is logged while it is written
         try:
             instance = await self._take()
         except (OSError, MemoryError, RuntimeError, BadSnapshot, GivenUp) as error:
             self._haste = min(HASTE_MAX, 3 * self._haste)
             self._late_at = min(self._late_at, self._loop.time() + RETRY_S)
+            since = self._position()
             self._saving.end(0)
             log.warning("no snapshot was taken", reason=getattr(error, "strerror", None) or str(error))
         else:
@@ -136,7 +138,7 @@ class Snapshots:
                 "snapshot taken", instance=instance, size=self._files.size, seconds=round(time.monotonic() - began, 3),
                 longest_step_ms=round(self._longest_s * 1000, 3))
             await self._files.shorten()
-        self._due = self._position() + max(self._every, SIZES * self._files.size)
+        self._due = since + max(self._every, SIZES * self._files.size)
 
     async def _take(self) -> int:
         # Returns the snapshot's instance. Raises OSError, BadSnapshot or GivenUp.
