@@ -33,6 +33,7 @@ def fresh_seed() -> int:
 def pytest_runtest_makereport(
     item: pytest.Item, call: pytest.CallInfo[None]
 ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Let a test fail, with FPL_REQUIRE_REDIS, if it would be skipped for lack of Redis's tools."""
     report = yield
     skipped = call.excinfo and isinstance(call.excinfo.value, pytest.skip.Exception)
     if REQUIRED and skipped and "redis-" in str(call.excinfo.value):
