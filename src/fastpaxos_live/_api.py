@@ -278,7 +278,7 @@ class Face(Protocol):
         """Return the frames about snapshots that peers sent, as `send_part` takes them, with their sender."""
 
     def send_part(self, peer: int, type: int, instance: int, offset: int, size: int, part: bytes) -> bool:
-        """Send a SNAPSHOT_FETCH or a SNAPSHOT_PART (`spec/formats.py`); return False if the channel is closed or full.
+        """Send a frame of a type in `spec.formats.OF_DRIVER`; return False if the channel is closed or full.
 
         Raises ValueError for another type, and for a part that is too long.
         """

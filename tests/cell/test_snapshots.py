@@ -7,7 +7,7 @@ from pathlib import Path
 from threading import Event, Thread
 
 import pytest
-from bench.systems.disks import SNAPSHOTS, Call, Disks, Fault
+from bench.systems.disks import FOREVER_MS, SNAPSHOTS, Call, Disks, Fault
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.disk.files import OBSOLETE, UNFINISHED
@@ -16,7 +16,7 @@ from fastpaxos_live.disk.snapshots import KEPT, snapshot_instance, snapshot_name
 from fastpaxos_live.server.again import AGAIN
 from fastpaxos_live.server.removals import ROOM_BYTES, STEP_BYTES
 from fastpaxos_live.spec.limits import SLOTS
-from fastpaxos_live.testing import Cell, wait_until
+from fastpaxos_live.testing import Cell, Connection, request, wait_until
 
 KEYS = 3000
 VALUE = b"x" * 1000
@@ -83,6 +83,43 @@ def test_a_stop_does_not_wait_for_a_snapshot(cell: Cell) -> None:
 
 
 SMALL = {"segment_bytes": 1 << 16, "snapshot_log_bytes": 1 << 16}
+
+
+@pytest.mark.parametrize("core", ["cython", "python"])
+def test_replicas_take_turns(tmp_path: Path, core: str) -> None:
+    """A replica whose snapshot hangs holds up the others, but only until their logs have grown twice as much."""
+    disks, every = Disks(tmp_path), 1 << 20
+    with Cell(tmp_path / "cell", core=core, limits={"snapshot_log_bytes": every}, env=disks.env) as cell:
+        client = cell.client(cell.wait_ready())
+        first, *others = cell.ids
+        cell.wait_counting()
+        disks.strike(Fault(SNAPSHOTS, Call.SYNC, delay_ms=FOREVER_MS), first)
+        cell.client(first).bgsave()
+        wait_until(lambda: disks.struck(first), "a snapshot that hangs")
+        client.set("key", bytes(every))
+        for i in others:
+            wait_until(lambda i=i: "waits for that of another replica" in cell.log(i).read_text(), f"r{i} waiting")
+        assert not any(cell.info(i)["total_forks"] for i in others)
+        client.set("key", bytes(every))
+        wait_until(lambda: all(cell.info(i)["rdb_saves"] for i in others), "snapshots of the others")
+
+
+def test_a_snapshot_that_is_cancelled_leaves_nothing(tmp_path: Path) -> None:
+    disks = Disks(tmp_path)
+    with Cell(tmp_path / "cell", env=disks.env) as cell:
+        one = cell.wait_ready()
+        fill(cell, b"1")
+        disks.strike(Fault(SNAPSHOTS, Call.SYNC, delay_ms=FOREVER_MS), one)
+        with Connection(cell.ports[one]) as waiting, Connection(cell.ports[one]) as other:
+            waiting.send(request(b"SAVE"))
+            wait_until(lambda: disks.struck(one), "a snapshot that hangs")
+            assert other.ask(b"BGSAVE", b"CANCEL") == b"+Background saving cancelled"
+            disks.release()
+            assert waiting.reply() == b"-ERR no snapshot was taken; the log says why"
+            assert "a client has cancelled it" in cell.log(one).read_text()
+            wait_until(lambda: not list(cell.data(one).glob("snapshot.*")), "the removal of its file")
+            assert cell.info(one)["rdb_last_bgsave_status"] == "ok"
+            assert waiting.ask(b"SAVE") == b"+OK"
 
 
 def log_files(cell: Cell, i: int) -> list[int]:

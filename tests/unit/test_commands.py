@@ -116,6 +116,22 @@ def test_changes_since_the_last_snapshot() -> None:
     assert seen == ["8", "8", "8", "2"], "a snapshot that fails covers nothing"
 
 
+def test_bgsave_cancel(solo: Solo) -> None:
+    saving, failed = solo.commands.context.saving, list[bool]()
+    assert solo.ask("BGSAVE CANCEL") == b"-ERR Background saving is currently not in progress or scheduled\r\n"
+    assert solo.ask("BGSAVE") == b"+Background saving started\r\n"
+    saving.waiting.append(failed.append)
+    assert solo.ask("BGSAVE CANCEL SCHEDULE") == b"-ERR syntax error\r\n"
+    assert solo.ask("BGSAVE cancel") == b"+Scheduled background saving cancelled\r\n"
+    assert not saving.busy and failed == [True]
+    saving.begin(0)
+    saving.waiting.append(failed.append)
+    assert solo.ask("BGSAVE SCHEDULE") == b"+Background saving scheduled\r\n"
+    assert solo.ask("BGSAVE CANCEL") == b"+Background saving cancelled\r\n"
+    saving.end(0)
+    assert not (saving.busy or saving.failed or saving.cancelled) and failed == [True, True]
+
+
 def test_a_refused_bgsave_has_no_effect(solo: Solo) -> None:
     saving = solo.commands.context.saving
     saving.begin(0)

@@ -21,6 +21,7 @@ from fastpaxos_live.reference.db_databases import Databases
 from fastpaxos_live.reference.db_ops import op_encode
 from fastpaxos_live.server import snapshots
 from fastpaxos_live.server.saving import Saving
+from fastpaxos_live.server.turns import Turns
 from fastpaxos_live.spec.formats import (
     COMPARE,
     FAULT_DEADLINE,
@@ -502,7 +503,8 @@ def test_a_snapshot_waits_until_another_replica_has_the_same_state(
     async def take() -> None:
         data_dir = SimpleNamespace(
             alone=False, directory=SimpleNamespace(names=list), meta=SimpleNamespace(replica_id=1))
-        args: Any = asyncio.get_running_loop(), replica, data_dir, Files(), 1, 3, Saving()
+        loop = asyncio.get_running_loop()
+        args: Any = loop, replica, data_dir, Files(), 1, Turns(loop, replica, (), list), Saving()
         await snapshots.Snapshots(*args)._try()
 
     asyncio.run(take())

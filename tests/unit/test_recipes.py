@@ -40,10 +40,10 @@ assert cell.ask(master, b"STRLEN2 k") == b":5\\r\\n"
     ),
     "A new frame": Toy(
         (
-            ("spec/formats.py", "STREAM_WINDOW = 19\n", 'STREAM_PING = 26\n"""number"""\nSTREAM_WINDOW = 19\n'),
+            ("spec/formats.py", "STREAM_WINDOW = 19\n", 'STREAM_PING = 27\n"""number"""\nSTREAM_WINDOW = 19\n'),
             ("spec/formats.py", "STREAM_RESET, STREAM_WINDOW}", "STREAM_RESET, STREAM_WINDOW, STREAM_PING}"),
             ("reference/replica_forward.py", "        if frame.type == STREAM_DATA:\n",
-             "        if frame.type == 26:\n            self.pinged = frame.number\n"
+             "        if frame.type == 27:\n            self.pinged = frame.number\n"
              "        elif frame.type == STREAM_DATA:\n"),
         ),
         """

@@ -23,7 +23,9 @@ from fastpaxos_live.server.pace import (
 from fastpaxos_live.server.saving import Saving
 from fastpaxos_live.server.snapshot_files import SnapshotFiles
 from fastpaxos_live.server.snapshots import RETRY_S, Snapshots
+from fastpaxos_live.server.turns import HELD_S, Turns
 from fastpaxos_live.sim.cell.disk import Disk
+from fastpaxos_live.spec.formats import SNAPSHOT_TURN
 from fastpaxos_live.spec.limits import SNAPSHOT_KEPT_BYTES_MAX
 
 CELL = 7
@@ -95,7 +97,7 @@ def test_a_snapshot_rests_with_that_haste(monkeypatch: pytest.MonkeyPatch, kept_
     async def take() -> None:
         loop = asyncio.get_running_loop()
         files = SnapshotFiles(loop, replica, data_dir, cast(Any, None), tuple)
-        await Snapshots(loop, replica, data_dir, files, 0, 1, Saving())._take()
+        await Snapshots(loop, replica, data_dir, files, 0, Turns(loop, replica, (), list), Saving())._take()
         files.close()
 
     monkeypatch.setattr(asyncio, "sleep", sleep)
@@ -105,21 +107,23 @@ def test_a_snapshot_rests_with_that_haste(monkeypatch: pytest.MonkeyPatch, kept_
 
 def snapshots_of(
     time: Callable[[], float], saving: Saving, position: int, changes: int, disk: Disk | None = None,
-    period_s: int = 60, disk_full: int = 0,
+    period_s: int = 60, disk_full: int = 0, others_write: bool = False,
 ) -> Snapshots:
     """Return the snapshots of a replica whose log ends there."""
-    loop: Any = SimpleNamespace(time=time)
+    loop: Any = SimpleNamespace(time=time, call_later=lambda *_: SimpleNamespace(cancel=list))
     replica: Any = SimpleNamespace(
         needs_from=lambda _: 0, status=lambda: {"log_position": position, "disk_full": disk_full},
         counts=lambda: {"changes": changes})
     data_dir: Any = SimpleNamespace(
         alone=True, directory=disk or Disk("r1"), meta=SimpleNamespace(replica_id=0, cell_id=CELL))
     files: Any = SimpleNamespace(abandon=lambda: None, close=lambda: None, shorten=lambda: asyncio.sleep(0), size=0)
-    return Snapshots(loop, replica, data_dir, files, 100, 1, saving, period_s)
+    turns = Turns(loop, replica, (), list)
+    turns.hear([(2, SNAPSHOT_TURN, 0, others_write, 0, b"")])
+    return Snapshots(loop, replica, data_dir, files, 100, turns, saving, period_s)
 
 
 @pytest.mark.parametrize(("position", "waited_s", "changes", "due"), [
-    (150, 0, 9, True),  # the log has grown by 100 bytes, and a part of them for the turn of this replica
+    (150, 0, 9, True),  # the log has grown by 100 bytes
     (90, 59, 9, False),
     (90, 60, 9, True),
     (90, 60, 5, False),  # nothing was written since
@@ -132,6 +136,24 @@ def test_when_the_next_one_begins(position: int, waited_s: int, changes: int, du
     now += waited_s
     assert taker._is_due() == due
     asyncio.run(taker.stop())
+
+
+@pytest.mark.parametrize(("position", "asked", "begins"), [(150, False, False), (200, False, True), (0, True, True)])
+def test_one_waits_for_its_turn_unless_a_client_or_the_log_can_not(position: int, asked: bool, begins: bool) -> None:
+    now = 1000.0
+    taker = snapshots_of(lambda: now, Saving(asked=asked), position, 9, others_write=True)
+    assert taker._may_begin() == begins
+    now += HELD_S  # the other replica has fallen silent
+    assert taker._may_begin()
+
+
+def test_one_by_time_waits_for_its_turn_for_one_more_period() -> None:
+    now = 1000.0
+    taker = snapshots_of(lambda: now, Saving(), 0, 9, period_s=1, others_write=True)
+    now += 1.5
+    assert not taker._may_begin()
+    now += 0.5
+    assert taker._may_begin()
 
 
 def test_the_log_that_grows_during_one_counts_for_the_next(monkeypatch: pytest.MonkeyPatch) -> None:

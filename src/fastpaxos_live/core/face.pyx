@@ -103,8 +103,8 @@ cdef class Face:
     def send_part(self, uint32_t peer, int type, uint64_t instance, uint64_t offset, uint64_t size, bytes part) -> bool:
         cdef Head h = log_head(self.log, <uint8_t>type, 0)
         self.check(peer, 1)
-        if type not in (SNAPSHOT_FETCH, SNAPSHOT_PART) or len(part) > SNAPSHOT_PART_BYTES:
-            raise ValueError("that is no part of a snapshot, and no request for one")
+        if not 0 <= type < 256 or not OF_DRIVER[type] or len(part) > SNAPSHOT_PART_BYTES:
+            raise ValueError("that is no frame about a snapshot")
         h.instance = instance
         h.extra = offset
         h.sent = size

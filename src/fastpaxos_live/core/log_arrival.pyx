@@ -152,7 +152,7 @@ cdef bint paxos_on_frame(Log *log, uint32_t peer, const Head *h, const char *dat
         paxos_on_fetch(log, peer, h)
     elif h.type == FETCHED:
         paxos_on_fetched(log, peer, h)
-    elif h.type == SNAPSHOT_FETCH or h.type == SNAPSHOT_PART:
+    elif OF_DRIVER[h.type]:
         paxos_keep_part(log, peer, data, h.length)
     elif not message_of[h.type]:
         return log.host.on_frame(log.host.self, peer, h, data + HEADER_BYTES, h.length - HEADER_BYTES)

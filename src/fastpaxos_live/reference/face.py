@@ -1,7 +1,7 @@
 """The part of the driver's interface that belongs to the log; `_api.Face` documents it."""
 
 from ..spec.drops import DROPS
-from ..spec.formats import SNAPSHOT_FETCH, SNAPSHOT_PART
+from ..spec.formats import OF_DRIVER
 from ..spec.limits import SNAPSHOT_PART_BYTES
 from .log_frame import members_are_sound
 from .log_machines import MESSAGES, ROWS, SNAPSHOT
@@ -52,8 +52,8 @@ class Face:
 
     def send_part(self, peer: int, type: int, instance: int, offset: int, size: int, part: bytes) -> bool:
         self.log.check(peer, 1)
-        if type not in (SNAPSHOT_FETCH, SNAPSHOT_PART) or len(part) > SNAPSHOT_PART_BYTES:
-            raise ValueError("that is no part of a snapshot, and no request for one")
+        if type not in OF_DRIVER or len(part) > SNAPSHOT_PART_BYTES:
+            raise ValueError("that is no frame about a snapshot")
         return self.log.offer(
             peer, 1, self.log.frame(type, instance=instance, extra=offset, sent=size, payload=part))
 

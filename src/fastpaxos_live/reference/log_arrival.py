@@ -14,6 +14,7 @@ from ..spec.formats import (
     HEARTBEAT_ACK,
     LEARN,
     NACK,
+    OF_DRIVER,
     OF_LIFE,
     OF_MACHINES,
     OF_RECEIVER,
@@ -21,8 +22,6 @@ from ..spec.formats import (
     PROMISE,
     PROPOSE,
     REJOIN,
-    SNAPSHOT_FETCH,
-    SNAPSHOT_PART,
     WITH_NUMBER,
     WITH_SPAN,
     WITH_VALUE,
@@ -202,7 +201,7 @@ class Arrival:
             log.catchup.on_fetch(peer, frame)
         elif type == FETCHED:
             log.catchup.on_fetched(peer, frame)
-        elif type in (SNAPSHOT_FETCH, SNAPSHOT_PART):
+        elif type in OF_DRIVER:
             self.parts.keep(peer, frame)
         elif not log.host.on_frame(peer, frame):
             raise BadFrame

@@ -48,6 +48,7 @@ from .snapshot_files import SnapshotFiles
 from .snapshots import Snapshots
 from .sockets import Listener, address_text, raise_file_limit
 from .transfers import Transfers
+from .turns import Turns
 
 log = structlog.get_logger()
 
@@ -268,8 +269,9 @@ class Process:
         self.transfers = Transfers(self.loop, replica, data_dir, others, lambda: self.edge.touch(), self._fail)
         retention = Retention(config.limits.past_s * 1000, config.limits.past_log_bytes)
         files = SnapshotFiles(self.loop, replica, data_dir, storage, self.transfers.pinned, retention)
+        self.turns = Turns(self.loop, replica, others, lambda: self.edge.touch())
         self.snapshots = Snapshots(
-            self.loop, replica, data_dir, files, config.limits.snapshot_log_bytes, len(config.replicas),
+            self.loop, replica, data_dir, files, config.limits.snapshot_log_bytes, self.turns,
             self.commands.context.saving, config.limits.snapshot_s)
         notes = notes_of(data_dir, replica)
         self.noting = Noting(self.loop, data_dir, notes)
@@ -286,7 +288,7 @@ class Process:
         hooks = Hooks(
             self.commands.handle, self.commands.on_open, self.commands.on_close, self.links.lost, self._fail,
             lambda master, instance: self._fail(TwoHistories(config, me, master, instance)), self.faults.found,
-            self._on_room, self.complaints.tell, self.transfers.hear, data_dir.keep_span,
+            self._on_room, self.complaints.tell, self._on_parts, data_dir.keep_span,
         )
         self.edge = load_edge(core)(
             self.loop, replica, len(peers), me.id, storage, position, config.fsync, hooks
@@ -334,6 +336,10 @@ class Process:
         if self.failed is not None:
             raise self.failed  # during the shutdown
         self.storage.close()
+
+    def _on_parts(self, parts: list[tuple[int, int, int, int, int, bytes]]) -> None:
+        self.transfers.hear(parts)
+        self.turns.hear(parts)
 
     def _on_client(self, sock: Any, address: tuple) -> None:
         if self.edge.clients < self.clients_max:

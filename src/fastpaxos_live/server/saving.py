@@ -20,11 +20,25 @@ class Saving:
     began: float | None = None  # by the monotonic clock; None: none is under way
     asked: bool = False  # a client waits for the next one
     waiting: list[Callable[[bool], None]] = field(default_factory=list)  # called at its end: has it failed?
+    cancelled: bool = False  # a client wants the one under way given up
+    notify: Callable[[], None] = lambda: None  # called after `ask` and `cancel`
 
     @property
     def busy(self) -> bool:
         """Whether a snapshot is under way, or about to begin."""
         return self.asked or self.began is not None
+
+    def ask(self) -> None:
+        """Ask for a snapshot: now, or after the one under way."""
+        self.asked = True
+        self.notify()
+
+    def cancel(self) -> None:
+        """Have the snapshot under way given up, and forget that one was asked for."""
+        self.asked, self.cancelled = False, self.began is not None
+        if not self.cancelled:
+            self._answer(failed=True)
+        self.notify()
 
     def begin(self, changes: int) -> None:
         """Note the beginning of a snapshot, and the number of changes before it."""
@@ -32,15 +46,19 @@ class Saving:
         self.begun += 1
 
     def end(self, instance: int) -> None:
-        """Note its end, with its last instance, or 0 if it failed."""
-        self.seconds, self.failed = self.elapsed(), not instance
-        self.began = None
+        """Note its end, with its last instance, or 0 if it failed. One that was cancelled is not the last one."""
+        if instance or not self.cancelled:
+            self.seconds, self.failed = self.elapsed(), not instance
+        self.began, self.cancelled = None, False
         if instance:
             self.last, self.instance, self.taken = int(time.time()), instance, self.taken + 1
             self.covers = self.covering
+        self._answer(failed=not instance)
+
+    def _answer(self, *, failed: bool) -> None:
         waiting, self.waiting = self.waiting, []  # they asked before it began
         for end in waiting:
-            end(self.failed)
+            end(failed)
 
     def elapsed(self) -> int:
         """Return how long the one under way has taken (s); -1: there is no such snapshot."""

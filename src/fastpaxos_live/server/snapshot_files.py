@@ -47,6 +47,7 @@ class SnapshotFiles:
         self._since = TIME_MAX  # each moment since then should be there
         self._thread = ThreadPoolExecutor(1, "snapshot")  # one: a discard waits for the write under way
         self._writer: SnapshotWriter | None = None
+        self._at_once = False  # its file must go at once
         self._began_at = 0  # where the log ended when it began
         self._pace = Pace()
         self._freeing: asyncio.Task[None] | None = None
@@ -68,10 +69,11 @@ class SnapshotFiles:
         assert self._writer is not None
         return haste_for_log(log_end(self._face) - self._began_at, self._writer.size)
 
-    def abandon(self) -> None:
-        """Give up the snapshot under way, if there is one."""
+    def abandon(self, *, at_once: bool = True) -> None:
+        """Give up the snapshot under way, if there is one. Its file goes `at_once`, or in steps."""
         if self._writer is not None:
             self._writer.abandoned = True
+            self._at_once |= at_once
 
     async def settle(self) -> None:
         """Leave retired files to the next start, and wait for the file operation under way."""
@@ -89,7 +91,7 @@ class SnapshotFiles:
         Raises OSError, BadSnapshot, and the exceptions of `copy`.
         """
         writer = self._writer = SnapshotWriter(self._data_dir.directory, self._data_dir.meta.cell_id, handle)
-        self._began_at = log_end(self._face)
+        self._at_once, self._began_at = False, log_end(self._face)
         try:
             await self.run(writer.begin)
             await copy(writer)
@@ -104,7 +106,7 @@ class SnapshotFiles:
         finally:
             self.size = writer.size
             self._writer = None
-            await self.run(writer.discard, None if writer.abandoned else self._retire)
+            await self.run(writer.discard, None if self._at_once else self._retire)
             self._free()
 
     def _retire(self, name: str) -> None:

@@ -2,12 +2,13 @@
 
 The loop makes one chunk at a time, and a thread writes them. A loop that is busy with clients spends a tenth of its
 time on a snapshot, and a disk that is busy with the log far less; both spend more in haste (pace.py). The replicas of a
-cell begin at different lengths of their logs.
+cell take turns (turns.py).
 """
 
 import asyncio
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TypeVar
 
 import structlog
@@ -20,13 +21,14 @@ from .edge.interface import boot_us, wall_ms
 from .pace import HASTE_MAX, haste_for_memory
 from .saving import Saving
 from .snapshot_files import WAIT_S, SnapshotFiles
+from .turns import Turns
 
 CHECK_S = 1.0
 PAUSE = 9  # times as long as a step of the loop: then it rests, unless it had nothing else to do
 SIZES = 2  # the log grows by this many times the last snapshot before the next one: a large store is written seldom
-TURNS = 4  # the replicas of a cell begin within this part of the way to the next snapshot
+PATIENCE = 2  # a snapshot waits for its turn until this many times the usual log or time has passed
 STOP_S = 3.0  # how long the file operation under way may take at a stop
-RETRY_S = 300.0  # by time: the next attempt after one that failed; replicas that are late begin within a part of this
+RETRY_S = 300.0  # by time: the next attempt after one that failed
 SAME_S = 10.0  # how long another replica may take to confirm the state
 
 T = TypeVar("T")
@@ -50,26 +52,31 @@ class GivenUp(Exception):
 class Snapshots:
     """Takes a snapshot whenever the log has grown by `every` bytes (0: never), or a client asks for one.
 
-    It also does if something has changed, and the last snapshot began `period_s` ago (0: never).
+    It also does if something has changed, and the last snapshot began `period_s` ago (0: never). Unless a client asks,
+    it waits while another replica writes one, but only until twice as much log or time has passed.
     """
 
     def __init__(
         self, loop: asyncio.AbstractEventLoop, replica: Replica, data_dir: DataDir, files: SnapshotFiles, every: int,
-        replicas: int, saving: Saving, period_s: int = 0,
+        turns: Turns, saving: Saving, period_s: int = 0,
     ) -> None:
         self._loop = loop
         self._replica = replica
         self._files = files
         self._alone = data_dir.alone
         self._every = every
+        self._turns = turns
         self._saving = saving
+        self._woken = asyncio.Event()
+        saving.notify = self._on_command
         newest = saving.instance = max(snapshots(data_dir.directory), default=0)
         size = data_dir.directory.size(snapshot_name(newest)) if newest else 0
-        turn = data_dir.meta.replica_id / (TURNS * replicas)
-        self._due = replica.needs_from(newest) + max(every, SIZES * size) + int(turn * every)
+        self._since = replica.needs_from(newest)  # the log from here on counts towards the next snapshot, ...
+        self._growth = max(every, SIZES * size)  # ... which is due after so many bytes
         self._period_s = period_s
-        age_s = _age_s(data_dir, newest) if newest and period_s else turn * period_s
-        self._late_at = loop.time() + max(period_s - age_s, turn * min(period_s, RETRY_S))  # then the next one is due
+        age_s = _age_s(data_dir, newest) if newest and period_s else 0
+        self._late_at = loop.time() + max(period_s - age_s, 0)  # then the next one is due
+        self._waits_for = 0  # the replica whose turn it is while a snapshot is due here; 0: there is no such replica
         self._haste = 1  # the loop and the disk rest less after each snapshot that was given up
         self._held_s = self._longest_s = 0.0  # processor time of the loop for the last step, and for the longest one
         self._task: asyncio.Task[None] | None = None
@@ -89,6 +96,11 @@ class Snapshots:
         """Give up the snapshot under way, since the log lacks room. Soon only the newest one is kept."""
         self._files.abandon()
 
+    def _on_command(self) -> None:
+        if self._saving.cancelled:
+            self._files.abandon(at_once=False)
+        self._woken.set()
+
     def _position(self) -> int:
         # Returns where the log ends.
         return self._replica.status()["log_position"]
@@ -96,23 +108,34 @@ class Snapshots:
     def _is_full(self) -> bool:
         return self._replica.status()["disk_full"]
 
-    def _is_due(self) -> bool:
-        if self._saving.asked or self._every > 0 and self._position() >= self._due:
+    def _is_due(self, times: int = 1) -> bool:
+        # Whether a client has asked, or the usual log or time has passed that many times.
+        if self._saving.asked or self._every > 0 and self._position() >= self._since + times * self._growth:
             return True
-        is_late = self._period_s > 0 and self._loop.time() >= self._late_at
+        is_late = self._period_s > 0 and self._loop.time() >= self._late_at + (times - 1) * self._period_s
         return is_late and self._replica.counts()["changes"] > self._saving.covers
+
+    def _may_begin(self) -> bool:
+        is_due, waited_for = self._is_due(), self._waits_for
+        self._waits_for = self._turns.holder() if is_due and not self._is_due(PATIENCE) else 0
+        if self._waits_for not in (0, waited_for):
+            log.info("a snapshot waits for that of another replica", peer=self._waits_for)
+        return is_due and not self._waits_for
 
     async def _run(self) -> None:
         interrupted = True  # the last process may have ended before it removed what a snapshot replaces
         while True:
-            await asyncio.sleep(CHECK_S)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(CHECK_S):
+                    await self._woken.wait()
+            self._woken.clear()
             try:
                 if self._is_full():
                     await self._files.make_room(self._is_full)
                 elif interrupted:
                     interrupted = False
                     await self._files.tidy()
-                if self._is_due():
+                if self._may_begin():
                     await self._try()
             except Exception:  # a bug here: the replica goes on, and the next attempt may succeed
                 log.exception("snapshots failed")
@@ -124,13 +147,17 @@ class Snapshots:
         self._saving.begin(self._replica.counts()["changes"])
         since = self._position()  # the snapshot replaces nothing that is logged while it is written
         try:
-            instance = await self._take()
+            with self._turns.held():
+                instance = await self._take()
         except (OSError, MemoryError, RuntimeError, BadSnapshot, GivenUp) as error:
-            self._haste = min(HASTE_MAX, 3 * self._haste)
+            if self._saving.cancelled:
+                log.info("no snapshot was taken", reason="a client has cancelled it")
+            else:
+                self._haste = min(HASTE_MAX, 3 * self._haste)
+                log.warning("no snapshot was taken", reason=getattr(error, "strerror", None) or str(error))
             self._late_at = min(self._late_at, self._loop.time() + RETRY_S)
             since = self._position()
             self._saving.end(0)
-            log.warning("no snapshot was taken", reason=getattr(error, "strerror", None) or str(error))
         else:
             self._haste = max(1, self._haste // 3)  # writes are probably as frequent as before
             self._saving.end(instance)
@@ -138,7 +165,7 @@ class Snapshots:
                 "snapshot taken", instance=instance, size=self._files.size, seconds=round(time.monotonic() - began, 3),
                 longest_step_ms=round(self._longest_s * 1000, 3))
             await self._files.shorten()
-        self._due = since + max(self._every, SIZES * self._files.size)
+        self._since, self._growth = since, max(self._every, SIZES * self._files.size)
 
     async def _take(self) -> int:
         # Returns the snapshot's instance. Raises OSError, BadSnapshot or GivenUp.
@@ -197,6 +224,8 @@ class Snapshots:
         # a later process nor, in a snapshot, to other replicas: the right one could then be outvoted.
         end = self._loop.time() + SAME_S
         while not self._alone and self._replica.checks()["same_us"] <= since_us:
+            if self._saving.cancelled:
+                raise GivenUp("it was cancelled")
             if self._loop.time() >= end:
                 raise GivenUp("no other replica has shown the same state")
             await asyncio.sleep(WAIT_S)

@@ -92,8 +92,10 @@ class Transfers:
     def hear(self, parts: list[tuple[int, int, int, int, int, bytes]]) -> None:
         """Take what `_api.Face.drain_parts` returned."""
         for peer, type, *fields in parts:
-            part = Part._make(fields)
-            self._spawn(self._give(peer, part) if type == SNAPSHOT_FETCH else self._take(peer, part))
+            if type == SNAPSHOT_FETCH:
+                self._spawn(self._give(peer, Part._make(fields)))
+            elif type == SNAPSHOT_PART:
+                self._spawn(self._take(peer, Part._make(fields)))
 
     def _spawn(self, work: Any) -> None:
         task = self._loop.create_task(work)

@@ -73,6 +73,8 @@ payload = the part"""
 COMPARE = 25
 """instance, extra = hash over the sender's state after that instance (as in HistoryRecord), flags 1 = the receiver
 answers with that over its state"""
+SNAPSHOT_TURN = 26
+"""extra = 1 while the sender writes a snapshot, 0 when that is over"""
 
 # On both, when a connection begins.
 HELLO = 18
@@ -93,7 +95,7 @@ FRAMES = {type: name for name, type in [*globals().items()] if name.isupper()}
 CHANNELS = {
     "0": {ACCEPT, ACK, HEARTBEAT, HEARTBEAT_ACK, NACK, PREVOTE, PREVOTE_REPLY, PROPOSE, ENTRY, PROMISE, REJECT,
           REJOIN},
-    "1": {FETCH, LEARN, FETCHED, SNAPSHOT_FETCH, SNAPSHOT_PART, COMPARE, STREAM_DATA, STREAM_REPLIES,
+    "1": {FETCH, LEARN, FETCHED, SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, COMPARE, STREAM_DATA, STREAM_REPLIES,
           STREAM_RESET, STREAM_WINDOW},
     "both": {HELLO, CHALLENGE, PROOF},
     "disk": {PROMISED},
@@ -101,6 +103,8 @@ CHANNELS = {
 
 OF_MACHINES = {*CHANNELS["0"], LEARN}
 """Types that are messages of the specification, with the same name."""
+OF_DRIVER = {SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN}
+"""Types that the log passes on to its driver, which has the files of snapshots."""
 
 # --- rules for a frame that a replica of the cell has sent
 OF_SENDER = {PREVOTE, PROPOSE, ACCEPT, HEARTBEAT}

@@ -32,6 +32,7 @@ from fastpaxos_live.spec.formats import (
     REJECT,
     SNAPSHOT_FETCH,
     SNAPSHOT_PART,
+    SNAPSHOT_TURN,
     STREAM_DATA,
     STREAM_REPLIES,
     STREAM_RESET,
@@ -88,7 +89,7 @@ def conversations() -> list[bytes]:
             (PREVOTE, OTHER, 0), (PROPOSE, OTHER, 0), (HEARTBEAT, OTHER, LEASE_US), (ACK, OWN, 0),
             (HEARTBEAT_ACK, OWN, 0),
             (NACK, OWN, 0), (PREVOTE_REPLY, OWN, OWN), (PROMISE, OWN, WALL_MS), (REJECT, OWN, OWN), (FETCH, 0, 0),
-            (FETCHED, 0, 0), (STREAM_RESET, 0, 1), (SNAPSHOT_FETCH, 0, 0), (COMPARE, 0, 1),
+            (FETCHED, 0, 0), (STREAM_RESET, 0, 1), (SNAPSHOT_FETCH, 0, 0), (COMPARE, 0, 1), (SNAPSHOT_TURN, 0, 1),
         )
     ]  # fmt: skip
     forward = frame(STREAM_DATA, extra=1, flags=2, instance=1, payload=b"GET key\r\n")

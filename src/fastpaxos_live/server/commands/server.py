@@ -143,18 +143,31 @@ def _sleep_s(argument: bytes) -> float:
 
 
 def bgsave(context: Context, client: Client, args: Args) -> object:
-    if len(args) > 2 or len(args) == 2 and args[1].upper() != b"SCHEDULE":
+    options = [arg.upper() for arg in args[1:]]
+    if options == [b"CANCEL"]:
+        return _cancel_bgsave(context)
+    if options not in ([], [b"SCHEDULE"]):
         raise CommandError(SYNTAX)
     busy = context.saving.busy
-    if busy and len(args) == 1:
+    if busy and not options:
         raise CommandError("ERR Background save already in progress")
-    context.saving.asked = True
+    context.saving.ask()
     return Simple("Background saving scheduled" if busy else "Background saving started")
+
+
+def _cancel_bgsave(context: Context) -> object:
+    # Redis has no such option; the texts are those of Valkey.
+    if not context.saving.busy:
+        raise CommandError("ERR Background saving is currently not in progress or scheduled")
+    context.saving.cancel()
+    cancelled = context.saving.cancelled
+    return Simple("Background saving cancelled" if cancelled else "Scheduled background saving cancelled")
 
 
 def bgrewriteaof(context: Context, client: Client, args: Args) -> object:
     # After a snapshot, the log begins later.
-    busy, context.saving.asked = context.saving.busy, True
+    busy = context.saving.busy
+    context.saving.ask()
     return Simple(f"Background append only file rewriting {'scheduled' if busy else 'started'}")
 
 
@@ -166,8 +179,8 @@ def save(context: Context, client: Client, args: Args) -> object:
     def end(failed: bool) -> None:
         context.answer(client, CommandError("ERR no snapshot was taken; the log says why") if failed else OK)
 
-    context.saving.asked = True
     context.saving.waiting.append(end)
+    context.saving.ask()
     return LATER
 
 
