@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
+from itertools import cycle, islice
 from pathlib import Path
 from statistics import harmonic_mean
 from typing import Any
@@ -22,7 +23,7 @@ from ..load.redis_benchmark import Shape
 from ..report import machine, paper, results
 from ..report.results import Row
 from ..systems.contestants import SHIPPED
-from ..systems.snapshots import ONLY_ASKED, Snapshots, settle, whole
+from ..systems.snapshots import ONLY_ASKED, is_busy, settle, taken_by_all, under_way, whole
 from .against import HOW, interval
 
 CORES = {"compiled": "cython", "reference": "python"}
@@ -32,7 +33,8 @@ DATABASE_PREFIX = "old:"  # so that the writes of the run do not change its size
 KEYS_MAX = 10_000_000
 KEYS_BYTES = 64 << 20
 BOTH_WAYS = (("to_paper", 1), ("of_paper", 4))
-SNAPSHOTS = 3  # under way in each round, for two pairs of windows with and without each
+SNAPSHOTS = 9  # begun in each round, for two pairs of windows with and without each
+SHORT = 16  # parts of a window: so much is written at a time until the file of a cancelled snapshot is gone
 SNAPSHOT_TARGET = 0.95  # least throughput with snapshots, relative to that without
 
 
@@ -76,7 +78,8 @@ def run(settings: Settings, console: Console) -> dict[str, Any]:
         "where": "all processes and the load share this machine; the other core's cell idles meanwhile",
         "latency_of_the_paper": paper.NO_LATENCY,
         "snapshots": f"median over {2 * SNAPSHOTS * settings.rounds} pairs of neighbouring windows, each of which "
-        "fills a log file; in one of a pair, a replica of the compiled cell writes a snapshot, each in turn; "
+        "fills a log file; in one of a pair, a replica of the compiled cell writes a snapshot, each in turn, "
+        "which is cancelled after two windows; "
         "a whole one: at the master, once, until it is read back and the files that it replaces are gone; "
         "the other figures are without snapshots",
         "interval": HOW,
@@ -131,33 +134,41 @@ def _measure_line(
 
 
 def _measure_snapshots(cell: Cell, writer: writes.Writer, rounds: int, step: Callable[[str], None]) -> dict[str, Any]:
-    """Return the ratio of throughput with snapshots to that without, its interval, and figures of the snapshots."""
+    """Return the ratio of throughput with snapshots to that without, its interval, and figures of a whole one."""
     # A window fills one file of the log. The next file is prepared during the first half of each, which is much slower
     # than the second half. So windows of another length differ by where they begin, more than by a snapshot.
     requests = SHIPPED["segment_bytes"] // writer.value_bytes
-    snapshots = Snapshots()
+    name = f"{writer.shape.clients} x {writer.value_bytes} B"
     rates: dict[bool, list[float]] = {True: [], False: []}
 
-    def measure(taken: bool) -> None:
-        step(f"{writer.shape.clients} x {writer.value_bytes} B, {'with' if taken else 'without'} snapshots")
-        rates[taken].append(writer.measure(requests)["rps"])
+    def window() -> float:
+        return writer.measure(requests)["rps"]
 
-    # Throughput drifts, so each window with snapshots has a neighbour without. Both are shorter than a snapshot:
-    # those of a round begin in each third of one.
-    for number in range(rounds * SNAPSHOTS):
-        measure(False)
-        with snapshots.in_turn(cell, number % SNAPSHOTS / SNAPSHOTS, number // SNAPSHOTS):
-            measure(True)
-            measure(True)
+    def measure(taken: bool) -> None:
+        step(f"{name}, {'with' if taken else 'without'} snapshots")
+        rates[taken].append(window())
+
+    # Throughput drifts within seconds, and it is another one after a pause. So each window with a snapshot has a
+    # neighbour without, and the load goes on between them. A snapshot lasts many windows, so it is cancelled.
+    replicas = cycle(cell.ids)
+    for _ in range(rounds):
+        window()
+        for i in islice(replicas, SNAPSHOTS):
+            measure(False)
+            with under_way(cell, i):
+                measure(True)
+                measure(True)
+            while is_busy(cell):
+                writer.measure(requests // SHORT)
+            measure(False)
+        taken_by_all(cell)  # or the logs would fill the disk
         settle(cell)
-        measure(False)
     ratios = [each / other for each, other in zip(rates[True], rates[False], strict=True)]
     ratio, low, high = interval(ratios, [1.0] * len(ratios))
-    step(f"{writer.shape.clients} x {writer.value_bytes} B, a whole snapshot")
+    step(f"{name}, a whole snapshot")
     return {
-        "whole": _measure_whole(cell, lambda: writer.measure(requests)["rps"], rounds),
         "ratio": ratio, "low": low, "high": high, "rps_with": rates[True], "rps_without": rates[False],
-        **snapshots.figures(),
+        "whole": _measure_whole(cell, window, rounds),
     }  # fmt: skip
 
 
@@ -168,14 +179,17 @@ def _measure_whole(cell: Cell, window: Callable[[], float], around: int) -> Figu
     so long that the drift of the machine counts, too.
     """
     without, began = [window() for _ in range(around)], time.monotonic()
-    with whole(cell, cell.master()) as is_over:
+    with whole(cell, cell.master()) as snapshot:
         during = [window()]
-        while not is_over():
+        while not snapshot.done():
             during.append(window())
     seconds = time.monotonic() - began
     without += [window() for _ in range(around)]
     usual = harmonic_mean(without)  # all windows have equally many requests
-    return {"ratio": harmonic_mean(during) / usual, "slowest": min(during) / usual, "seconds": seconds}
+    return {
+        "ratio": harmonic_mean(during) / usual, "slowest": min(during) / usual, "seconds": seconds,
+        "bytes": snapshot.result().size, "longest_step_ms": snapshot.result().longest_step_ms,
+    }  # fmt: skip
 
 
 def _row(line: paper.Line, replicas: int, core: str, keys: int, requests: int, runs: list[Figures]) -> Row:

@@ -3,13 +3,14 @@
 import re
 import statistics
 import time
-from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
-from itertools import cycle, islice
-from pathlib import Path
+from itertools import cycle
 from threading import Event
+
+from redis import ResponseError
 
 from fastpaxos_live.disk.files import OBSOLETE, UNFINISHED
 from fastpaxos_live.testing import Cell, wait_until
@@ -86,35 +87,55 @@ def settle(cell: Cell) -> None:
 
     def are_gone() -> bool:
         time.sleep(POLL_S)
-        cell.check_alive()
-        return not any(any(cell.data(i).glob(f"*{OBSOLETE}")) for i in cell.running())
+        return not is_busy(cell)
 
     wait_until(are_gone, "the removal of old files", LIMIT_S)
 
 
 @contextmanager
-def whole(cell: Cell, i: int) -> Iterator[Callable[[], bool]]:
-    """Have replica i take a snapshot; yield the question whether it is over, and the files that it replaces are gone.
+def whole(cell: Cell, i: int) -> Iterator[Future[Snapshot]]:
+    """Have replica i take a snapshot. It is done when the files that it replaces are gone, too.
 
     Raises LoadError if it was given up.
     """
 
-    def work() -> None:
-        taken(cell, i)
+    def work() -> Snapshot:
+        found = taken(cell, i)
         settle(cell)
+        return found
 
     with _threads(1) as pool:
         working = pool.submit(work)
-        yield working.done
+        yield working
         working.result()
 
 
-def _size(path: Path) -> int:
-    # Returns the file's size, 0 once it is gone.
-    try:
-        return path.stat().st_size
-    except FileNotFoundError:
-        return 0
+@contextmanager
+def under_way(cell: Cell, i: int) -> Iterator[None]:
+    """Have replica i begin a snapshot, and give it up when the context ends. One that ends earlier is repeated."""
+    stop = Event()
+
+    def work() -> None:
+        while not stop.wait(POLL_S):
+            client.execute_command("BGSAVE", "SCHEDULE")
+
+    with cell.client(i) as client, _threads(1) as pool:
+        client.bgsave(schedule=False)
+        working = pool.submit(work)
+        try:
+            yield
+        finally:
+            stop.set()
+        working.result()
+        with suppress(ResponseError):  # it has just ended
+            client.execute_command("BGSAVE", "CANCEL")
+
+
+def is_busy(cell: Cell) -> bool:
+    """Return whether a replica writes a snapshot, or removes files."""
+    cell.check_alive()
+    patterns = f"snapshot.*{UNFINISHED}", f"*{OBSOLETE}"
+    return any(any(cell.data(i).glob(pattern)) for i in cell.running() for pattern in patterns)
 
 
 @dataclass
@@ -126,20 +147,18 @@ class Snapshots:
     elapsed_s: float = 0.0  # of the windows
 
     @contextmanager
-    def in_turn(self, cell: Cell, written: float = 0.0, turn: int = 0) -> Iterator[None]:
+    def in_turn(self, cell: Cell) -> Iterator[None]:
         """Have the replicas take snapshots one after the other, without a pause, until the context ends.
 
-        It begins once this share of the first one is `written`, if that is as large as the one before, and ends after
-        the last one. The master's turn is 0: its snapshot delays clients most, and a large one lasts longer than the
-        context. A log grows until its own replica takes a snapshot, so long runs have to begin with each in turn.
+        It begins with the first one, and ends after the last one. The master is first: its snapshot delays clients
+        most, and a large one lasts longer than the context.
         """
         master = cell.master()
         order = [master, *(i for i in cell.ids if i != master)]
         stop, before = Event(), len(self.taken) + self.given_up
-        size = written * self.taken[-1].size if self.taken else 0.0
 
         def work() -> None:
-            for i in islice(cycle(order), turn % len(order), None):
+            for i in cycle(order):
                 if (found := take(cell, i)) is None:
                     self.given_up += 1
                 else:
@@ -148,8 +167,7 @@ class Snapshots:
                     return
 
         def begun() -> bool:
-            unfinished = (path for i in cell.ids for path in cell.data(i).glob(f"snapshot.*{UNFINISHED}"))
-            return len(self.taken) + self.given_up > before or any(_size(path) >= size for path in unfinished)
+            return len(self.taken) + self.given_up > before or any(cell.data(master).glob(f"snapshot.*{UNFINISHED}"))
 
         with _threads(1) as pool:
             working = pool.submit(work)

@@ -58,9 +58,9 @@ def test_table1(tmp_path: Path) -> None:
         assert ("snapshots" in row) == (row["core"] == "compiled" and row["paper_snapshot_ratio"] is not None)
     for row in (row["snapshots"] for row in rows if "snapshots" in row):
         assert 0 < row["low"] <= row["ratio"] <= row["high"]
-        assert (len(row["rps_with"]), len(row["rps_without"])) == (6, 6)
+        assert (len(row["rps_with"]), len(row["rps_without"])) == (18, 18)
         assert 0 < row["whole"]["slowest"] <= row["whole"]["ratio"]
-        assert row["snapshots"] + row["snapshots_given_up"] >= 3
+        assert row["whole"]["bytes"] > 1 << 20
     assert "prints no latencies" in result["settings"]["latency_of_the_paper"]
 
 
