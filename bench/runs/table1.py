@@ -34,7 +34,7 @@ KEYS_MAX = 10_000_000
 KEYS_BYTES = 64 << 20
 BOTH_WAYS = (("to_paper", 1), ("of_paper", 4))
 SNAPSHOTS = 9  # begun in each round, for two pairs of windows with and without each
-SHORT = 16  # parts of a window: so much is written at a time until the file of a cancelled snapshot is gone
+SHORT = 16  # parts of a window: the load goes on in such parts until a cancelled snapshot is gone
 SNAPSHOT_TARGET = 0.95  # least throughput with snapshots, relative to that without
 
 

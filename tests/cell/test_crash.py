@@ -208,7 +208,7 @@ def test_nothing_is_lost_while_snapshots_replace_the_log(tmp_path: Path) -> None
     print(f"seed {seed}")
     # With that many, a snapshot is still under way when the writers have begun.
     keys = [b"before:%d" % number for number in range(100_000)]
-    with Cell(tmp_path, limits={"segment_bytes": 1 << 17}) as cell:
+    with Cell(tmp_path, limits={"segment_bytes": 1 << 17, "snapshot_s": 1}) as cell:
         with cell.client(cell.master()) as client:
             client.mset({key: value_of(key) for key in keys})
         run_rounds(cell, ["all"] * ROUNDS, seed, [Record(acknowledged=set(keys))], take_snapshots)

@@ -59,7 +59,7 @@ assert cell.replicas[2].forwarding.pinged == 7
         (
             ("spec/words.py", "Propose = message(number=Number)\n",
              "Propose = message(number=Number)\nGreeting = message(number=Number)\n"),
-            ("spec/formats.py", "ACK = 2\n", 'GREETING = 27\n"""number"""\nACK = 2\n'),
+            ("spec/formats.py", "ACK = 2\n", 'GREETING = 28\n"""number"""\nACK = 2\n'),
             ("spec/formats.py", '    "0": {ACCEPT,', '    "0": {GREETING, ACCEPT,'),
             ("spec/formats.py", "OF_SENDER = {", "OF_SENDER = {GREETING, "),
             ("spec/reign.py", '        when(r.epoch > 0, m.instance >= r.epoch)\n',

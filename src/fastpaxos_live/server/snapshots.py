@@ -72,7 +72,7 @@ class Snapshots:
         newest = saving.instance = max(snapshots(data_dir.directory), default=0)
         size = data_dir.directory.size(snapshot_name(newest)) if newest else 0
         self._since = replica.needs_from(newest)  # the log from here on counts towards the next snapshot, ...
-        self._growth = max(every, SIZES * size)  # ... which is due after so many bytes
+        self._growth = max(every, SIZES * size)  # ... which is due after this number of bytes
         self._period_s = period_s
         age_s = _age_s(data_dir, newest) if newest and period_s else 0
         self._late_at = loop.time() + max(period_s - age_s, 0)  # then the next one is due
