@@ -108,6 +108,21 @@ def test_a_look_into_the_log(left: tuple[Cell, Path], capsys: Capture) -> None:
     assert json.loads(asked(capsys, "inspect", "meta", data / "meta.json", "--json"))["replica"] == "r1"
 
 
+def test_a_restored_cell_replaces_a_lost_disk(left: tuple[Cell, Path], capsys: Capture, tmp_path: Path) -> None:
+    """The new disk gets the snapshot of the backup, which names more members than the cell has."""
+    backup, data, first = tmp_path / "backup", tmp_path / "new", free_ports(3, (0, 1000, 2000))[0]
+    asked(capsys, "replay", left[0].data(1), "--save", backup)
+    asked(capsys, "restore", backup, "--data", data, "--port", first)
+    shutil.rmtree(places(data)[2])
+    command = [sys.executable, "-m", "fastpaxos_live", "up", "--data", data, "--plain"]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as up:
+        try:
+            wait_until(lambda: connect(first + 2).info()["incarnation"], "a new disk that counts")
+            assert connect(first + 2).get("key 1") == b"later"
+        finally:
+            up.terminate()
+
+
 def test_a_restored_cell(left: tuple[Cell, Path], capsys: Capture, tmp_path: Path) -> None:
     """All its replicas count at once, and writes are taken, also with one of them gone."""
     _, backup = left

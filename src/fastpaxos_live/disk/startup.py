@@ -20,6 +20,8 @@ class Restarts(Replays, Begins, Protocol):
 
     def beyond(self) -> int: ...
 
+    def life(self) -> int: ...
+
 
 R = TypeVar("R", bound=Restarts)
 
@@ -84,8 +86,12 @@ def start_up(
 
 
 def check_members(replica: Restarts, directory: Directory, advice: str) -> None:
-    """Raise DataDirError if the cell had more members. Some of its values may be only in the logs of these."""
-    if lacking := replica.beyond():
+    """Raise DataDirError if the cell had more members. Some of its values may be only in the logs of these.
+
+    A replica that does not count can lose nothing. Its members may be those of a backup: the value that replaces them
+    comes after the snapshot that it got.
+    """
+    if replica.life() and (lacking := replica.beyond()):
         raise DataDirError(
             f"data directory {directory.path}: the cell has {lacking} more member{'s' if lacking > 1 else ''} than the "
             f"configuration, and may lose writes without them: {advice}")

@@ -30,6 +30,10 @@ class Replay:
         """Return what Replica.beyond does."""
         return self.made.beyond()
 
+    def life(self) -> int:
+        """Return what Replica.life does."""
+        return self.made.life()
+
     def feed_log(self, data: bytes) -> int:
         """Feed a part of the log, as Replica.feed_log does."""
         at, size = 0, REPLAY_BYTES
