@@ -31,6 +31,18 @@ def test_the_past_is_there_as_long_as_wanted(seed: int) -> None:
         assert now - begins <= 2 * retention.time_ms + 2 * 3 * HOUR_MS
 
 
+def test_a_log_that_reaches_its_limit_keeps_nearly_half_of_it() -> None:
+    """A snapshot each second, with one byte of log; the past that is wanted would be far longer."""
+    retention, kept = Retention(72 * HOUR_MS, 100), list[int]()
+    for instance in range(1, 400):
+        kept.append(instance)
+        marks = [Mark(each, 1000 * each, instance - each) for each in kept]
+        since = past_begins(marks, 1000 * instance, retention)
+        kept = sorted(retained(marks, since, retention) | {*kept[-KEPT:]})
+        assert len(kept) <= KEPT + 4
+        assert min(instance - 1, retention.log_bytes // 2) <= instance - kept[0] <= retention.log_bytes
+
+
 def test_a_long_log_ends_sooner() -> None:
     marks = [Mark(1, 10, 500), Mark(2, 20, 300), Mark(3, 30, 200), Mark(4, 40, 100)]
     assert past_begins(marks, 50, Retention(45, 500)) == 5

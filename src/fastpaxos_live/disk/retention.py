@@ -10,7 +10,7 @@ from typing import NamedTuple
 from .files import Directory
 from .snapshots import KEPT, BadSnapshot, Handle, read_handle, snapshots
 
-SPACES = 2  # the snapshots kept are at least this part of `time_ms` apart
+SPACES = 2  # the snapshots kept are at least this part of `time_ms`, or of `log_bytes`, apart
 
 
 class Retention(NamedTuple):
@@ -53,9 +53,15 @@ def past_begins(marks: Sequence[Mark], now_ms: int, retention: Retention) -> int
 def retained(marks: Sequence[Mark], since_ms: int, retention: Retention) -> set[int]:
     """Return the instances of the snapshots to keep besides the newest ones."""
     before = [mark for mark in marks if mark.time_ms <= since_ms]
-    kept, next_ms = set(), 0
+    kept: list[Mark] = []
     for mark in (*before[-1:], *marks[len(before) :])[:-KEPT]:
-        if mark.time_ms >= next_ms:
-            kept.add(mark.instance)
-            next_ms = mark.time_ms + retention.time_ms // SPACES
-    return kept
+        if not kept or _are_apart(kept[-1], mark, retention):
+            kept.append(mark)
+    return {mark.instance for mark in kept}
+
+
+def _are_apart(earlier: Mark, later: Mark, retention: Retention) -> bool:
+    # Either limit may end the past, which then begins at the next snapshot.
+    return (
+        later.time_ms - earlier.time_ms >= retention.time_ms // SPACES
+        or earlier.log_bytes - later.log_bytes >= retention.log_bytes // SPACES)
