@@ -34,7 +34,7 @@ from fastpaxos_live.spec.formats import (
     SNAPSHOT_LAST,
     SNAPSHOT_MORE,
 )
-from fastpaxos_live.spec.limits import CHECKED_BYTES, SCRUB_BYTES, SCRUB_SLOTS
+from fastpaxos_live.spec.limits import CHECKED_BYTES, ENTRY_SIZE_MAX, SCRUB_BYTES, SCRUB_SLOTS
 from fastpaxos_live.spec.operations import FLAG_ABSOLUTE, OP_DEL, OP_SET
 
 T = 1_000_000
@@ -184,12 +184,14 @@ USES_OF_A_KEY: dict[str, Callable[[Any], object]] = {
     "delete": lambda probe: probe.feed(b"DEL %b\r\n" % key_of(7), T),
     "grow": lambda probe: probe.put([b"other %d" % number for number in range(200)], b""),
     "scrub": lambda probe: [probe.scrub() for _ in range(20)],
+    "keys": lambda probe: probe.feed(b"KEYS *\r\n", T),
+    "scan": lambda probe: probe.feed(b"SCAN 0 COUNT 1000\r\n", T),
 }
 
 
-def key_of(number: int) -> bytes:
+def key_of(number: int, more: int = 0) -> bytes:
     """Return a key without a copy of it that stays in memory."""
-    return b"a-key-that-is-long-enough-to-be-found-with-the-number-%d" % (number + 1_000_000)
+    return b"a-key-that-is-long-enough-to-be-found-with-the-number-%d" % (number + 1_000_000) + b"." * more
 
 
 @pytest.mark.parametrize("use", USES_OF_A_KEY)
@@ -205,6 +207,16 @@ def test_a_key_that_changed_is_found(use: str, bit: int) -> None:
     changed = bytearray(key_of(7))
     changed[bit >> 3] ^= 1 << (bit & 7)
     assert probe.fault() == (FAULT_KEY, 0, changed, b"value", bit)
+
+
+@pytest.mark.parametrize("use", ["keys", "scan"])
+def test_a_long_key_that_changed_is_not_listed(use: str) -> None:
+    """Its entry has its hash, which is still right."""
+    probe = _probe.MemoryProbe(3, 1 << 20, 2)
+    probe.put([key_of(number, ENTRY_SIZE_MAX) for number in range(80)], b"value")
+    assert flip_in_heap(key_of(7, ENTRY_SIZE_MAX), 77)
+    USES_OF_A_KEY[use](probe)
+    assert probe.fault()[0] == FAULT_KEY
 
 
 def filled(core: str, keys: int, value_bytes: int, databases: int = 1) -> Any:

@@ -53,10 +53,20 @@ cdef inline uint64_t place_of(uint64_t seed, uint64_t cursor) noexcept nogil:
     return place if place or not cursor else unveil(seed, 0)
 
 
-cdef void scan_entry(Store *s, Scan *scan, const Entry *entry, size_t home, uint64_t first) noexcept nogil:
+cdef inline bint scan_is_home(Store *s, const Slot *slots, size_t mask, size_t at, size_t home) noexcept nogil:
+    # Whether the entry of this slot has that home. Far from its home only its key says so, and that may have changed.
+    if db_seldom(slots[at] & SLOT_FAR == SLOT_FAR):
+        db_compare_slot(s, slots[at])
+    return slot_home(s, slots, mask, at) == home
+
+
+cdef void scan_entry(Store *s, Scan *scan, Slot slot, size_t home, uint64_t first) noexcept nogil:
     # Note the key of an entry if it is visible, has this home, and is not before the first place.
+    cdef const Entry *entry = slot_entry(slot)
     cdef uint64_t hash = db_hash_of(s, entry)
     cdef Found found
+    if db_seldom((slot ^ hash) >> SLOT_HASH_AT or entry.facts & ENTRY_LONG):   # a key that changed would be left out
+        db_compare_slot(s, slot)
     found.reversed = bits_reversed(hash)
     found.entry = entry
     found.kept = False
@@ -69,8 +79,8 @@ cdef void scan_home(Store *s, Scan *scan, size_t home, uint64_t first) noexcept 
     cdef size_t before = buf_size(&scan.found), at = home, old_home = home & s.old_mask, count, _
     while s.slots[at]:
         scan.steps += 1
-        if slot_home(s, s.slots, s.mask, at) == home:
-            scan_entry(s, scan, slot_entry(s.slots[at]), home, first)
+        if scan_is_home(s, s.slots, s.mask, at, home):
+            scan_entry(s, scan, s.slots[at], home, first)
         at = (at + 1) & s.mask
     while s.old != NULL and old_home <= s.old_mask:
         at = old_home
@@ -80,8 +90,8 @@ cdef void scan_home(Store *s, Scan *scan, size_t home, uint64_t first) noexcept 
             if not s.old[at]:
                 break
             scan.steps += 1
-            if s.old[at] != SLOT_GONE and slot_home(s, s.old, s.old_mask, at) == old_home:
-                scan_entry(s, scan, slot_entry(s.old[at]), home, first)
+            if s.old[at] != SLOT_GONE and scan_is_home(s, s.old, s.old_mask, at, old_home):
+                scan_entry(s, scan, s.old[at], home, first)
             at += 1
         old_home += s.mask + 1
     count = (buf_size(&scan.found) - before) // sizeof(Found)
