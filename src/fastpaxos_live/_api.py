@@ -551,6 +551,9 @@ class Replica(Face, Protocol):
     def flip_sum(self, database: int, bit: int) -> None:
         """Change a bit of the sum over a database: for tests only."""
 
+    def pretend_deposed(self) -> None:
+        """Behave as a master that has just lost its mastership (PML 6.3): for tests only."""
+
     # --- inspection of values
     def get(self, key: bytes, database: int = 0) -> bytes | None:
         """Return the stored value, without lease, order or check: for tests and inspection only."""

@@ -260,13 +260,15 @@ def test_reads_together_find_no_key_that_is_due(core: str) -> None:
 # --- epochs
 def disturb(cell: Cell, master: int, random: Random) -> None:
     """Do something that may end the mastership, or not."""
-    what = random.choice(["nothing", "pause", "cut", "stop", "disk"])
+    what = random.choice(["nothing", "pause", "cut", "stop", "disk", "pretend"])
     if what == "cut":
         cell.isolate(master)
     elif what == "stop":
         cell.stop(master)
     elif what == "disk":
         cell.held = {master}
+    elif what == "pretend":
+        cell.replicas[master].pretend_deposed()
     cell.run(random.choice([1_000, 100_000, 400_000, 3_000_000]))
     cell.cut.clear()
     cell.held.clear()
@@ -291,6 +293,20 @@ def test_two_reads_of_the_epoch_agree_if_and_only_if_no_other_master_was_between
         disturb(cell, master, random)
         starts[master] += cell.replicas[master] is not replica
     assert len(set(found.values())) == len(found) > 2
+
+
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_the_epoch_changes_also_if_the_same_replica_is_master_again(core: str, replicas: int) -> None:
+    """The hook of PML 6.3: the master pretends that it is not, and is elected again without a restart."""
+    cell = Cell(core, replicas).start()
+    masters, epochs = [], []
+    for _ in range(replicas + 1):
+        masters.append(cell.master())
+        epochs.append(cell.ask(masters[-1], b"FPL.EPOCH"))
+        cell.run(1_000_000)
+        assert cell.ask(masters[-1], b"FPL.EPOCH") == epochs[-1]
+        cell.replicas[masters[-1]].pretend_deposed()
+    assert len(set(epochs)) == len(epochs) > len(set(masters))
 
 
 def test_an_operation_of_an_epoch_is_not_done_in_another(core: str) -> None:

@@ -14,6 +14,12 @@ cdef bint paxos_stalled(Log *log) noexcept nogil:
     return log.disk.writing and log.now > log.writing_since + paxos_stall_limit(log)
 
 
+cdef void log_pretend_deposed(Log *log) noexcept nogil:
+    # End this replica's mastership without a reason.
+    paxos_raise(log, M_LOST)
+    paxos_apply_chosen(log)
+
+
 cdef void paxos_watch_disk(Log *log) noexcept nogil:
     # End this replica's mastership if the disks of a majority make progress without it.
     cdef Reign *r = &log.machines.reign

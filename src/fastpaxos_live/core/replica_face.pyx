@@ -264,6 +264,9 @@ cdef class Replica(Face):
         self.state.dbs.of[database % STORES_MAX].state_sum ^= <uint64_t>1 << bit
         self.state.dbs.shared.flipped = True
 
+    def pretend_deposed(self):
+        log_pretend_deposed(self.log)
+
     def applied(self) -> list:
         cdef ReplicaState *state = &self.state
         cdef uint64_t at = u64_max(

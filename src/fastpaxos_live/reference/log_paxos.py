@@ -23,7 +23,7 @@ from .log_parts import HasParts
 from .log_replay import Replay
 from .log_room import Rooms
 from .log_send import Sending
-from .log_stall import Stall
+from .log_stall import HasStall, Stall
 from .log_timers import Timers
 from .log_wire import Wire
 
@@ -80,7 +80,7 @@ class LogStatus(NamedTuple):
     acked: dict[int, int]  # the last instance acknowledged, at a master
 
 
-class PaxosLog(HasHistory, HasBeginning, HasParts):
+class PaxosLog(HasHistory, HasBeginning, HasParts, HasStall):
     """One replica's log. The layer above calls its methods, and reads no fields."""
 
     def __init__(self, config: dict, host: Host) -> None:

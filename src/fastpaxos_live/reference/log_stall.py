@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from . import log_machines as M
 
 if TYPE_CHECKING:
+    from .log_events import Events
     from .log_paxos import PaxosLog
 
 STALL_US_MIN = 1_000_000  # the disk hangs if a write group takes longer than this, and than STALL_LEASES
@@ -50,3 +51,14 @@ class Stall:
         if moved >= self.log.quorum:
             self.log.events.raise_event(M.M_STALLED)
             self.log.events.apply_chosen()  # clients that wait for the master get their replies now
+
+
+class HasStall:
+    """The end of a mastership on request, for the layer above."""
+
+    events: "Events"
+
+    def pretend_deposed(self) -> None:
+        """See `_api.Replica.pretend_deposed`."""
+        self.events.raise_event(M.M_LOST)
+        self.events.apply_chosen()

@@ -216,6 +216,9 @@ class Replica(Face, ReplicaState):
     def flip_sum(self, database: int, bit: int) -> None:
         self.dbs.of(database).state_sum ^= 1 << bit
 
+    def pretend_deposed(self) -> None:
+        self.log.pretend_deposed()
+
     def applied(self) -> list[tuple[int, int]]:
         applied = list(self.history)
         self.history.clear()
