@@ -486,25 +486,30 @@ def _is_unused(directory: Directory, found: set[str]) -> bool:
     finally:
         file.close()
 
+def _stems(directory: Directory) -> Iterator[tuple[str, str]]:
+    # Yields the name of each file that a start looks at, and that name without the suffix of unfinished work.
+    for name in sorted(directory.names()):
+        is_ignored = name in (LOCK, _RESERVE) or name in _FOREIGN or name.startswith(ASIDE)
+        if not is_ignored and arriving_instance(name) is None:
+            yield name, name.removesuffix(OBSOLETE).removesuffix(UNFINISHED)
+
+def unknown_files(directory: Directory) -> list[str]:
+    """Return the names of the files that no replica writes. A start refuses a directory with any of them."""
+    return [
+        name for name, stem in _stems(directory)
+        if stem not in (META, _NOTES, _FAULTS) and file_number(stem) is None and snapshot_instance(stem) is None
+    ]
+
 def _found(directory: Directory) -> set[str]:
     # Returns the names of the relevant files, and removes leftovers of unfinished writes and removals.
-    found = set()
-    unknown = []
-    for name in sorted(directory.names()):
-        stem = name.removesuffix(OBSOLETE).removesuffix(UNFINISHED)
-        if name in (LOCK, _RESERVE) or name in _FOREIGN or name.startswith(ASIDE):
-            continue
-        if arriving_instance(name) is not None:
-            continue
-        is_snapshot = snapshot_instance(stem) is not None
-        if stem not in (META, _NOTES, _FAULTS) and file_number(stem) is None and not is_snapshot:
-            unknown.append(name)
-        elif stem != name:
-            directory.unlink(name)
-        elif name not in (_NOTES, _FAULTS) and not is_snapshot:
-            found.add(name)
-    if unknown:
+    if unknown := unknown_files(directory):
         raise DataDirError(f"data directory {directory.path} holds unknown files: {', '.join(unknown)}")
+    found = set()
+    for name, stem in _stems(directory):
+        if stem != name:
+            directory.unlink(name)
+        elif name == META or file_number(name) is not None:
+            found.add(name)
     return found
 
 def _checksum(fields: dict[str, Any]) -> str:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from .._api import Config, LogMember
 from ..spec.formats import HEADER_BYTES
 from ..spec.limits import GROUP_ALIGN
-from .datadir import META, Meta, damaged_texts, read_meta
+from .datadir import META, Meta, damaged_texts, read_meta, unknown_files
 from .files import Directory, LostState
 from .offline import BLOCK_BYTES, reader_of, replay_config
 from .recovery import (
@@ -101,6 +101,7 @@ def verify(directory: Directory, make: MakeMember, progress: Progress | None = N
     except LostState as error:
         return Verified(None, 0, 0, 0, False, [Damage(META, 0, str(error))])
     damages = [Damage(name, 0, what) for name, what in damaged_texts(directory)]
+    damages += [Damage(name, 0, "it is unknown, and a start refuses it") for name in unknown_files(directory)]
     size, files = directory.size(META), 1
     sound = []
     for instance in snapshots(directory):
