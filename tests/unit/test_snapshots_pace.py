@@ -2,14 +2,18 @@
 
 import asyncio
 from collections.abc import Callable
+from functools import partial
+from threading import Event
 from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
 from tests.hand import Cell
 
+from fastpaxos_live.disk.beginning import Beginning
 from fastpaxos_live.disk.offline import members_value
-from fastpaxos_live.disk.snapshots import Handle, SnapshotWriter
+from fastpaxos_live.disk.snapshots import Handle, SnapshotWriter, snapshots
+from fastpaxos_live.server import snapshot_files
 from fastpaxos_live.server.edge.interface import wall_ms
 from fastpaxos_live.server.pace import (
     EARNED_S_MAX,
@@ -27,6 +31,7 @@ from fastpaxos_live.server.turns import HELD_S, Turns
 from fastpaxos_live.sim.cell.disk import Disk
 from fastpaxos_live.spec.formats import SNAPSHOT_TURN
 from fastpaxos_live.spec.limits import SNAPSHOT_KEPT_BYTES_MAX
+from fastpaxos_live.testing import WAIT_S
 
 CELL = 7
 
@@ -105,18 +110,56 @@ def test_a_snapshot_rests_with_that_haste(monkeypatch: pytest.MonkeyPatch, kept_
     assert max(rests) == haste
 
 
+def test_a_snapshot_goes_when_its_pin_ends() -> None:
+    """The replica may take no further snapshot for months."""
+    disk, pinned = Disk("r1"), {1}
+    for instance in (1, 2, 3):
+        writer = SnapshotWriter(disk, CELL, Handle(instance, 0, 0, 1, 1, 0, 0, members_value(CELL, 1, 1, {1: 5})))
+        writer.begin()
+        writer.finish(pinned)
+    data_dir: Any = SimpleNamespace(directory=disk, meta=SimpleNamespace(cell_id=CELL, begins=Beginning(instance=3)))
+
+    async def tidy() -> None:
+        replica = Cell("python", 1).start().replicas[1]
+        files = SnapshotFiles(asyncio.get_running_loop(), replica, data_dir, cast(Any, None), lambda: pinned)
+        for left in ([3, 2, 1], [3, 2]):
+            await files.tidy()
+            assert snapshots(disk) == left
+            pinned.clear()
+        files.close()
+
+    asyncio.run(tidy())
+
+
+def test_a_disk_that_holds_up_a_snapshot_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
+    warned, nothing = Event(), cast(Any, None)
+    monkeypatch.setattr(snapshot_files, "SLOW_S", 0.0)
+    monkeypatch.setattr(snapshot_files, "log", SimpleNamespace(warning=lambda _: warned.set()))
+
+    async def hang() -> bool:
+        files = SnapshotFiles(asyncio.get_running_loop(), nothing, nothing, nothing, tuple)
+        try:
+            return await files.run(warned.wait, WAIT_S)
+        finally:
+            files.close()
+
+    assert asyncio.run(hang())
+
+
 def snapshots_of(
     time: Callable[[], float], saving: Saving, position: int, changes: int, disk: Disk | None = None,
     period_s: int = 60, disk_full: int = 0, others_write: bool = False,
 ) -> Snapshots:
     """Return the snapshots of a replica whose log ends there."""
-    loop: Any = SimpleNamespace(time=time, call_later=lambda *_: SimpleNamespace(cancel=list))
+    loop: Any = SimpleNamespace(
+        time=time, call_later=lambda *_: SimpleNamespace(cancel=list), create_task=asyncio.create_task)
     replica: Any = SimpleNamespace(
         needs_from=lambda _: 0, status=lambda: {"log_position": position, "disk_full": disk_full},
         counts=lambda: {"changes": changes})
     data_dir: Any = SimpleNamespace(
         alone=True, directory=disk or Disk("r1"), meta=SimpleNamespace(replica_id=0, cell_id=CELL))
-    files: Any = SimpleNamespace(abandon=lambda: None, close=lambda: None, shorten=lambda: asyncio.sleep(0), size=0)
+    nothing = partial(asyncio.sleep, 0)
+    files: Any = SimpleNamespace(abandon=lambda: None, close=lambda: None, shorten=nothing, tidy=nothing, size=0)
     turns = Turns(loop, replica, (), list)
     turns.hear([(2, SNAPSHOT_TURN, 0, others_write, 0, b"")])
     return Snapshots(loop, replica, data_dir, files, 100, turns, saving, period_s)
@@ -167,6 +210,26 @@ def test_the_log_that_grows_during_one_counts_for_the_next(monkeypatch: pytest.M
     for due in (True, False):
         asyncio.run(taker._try())
         assert taker._is_due() == due
+
+
+def test_one_that_is_due_begins_with_the_process(monkeypatch: pytest.MonkeyPatch) -> None:
+    """If a replica ends soon after each start, its log must end all the same."""
+    monkeypatch.setattr("fastpaxos_live.server.snapshots.CHECK_S", 2 * WAIT_S)
+    taker = snapshots_of(lambda: 1000.0, Saving(), 150, 9)
+
+    async def run() -> None:
+        begun = asyncio.Event()
+
+        async def take() -> int:
+            begun.set()
+            return 1
+
+        monkeypatch.setattr(taker, "_take", take)
+        taker.start()
+        await asyncio.wait_for(begun.wait(), WAIT_S)
+        await taker.stop()
+
+    asyncio.run(run())
 
 
 def test_one_that_fails_is_tried_again_soon() -> None:

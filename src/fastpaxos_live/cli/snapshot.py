@@ -9,6 +9,7 @@ import typer
 
 from ..server.config import Address, parse_address
 from .asking import Asker, Info, members_of
+from .bar import progress
 from .failure import CommandFailed
 
 POLL_S = 0.1
@@ -64,8 +65,10 @@ def take(address: Address) -> Taken:
             info = _ask(asker, address)
         for _ in range(ATTEMPTS):
             asker.connection(address).execute_command("BGSAVE", "SCHEDULE")
-            while (info := _ask(asker, address, PATIENCE_S))["rdb_bgsave_in_progress"]:
-                time.sleep(POLL_S)
+            with progress() as bar:
+                bar.add_task(f"{info['replica']} writes a snapshot", total=None)
+                while (info := _ask(asker, address, PATIENCE_S))["rdb_bgsave_in_progress"]:
+                    time.sleep(POLL_S)
             if info["rdb_last_bgsave_status"] == "ok" and info["snapshot_instance"] >= wanted:
                 break  # otherwise it may have been started again meanwhile
         else:

@@ -23,6 +23,7 @@ from .pace import Pace, haste_for_log
 from .removals import free_all, free_gently, retire
 
 WAIT_S = 0.05  # until the log on the disk leads to the snapshot
+SLOW_S = 10.0  # a step that takes so long is reported
 ROOM_S = 1.5  # until the log has noticed that there is room again
 
 T = TypeVar("T")
@@ -43,6 +44,7 @@ class SnapshotFiles:
         self._data_dir = data_dir
         self._storage = storage
         self._pinned = pinned
+        self._spared: set[int] | None = None  # those pinned when old snapshots were last removed; None: not yet
         self._retention = retention
         self._since = TIME_MAX  # each moment since then should be there
         self._thread = ThreadPoolExecutor(1, "snapshot")  # one: a discard waits for the write under way
@@ -55,7 +57,11 @@ class SnapshotFiles:
 
     async def run(self, work: Callable[..., T], *args: object) -> T:
         """Work in the thread."""
-        return await self._loop.run_in_executor(self._thread, lambda: work(*args))
+        warning = self._loop.call_later(SLOW_S, log.warning, "the disk holds up snapshots, and the log grows meanwhile")
+        try:
+            return await self._loop.run_in_executor(self._thread, lambda: work(*args))
+        finally:
+            warning.cancel()
 
     async def work(self, haste: int, work: Callable[..., T], *args: object) -> T:
         """Work in the thread, then leave the disk to the log for a while: `haste` times less than usual."""
@@ -99,7 +105,7 @@ class SnapshotFiles:
                 await asyncio.sleep(WAIT_S)
             while await self.work(self.haste(), writer.read_back):  # the log still grows meanwhile
                 pass
-            await self.run(writer.finish, {*self._pinned(), *await self._retained(handle)}, self._retire)
+            await self.run(writer.finish, await self._kept(handle), self._retire)
         except OSError:
             self.abandon()  # so its file goes at once: the log may need the room
             raise
@@ -138,10 +144,19 @@ class SnapshotFiles:
         self._since = past_begins(marks, known[-1].time_ms if known else 0, self._retention)
         return retained(marks, self._since, self._retention)
 
+    async def _kept(self, *newest: Handle) -> set[int]:
+        # Returns the snapshots that stay besides the newest ones.
+        self._spared = {*self._pinned()}
+        return self._spared | await self._retained(*newest)
+
     async def tidy(self) -> None:
-        """Remove what the newest snapshots replace: the last process may have ended before it did."""
-        kept = {*self._pinned(), *await self._retained()}
-        await self.run(drop_snapshots, self._data_dir.directory, KEPT, kept, self._retire)
+        """Remove the files that the newest snapshots replace: once after a start, and whenever a pin has ended.
+
+        Raises OSError.
+        """
+        if self._spared is not None and self._spared <= {*self._pinned()}:
+            return
+        await self.run(drop_snapshots, self._data_dir.directory, KEPT, await self._kept(), self._retire)
         await self.shorten()
 
     async def make_room(self, is_full: Callable[[], bool]) -> None:

@@ -83,6 +83,7 @@ class Snapshots:
 
     def start(self) -> None:
         self._task = self._loop.create_task(self._run())
+        self._woken.set()  # or a replica that never runs for a second would take none
 
     async def stop(self) -> None:
         """Stop, and discard the snapshot under way. The disk may hang: then the next start removes it."""
@@ -123,7 +124,6 @@ class Snapshots:
         return is_due and not self._waits_for
 
     async def _run(self) -> None:
-        interrupted = True  # the last process may have ended before it removed what a snapshot replaces
         while True:
             with suppress(TimeoutError):
                 async with asyncio.timeout(CHECK_S):
@@ -132,8 +132,7 @@ class Snapshots:
             try:
                 if self._is_full():
                     await self._files.make_room(self._is_full)
-                elif interrupted:
-                    interrupted = False
+                else:
                     await self._files.tidy()
                 if self._may_begin():
                     await self._try()
