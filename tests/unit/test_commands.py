@@ -116,6 +116,12 @@ def test_changes_since_the_last_snapshot() -> None:
     assert seen == ["8", "8", "8", "2"], "a snapshot that fails covers nothing"
 
 
+@pytest.mark.parametrize("command", ["BGSAVE", "BGREWRITEAOF"])
+def test_a_snapshot_of_a_transaction_is_scheduled(solo: Solo, command: str) -> None:
+    assert (solo.ask("MULTI"), solo.ask(command)) == (b"+OK\r\n", b"+QUEUED\r\n")
+    assert solo.ask("EXEC").endswith(b" scheduled\r\n") and solo.commands.context.saving.asked
+
+
 def test_bgsave_cancel(solo: Solo) -> None:
     saving, failed = solo.commands.context.saving, list[bool]()
     assert solo.ask("BGSAVE CANCEL") == b"-ERR Background saving is currently not in progress or scheduled\r\n"

@@ -145,8 +145,7 @@ def client_reply(context: Context, client: Client, args: Args) -> object:
 
 def _refuse_in_transaction(context: Context, client: Client) -> None:
     # The request would take effect when it is queued, and the client would miss the replies up to that of EXEC.
-    *_, queued = context.replica.client_seen(client.conn)
-    if queued >= 0:
+    if context.is_in_transaction(client):
         raise NotQueued("ERR Command not allowed inside a transaction")
 
 

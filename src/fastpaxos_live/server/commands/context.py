@@ -52,6 +52,11 @@ class Context:
     def tell_core(self, client: Client) -> None:
         self.replica.set_client(client.conn, client.resp, client.redirect, client.readonly)
 
+    def is_in_transaction(self, client: Client) -> bool:
+        """Return whether the client is between MULTI and EXEC."""
+        *_, queued = self.replica.client_seen(client.conn)
+        return queued >= 0
+
     def answer(self, client: Client, value: object) -> None:
         """Answer a request whose handler returned LATER, unless its client is gone."""
         if self.clients.get(client.conn) is client:

@@ -148,11 +148,16 @@ def bgsave(context: Context, client: Client, args: Args) -> object:
         return _cancel_bgsave(context)
     if options not in ([], [b"SCHEDULE"]):
         raise CommandError(SYNTAX)
-    busy = context.saving.busy
-    if busy and not options:
+    if context.saving.busy and not options:
         raise CommandError("ERR Background save already in progress")
+    return Simple(f"Background saving {_ask(context, client)}")
+
+
+def _ask(context: Context, client: Client) -> str:
+    # Asks for a snapshot, and returns Redis's word for what happens.
+    is_later = context.saving.busy or context.is_in_transaction(client)
     context.saving.ask()
-    return Simple("Background saving scheduled" if busy else "Background saving started")
+    return "scheduled" if is_later else "started"
 
 
 def _cancel_bgsave(context: Context) -> object:
@@ -166,9 +171,7 @@ def _cancel_bgsave(context: Context) -> object:
 
 def bgrewriteaof(context: Context, client: Client, args: Args) -> object:
     # After a snapshot, the log begins later.
-    busy = context.saving.busy
-    context.saving.ask()
-    return Simple(f"Background append only file rewriting {'scheduled' if busy else 'started'}")
+    return Simple(f"Background append only file rewriting {_ask(context, client)}")
 
 
 def save(context: Context, client: Client, args: Args) -> object:
