@@ -11,7 +11,8 @@ sessions; otherwise they count for ten more minutes, and a cell has a limited nu
 A pipeline is one request as well, and executed at one moment (FPL.MULTIOP). There is no WATCH: `fastpaxos_live.multiop`
 has tests of values and versions. If a pipeline or a MultiOp has a write, it can't have commands to which replicas may
 reply differently: `ttl`, `pttl`, `object`, `scan`, `keys` and `randomkey` are errors. Use `pexpiretime` instead of
-`ttl`. A command with wrong arguments makes the whole pipeline raise an error, and nothing is executed.
+`ttl`. A command with wrong arguments makes the whole pipeline raise an error, and nothing is executed. So does one that
+is not about data, such as `time`, `wait` or `info`.
 
 There is no SELECT, since requests use many connections: the option `db` chooses the database.
 """
@@ -49,6 +50,8 @@ POOL_FULL = "Too many connections"  # an error of redis-py, without a class in s
 # These would change one connection, but the next request or attempt may use another one. With each: the alternative.
 OF_CONNECTION = {
     "select": "make a client with db=NUMBER",
+    "hello": "make a client with protocol=NUMBER",
+    "client reply": "use redis.Redis for one replica",
     "reset": "make another client",
     "multi": "use a pipeline",
     "watch": "fastpaxos_live.multiop tests values and versions",
@@ -157,8 +160,10 @@ class Following:
         """Return the reply to a command."""
         deadline = time.monotonic() + self._patience
         words = split(args)
-        if (name := name_of(words[0])) in OF_CONNECTION:
-            raise refusal(name)
+        name = name_of(words[0])
+        full_name = " ".join(map(name_of, words[:2])) if name == "client" else name
+        if full_name in OF_CONNECTION:
+            raise refusal(full_name)
         if not is_write(name):
             return (yield from self._repeated(args, options, deadline))
         while True:

@@ -57,6 +57,8 @@ CLIENTS: dict[str, Callable[[Cell, int, MultiOp], Outcome]] = {
     "redis": lambda *all: run_sync(lambda port: redis.Redis(HOST, port), *all),
     "text": lambda *all: run_sync(lambda port: redis.Redis(HOST, port, decode_responses=True, protocol=3), *all),
     "asyncio": lambda *all: run_asyncio(lambda port: redis.asyncio.Redis(host=HOST, port=port), *all),
+    "cluster": lambda *all: run_sync(lambda port: redis.RedisCluster(HOST, port), *all),
+    "cluster, asyncio": lambda *all: run_asyncio(lambda port: redis.asyncio.RedisCluster(HOST, port), *all),
     "ours": lambda *all: run_sync(lambda port: Client(f"{HOST}:{port}"), *all),
     "ours, asyncio": lambda *all: run_asyncio(lambda port: AsyncClient(f"{HOST}:{port}"), *all),
 }

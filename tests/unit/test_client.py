@@ -113,7 +113,9 @@ def test_a_pipeline_begins_anew() -> None:
     assert len(replicas.asked) == 3
 
 
-@pytest.mark.parametrize("words", [("SELECT", 3), (b"select 3",), ("RESET",), ("MULTI",), ("WATCH", "key")])
+@pytest.mark.parametrize("words", [
+    ("SELECT", 3), (b"select 3",), ("RESET",), ("MULTI",), ("WATCH", "key"), ("HELLO", 2), ("CLIENT REPLY", "OFF"),
+])  # fmt: skip
 def test_no_command_changes_one_of_the_connections(words: tuple[Any, ...]) -> None:
     """After SELECT, writes would go to one database until the master changes, and then to another one."""
     replicas = Replicas("OK")
