@@ -375,6 +375,16 @@ AROUND = (
         "snapshots",
     ),
     Mutant(
+        "begin the log where a later snapshot needs it", "disk/beginning",
+        "replica.needs_from(handle.instance), handle", "replica.needs_from(handle.instance + 1), handle",
+        "snapshots",
+    ),
+    Mutant(
+        "fall back to a state before the log begins", "disk/beginning",
+        "        if not instance and begins.instance:\n            break\n", "",
+        "snapshots",
+    ),
+    Mutant(
         "count the epochs from the start again", "replica_face",
         "        self.dbs.shared.epoch, self.opened = epoch, opened\n", "",
         "snapshots",
