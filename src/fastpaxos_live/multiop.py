@@ -35,11 +35,6 @@ from typing import Any, Self, overload
 import redis
 import redis.asyncio
 
-_PIPELINES = (
-    redis.client.Pipeline, redis.asyncio.client.Pipeline, redis.cluster.ClusterPipeline,
-    redis.asyncio.cluster.ClusterPipeline,
-)  # fmt: skip
-
 Word = bytes | str | int | float
 """A part of a command, which is sent as redis-py does."""
 
@@ -168,11 +163,9 @@ class MultiOp:
         return words
 
     @overload
-    def execute(self, client: redis.Redis | redis.RedisCluster, raise_on_error: bool = True) -> Outcome: ...
+    def execute(self, client: redis.Redis, raise_on_error: bool = True) -> Outcome: ...
     @overload
-    def execute(
-        self, client: redis.asyncio.Redis | redis.asyncio.RedisCluster, raise_on_error: bool = True
-    ) -> Awaitable[Outcome]: ...
+    def execute(self, client: redis.asyncio.Redis, raise_on_error: bool = True) -> Awaitable[Outcome]: ...
     def execute(self, client: Any, raise_on_error: bool = True) -> Outcome | Awaitable[Outcome]:
         """Execute this MultiOp, and return its outcome; it may be executed again.
 
@@ -180,12 +173,13 @@ class MultiOp:
         one command has failed, such as INCR on a text; but then all others were executed. Without `raise_on_error` such
         an error is among the replies.
         """
-        if isinstance(client, _PIPELINES):
+        if isinstance(client, redis.client.Pipeline | redis.asyncio.client.Pipeline):
             raise TypeError("a MultiOp can't be a part of a pipeline: execute it with the client")
-        # A client of clusters finds no key in the request to choose a replica by. A cell has one primary: its master.
-        is_cluster = isinstance(client, redis.RedisCluster | redis.asyncio.RedisCluster)
-        reply = client.execute_command(*self.request(), **{"target_nodes": client.PRIMARIES} if is_cluster else {})
-        if isinstance(reply, Awaitable):
+        if isinstance(client, redis.RedisCluster | redis.asyncio.RedisCluster):
+            # It finds no key to choose a replica by. Sent to "all primaries", the request may be executed twice.
+            raise TypeError("a client of clusters can't send a MultiOp: use fastpaxos_live.client, or redis.Redis")
+        reply = client.execute_command(*self.request())
+        if isinstance(client, redis.asyncio.Redis):
             return self._later(reply, raise_on_error)
         return self._outcome(reply, raise_on_error)
 

@@ -57,8 +57,6 @@ CLIENTS: dict[str, Callable[[Cell, int, MultiOp], Outcome]] = {
     "redis": lambda *all: run_sync(lambda port: redis.Redis(HOST, port), *all),
     "text": lambda *all: run_sync(lambda port: redis.Redis(HOST, port, decode_responses=True, protocol=3), *all),
     "asyncio": lambda *all: run_asyncio(lambda port: redis.asyncio.Redis(host=HOST, port=port), *all),
-    "cluster": lambda *all: run_sync(lambda port: redis.RedisCluster(HOST, port), *all),
-    "cluster, asyncio": lambda *all: run_asyncio(lambda port: redis.asyncio.RedisCluster(HOST, port), *all),
     "ours": lambda *all: run_sync(lambda port: Client(f"{HOST}:{port}"), *all),
     "ours, asyncio": lambda *all: run_asyncio(lambda port: AsyncClient(f"{HOST}:{port}"), *all),
 }
@@ -88,6 +86,12 @@ def test_each_client(ours: Client, cell: Cell, client: str, at: str) -> None:
         found = CLIENTS[client](cell, port, asked)
         replies = [reply.encode() if isinstance(reply, str) else reply for reply in found.replies]
         assert Outcome(found.passed, found.tests, replies) == wanted
+
+
+@pytest.mark.parametrize(("run", "kind"), [(run_sync, redis.RedisCluster), (run_asyncio, redis.asyncio.RedisCluster)])
+def test_a_client_of_clusters_is_refused(cell: Cell, run: Callable[..., Outcome], kind: type) -> None:
+    with pytest.raises(TypeError, match="use fastpaxos_live.client"):
+        run(lambda port: kind(HOST, port), cell, cell.ports[1], MultiOp().then("INCR", "n"))
 
 
 def test_an_error_among_the_replies_names_its_command(ours: Client) -> None:
