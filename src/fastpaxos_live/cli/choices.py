@@ -56,3 +56,4 @@ class Plan(StrEnum):
     MEMORY = "memory"
     CRAMMED = "crammed"
     SESSIONS = "sessions"
+    WATCHES = "watches"

@@ -561,7 +561,7 @@ AROUND = (
     Mutant(
         "pass on a transaction to a master that watches nothing", "replica_transaction",
         "if master and master == client.forward_peer and client.stream == queue.away:", "if master:",
-        "relay",
+        "watches",
     ),
     # Sessions
     Mutant(

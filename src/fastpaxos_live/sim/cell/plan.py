@@ -90,6 +90,7 @@ class Plan:
     timeouts_us: tuple[int, ...] = ()  # write_timeout_us
     changes: float = 0.0  # how often a replica starts with other settings than before
     sessions: float = 0.0  # share of the writes of all clients that belong to sessions
+    watches: bool = False  # clients send nothing but WATCH, GET, and a transaction
     zeros: bool = False  # long values are zeros, as a sector is that was never written
     # Clients that are no longer polite: `sim/load/eager.py`.
     eager: float = 0.0  # share of the clients that never wait for replies before they send more

@@ -73,7 +73,8 @@ class Client:
         self.redirect = False  # it asks for redirects
         self.slow = bool(plan.slow_readers) and random.random() < plan.slow_readers
         self.transactions = Transactions(
-            world.seed, id, plan.keys, self._request, self._draw_command, only_reads=id <= plan.readers)
+            world.seed, id, plan.keys, self._request, self._draw_command, only_reads=id <= plan.readers,
+            only_watches=plan.watches)
         self.sessions = Sessions(world.seed, id, plan.sessions, self.resp)
         self.selection = Selection(world.seed, id, departs=self.transactions.share > 0)
 

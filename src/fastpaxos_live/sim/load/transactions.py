@@ -29,7 +29,7 @@ class Transactions:
 
     def __init__(
         self, seed: int, client: int, keys: int, new: Callable[[Kind, tuple[bytes, ...]], Request],
-        draw: Callable[[], Request], only_reads: bool,
+        draw: Callable[[], Request], only_reads: bool, only_watches: bool,
     ) -> None:
         self.share = Random(f"{seed} transactions").choice(OFTEN)
         self.random = Random(f"{seed} transactions {client}")
@@ -47,6 +47,8 @@ class Transactions:
         if not only_reads:
             self.forms += [self._transfer, self._transfer, self._compare_and_set, self._compare_and_set, self._guard]
             self.forms += [self._watch, self._watch]
+        if only_watches:
+            self.share, self.forms = 1.0, [self._watch]
 
     def is_due(self) -> bool:
         """Return whether the next request is one of these."""

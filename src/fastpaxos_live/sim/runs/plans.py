@@ -365,6 +365,11 @@ def crammed_plan(random: Random) -> Plan:
     )  # fmt: skip
 
 
+def watches_plan(random: Random) -> Plan:
+    """Draw a plan in which masters change between WATCH and EXEC, while clients stay with other replicas."""
+    return replace(duel_plan(random), clients=8, readers=0, pipeline=1, think_us=50_000, watches=True)
+
+
 def rotten_plan(random: Random) -> Plan:
     """Draw a plan like `restart_plan`, in which log entries that peers ask for are missing or damaged."""
     return replace(
@@ -521,4 +526,5 @@ PLANS = {
     "sever": sever_plan, "images": images_plan,
     "backups": backups_plan, "blocks": blocks_plan, "ends": ends_plan, "snapshots": snapshots_plan,
     "cuts": cuts_plan, "memory": memory_plan, "crammed": crammed_plan, "sessions": sessions_plan,
+    "watches": watches_plan,
 }  # fmt: skip
