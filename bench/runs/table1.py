@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
-from itertools import cycle, islice
 from pathlib import Path
 from statistics import harmonic_mean
 from typing import Any
@@ -78,9 +77,9 @@ def run(settings: Settings, console: Console) -> dict[str, Any]:
         "where": "all processes and the load share this machine; the other core's cell idles meanwhile",
         "latency_of_the_paper": paper.NO_LATENCY,
         "snapshots": f"median over {2 * SNAPSHOTS * settings.rounds} pairs of neighbouring windows, each of which "
-        "fills a log file; in one of a pair, a replica of the compiled cell writes a snapshot, each in turn, "
-        "which is cancelled after two windows; "
-        "a whole one: at the master, once, until it is read back and the files that it replaces are gone; "
+        "fills a log file; in one of a pair, the compiled master writes the first seconds of a snapshot, "
+        "which is then cancelled and removed between two windows; "
+        "a whole one: once, until it is read back and the files that it replaces are gone; "
         "the other figures are without snapshots",
         "interval": HOW,
         "snapshot_target": SNAPSHOT_TARGET,
@@ -150,12 +149,11 @@ def _measure_snapshots(cell: Cell, writer: writes.Writer, rounds: int, step: Cal
 
     # Throughput drifts within seconds, and it is another one after a pause. So each window with a snapshot has a
     # neighbour without, and the load goes on between them. A snapshot lasts many windows, so it is cancelled.
-    replicas = cycle(cell.ids)
     for _ in range(rounds):
         window()
-        for i in islice(replicas, SNAPSHOTS):
+        for _ in range(SNAPSHOTS):
             measure(False)
-            with under_way(cell, i):
+            with under_way(cell, cell.master()):  # a write hardly notices a slow follower
                 measure(True)
                 measure(True)
             while is_busy(cell):
