@@ -68,7 +68,7 @@ def start_up(
         try:
             restored = restore(
                 lambda: make_replica(meta.incarnation), begins, snapshots(directory) if load else (), load_one, feed)
-            check_members(restored.replica, directory, smaller)
+            check_members(restored.replica, data_dir, smaller)
         except (DataDirError, LostState, OSError):
             storage.close()
             raise
@@ -85,16 +85,16 @@ def start_up(
         return start()
 
 
-def check_members(replica: Restarts, directory: Directory, advice: str) -> None:
+def check_members(replica: Restarts, data_dir: DataDir, advice: str) -> None:
     """Raise DataDirError if the cell had more members. Some of its values may be only in the logs of these.
 
     A replica that does not count can lose nothing. Its members may be those of a backup: the value that replaces them
-    comes after the snapshot that it got.
+    comes after the snapshot that it got. But without others it would never get that value.
     """
-    if replica.life() and (lacking := replica.beyond()):
+    if (replica.life() or data_dir.alone) and (lacking := replica.beyond()):
         raise DataDirError(
-            f"data directory {directory.path}: the cell has {lacking} more member{'s' if lacking > 1 else ''} than the "
-            f"configuration, and may lose writes without them: {advice}")
+            f"data directory {data_dir.directory.path}: the cell has {lacking} more member{'s' if lacking > 1 else ''} "
+            f"than the configuration, and may lose writes without them: {advice}")
 
 
 def _doubtful(data_dir: DataDir, found: Recovery) -> int:

@@ -17,7 +17,7 @@ from msgspec import Meta, Struct
 
 from .._api import Config
 from ..peers.handshake import Terms, handshake_key, table_hash_seed
-from ..spec.formats import FEATURES, FRAMES, RULES, SEGMENT_VERSION, SNAPSHOT_VERSION, VERSION
+from ..spec.formats import CHANNELS, FEATURES, FRAMES, RULES, SEGMENT_VERSION, SNAPSHOT_VERSION, VERSION
 from ..spec.limits import (
     BATCH_BYTES,
     CLIENT_BYTES_MAX,
@@ -416,7 +416,7 @@ def cell_terms(cell: CellConfig, secret: bytes | None) -> Terms:
         "slots": str(SLOTS),
         "drift_permille": str(DRIFT_PERMILLE),
         "operations": str(LAST),  # an operation that a peer doesn't know would end its connection
-        "frames": str(max(FRAMES)),  # so would a type of frame
+        "frames": str(max(FRAMES.keys() - CHANNELS["disk"])),  # so would a type of frame
         "features": str(FEATURES),
         "rules": str(RULES),  # a peer with others would differ, and end
         "member_text": str(MEMBER_TEXT_BYTES_MAX),  # so would a value that names the members

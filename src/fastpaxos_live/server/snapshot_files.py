@@ -105,7 +105,9 @@ class SnapshotFiles:
                 await asyncio.sleep(WAIT_S)
             while await self.work(self.haste(), writer.read_back):  # the log still grows meanwhile
                 pass
-            await self.run(writer.finish, await self._kept(handle), self._retire)
+            pinned = {*self._pinned()}
+            await self.run(writer.finish, pinned | await self._retained(handle), self._retire)
+            self._spared = pinned
         except OSError:
             self.abandon()  # so its file goes at once: the log may need the room
             raise
@@ -144,19 +146,16 @@ class SnapshotFiles:
         self._since = past_begins(marks, known[-1].time_ms if known else 0, self._retention)
         return retained(marks, self._since, self._retention)
 
-    async def _kept(self, *newest: Handle) -> set[int]:
-        # Returns the snapshots that stay besides the newest ones.
-        self._spared = {*self._pinned()}
-        return self._spared | await self._retained(*newest)
-
     async def tidy(self) -> None:
         """Remove the files that the newest snapshots replace: once after a start, and whenever a pin has ended.
 
         Raises OSError.
         """
-        if self._spared is not None and self._spared <= {*self._pinned()}:
+        pinned = {*self._pinned()}
+        if self._spared is not None and self._spared <= pinned:
             return
-        await self.run(drop_snapshots, self._data_dir.directory, KEPT, await self._kept(), self._retire)
+        self._spared = pinned  # also after an error, which would otherwise come each second: the next snapshot tidies
+        await self.run(drop_snapshots, self._data_dir.directory, KEPT, pinned | await self._retained(), self._retire)
         await self.shorten()
 
     async def make_room(self, is_full: Callable[[], bool]) -> None:
