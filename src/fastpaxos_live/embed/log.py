@@ -38,6 +38,7 @@ from ..server.files import OsDirectory, kernel_boot_id
 from ..server.histories import TwoHistories
 from ..server.links import Links
 from ..server.noting import Noting, notes_of
+from ..server.read_pace import ReadPace
 from ..server.rebuild import Rebuild, tell_if_lost
 from ..server.snapshot_files import SnapshotFiles
 from ..server.transfers import Installed, Transfers
@@ -296,7 +297,7 @@ class Log:
             on_failed=self._fail,
             on_other_history=lambda master, instance: self._fail(TwoHistories(config, self._me, master, instance)),
             on_fault=_ignore, on_room=self._on_room, on_complaint=_ignore, on_parts=transfers.hear,
-            keep_span=data_dir.keep_span,
+            keep_span=data_dir.keep_span, read_at=ReadPace(config.lease.beat_ms / 1000).begins_at,
         )
         self._edge = Edge(loop, face, len(config.replicas), self._me.id, storage, found.position, config.fsync, hooks)
         loop.set_exception_handler(self._on_exception)

@@ -41,6 +41,7 @@ from .lines import one_line
 from .links import Links
 from .memory import give_back, settle
 from .noting import Noting, notes_of
+from .read_pace import ReadPace
 from .rebuild import Rebuild, tell_if_lost
 from .row_log import RowLog
 from .slow_disk import SlowDisk
@@ -289,6 +290,7 @@ class Process:
             self.commands.handle, self.commands.on_open, self.commands.on_close, self.links.lost, self._fail,
             lambda master, instance: self._fail(TwoHistories(config, me, master, instance)), self.faults.found,
             self._on_room, self.complaints.tell, self._on_parts, data_dir.keep_span,
+            ReadPace(config.lease.beat_ms / 1000).begins_at,
         )
         self.edge = load_edge(core)(
             self.loop, replica, len(peers), me.id, storage, position, config.fsync, hooks

@@ -11,6 +11,7 @@ is full waits for its event. Python handles only new and closed connections, dis
 """
 import asyncio
 import os
+import time
 from heapq import heappop, heappush
 
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
@@ -416,11 +417,13 @@ cdef class Edge:
         cdef uint64_t position = 0
         cdef uint32_t length = 0
         while not self.halted and replica_read_next(self.state, &position, &length):
-            self.loop.create_task(self._read(position, length))
+            begins_at = self.hooks.read_at(time.monotonic(), length, self.writer.position)
+            self.loop.create_task(self._read(position, length, begins_at))
         return 0
 
-    async def _read(self, position, length):
+    async def _read(self, position, length, begins_at):
         async with self._reads:  # in order, one at a time
+            await asyncio.sleep(max(0, begins_at - time.monotonic()))
             try:
                 data = await self.loop.run_in_executor(None, self.storage.read, position, length)
             except StorageError as error:

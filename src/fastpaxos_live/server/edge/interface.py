@@ -50,6 +50,7 @@ class Hooks(NamedTuple):
     on_complaint: Callable[[int, int], None]  # a client is closed for its own fault: (connection, index in COMPLAINTS)
     on_parts: Callable[[list[tuple[int, int, int, int, int, bytes]]], None]  # see `_api.Face.drain_parts`
     keep_span: Callable[[int], None]  # make durable how long grants may last; runs in a thread, one call at a time
+    read_at: Callable[[float, int, int], float]  # see `ReadPace.begins_at`; the times are those of `time.monotonic`
 
 
 class Edge(Protocol):

@@ -9,6 +9,7 @@ import fcntl
 import select
 import sys
 import termios
+import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -435,6 +436,7 @@ class Disk:
             raise EdgeFailed(f"no thread for the log: {error}") from None
         self._writing: asyncio.Future[Any] | None = None
         self._syncing: asyncio.TimerHandle | None = None
+        self._position = 0  # of the last group
         self._prepared = 0
         self._preparing = False
         self._lacking = False  # the next file can't be prepared for now
@@ -447,6 +449,7 @@ class Disk:
         self._hand_over(*group)
 
     def _hand_over(self, position: int, data: bytes, must_sync: bool) -> None:
+        self._position = position
         self._writing = self._run(
             self._writer, lambda: self._write(position, data, must_sync),
             lambda _: self._written(position + len(data)),
@@ -502,9 +505,11 @@ class Disk:
         """Hand the reads that the replica wants to the reader, in order."""
         for position, size in self.edge.replica.drain_reads():
             then = partial(self._read_done, position)
-            self._run(self._reader, partial(self._read, position, size), then)
+            begins_at = self.edge.hooks.read_at(time.monotonic(), size, self._position)
+            self._run(self._reader, partial(self._read, position, size, begins_at), then)
 
-    def _read(self, position: int, size: int) -> bytes:
+    def _read(self, position: int, size: int, begins_at: float) -> bytes:
+        time.sleep(max(0, begins_at - time.monotonic()))
         try:
             return self._storage.read(position, size)
         except OSError:
