@@ -2,30 +2,31 @@
 
 import pytest
 
-from fastpaxos_live.server.read_pace import FASTER, ReadPace
+from fastpaxos_live.server.read_pace import APART, FASTER, REST_S_MAX, ReadPace
 from fastpaxos_live.spec.limits import FETCH_BYTES
 
-REST_S = 0.025
-READ_S = 0.005  # from one read to the next, without the rest
-PACED = FETCH_BYTES / (REST_S + READ_S)
-FULL = FETCH_BYTES / READ_S
+APART_S = APART * REST_S_MAX
+GROWTH_MAX = FETCH_BYTES / APART_S / FASTER  # bytes per second
 
 
-@pytest.mark.parametrize(("growth", "rate"), [
-    (0, FULL),  # no client writes, or no write succeeds without the replica that lags
-    (10_000, PACED),
-    (0.9 * FETCH_BYTES / REST_S / FASTER, PACED),
-    (1.1 * FETCH_BYTES / REST_S / FASTER, FULL),
+@pytest.mark.parametrize(("growth", "beat_s", "read_s", "each_s"), [
+    (0, 0.025, 0.015, 0.015),  # no client writes
+    (10_000, 0.025, 0.015, APART_S),
+    (0.9 * GROWTH_MAX, 0.025, 0.015, APART_S),
+    (1.1 * GROWTH_MAX, 0.025, 0.015, 0.015),
+    (10_000, 0.025, 0.045, 0.045),  # a slow disk: with a rest, the other replica would give up each request
+    (10_000, 0.005, 0.001, 0.006),
+    (10_000, 3.0, 0.015, APART_S),
 ])  # fmt: skip
-def test_the_rate_depends_on_the_growth_of_the_log(growth: float, rate: float) -> None:
-    """Both are in bytes per second."""
-    pace, now, reads = ReadPace(REST_S), 0.0, 1000
+def test_the_time_from_one_read_to_the_next(growth: float, beat_s: float, read_s: float, each_s: float) -> None:
+    pace, now, reads = ReadPace(beat_s), 0.0, 1000
     for _ in range(reads):
-        now = pace.begins_at(now, FETCH_BYTES, int(now * growth)) + READ_S
-    assert reads * FETCH_BYTES / now == pytest.approx(rate, rel=0.01)
+        now = pace.begins_at(now, FETCH_BYTES, int(now * growth)) + read_s
+    assert now / reads == pytest.approx(each_s, rel=0.01)
 
 
 def test_the_last_entries_come_at_once() -> None:
-    pace = ReadPace(REST_S)
-    assert pace.begins_at(1.0, FETCH_BYTES, 100) == 1.0 + REST_S
-    assert pace.begins_at(2.0, FETCH_BYTES - 1, 200) == 2.0
+    pace = ReadPace(REST_S_MAX)
+    assert pace.begins_at(1.0, FETCH_BYTES, 100) == 1.0
+    assert pace.begins_at(1.001, FETCH_BYTES - 1, 200) == 1.001
+    assert pace.begins_at(1.002, FETCH_BYTES, 300) == 1.002 + REST_S_MAX
