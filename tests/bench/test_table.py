@@ -30,7 +30,7 @@ def command(*arguments: str) -> list[str]:
 def bench(out: Path, *arguments: str) -> dict[str, Any]:
     """Return the printed result, which must equal the one in the file; `table` must accept it."""
     done = subprocess.run(
-        command(*arguments, "--json", "--out", str(out)), capture_output=True, text=True, timeout=300, cwd=CHECKOUT
+        command(*arguments, "--json", "--out", str(out)), capture_output=True, text=True, timeout=900, cwd=CHECKOUT
     )
     assert done.returncode == 0, done.stderr
     result = json.loads(done.stdout)

@@ -95,7 +95,7 @@ def test_no_old_state_is_taken_for_the_last_one(data: Path, capsys: Capture, dam
     """A damaged log leads to a state, but not to the one that is asked for."""
     instance = json.loads(asked(capsys, "inspect", "snapshot", data.parent / "early", "--json"))["instance"]
     damage(data)
-    for more in (["--get", "key"], ["--dump"], ["--save", data.parent / "saved"], ["--diff", data], ["--until", "1s"]):
+    for more in (["--get", "key"], ["--dump"], ["--save", data.parent / "saved"], ["--diff", data], ["--until", "0s"]):
         assert str(data / LOG) in (said := asked(capsys, "replay", data, *more, code=1)) or "log corrupt" in said
     assert not (data.parent / "saved").exists()
     if damage is not gone:

@@ -14,6 +14,7 @@ from .failure import CommandFailed
 
 POLL_S = 0.1
 ATTEMPTS = 4  # a busy replica gives a snapshot up, and takes the next one with less consideration for clients
+AGAIN_S = 1.0  # between two attempts: there may be room by then, and the log says that `NotTaken.instance` is chosen
 PATIENCE_S = 10.0  # for a replica that lags the master or is overloaded, and for an election
 
 
@@ -63,7 +64,8 @@ def take(address: Address) -> Taken:
                 raise CommandFailed(f"{info['replica']} lags {master['replica']}: take the snapshot there")
             time.sleep(POLL_S)
             info = _ask(asker, address)
-        for _ in range(ATTEMPTS):
+        for attempt in range(ATTEMPTS):
+            time.sleep(AGAIN_S if attempt else 0)
             asker.connection(address).execute_command("BGSAVE", "SCHEDULE")
             with progress() as bar:
                 bar.add_task(f"{info['replica']} writes a snapshot", total=None)

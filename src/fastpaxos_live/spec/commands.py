@@ -306,8 +306,8 @@ GROUPS["server"] = [
         "bgrewriteaof", "", "admin noscript no_async_loading", "1.0.0",
         "Has this replica take a snapshot, after which its log begins later.", acl="@dangerous"),
     Command(
-        "bgsave", "[SCHEDULE | CANCEL]", "admin noscript no_async_loading", "1.0.0",
-        "Has this replica take a snapshot, or give it up.", acl="@dangerous"),
+        "bgsave", "[SCHEDULE]", "admin noscript no_async_loading", "1.0.0",
+        "Has this replica take a snapshot; with CANCEL it gives one up.", acl="@dangerous"),
     container(
         "command", "2.8.13", "Describes the commands.",
         Command("count", "", "loading stale", "2.8.13", "Returns the number of commands.", acl="@connection"),
