@@ -223,7 +223,7 @@ def test_files_that_are_no_configuration(tmp_path: Path) -> None:
     for name, word in (("nothing.toml", "No such file"), (".", "Is a directory")):
         with pytest.raises(ConfigError, match=word):
             load_config(tmp_path / name)
-    (tmp_path / "binary").write_bytes(b"\xff\xfe")
+    (tmp_path / "binary").write_bytes(b"\xfd\xfe")
     with pytest.raises(ConfigError, match="UTF-8"):
         load_config(tmp_path / "binary")
     # More bytes than letters: nothing may be cut off.

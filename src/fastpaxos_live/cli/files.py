@@ -1,10 +1,14 @@
 """Files that commands read and write outside of data directories."""
 
 import os
+import re
+import shutil
 import signal
+import stat
+import sys
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from errno import ENOSYS, EOPNOTSUPP, EPERM
 from pathlib import Path
 from typing import NoReturn
@@ -12,14 +16,21 @@ from typing import NoReturn
 from ..disk.datadir import META
 from ..disk.snapshots import BadSnapshot, snapshot_name, snapshots
 from ..server.files import OsDirectory
+from ..spec.formats import SEGMENT_MAGIC, SNAPSHOT_MAGIC
+from ..text import STANDARD, InputError, Stream, unpacked
 from .failure import CommandFailed
+
+# The beginnings of a dump.rdb, of an append-only file and of its manifest.
+REDIS_FILE = re.compile(rb"REDIS[0-9]{4}|VALKEY[0-9]{3}|(#TS:[0-9]+\r\n)?\*[0-9]+\r\n\$|file .+ seq [0-9]+ type ")
 
 
 class ReadFile:
     """A file that is only read; see `disk.files.Readable`."""
 
-    def __init__(self, path: Path) -> None:
-        self._file = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)  # opening a pipe would block forever
+    def __init__(self, path: Path | int) -> None:
+        """Open a path, or take over a descriptor. Raises OSError."""
+        flags = os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK  # opening a pipe without a writer would block forever
+        self._file = path if isinstance(path, int) else os.open(path, flags)
         self.size = os.fstat(self._file).st_size
 
     def pread(self, size: int, offset: int) -> bytes:
@@ -51,17 +62,69 @@ def unwinding() -> Iterator[None]:
 
 @contextmanager
 def read(path: Path) -> Iterator[ReadFile]:
-    """Open a snapshot or a backup. Raises CommandFailed, also for a BadSnapshot within the context."""
+    """Open a snapshot or a backup. It may be compressed, a pipe, or standard input ("-"); those can be read once.
+
+    Raises CommandFailed, also for a BadSnapshot within the context.
+    """
+    label = "standard input" if str(path) == STANDARD else str(path)
+    if path.is_dir() and any(path.glob("*.manifest")):
+        raise of_redis(label, "directory")
     try:
-        file = ReadFile(path)
+        file = _seekable(path, label)
+    except InputError as error:
+        raise CommandFailed(str(error)) from None
     except OSError as error:
-        raise CommandFailed(f"{path}: {error.strerror}") from None
+        raise CommandFailed(f"{label}: {error.strerror}") from None
     try:
         yield file
     except BadSnapshot as error:
-        raise CommandFailed(f"{path}: {error}") from None
+        raise CommandFailed(f"{label}: {error}") from None
     finally:
         file.close()
+
+
+def is_ours(stream: Stream) -> bool:
+    """Return whether a file begins as a snapshot or a log file."""
+    return int.from_bytes(stream.head[8:12], "little") in (SNAPSHOT_MAGIC, SEGMENT_MAGIC)
+
+
+def of_redis(label: str, what: str) -> CommandFailed:
+    """Return the error for a file or a directory of Redis in the place of a backup."""
+    return CommandFailed(
+        f"{label} is a {what} of Redis, not a backup: `fastpaxos-live import` writes its strings to a running cell")
+
+
+def _seekable(path: Path, label: str) -> ReadFile:
+    # Raises OSError, InputError, CommandFailed.
+    with ExitStack() as stack:
+        if str(path) == STANDARD:
+            source = sys.stdin.buffer
+        else:
+            source = stack.enter_context(open(path, "rb", opener=lambda name, how: os.open(name, how | os.O_NONBLOCK)))
+            os.set_blocking(source.fileno(), True)
+        if source.isatty():
+            raise CommandFailed(f"{label} is a terminal: name a file, or pipe one into the command")
+        stream = Stream(source, label)
+        if not is_ours(stream):  # our files begin with a checksum, which may look like any other format
+            stream = unpacked(stream, label)
+        if REDIS_FILE.match(stream.head):
+            raise of_redis(label, "file")
+        is_plain = str(path) != STANDARD and not stream.compressed and stat.S_ISREG(os.fstat(source.fileno()).st_mode)
+        return ReadFile(os.dup(source.fileno())) if is_plain else _spooled(stream)
+
+
+def _spooled(stream: Stream) -> ReadFile:
+    # A snapshot is read more than once. The copy has no name, so that nothing remains of it however the process ends.
+    try:
+        with tempfile.TemporaryFile(prefix="fastpaxos-") as copy:
+            if is_ours(stream):
+                shutil.copyfileobj(stream, copy)
+            else:  # the head is enough for the refusal, and a device may never end
+                copy.write(stream.head)
+            copy.flush()
+            return ReadFile(os.dup(copy.fileno()))
+    except OSError as error:
+        raise CommandFailed(f"{tempfile.gettempdir()} (TMPDIR can name another place): {error.strerror}") from None
 
 
 @contextmanager

@@ -7,7 +7,6 @@ docs/operations.md describes every key.
 import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass
-from difflib import get_close_matches
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Annotated, Any, Literal, NamedTuple, TypeVar
@@ -30,7 +29,7 @@ from ..spec.limits import (
     WINDOW_MAX,
 )
 from ..spec.operations import LAST
-from .lines import one_line
+from ..text import Address, InputError, did_you_mean, parse_address, read_text
 from .memory import SHARE, memory_bytes
 
 FILE_BYTES_MAX = 1 << 20  # of a configuration
@@ -44,21 +43,7 @@ READS = {"lease": False, "quorum": True}
 REDIRECTS = {"auto": 0, "moved": 1, "forward": 2}
 
 
-class ConfigError(ValueError):
-    """The configuration can't be used; the text is one line for the operator."""
-
-    def __init__(self, text: str) -> None:
-        super().__init__(one_line(text))
-
-
-class Address(NamedTuple):
-    """A host (name or IP address) and a TCP port."""
-
-    host: str
-    port: int
-
-    def __str__(self) -> str:
-        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+ConfigError = InputError  # the configuration can't be used
 
 
 class FsyncPolicy(NamedTuple):
@@ -184,29 +169,6 @@ class CellConfig:
         raise ConfigError(f"{self.path}: no replica is called {name!r}{did_you_mean(name, names)}")
 
 
-def did_you_mean(word: str, known: list[str]) -> str:
-    """Return the end of an error line: "; did you mean 'x'?", or the list of known words."""
-    close = get_close_matches(word, known, 1)
-    return f"; did you mean {close[0]!r}?" if close else f" (there are: {', '.join(known)})"
-
-
-def parse_address(text: str) -> Address:
-    """Parse "host:port" or "[v6]:port". Raises ConfigError."""
-    host, colon, port = text.rpartition(":")
-    if host.startswith("[") and host.endswith("]"):
-        host = host[1:-1]
-    named = host and host.isprintable() and not set(" []") & set(host)
-    if not colon or not named or not port.isascii() or not port.isdigit():
-        raise ConfigError(f"{text!r} is not an address: expected host:port")
-    if len(port) > DIGITS_MAX or not 0 < int(port) < 1 << 16:
-        raise ConfigError(f"{text!r} is not an address: ports are 1 to 65535")
-    try:
-        host.encode("idna")  # as the resolver does
-    except UnicodeError:
-        raise ConfigError(f"{text!r} is not an address: the parts of a host's name have 1 to 63 letters") from None
-    return Address(host, int(port))
-
-
 def parse_fsync(text: str) -> FsyncPolicy:
     """Parse "always", "interval:MS" or "never". Raises ConfigError."""
     if text == "always":
@@ -224,17 +186,7 @@ def parse_fsync(text: str) -> FsyncPolicy:
 def load_config(path: str | Path) -> CellConfig:
     """Read and validate the file. Raises ConfigError."""
     path = Path(path)
-    try:
-        with path.open("rb") as file:
-            data = file.read(FILE_BYTES_MAX + 1)
-    except OSError as error:
-        raise ConfigError(f"{path}: {error.strerror or error}") from None
-    if len(data) > FILE_BYTES_MAX:
-        raise ConfigError(f"{path}: longer than {FILE_BYTES_MAX} bytes")
-    try:
-        text = data.decode()
-    except UnicodeDecodeError:
-        raise ConfigError(f"{path}: not UTF-8 text") from None
+    text = read_text(path, FILE_BYTES_MAX)
     try:
         return parse_config(text, path)
     except tomllib.TOMLDecodeError as error:

@@ -1,0 +1,149 @@
+"""Addresses, sizes, durations and files as people type and save them."""
+
+import bz2
+import gzip
+import io
+import lzma
+import tarfile
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from fastpaxos_live.text import (
+    InputError,
+    escape,
+    hide_passwords,
+    parse_address,
+    parse_addresses,
+    parse_duration,
+    parse_size,
+    parse_url,
+    read_text,
+    unpacked,
+)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "a:1,[::1]:2", " a:1 , [::1]:2, ", "a:1 [::1]:2", "a:1,::1:2", "redis://a:1,[::1]:2", "REDIS://a:1,[::1]:2/0",
+        "redis://a:1/,valkey://[::1]:2", "a:1\n[::1]:2\n",
+    ],
+)
+def test_lists_of_addresses(text):
+    assert parse_addresses(text) == [("a", 1), ("::1", 2)]
+
+
+def test_a_url_has_defaults():
+    assert parse_addresses("redis://a,[::1],:7") == [("a", 6379), ("::1", 6379), ("localhost", 7)]
+
+
+@pytest.mark.parametrize(
+    ("text", "words"),
+    [
+        ("http://a:1", "expected host:port, without `http://`"), ("rediss://a:1", "redis:// only"),
+        ("redis://a:1/3", "without a database"), ("redis://:hush@a:1", "without a user or a password"),
+        ("redis://a:1?password=hush", "without a database or options"), ("::1", "[host]:port"),
+        ("fd00::1", "[host]:port"), ("a:1:2", "[host]:port"), ("7001", "such as 127.0.0.1:7001"),
+        ("a:1,b:2", "not a list"), (",", "host:port"), ("a/b:1", "host:port"),
+    ],
+)
+def test_a_wrong_address_gets_its_reason(text, words):
+    with pytest.raises(InputError) as caught:
+        parse_address(text)
+    assert words in str(caught.value) and "hush" not in str(caught.value)
+
+
+@pytest.mark.parametrize("password", ["pw", "p?w", "p/w", "p@w", "p#w", "p w", "p:w", "12?x", "12/x", "a@b?c", "a,b"])
+def test_a_password_needs_no_escapes(password):
+    text = f"valkey://me:{password}@h:1/2?socket_timeout=3"
+    url = parse_url(text)
+    assert url == ("redis", (("h", 1),), "", "me", password, 2, {"socket_timeout": "3"})
+    assert hide_passwords(text) == "valkey://me:***@h:1/2?socket_timeout=3"
+    assert f"{url} {url!r}" == "redis://h:1/2 Url('redis://h:1/2')"
+
+
+def test_other_forms_of_urls():
+    assert parse_url("redis://:p%40w@h").password == "p@w"
+    assert parse_url("redis://h:1?password=a@b&db=4")[1:] == ((("h", 1),), "", None, "a@b", 4, {})
+    assert parse_url("unix://:pw@/run/r.sock?db=1") == ("unix", (), "/run/r.sock", None, "pw", 1, {})
+
+
+@settings(derandomize=True, max_examples=150, deadline=None, database=None)
+@given(
+    st.sampled_from(["redis://:%s@h:1", "x://u:%s@h/0", "u:%s@h:1", "redis://h?password=%s", "redis:/:%s@h"]),
+    st.lists(st.sampled_from([*"Ж:/?@#&=, \n1", "://", "?password="]), max_size=6).map("".join),
+)
+def test_no_part_of_a_password_is_shown(form, middle):
+    text = form % f"Ж{middle}Ж"
+    assert "Ж" not in hide_passwords(text)
+    for parse in (parse_url, parse_addresses):
+        try:
+            parse(text)
+        except InputError as error:
+            assert "Ж" not in str(error)
+
+
+def test_text_without_a_password_stays():
+    for text in ("redis://h:1/0", "[::1]:7001", "me@home.jsonl", "a/b"):
+        assert hide_passwords(text) == text
+    assert hide_passwords("redis://word@h") == "redis://***@h"
+
+
+def test_escaping():
+    assert escape("é\x1b[2J\x9b\u202e\n\udcff") == r"é\x1b[2J\x9b\u202e\n\udcff"
+    assert escape(b"a\xff\x07\n", keep="\n") == "a\\xff\\x07\n"
+
+
+def test_sizes():
+    sizes = {"64MB": 64 << 20, "64 mib": 64 << 20, "64Mi": 64 << 20, "64m": 64 * 10**6, "1.5GB": 3 << 29, "1_000": 1000}
+    assert {text: parse_size(text) for text in sizes} == sizes
+    assert parse_size("0.5", "m") == 500_000
+
+
+def test_durations():
+    durations = {"1s": 1000, "250": 250, "1h 30m": 5_400_000, "0.1 S": 100, "2 days": 172_800_000, "500us": 0.5}
+    assert {text: parse_duration(text, "ms") for text in durations} == durations
+
+
+@pytest.mark.parametrize("parse", [parse_size, parse_duration])
+@pytest.mark.parametrize("text", ["", "-1", "1,5m", "m", "1x", "1e3", "nan", "٣m", "1m5", "9" * 5000])
+def test_wrong_amounts(parse, text):
+    with pytest.raises(InputError, match="expected a form such as"):
+        parse(text)
+
+
+TEXT = "a = é\r\n\u2028\U0001f600\nend"
+
+
+class Drops(io.BytesIO):
+    """A pipe that delivers a byte at a time."""
+
+    def read1(self, size=-1):
+        return super().read1(1)
+
+
+@pytest.mark.parametrize("pack", [bytes, gzip.compress, bz2.compress, lzma.compress])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])
+def test_a_text_is_the_same_however_it_is_saved(tmp_path, encoding, pack):
+    data = pack(TEXT.encode(encoding))
+    (tmp_path / "f").write_bytes(data)
+    assert read_text(tmp_path / "f", 1000) == TEXT
+    assert "".join(unpacked(Drops(data), "f").pieces()) == TEXT
+
+
+@pytest.mark.parametrize(
+    ("data", "words"),
+    [
+        (b"a\r\nb\n\xe9\n", "line 3: this is not UTF-8"), (gzip.compress(b"a" * 99)[:-9], "cut short"),
+        (gzip.compress(b"a")[:-8] + bytes(8), "damaged"), ("ab".encode("utf-16")[:-1], "UTF-16"),
+        (b"\x28\xb5\x2f\xfd", "zstd"), (b"PK\x03\x04", "zip"), (tarfile.TarInfo("a").tobuf(), "tar"),
+        (gzip.compress(bytes(1 << 20)), "longer than 1000 bytes"),
+    ],
+    ids=range(8),
+)
+def test_a_file_that_is_no_text_gets_its_reason(tmp_path, data, words):
+    (tmp_path / "f").write_bytes(data)
+    with pytest.raises(InputError, match=words):
+        read_text(tmp_path / "f", 1000)
