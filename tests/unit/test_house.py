@@ -43,9 +43,10 @@ MAY_IMPORT = {
     "reference": {"generated", "reference", "spec"},
     "disk": BOTTOM | {"disk"},
     "peers": BOTTOM | {"peers"},
-    "server": BOTTOM | {"disk", "peers", "server", "__init__"},
+    "server": BOTTOM | {"disk", "peers", "server", "text", "__init__"},
     "sim": BOTTOM | {"disk", "mutants", "peers", "sim", "smc", "spec", "__init__"},
-    "client": {"multiop", "spec"},
+    "client": {"multiop", "spec", "text"},
+    "text": {"text"},
     "multiop": set(),
     "testing": set(),
 }
