@@ -94,14 +94,14 @@ def test_settings_of_a_replica(tmp_path: Path) -> None:
         ("name = ", "nmae = ", ["[cell]", "unknown key 'nmae'", "did you mean 'name'"]),
         ("[limits]", "[limit]", ["unknown key 'limit'", "did you mean 'limits'"]),
         ("window = 4", "widow = 4", ["[limits]", "'widow'", "did you mean 'window'"]),
-        ("window = 4", "window = 0", ["[limits] window", ">= 1"]),
-        ("window = 4", "window = 65", ["[limits] window", "<= 64"]),
-        ("window = 4", 'window = "4"', ["[limits] window", "`int`"]),
+        ("window = 4", "window = 0", ["[limits] window", "from 1 to 64", "not 0"]),
+        ("window = 4", "window = 65", ["[limits] window", "from 1 to 64"]),
+        ("window = 4", 'window = "4"', ["[limits] window", "without quotes"]),
         ('name = "r2"', 'name = "r1"', ["name of replica 2", "name of replica 1", "r1"]),
         ("localhost:7002", "127.0.0.1:9001", ["client of 'r2'", "admin of 'r1'", "127.0.0.1:9001"]),
         ('"/data/two"', '"one"', ["data of 'r2'", "data of 'r1'"]),
         ('"/data/two"', '""', ["[[replica]] 2 data"]),
-        ('name = "r2"', 'name = "r 2"', ["[[replica]] 2 name", "regex"]),
+        ('name = "r2"', 'name = "r 2"', ["[[replica]] 2 name", "1 to 64 letters, digits", "'r 2'"]),
         ("localhost:7002", "127.0.0.1", ["[[replica]] 2 client", "127.0.0.1", "host:port"]),
         ("localhost:7002", "127.0.0.1:0", ["[[replica]] 2 client", "1 to 65535"]),
         ("localhost:7002", "127.0.0.1:70000", ["[[replica]] 2 client", "1 to 65535"]),
@@ -116,16 +116,29 @@ def test_settings_of_a_replica(tmp_path: Path) -> None:
         ('id = "0x1F"', 'id = 1\ncore = "rust"', ["[cell] core", "rust"]),
         ('id = "0x1F"', "", ["[cell]", "id"]),
         ('id = "0x1F"', 'id = 1\nsecret = ""', ["[cell] secret", "name of a file"]),
-        ('id = "0x1F"', "id = 1\nsecret = 5", ["[cell] secret", "`str"]),
+        ('id = "0x1F"', "id = 1\nsecret = 5", ["[cell] secret", "text in quotes"]),
         ('id = "0x1F"', 'id = 1\nsecret = "~no-body/s"', ["[cell] secret", "~no-body/s", "no home directory"]),
         ('"/data/two"', '"~no-body/s"', ["[[replica]] 2 data", "~no-body/s", "no home directory"]),
         ('"/data/two"', '"a\\u0000b"', ["[[replica]] 2 data", "a\\x00b"]),
         ("boost_ms = 60000", "master_ms = 952", ["[lease] master_ms", "952", "at most 951"]),
-        ("replica_ms = 1000", "master_ms = 600", ["[lease] master_ms"]),
-        ("replica_ms = 1000", "beat_ms = 251", ["[lease] beat_ms", "half"]),
-        ("boost_ms = 60000", "boost_ms = 999", ["[lease] boost_ms", ">= 1000"]),
-        ("boost_ms = 60000", "boost_ms = 86400001", ["[lease] boost_ms", "<= 86400000"]),
+        ("replica_ms = 1000", "replica_ms = 250\nmaster_ms = 600", ["[lease] master_ms"]),
+        ("boost_ms = 60000", "beat_ms = 476", ["[lease] beat_ms", "half"]),
+        ("boost_ms = 60000", "boost_ms = 999", ["[lease] boost_ms", "milliseconds from 1000"]),
+        ("boost_ms = 60000", "boost_ms = 86400001", ["[lease] boost_ms", "to 86400000"]),
         ("[cell]", "[cell", ["line 2"]),
+        ("window = 4", "batch_bytes = 64KB", ["'batch_bytes = 64KB'", 'expected batch_bytes = "64KB"']),
+        ("window = 4", "window: 4", ["expected window = 4"]),
+        ("window = 4", 'batch_bytes = "1KB"', ["[limits] batch_bytes", "bytes from 4096", "'1KB'"]),
+        ("window = 4", 'batch_bytes = "1s"', ["[limits] batch_bytes", "not a size"]),
+        ("window = 4", 'past_s = "500ms"', ["[limits] past_s", "whole number of seconds"]),
+        ("window = 4", "beat_ms = 4", ["`beat_ms` belongs in `[lease]`"]),
+        ("[cell]", "snapshot_s = 4\n[cell]", ["`snapshot_s` belongs in `[limits]`"]),
+        ("name = ", "NAME = ", ["did you mean 'name'"]),
+        ('"test"', "\u201ctest\u201d", ["straight quotes"]),
+        ("[cell]", '[cell]\nreads = "Quorum"', ['"lease" or "quorum"', "'Quorum'"]),
+        ("[cell]", '[cell]\ninsecure = "yes"', ["true or false"]),
+        ("127.0.0.1:9001", "http://127.0.0.1:9001", ["[[replica]] 1 admin", "host:port, without `http://`"]),
+        ('"one"', '"$FPL_NOT_SET/r1"', ["[[replica]] 1 data", "$FPL_NOT_SET is not set"]),
     ],
 )
 def test_one_line_says_what_is_wrong(
@@ -266,3 +279,59 @@ def test_hosts(host: str) -> None:
 
 def test_an_error_is_one_line_whatever_it_quotes() -> None:
     assert str(ConfigError("data\r\nof \x1b[2Jr1 is not ünique")) == r"data\r\nof \x1b[2Jr1 is not ünique"
+
+
+ONE = GOOD.partition('[[replica]]\nname = "r2"')[0]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_files_as_windows_saves_them(tmp_path: Path, encoding: str) -> None:
+    cell = load(tmp_path, GOOD)
+    (tmp_path / "cell.toml").write_text(GOOD, encoding, newline="\r\n")
+    assert load_config(tmp_path / "cell.toml") == cell
+
+
+def test_sizes_and_durations_with_units(tmp_path: Path) -> None:
+    text = ONE.replace("[cell]", '[cell]\nfsync = "interval:1s"')
+    cell = load(tmp_path, text + '[limits]\nmemory_bytes_max = "64MB"\npast_s = "3d"\n[lease]\npatience_ms = "1s"')
+    assert (cell.limits.memory_bytes_max, cell.limits.past_s) == (64 << 20, 259_200)
+    assert (cell.lease.patience_ms, str(cell.fsync)) == (1000, "interval:1000")
+
+
+def test_a_replica_with_one_pair_of_brackets(tmp_path: Path) -> None:
+    for text in (ONE, GOOD):
+        with pytest.raises(ConfigError, match="needs two pairs of brackets"):
+            load(tmp_path, text.replace("[[replica]]", "[replica]"))
+
+
+@pytest.mark.parametrize("form", ['"%s"', "%s", '["%s"]'])
+def test_a_secret_in_the_place_of_its_file_is_refused_and_not_shown(tmp_path: Path, form: str) -> None:
+    with pytest.raises(ConfigError) as caught:
+        load(tmp_path, ONE.replace("[cell]", f"[cell]\nsecret = {form % ('c4' * 32)}"))
+    assert "c4c4" not in str(caught.value)
+
+
+def test_variables_in_paths(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("STATE", "/state")
+    for written, meant in {"$STATE/r1": "/state/r1", "${STATE}s": "/states", "a$$b$": "a$b$"}.items():
+        assert load(tmp_path, ONE.replace("one", written)).replicas[0].data == tmp_path / meant
+    (tmp_path / "$STATE/r1").mkdir(parents=True)
+    assert load(tmp_path, ONE.replace("one", "$STATE/r1")).replicas[0].data == tmp_path / "$STATE/r1"
+
+
+def test_hosts_may_have_the_same_directory(tmp_path: Path) -> None:
+    cell = load(tmp_path, GOOD.replace("/data/two", "one").replace("[::1]", "127.0.0.2"))
+    assert [replica.data for replica in cell.replicas] == [tmp_path / "one"] * 2
+
+
+@pytest.mark.parametrize(
+    ("given", "times"),
+    [
+        ("master_ms = 500", (555, 500, 25)), ("master_ms = 20", (250, 20, 2)), ("replica_ms = 100", (100, 90, 25)),
+        ("replica_ms = 20", (20, 18, 2)), ("beat_ms = 250", (555, 500, 250)), ("master_ms = 237", (250, 237, 25)),
+        ("replica_ms = 600\nbeat_ms = 200", (600, 400, 200)), ("replica_ms = 237", (237, 225, 25)),
+    ],
+)
+def test_times_of_the_lease_follow_from_the_given_ones(tmp_path: Path, given: str, times: tuple[int, ...]) -> None:
+    lease = load(tmp_path, f"{ONE}[lease]\n{given}").lease
+    assert (lease.replica_ms, lease.master_ms, lease.beat_ms) == times

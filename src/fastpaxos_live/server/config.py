@@ -4,15 +4,17 @@ Every error in it raises a `ConfigError`, whose text is one line that names the 
 docs/operations.md describes every key.
 """
 
+import os
+import re
 import tomllib
 from collections.abc import Iterator
 from dataclasses import dataclass
 from ipaddress import ip_address
 from pathlib import Path
-from typing import Annotated, Any, Literal, NamedTuple, TypeVar
+from typing import Annotated, Any, Literal, NamedTuple
 
-import msgspec
 from msgspec import Meta, Struct
+from msgspec.structs import replace
 
 from .._api import Config
 from ..peers.handshake import Terms, handshake_key, table_hash_seed
@@ -29,15 +31,15 @@ from ..spec.limits import (
     WINDOW_MAX,
 )
 from ..spec.operations import LAST
-from ..text import Address, InputError, did_you_mean, parse_address, read_text
+from ..text import Address, InputError, did_you_mean, parse_address, parse_duration, read_text
 from .memory import SHARE, memory_bytes
+from .tables import check_keys, convert, explain, read_toml
 
 FILE_BYTES_MAX = 1 << 20  # of a configuration
 # A generous bound on the rate error of a clock, in either direction. The master's lease by the slowest clock must be
 # shorter than the replicas' lease by the fastest one, or two masters could serve.
 DRIFT_PERMILLE = 25
-
-DIGITS_MAX = 20  # of a number in a text; int() has a special error for thousands of them
+LEASE_MS_MAX = SPAN_US_MAX // 1000
 
 READS = {"lease": False, "quorum": True}
 REDIRECTS = {"auto": 0, "moved": 1, "forward": 2}
@@ -57,7 +59,7 @@ class FsyncPolicy(NamedTuple):
 
 
 NAME = r"\A[A-Za-z0-9._-]{1,64}\Z"
-Name = Annotated[str, Meta(pattern=NAME)]
+Name = Annotated[str, Meta(pattern=NAME, description="1 to 64 letters, digits, `.`, `_`, `-` in quotes")]
 
 
 class Limits(Struct, frozen=True):
@@ -85,7 +87,7 @@ class Limits(Struct, frozen=True):
 class Lease(Struct, frozen=True):
     """The table `[lease]`, in milliseconds of CLOCK_BOOTTIME."""
 
-    replica_ms: Annotated[int, Meta(ge=20, le=SPAN_US_MAX // 1000)] = 250
+    replica_ms: Annotated[int, Meta(ge=20, le=LEASE_MS_MAX)] = 250
     master_ms: Annotated[int, Meta(ge=10, le=600_000)] = 225
     patience_ms: Annotated[int, Meta(ge=1, le=SPAN_US_MAX // 1000)] = 600  # at least replica_ms, or it counts as that
     beat_ms: Annotated[int, Meta(ge=1, le=60_000)] = 25
@@ -117,6 +119,10 @@ class _Replica(Struct, frozen=True):
     data: str
 
 
+TABLES: dict[str, type[Struct]] = {"[[replica]]": _Replica, "[cell]": _Cell, "[limits]": Limits, "[lease]": Lease}
+HOMES = {key: table for table, kind in TABLES.items() for key in kind.__struct_fields__}
+
+
 @dataclass(frozen=True, slots=True)
 class ReplicaConfig:
     """A member of the cell; its id is its place in the file, from 1."""
@@ -126,7 +132,7 @@ class ReplicaConfig:
     client: Address
     peer: Address
     admin: Address
-    data: Path  # absolute; no other replica uses it
+    data: Path  # absolute; no other replica on its host uses it
 
     def __post_init__(self) -> None:
         """Raise ConfigError for names that are too long for the log."""
@@ -176,11 +182,15 @@ def parse_fsync(text: str) -> FsyncPolicy:
     if text == "never":
         return FsyncPolicy("never")
     kind, _, interval = text.partition(":")
-    if kind == "interval" and interval.isascii() and interval.isdigit():
-        if len(interval) <= DIGITS_MAX and 1 <= int(interval) <= 60_000:
-            return FsyncPolicy("interval", int(interval))
+    if kind != "interval" or not interval:
+        raise ConfigError(f"fsync {text!r}: expected always, interval:MS or never")
+    try:
+        interval_ms = parse_duration(interval, "ms")
+    except InputError as error:
+        raise ConfigError(f"fsync: {error}") from None
+    if not interval_ms.is_integer() or not 1 <= interval_ms <= 60_000:
         raise ConfigError(f"fsync {text!r}: the interval is 1 to 60000 milliseconds")
-    raise ConfigError(f"fsync {text!r}: expected always, interval:MS or never")
+    return FsyncPolicy("interval", int(interval_ms))
 
 
 def load_config(path: str | Path) -> CellConfig:
@@ -190,7 +200,7 @@ def load_config(path: str | Path) -> CellConfig:
     try:
         return parse_config(text, path)
     except tomllib.TOMLDecodeError as error:
-        raise ConfigError(f"{path}: {error}") from None
+        raise ConfigError(f"{path}: {explain(error, text)}") from None
     except ConfigError as error:
         raise ConfigError(f"{path}: {error}") from None
 
@@ -201,17 +211,18 @@ def parse_config(text: str, path: Path) -> CellConfig:
     Raises tomllib.TOMLDecodeError, or ConfigError without the name of the file.
     """
     data = read_toml(text)
-    check_keys(data, ["cell", "replica", "limits", "lease"], "the file")
-    cell = convert(data.get("cell", {}), _Cell, "[cell]")
+    check_keys(data, ["cell", "replica", "limits", "lease"], "the file", HOMES)
+    cell = convert(data.get("cell", {}), _Cell, "[cell]", HOMES)
     rows = data.get("replica", [])
+    if isinstance(rows, dict):
+        raise ConfigError("`[replica]` needs two pairs of brackets: [[replica]]")
     if not isinstance(rows, list) or not 1 <= len(rows) <= REPLICAS_MAX:
         raise ConfigError(f"a cell has 1 to {REPLICAS_MAX} [[replica]] tables")
     base = path.absolute().parent
     replicas = tuple(parse_replica(row, number, base) for number, row in enumerate(rows, 1))
     check_distinct(replicas)
     check_reachable(replicas, cell.insecure)
-    lease = convert(data.get("lease", {}), Lease, "[lease]")
-    check_lease(lease)
+    lease = parse_lease(data.get("lease", {}))
     return CellConfig(
         path=path.absolute(),
         name=cell.name,
@@ -222,44 +233,10 @@ def parse_config(text: str, path: Path) -> CellConfig:
         redirect=cell.redirect,
         reads=cell.reads,
         align=cell.align,
-        secret=None if cell.secret is None else parse_path(cell.secret, "file", "[cell] secret", base),
-        limits=convert(data.get("limits", {}), Limits, "[limits]"),
+        secret=None if cell.secret is None else parse_secret(cell.secret, base),
+        limits=convert(data.get("limits", {}), Limits, "[limits]", HOMES),
         lease=lease,
     )
-
-
-T = TypeVar("T", bound=Struct)
-
-
-def read_toml(text: str) -> dict[str, Any]:
-    """Parse TOML. Raises tomllib.TOMLDecodeError, or ConfigError for input that breaks the parser."""
-    try:
-        return tomllib.loads(text)
-    except tomllib.TOMLDecodeError:
-        raise
-    except ValueError:
-        raise ConfigError("a number in it has thousands of digits") from None
-    except RecursionError:
-        raise ConfigError("its values are nested too deeply") from None
-
-
-def convert(table: Any, kind: type[T], where: str) -> T:
-    """Convert a TOML table to a Struct. Raises ConfigError for unknown keys, and for wrong types and values."""
-    if not isinstance(table, dict):
-        raise ConfigError(f"{where} must be a table")
-    check_keys(table, list(kind.__struct_fields__), where)
-    try:
-        return msgspec.convert(table, kind)
-    except msgspec.ValidationError as error:
-        problem, _, place = str(error).partition(" - at `$.")
-        key = place.removesuffix("`")
-        raise ConfigError(f"{where}{' ' + key if key else ''}: {problem}") from None
-
-
-def check_keys(table: dict[str, Any], known: list[str], where: str) -> None:
-    for key in table:
-        if key not in known:
-            raise ConfigError(f"{where}: unknown key {key!r}{did_you_mean(key, known)}")
 
 
 def parse_cell_id(value: int | str) -> int:
@@ -278,14 +255,41 @@ def parse_path(text: str, what: str, where: str, base: Path) -> Path:
     if "\0" in text:
         raise ConfigError(f"{where}: {text!r} is no name of a {what}")
     try:
-        return base / Path(text).expanduser()
+        literal = base / Path(text).expanduser()
+        # A replica whose directory has a $ in its name must find its data again.
+        if "$" not in text or os.path.lexists(literal):
+            return literal
+        return base / Path(expand_variables(text, where)).expanduser()
     except RuntimeError:
         raise ConfigError(f"{where}: there is no home directory for {text!r}") from None
 
 
+def expand_variables(text: str, where: str) -> str:
+    """Replace $NAME and ${NAME} from the environment, and $$ by $. Raises ConfigError."""
+    def value(found: re.Match[str]) -> str:
+        if found[0] == "$$":
+            return "$"
+        name = found[1] or found[2]
+        if not name or not os.environ.get(name):
+            problem = f"the variable ${name} is not set" if name else "expected $NAME or ${NAME}"
+            raise ConfigError(f"{where}: {text!r}: {problem}; $$ is a dollar sign")
+        return os.environ[name]
+
+    return re.sub(r"\$(?:\$|(\w+)|\{(\w+)\}|(?=\{))", value, text)
+
+
+def parse_secret(text: str, base: Path) -> Path:
+    """Return the file of the secret. Raises ConfigError, which does not quote a secret."""
+    if re.fullmatch(r"\s*(0x)?[0-9A-Fa-f]{32,}\s*", text) and not os.path.lexists(base / text):
+        raise ConfigError(
+            "[cell] secret: this names a file, and does not hold the secret: put the digits into a file with mode 600"
+        )
+    return parse_path(text, "file", "[cell] secret", base)
+
+
 def parse_replica(row: Any, number: int, base: Path) -> ReplicaConfig:
     where = f"[[replica]] {number}"
-    entry = convert(row, _Replica, where)
+    entry = convert(row, _Replica, where, HOMES)
     addresses = {}
     for key in ("client", "peer", "admin"):
         try:
@@ -303,7 +307,9 @@ def places(replicas: tuple[ReplicaConfig, ...]) -> Iterator[tuple[str, object]]:
         yield f"client of {replica.name!r}", replica.client
         yield f"peer of {replica.name!r}", replica.peer
         yield f"admin of {replica.name!r}", replica.admin
-        yield f"data of {replica.name!r}", replica.data
+        # Machines usually have the same path. If two hosts are one machine after all, the directory's lock protects it.
+        host = "localhost" if replica.peer.host in ("127.0.0.1", "::1") else replica.peer.host
+        yield f"data of {replica.name!r}", f"{replica.data} on {host}"
 
 
 def check_distinct(replicas: tuple[ReplicaConfig, ...]) -> None:
@@ -344,8 +350,37 @@ def is_unspecified(host: str) -> bool:
         return False
 
 
+def parse_lease(table: Any) -> Lease:
+    """Return the table `[lease]`. Raises ConfigError.
+
+    A time that is not given has its default if that fits the given ones. Otherwise it follows from them, in the
+    proportion of the defaults.
+    """
+    lease, usual = convert(table, Lease, "[lease]", HOMES), Lease()
+    if "master_ms" not in table:
+        shortest_ms = 2 * lease.beat_ms if "beat_ms" in table else 0
+        master_ms = usual.master_ms
+        if master_ms > longest_master_ms(lease.replica_ms):
+            master_ms = lease.replica_ms * usual.master_ms // usual.replica_ms
+        master_ms = max(master_ms, shortest_ms)
+        if "replica_ms" in table:
+            master_ms = min(master_ms, longest_master_ms(lease.replica_ms))
+        lease = replace(lease, master_ms=master_ms)
+    if "replica_ms" not in table and lease.master_ms > longest_master_ms(lease.replica_ms):
+        lease = replace(lease, replica_ms=min(lease.master_ms * usual.replica_ms // usual.master_ms, LEASE_MS_MAX))
+    if "beat_ms" not in table and 2 * lease.beat_ms > lease.master_ms:
+        lease = replace(lease, beat_ms=lease.master_ms * usual.beat_ms // usual.master_ms)
+    check_lease(lease)
+    return lease
+
+
+def longest_master_ms(replica_ms: int) -> int:
+    """Return how long a master may rely on a lease of that length."""
+    return replica_ms * (1000 - DRIFT_PERMILLE) // (1000 + DRIFT_PERMILLE)
+
+
 def check_lease(lease: Lease) -> None:
-    longest_ms = lease.replica_ms * (1000 - DRIFT_PERMILLE) // (1000 + DRIFT_PERMILLE)
+    longest_ms = longest_master_ms(lease.replica_ms)
     if lease.master_ms > longest_ms:
         raise ConfigError(
             f"[lease] master_ms: {lease.master_ms} is too close to replica_ms "

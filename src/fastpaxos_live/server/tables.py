@@ -1,0 +1,109 @@
+"""Tables of TOML as people write them, converted to Structs, with errors that name the remedy."""
+
+import re
+import tomllib
+from collections.abc import Mapping
+from typing import Any, TypeVar
+
+import msgspec
+from msgspec import Struct, inspect
+
+from ..text import InputError, did_you_mean, hide_passwords, parse_duration, parse_size
+from ..text.showing import quoted
+
+T = TypeVar("T", bound=Struct)
+
+UNITS = {"ms": "milliseconds", "s": "seconds"}  # by the end of a key
+CONFIDENTIAL = re.compile("secret|password|[0-9a-f]{32}", re.IGNORECASE)  # errors don't quote such keys and values
+
+
+def read_toml(text: str) -> dict[str, Any]:
+    """Parse TOML. Raises tomllib.TOMLDecodeError, or InputError for input that breaks the parser."""
+    try:
+        return tomllib.loads(text)
+    except tomllib.TOMLDecodeError:
+        raise
+    except ValueError:
+        raise InputError("a number in it has thousands of digits") from None
+    except RecursionError:
+        raise InputError("its values are nested too deeply") from None
+
+
+def explain(error: tomllib.TOMLDecodeError, text: str) -> str:
+    """Return a syntax error with its line, and with the right form of that line if there is an obvious one."""
+    lines = text.split("\n")
+    found = re.search(r"at line (\d+),", str(error))
+    line = (lines[int(found[1]) - 1] if found else text.rstrip().rpartition("\n")[2]).strip()
+    if CONFIDENTIAL.search(line):
+        return str(error)
+    line = hide_passwords(line)
+    said = f"{error}: {quoted(line)}"
+    if table := re.fullmatch(r"\[(replica)\]", line):
+        return f"{said}; `{line}` needs two pairs of brackets: [[{table[1]}]]"
+    if re.search("[\u2018\u2019\u201c-\u201e]", line):
+        return f'{said}; expected straight quotes (")'
+    if bare := re.fullmatch(r"""(\w+)\s*[=:]\s*([^\s"'#\[{][^"'#]{0,60}?)\s*(#.*)?""", line):
+        value = bare[2].lower() if re.fullmatch(r"(?i)true|false|[1-9][0-9]*|0", bare[2]) else f'"{bare[2]}"'
+        if re.search("(?i)invalid|expected", str(error)):
+            return f"{said}; expected {bare[1]} = {value}"
+    return said
+
+
+def convert(table: Any, kind: type[T], where: str, homes: Mapping[str, str] | None = None) -> T:
+    """Convert a table to a Struct. Sizes and durations may have units. `homes` is as for `check_keys`.
+
+    Raises InputError for unknown and missing keys, and for wrong types and values.
+    """
+    if not isinstance(table, dict):
+        raise InputError(f"{where} must be a table, with one pair of brackets")
+    check_keys(table, list(kind.__struct_fields__), where, homes)
+    values = {}
+    for field in msgspec.structs.fields(kind):
+        if field.name in table:
+            try:
+                values[field.name] = _value(field.name, table[field.name], field.type)
+            except InputError as error:
+                raise InputError(f"{where} {field.name}: {error}") from None
+        elif field.required:
+            raise InputError(f"{where}: the key {field.name!r} is missing")
+    return kind(**values)
+
+
+def check_keys(table: dict[str, Any], known: list[str], where: str, homes: Mapping[str, str] | None = None) -> None:
+    """Raise InputError for an unknown key. `homes` names the right table for the keys of other tables."""
+    for key in table:
+        if key not in known:
+            if homes and key in homes:
+                raise InputError(f"{where}: `{key}` belongs in `{homes[key]}`")
+            raise InputError(f"{where}: unknown key {quoted(key)}{did_you_mean(key, known)}")
+
+
+def _value(key: str, written: Any, annotation: Any) -> Any:
+    value, unit = written, UNITS.get(key.rpartition("_")[2], "bytes" if "bytes" in key else "")
+    if unit and isinstance(value, str):
+        value = parse_size(value) if unit == "bytes" else parse_duration(value, key.rpartition("_")[2])
+    if isinstance(value, float) and value.is_integer():
+        value = int(value)
+    try:
+        return msgspec.convert(value, annotation)
+    except msgspec.ValidationError:
+        shown = quoted(hide_passwords(written)) if isinstance(written, str) else str(written)[:40].lower()
+        instead = "" if CONFIDENTIAL.search(f"{key} {shown}") else f", not {shown}"
+        raise InputError(f"expected {_form(inspect.type_info(annotation), unit)}{instead}") from None
+
+
+def _form(kind: inspect.Type, unit: str) -> str:
+    match kind:
+        case inspect.Metadata(extra_json_schema={"description": str(description)}):
+            return description
+        case inspect.UnionType():
+            return " or ".join(_form(each, unit) for each in kind.types if not isinstance(each, inspect.NoneType))
+        case inspect.LiteralType():
+            return " or ".join(f'"{each}"' if isinstance(each, str) else str(each) for each in kind.values)
+        case inspect.IntType():
+            bounds = "" if kind.ge is None else f" from {kind.ge} to {kind.le}"
+            steps = f", a multiple of {kind.multiple_of}" if kind.multiple_of else ""
+            return f"a whole number{f' of {unit}' if unit else ''}{bounds}{steps}{'' if unit else ' without quotes'}"
+        case inspect.BoolType():
+            return "true or false without quotes"
+    return "text in quotes"
