@@ -8,16 +8,17 @@ import os
 import sys
 from contextlib import suppress
 from importlib import import_module
+from inspect import getdoc
 from io import TextIOWrapper
 from keyword import iskeyword
+from pathlib import PurePath
 from typing import Annotated
 
 import typer
 from typer.exceptions import TyperException
 
 from .. import __version__
-from ..server.config import ConfigError
-from ..server.lines import one_line
+from ..text import InputError, escape, hide_passwords
 from .failure import CommandFailed
 
 # Modules of this package, each with a function of the same name. Only the requested one is imported: a replica starts
@@ -53,11 +54,14 @@ def application(args: list[str]) -> typer.Typer:
         add_completion=False,
         pretty_exceptions_enable=False,
         rich_markup_mode=None,
+        context_settings={"help_option_names": ["-h", "--help"]},
     )
     app.callback()(options)
     for name in args[:1] if args and args[0] in COMMANDS else COMMANDS:
         module = f"{name}_" if iskeyword(name) else name
-        app.command(name)(getattr(import_module(f".{module}", __package__), module))
+        function = getattr(import_module(f".{module}", __package__), module)
+        summary = " ".join((getdoc(function) or "").partition("\n\n")[0].split())
+        app.command(name, short_help=summary)(function)  # typer would cut it at the end of the line
     return app
 
 
@@ -81,6 +85,9 @@ def open_standard() -> None:
 
 def run(args: list[str]) -> int:
     """Run one command line, and return its exit code."""
+    def refuse(text: str, code: int, more: str = "") -> int:
+        return fail(without_passwords(text, args), code, without_passwords(more, args))
+
     try:
         command = typer.main.get_command(application(args))
         code = command.main(args or ["--help"], "fastpaxos-live", standalone_mode=False) or 0
@@ -89,11 +96,11 @@ def run(args: list[str]) -> int:
             return fail("interrupted", 1)
         return code if args else 2
     except TyperException as error:
-        return fail(error.format_message().replace("Value error, ", ""), error.exit_code)  # pydantic says so
-    except ConfigError as error:
-        return fail(str(error), 2)
+        return refuse(error.format_message().replace("Value error, ", ""), error.exit_code)  # pydantic says so
+    except InputError as error:
+        return refuse(str(error), 2)
     except CommandFailed as error:
-        return fail(str(error), 1, error.more)
+        return refuse(str(error), 1, error.more)
     except (typer.Abort, KeyboardInterrupt):
         return fail("interrupted", 1)
     except BrokenPipeError:
@@ -101,13 +108,23 @@ def run(args: list[str]) -> int:
     except OSError as error:  # a file of `up`, or stdout: the rest of that can't be written at exit, either
         with suppress(OSError):
             sys.stdout.close()
-        return fail(f"{error.filename or 'the output'}: {error.strerror or error}", 1)
+        return refuse(f"{error.filename or 'the output'}: {error.strerror or error}", 1)
+
+
+def without_passwords(text: str, args: list[str]) -> str:
+    """Return an error without the passwords of the arguments that it quotes, such as a URL in the place of a file."""
+    for arg in args:
+        for word in (arg, arg.partition("=")[2] if arg.startswith("--") else ""):
+            if (hidden := hide_passwords(word)) != word:
+                for form in (word, repr(word)[1:-1], escape(word), str(PurePath(word))):
+                    text = text.replace(form, hidden)
+    return text
 
 
 def fail(text: str, code: int, more: str = "") -> int:
     """Print one error line, and `more` below it; return the exit code."""
     if text:
-        print(f"fastpaxos-live: {one_line(' '.join(text.split()))}", file=sys.stderr)
+        print(f"fastpaxos-live: {escape(' '.join(text.split()))}", file=sys.stderr)
     if more:
-        print(more, file=sys.stderr)
+        print(escape(more, keep="\n"), file=sys.stderr)
     return code

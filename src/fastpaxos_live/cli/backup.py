@@ -1,20 +1,26 @@
 """`fastpaxos-live backup`: a copy of all keys of a running cell, in one file."""
 
 import json
+import shutil
+import sys
+import tempfile
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from ..disk.files import UNFINISHED
+from ..disk.files import LACKS, UNFINISHED
 from ..disk.snapshots import BadSnapshot, Handle, cell_of, check_snapshot, keys_in, snapshot_name
-from ..server.config import Address, parse_address
 from ..server.files import OsDirectory
+from ..text import STANDARD, Address, InputError, escape, parse_size
 from .bar import progress
 from .failure import CommandFailed
-from .files import placed, read
+from .files import placed, read, unwinding
+from .reach import ADDRESS_HELP, answering
 from .replay import time_text
 from .snapshot import NotTaken, Taken, take
 
@@ -22,29 +28,74 @@ PART_BYTES = 1 << 20
 TIMEOUT_S = 30.0
 
 
+def megabytes(text: str) -> float:
+    """Return the MB/s of `--limit`. Raises typer.BadParameter."""
+    try:
+        limit = parse_size(text.removesuffix("/s"), "m") / 1e6
+    except InputError as error:
+        raise typer.BadParameter(str(error)) from None
+    if limit < 0.1:
+        raise typer.BadParameter("the least is 0.1 megabytes in a second")
+    return limit
+
+
 def backup(
-    address: Annotated[str, typer.Argument(metavar="HOST:PORT", help="A replica's client address.")],
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="Where to write it; there must be no such file.")],
-    limit: Annotated[float | None, typer.Option(min=0.1, help="Most megabytes to read in a second.")] = None,
+    address: Annotated[str, typer.Argument(metavar="HOST:PORT", help=ADDRESS_HELP)],
+    file: Annotated[
+        Path, typer.Argument(metavar="FILE", help="Where to write it; there must be no such file. -: standard output.")
+    ],
+    limit: Annotated[
+        float | None,
+        typer.Option(parser=megabytes, metavar="SIZE", help="Most to read in a second: megabytes, or as in 500KB."),
+    ] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
     """Copy all keys of a running cell to a file, as they were at one instant.
 
     The file has each write that was acknowledged before the command began. It is read back before the command ends.
     """
-    with placed(file) as directory:
-        handle = fetch(take_for_copy(parse_address(address)), directory, limit)
-    with read(file) as copy:
-        keys = keys_in(copy, handle)
-    said = {
-        "file": str(file), "bytes": file.stat().st_size, "keys": keys, "instance": handle.instance,
-        "time": time_text(handle.time_ms),
-    }  # fmt: skip
-    if as_json:
-        print(json.dumps(said, indent=2))
+    is_piped = str(file) in (STANDARD, "/dev/stdout")
+    if is_piped and sys.stdout.isatty():
+        raise CommandFailed("a backup is no text: send standard output to a file or a pipe, or use `export`")
+    replica = answering(address)
+    if is_piped:
+        with fetched(replica, limit) as (path, handle), path.open("rb") as copy:
+            said = summary(file, path, handle)
+            shutil.copyfileobj(copy, sys.stdout.buffer)
+            sys.stdout.flush()
     else:
-        print(f"{file}: {keys} keys, {said['bytes']} bytes, everything up to instance {handle.instance}, at "
-              f"{said['time']}")
+        with placed(file) as directory:
+            handle = fetch(take_for_copy(replica), directory, limit)
+        said = summary(file, file, handle)
+    line = (f"{'standard output' if is_piped else escape(str(file))}: {said['keys']} keys, {said['bytes']} bytes, "
+            f"everything up to instance {handle.instance}, at {said['time']}")
+    print(json.dumps(said, indent=2) if as_json else line, file=sys.stderr if is_piped else sys.stdout)
+
+
+def summary(name: Path, path: Path, handle: Handle) -> dict[str, object]:
+    """Read the backup at `path` back, and return the JSON of the command. Raises CommandFailed."""
+    with read(path) as copy:
+        return {
+            "file": str(name), "bytes": copy.size, "keys": keys_in(copy, handle), "instance": handle.instance,
+            "time": time_text(handle.time_ms),
+        }  # fmt: skip
+
+
+@contextmanager
+def fetched(address: Address, limit: float | None = None) -> Iterator[tuple[Path, Handle]]:
+    """Yield a temporary file with a new, checked snapshot of the replica at that address. Raises CommandFailed."""
+    with unwinding(), tempfile.TemporaryDirectory(prefix="fastpaxos-") as name:
+        directory = OsDirectory(Path(name))
+        directory.enter(make=False)
+        try:
+            handle = fetch(take_for_copy(address), directory, limit)
+        except (BadSnapshot, OSError) as error:
+            lacks = isinstance(error, OSError) and error.errno in LACKS
+            place = f"{tempfile.gettempdir()} (TMPDIR can name another place)" if lacks else address
+            raise CommandFailed(f"{place}: {getattr(error, 'strerror', None) or error}") from None
+        finally:
+            directory.close()
+        yield Path(name) / snapshot_name(handle.instance), handle
 
 
 def take_for_copy(address: Address) -> Taken:

@@ -65,6 +65,12 @@ def _bytes(name: str, fields: dict[str, Any]) -> bytes:
         raise ValueError(f"{name} has half of a character: bytes that are no text belong into {name}_base64") from None
 
 
+def json_line(fields: dict[str, Any]) -> str:
+    """Return JSON that is readable in all scripts, and has no character that controls a terminal."""
+    line = json.dumps(fields, ensure_ascii=False)  # this leaves DEL, the controls after it, and those of Unicode
+    return line if line.isprintable() else "".join(c if c.isprintable() else json.dumps(c)[1:-1] for c in line)
+
+
 def request_of(entry: Entry) -> list[bytes]:
     """Return the request that sets a key."""
     return [b"SET", entry.key, entry.value, *([b"PXAT", b"%d" % entry.deadline] if entry.deadline else [])]
@@ -75,7 +81,7 @@ def lines_of(entries: Iterable[Entry], format: Format) -> Iterator[bytes]:
     database = -1  # the connection may have chosen any
     for entry in entries:
         if format == Format.JSON:
-            yield json.dumps(fields_of(entry), ensure_ascii=False).encode() + b"\n"
+            yield json_line(fields_of(entry)).encode() + b"\n"
             continue
         if entry.database != database:
             database = entry.database
