@@ -221,7 +221,7 @@ def test_lines_are_utf_8_in_every_locale(target: Cell, capsys: Capture, monkeypa
 
     given('{"key": "k", "value": "\N{SNOWMAN}"}'.encode())
     assert target.client(1).get("k") == "\N{SNOWMAN}".encode()
-    assert "no text in UTF-8" in given(b'{"key": "k", "value": "\xff"}', 1)
+    assert "line 1: this is not UTF-8" in given(b'{"key": "k", "value": "\xff"}', 1)
     assert "value_base64" in given(b'{"key": "k", "value": "\\udcff"}', 1)
     assert target.client(1).get("k") == "\N{SNOWMAN}".encode()
 
@@ -252,13 +252,13 @@ def test_an_import_goes_on_with_the_next_master(
     cell = Cell(tmp_path)
     cell.config.write_text(cell.config.read_text().replace("[cell]", f'[cell]\nredirect = "{redirect}"'))
 
-    def entries(_: str) -> Iterator[Entry]:
+    def entries(*_: object) -> Iterator[Entry]:
         for number in range(1200):
             if number == 700:
                 cell.kill(cell.master())
             yield Entry(b"%d" % number, b"v", database=3)
 
-    monkeypatch.setattr(importing, "from_lines", entries)
+    monkeypatch.setattr(importing, "entries_of", entries)
     with cell:
         cell.wait_counting()
         named = cell.master() if redirect == "auto" else cell.master() % 3 + 1

@@ -63,13 +63,13 @@ def connect(port: int, server: subprocess.Popen[bytes]) -> Redis:
 
 
 @contextmanager
-def redis_server(folder: Path, *more: str) -> Iterator[int]:
-    """Run a redis-server with these arguments and without persistence; yield its port."""
+def redis_server(folder: Path, *more: str, port: int = 0) -> Iterator[int]:
+    """Run a redis-server with these arguments and without persistence; yield its port, a free one unless given."""
     program = shutil.which("redis-server")
     if program is None:
         # With FPL_REQUIRE_REDIS, as in .ci/run, the test fails instead: see tests/conftest.py.
         pytest.skip("redis-server is not installed")
-    with socket.create_server((HOST, 0)) as probe:
+    with socket.create_server((HOST, port)) as probe:
         free = probe.getsockname()[1]
     arguments = ["--port", str(free), "--bind", HOST, "--save", "", "--appendonly", "no"]
     arguments += ["--enable-debug-command", "yes", *more]

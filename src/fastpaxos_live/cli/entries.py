@@ -1,15 +1,25 @@
 """Keys with their values as text: JSON lines, and requests that `redis-cli --pipe` takes."""
 
 import json
+import math
+import re
 from base64 import b64decode, b64encode
 from collections.abc import Iterable, Iterator
+from decimal import Decimal
 from enum import StrEnum
 from typing import Any
 
 from ..disk.snapshots import Entry
 from ..spec.limits import DATABASES_MAX
+from ..text import did_you_mean
+from ..text.showing import quoted
+from .sources.tally import check_deadline
 
-FIELDS = {"key", "key_base64", "value", "value_base64", "expires_ms", "database"}
+FIELDS = ("key", "value", "expires_ms", "database", "key_base64", "value_base64")
+GAPS = ("", "null", "none", "nan", "na", "n/a", "\\n")  # as tables and databases write a missing number
+
+# A number keeps its text: 1.10 is another value than 1.1.
+DECODER = json.JSONDecoder(parse_int=str, parse_float=str, parse_constant=lambda word: None if word == "NaN" else word)
 
 
 class Format(StrEnum):
@@ -38,31 +48,51 @@ def _text(name: str, data: bytes) -> dict[str, str]:
 def parse_line(line: str) -> Entry:
     """Return the key that a line of JSON describes. Raises ValueError, with a reason for the user."""
     try:
-        fields = json.loads(line)
+        fields = DECODER.decode(line)
     except (ValueError, RecursionError):
         raise ValueError("this is not JSON") from None
+    return entry_of(fields)
+
+
+def entry_of(fields: Any) -> Entry:
+    """Return the key that a record describes; its numbers are text. Raises ValueError, with a reason for the user."""
     if not isinstance(fields, dict):
-        raise ValueError("expected an object")
-    if unknown := fields.keys() - FIELDS:
-        raise ValueError(f"unknown field {min(unknown)!r}")
-    deadline, database = fields.get("expires_ms", 0), fields.get("database", 0)
-    if type(deadline) is not int or not 0 <= deadline < 1 << 63:
-        raise ValueError("expires_ms is no time in ms")
-    if type(database) is not int or not 0 <= database < DATABASES_MAX:
-        raise ValueError(f"there are databases 0 to {DATABASES_MAX - 1}")
+        raise ValueError('expected an object such as {"key": "a", "value": "1"}')
+    for name in fields:
+        if name not in FIELDS:
+            raise ValueError(f"unknown field {quoted(name)}{did_you_mean(name, FIELDS)}")
+    deadline = _number("expires_ms", fields, -1, (1 << 63) - 1, "milliseconds since 1970")  # -1: PEXPIRETIME's none
+    database = _number("database", fields, 0, DATABASES_MAX - 1, f"a number from 0 to {DATABASES_MAX - 1}")
+    deadline = check_deadline(deadline, "expires_ms") if deadline > 0 else 0
     return Entry(_bytes("key", fields), _bytes("value", fields), deadline, database)
+
+
+def _number(name: str, fields: dict[str, Any], least: int, most: int, form: str) -> int:
+    written = fields.get(name)
+    text = written.strip() if isinstance(written, str) else "" if written is None else json.dumps(written)
+    if text.lower() in GAPS:
+        return 0
+    # No exponent as spreadsheets write it, 1.9E+12: they have dropped the other digits.
+    if re.fullmatch(r"-?[0-9]{1,20}(\.[0-9]{1,20})?(e\+?[0-9]{1,2})?", text):
+        number = Decimal(text)
+        if least <= number <= most and (number == int(number) or name == "expires_ms"):
+            return math.ceil(number)
+    raise ValueError(f"{name} is {form}, not {quoted(text)}")
 
 
 def _bytes(name: str, fields: dict[str, Any]) -> bytes:
     text, coded = fields.get(name), fields.get(f"{name}_base64")
-    if (text is None) == (coded is None) or not isinstance(coded if text is None else text, str):
-        raise ValueError(f"expected a string as {name} or {name}_base64")
-    if text is None:
-        return b64decode(coded or "", validate=True)
+    if (text is None) == (coded is None):
+        raise ValueError(f"expected either {name} or {name}_base64")
+    if not isinstance(written := coded if text is None else text, str):
+        kind = {dict: "an object", list: "an array"}.get(type(written)) or json.dumps(written)
+        raise ValueError(f"the {name} is {kind}: it must be a string, in quotes")
     try:
-        return text.encode()
+        return b64decode("".join(written.split()), validate=True) if text is None else text.encode()
     except UnicodeEncodeError:
         raise ValueError(f"{name} has half of a character: bytes that are no text belong into {name}_base64") from None
+    except ValueError:
+        raise ValueError(f"{name}_base64 is not base64: {quoted(written)}") from None
 
 
 def json_line(fields: dict[str, Any]) -> str:

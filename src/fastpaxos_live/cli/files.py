@@ -110,11 +110,14 @@ def _seekable(path: Path, label: str) -> ReadFile:
         if REDIS_FILE.match(stream.head):
             raise of_redis(label, "file")
         is_plain = str(path) != STANDARD and not stream.compressed and stat.S_ISREG(os.fstat(source.fileno()).st_mode)
-        return ReadFile(os.dup(source.fileno())) if is_plain else _spooled(stream)
+        return ReadFile(os.dup(source.fileno())) if is_plain else spooled(stream)
 
 
-def _spooled(stream: Stream) -> ReadFile:
-    # A snapshot is read more than once. The copy has no name, so that nothing remains of it however the process ends.
+def spooled(stream: Stream) -> ReadFile:
+    """Return a copy of a snapshot, which can be read more than once. Raises InputError, CommandFailed.
+
+    The copy has no name, so that nothing remains of it however the process ends.
+    """
     try:
         with tempfile.TemporaryFile(prefix="fastpaxos-") as copy:
             if is_ours(stream):
@@ -124,7 +127,12 @@ def _spooled(stream: Stream) -> ReadFile:
             copy.flush()
             return ReadFile(os.dup(copy.fileno()))
     except OSError as error:
-        raise CommandFailed(f"{tempfile.gettempdir()} (TMPDIR can name another place): {error.strerror}") from None
+        raise lack_of_room(error) from None
+
+
+def lack_of_room(error: OSError) -> CommandFailed:
+    """Return the error for a temporary file that can't be written."""
+    return CommandFailed(f"{tempfile.gettempdir()} (TMPDIR can name another place): {error.strerror}")
 
 
 @contextmanager

@@ -1,15 +1,12 @@
 """`fastpaxos-live import`: writes keys from a file or a redis-server to a running cell."""
 
 import json
-import re
+import os
 import sys
 import time
-from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import closing
-from io import TextIOWrapper
 from itertools import groupby
-from pathlib import Path
 from typing import Annotated, Any
 
 import redis
@@ -19,19 +16,20 @@ from redis.retry import Retry
 
 from ..client import code_of
 from ..disk.snapshots import Entry
-from ..reference.db_ops import DEADLINE_MAX
-from ..server.config import Address, parse_address
-from ..spec.limits import DATABASES_MAX
+from ..spec.limits import VALUE_BYTES_MAX
+from ..text import STANDARD, Address, InputError, escape, is_url, parse_addresses, parse_url, read_text
 from .asking import Asker, members_of
 from .bar import progress
-from .entries import parse_line, request_of
+from .entries import request_of
 from .failure import CommandFailed
+from .reach import ADDRESS_HELP, answering
+from .sources import files, server
+from .sources.tally import PASSED, Tally, shown
 
 BATCH_KEYS = 500
 BATCH_BYTES = 1 << 20
 TIMEOUT_S = 30.0
-SHOWN_BYTES = 100  # of a key that was refused
-GONE = -2  # the reply to PTTL: the key was removed meanwhile
+PASSWORD_BYTES_MAX = 1 << 16  # of its file
 PATIENCE_S = 30.0  # for a cell that changes its master
 PAUSE_S = 0.1  # between two attempts
 PASSING = {"TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MOVED"}  # errors after which a SET may be repeated
@@ -67,41 +65,89 @@ class Target:
 
 def import_(
     source: Annotated[
-        str, typer.Argument(metavar="FILE|redis://HOST:PORT", help="Lines as `export` prints them (- for standard "
-                            "input), or a running redis-server.")
+        str, typer.Argument(
+            metavar="FILE|redis://HOST:PORT",
+            help="JSON, CSV, RESP, a dump.rdb, an appendonlydir or a backup (- for standard input), compressed or not; "
+            "or a running redis-server.")
     ],
-    address: Annotated[str, typer.Argument(metavar="HOST:PORT", help="A replica's client address.")],
+    address: Annotated[str | None, typer.Argument(metavar="HOST:PORT", help=ADDRESS_HELP)] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Read and count all keys, but write none; the address is optional.")
+    ] = False,
+    strict: Annotated[
+        bool, typer.Option("--strict", help="Exit with 1 if a key is left out, unless its deadline has passed.")
+    ] = False,
+    password_file: Annotated[
+        str | None, typer.Option(metavar="FILE", help="Has the redis-server's password; else REDISCLI_AUTH does.")
+    ] = None,
+    one_node: Annotated[
+        bool, typer.Option("--one-node", help="Of a Redis Cluster, read only the node that the URL names.")
+    ] = False,
 ) -> None:
-    """Write keys to a running cell. Keys that are there get the new value; all others stay.
+    """Write keys from a file or a redis-server to a running cell.
 
-    From a redis-server come the strings with their deadlines, from all databases or from the one that the URL names
+    Keys that are there get the new value; all others stay. Nothing is written of a file with an error.
+
+    From Redis come the strings with their deadlines, from all databases or from the one that the URL names
     (redis://HOST:PORT/3). Keys that change meanwhile may come in either state.
     """
-    target = Target(parse_address(address))
-    left: Counter[str] = Counter()  # keys that are left out, by type
-    written = 0
-    with progress() as bar:
-        task = bar.add_task("keys", total=None)
-        if source.startswith(("redis://", "rediss://", "unix://")):
-            entries = from_redis(source, longest_value(target.client), left)
-        else:
-            entries = from_lines(source)
-        try:
-            for batch in batches(entries):
-                write(target, batch)
-                written += len(batch)
-                bar.update(task, completed=written, description=f"{written} keys")
-        except (redis.RedisError, CommandFailed) as error:
-            raise CommandFailed(f"{error}; {written} keys were written before") from None
-        except KeyboardInterrupt:
-            raise CommandFailed(f"interrupted; {written} keys were written before") from None
+    if address is None and not dry_run:
+        raise typer.BadParameter("name the cell's address after the source, or use --dry-run")
+    target = None if address is None else Target(answering(address))
+    tally = Tally(VALUE_BYTES_MAX if target is None else longest_value(target.client))
+    count = copy(entries_of(source, tally, password_file, one_node), tally, None if dry_run else target)
+    for note in tally.notes:
+        print(escape(note), file=sys.stderr)
     if as_json:
-        print(json.dumps({"written": written, "left_out": left}, indent=2))
+        counts = {"written": 0, "would_write": count} if dry_run else {"written": count}
+        print(json.dumps({**counts, "left_out": tally.left}, indent=2))
+    else:
+        print(f"{count} keys would be written" if dry_run else f"{count} keys were written")
+        for reason, number in sorted(tally.left.items()):
+            print(f"left out, {escape(reason)}: {number}")
+    if strict and (missing := tally.left.total() - tally.left[PASSED]):
+        raise CommandFailed(f"{missing} keys were left out")
+
+
+def entries_of(source: str, tally: Tally, password_file: str | None, one_node: bool) -> Iterator[Entry]:
+    """Yield the strings of a source. Raises InputError, CommandFailed."""
+    if not is_url(source) and not is_address(source):
+        yield from files.entries(source, tally)
         return
-    print(f"{written} keys were written")
-    for kind, count in sorted(left.items()):
-        print(f"left out, {kind}: {count}")
+    url = parse_url(source if is_url(source) else f"redis://{source.strip()}")
+    if password_file is not None:
+        password = read_text(password_file, PASSWORD_BYTES_MAX).rstrip("\r\n")
+        if not password or "\n" in password:
+            raise InputError(f"{password_file}: expected the password alone, in one line")
+        url = url._replace(password=password)
+    yield from server.entries(url, tally, one_node)
+
+
+def is_address(source: str) -> bool:
+    """Return whether a source is host:port, and no file."""
+    try:
+        return source != STANDARD and not os.path.lexists(source) and bool(parse_addresses(source))
+    except InputError:
+        return False
+
+
+def copy(entries: Iterable[Entry], tally: Tally, target: Target | None) -> int:
+    """Write the entries that the tally admits, if there is a target; return their number. Raises CommandFailed."""
+    count, has_begun = 0, False
+    with progress() as bar:
+        task = bar.add_task("reading", total=None)
+        try:
+            for batch in batches(filter(tally.admits, entries)):  # a deadline may pass while the source is read
+                if target is not None:
+                    has_begun = True
+                    write(target, batch)
+                count += len(batch)
+                bar.update(task, completed=count, description=f"{count} keys")
+        except (redis.RedisError, CommandFailed, InputError, KeyboardInterrupt) as error:
+            done = f"{count} keys were written before" if has_begun else "no key was written"
+            raise CommandFailed(f"{str(error) or 'interrupted'}; {done}") from None
+    return count
 
 
 def batches(entries: Iterable[Entry]) -> Iterator[list[Entry]]:
@@ -159,101 +205,4 @@ def write_once(target: redis.Redis, batch: list[Entry]) -> None:
         for entry, reply in zip(entries, pipeline.execute(raise_on_error=False)[1:], strict=True):
             if isinstance(reply, redis.RedisError):
                 kind = NotNow if code_of(reply) in PASSING else CommandFailed
-                raise kind(refusal(entry.key, reply))
-
-
-def from_lines(source: str) -> Iterator[Entry]:
-    """Yield the keys of a file, or of standard input. Raises CommandFailed."""
-    try:
-        # Whatever the locale says: other bytes must not be taken for UTF-8, nor UTF-8 for something else.
-        with TextIOWrapper(sys.stdin.buffer if source == "-" else Path(source).open("rb"), encoding="utf-8") as file:
-            for number, line in enumerate(file, 1):
-                if line.strip():
-                    try:
-                        yield parse_line(line)
-                    except ValueError as error:
-                        raise CommandFailed(f"{source}, line {number}: {error}") from None
-    except OSError as error:
-        raise CommandFailed(f"{source}: {error.strerror}") from None
-    except UnicodeDecodeError:
-        raise CommandFailed(f"{source} is no text in UTF-8; `export` makes text of a backup") from None
-
-
-def from_redis(url: str, longest: int, left: Counter[str]) -> Iterator[Entry]:
-    """Yield the strings of a redis-server up to that length, and count the other keys. Raises CommandFailed."""
-    place = url.partition("?")[0].rpartition("@")[2]  # without a password
-    if not url.startswith("unix://") and not re.fullmatch(r"[^/]*(/\d*)?", place.rpartition("://")[2]):
-        raise CommandFailed(f"{place}: a database is a number, as in redis://HOST:PORT/3")  # redis-py would take all
-    try:
-        server = redis.Redis.from_url(url, socket_timeout=TIMEOUT_S)
-        only = server.get_connection_kwargs().get("db")
-        for name, what in server.info("keyspace").items():
-            number = int(name.removeprefix("db"))
-            if only not in (None, number) or number >= DATABASES_MAX:
-                left[f"in {name}"] = what["keys"]
-                continue
-            database = redis.Redis.from_url(url, socket_timeout=TIMEOUT_S, db=number)
-            cursor = None
-            while cursor != 0:
-                cursor, keys = database.scan(cursor or 0, count=BATCH_KEYS)
-                for group in short_strings(database, keys, longest, left):
-                    yield from strings(database, number, group)
-            database.close()
-    except (redis.RedisError, ValueError, TypeError) as error:  # TypeError: an option in the URL that no client has
-        raise CommandFailed(f"{place}: {error}") from None
-
-
-def short_strings(server: redis.Redis, keys: Any, longest: int, left: Counter[str]) -> Iterator[list[Any]]:
-    """Yield those of some keys that are strings up to that length, in lists whose values are not too many bytes."""
-    pipeline = server.pipeline(transaction=False)
-    for key in keys:
-        pipeline.type(key)
-    found = []
-    for key, kind in zip(keys, pipeline.execute(), strict=True):
-        if kind == b"string":
-            found.append(key)
-            pipeline.strlen(key)
-        elif kind != b"none":  # it is gone
-            left[f"of type {kind.decode()}"] += 1
-    group: list[Any] = []
-    size = 0
-    for key, length in zip(found, pipeline.execute(raise_on_error=False), strict=True):
-        if not is_string(key, length):
-            continue
-        if length > longest:
-            left["longer than the cell allows"] += 1
-            continue
-        if group and size + length > BATCH_BYTES:
-            yield group
-            group, size = [], 0
-        group.append(key)
-        size += length
-    if group:
-        yield group
-
-
-def strings(server: redis.Redis, database: int, keys: list[Any]) -> Iterator[Entry]:
-    """Yield the strings with these keys, except for those that are gone."""
-    pipeline = server.pipeline(transaction=False)
-    for key in keys:
-        pipeline.get(key)
-        pipeline.pttl(key)
-    replies: list[Any] = pipeline.execute(raise_on_error=False)
-    now_ms = time.time_ns() // 1_000_000  # after the replies: a key may live a little longer, but not shorter
-    for key, value, left_ms in zip(keys, replies[::2], replies[1::2], strict=True):
-        if is_string(key, value) and is_string(key, left_ms) and left_ms != GONE:
-            yield Entry(key, value, min(now_ms + left_ms, DEADLINE_MAX) if left_ms >= 0 else 0, database)
-
-
-def is_string(key: bytes, reply: object) -> bool:
-    """Return whether a key may still be a string, by a reply about it. Raises RedisError if the server does not say."""
-    if not isinstance(reply, redis.RedisError):
-        return reply is not None
-    if code_of(reply) != "WRONGTYPE":
-        raise redis.RedisError(refusal(key, reply))
-    return False
-
-
-def refusal(key: bytes, error: redis.RedisError) -> str:
-    """Return the text for an error reply about a key."""
-    return f"key {key[:SHOWN_BYTES].decode(errors='replace')!r}: {error}"
+                raise kind(f"key {shown(entry.key)}: {reply}")

@@ -1,0 +1,146 @@
+"""The keys of a file or an appendonlydir. The content decides the format, not the name."""
+
+import marshal
+import re
+import sys
+import tempfile
+from collections.abc import Iterator
+from contextlib import closing
+from io import BytesIO
+from itertools import chain, islice
+from pathlib import Path
+
+from ...disk.datadir import META
+from ...disk.snapshots import BadSnapshot, Entry, cell_of, entries_in
+from ...text import STANDARD, InputError, Stream, open_bytes
+from ..files import is_ours, lack_of_room, spooled
+from . import records
+from .keyspace import Keyspace, is_command
+from .rdb import MAGIC, Rdb
+from .requests import of_lines, of_resp, parts_of
+from .tally import Other, Tally
+
+SPOOL_BYTES = 32 << 20  # in memory; more go to a temporary file
+LOOK_LINES = 100  # for the first one that is not blank or a comment
+
+_RESP = re.compile(rb"(\xef\xbb\xbf)?(\s|#.*\n)*\*[0-9]+\r?\n")
+
+
+def entries(name: str, tally: Tally) -> Iterator[Entry]:
+    """Yield the strings, the first one only after the whole source has proved sound. Raises InputError, CommandFailed.
+
+    A dump has its checksum at the end, and half of an import is hard to take back.
+    """
+    try:
+        with tempfile.SpooledTemporaryFile(SPOOL_BYTES, prefix="fastpaxos-") as spool:
+            for found in _keys(name, tally):
+                if tally.admits(found):
+                    data = marshal.dumps(tuple(found))
+                    spool.write(len(data).to_bytes(4, "little") + data)
+            spool.seek(0)
+            while size := int.from_bytes(spool.read(4), "little"):
+                yield Entry(*marshal.loads(spool.read(size)))
+    except OSError as error:
+        raise lack_of_room(error) from None
+
+
+def _keys(name: str, tally: Tally) -> Iterator[Entry | Other]:
+    if name == STANDARD and sys.stdin.isatty():
+        print("reading keys from the terminal; Ctrl-D ends them", file=sys.stderr)
+    try:
+        manifest = None if name == STANDARD else _manifest(Path(name), tally)
+    except OSError as error:
+        raise InputError(f"{name}: {error.strerror}") from None
+    if manifest is None:
+        with open_bytes(name) as stream:
+            yield from _of_stream(stream, tally)
+        return
+    keyspace = Keyspace(is_logged=True)
+    for part in parts_of(manifest):
+        with open_bytes(part) as stream:
+            if MAGIC.match(stream.head):
+                keyspace.load(Rdb(stream, stream.label).keys())
+            keyspace.replay(of_resp(stream), stream.label)
+    yield from keyspace.drain()
+
+
+def _manifest(path: Path, tally: Tally) -> Path | None:
+    # Returns the manifest if the path is an appendonlydir or one of its files. Raises InputError, OSError.
+    if path.is_dir():
+        manifests = sorted(path.glob("*.manifest"))
+        if len(manifests) == 1:
+            return manifests[0]
+        if (path / META).exists():
+            raise InputError(f"{path} is a replica's directory: `fastpaxos-live replay DIR --dump` prints its keys")
+        inside = [*manifests, *path.glob("*/*.manifest"), *path.glob("*.aof"), *path.glob("*.rdb")]
+        hint = f": name {' or '.join(map(str, inside[:5]))}" if inside else ""
+        raise InputError(f"{path} is a directory, and no appendonlydir with one manifest{hint}")
+    if path.suffix == ".manifest":
+        return path
+    if found := re.fullmatch(r"(.+)\.[0-9]+\.(base|incr)\.(rdb|aof)", path.name):
+        manifest = path.with_name(f"{found[1]}.manifest")
+        if path.exists() and manifest.exists() and path.absolute() in parts_of(manifest):
+            tally.notes.append(f"{path} has only a part of the keys: read all files that {manifest.name} lists")
+            return manifest
+        tally.notes.append(f"{path} is one part of an appendonlydir: the keys of its other parts are not included")
+    return None
+
+
+def _of_stream(stream: Stream, tally: Tally) -> Iterator[Entry | Other]:
+    if is_ours(stream):
+        return _of_backup(stream)
+    if MAGIC.match(stream.head):
+        return _of_dump(stream)
+    if resp := _RESP.match(stream.head):
+        stream.read(len(resp[1] or b""))
+        return _replayed(of_resp(stream), stream.label)
+    return _of_text(stream, tally)
+
+
+def _of_backup(stream: Stream) -> Iterator[Entry]:
+    try:
+        with closing(spooled(stream)) as file:
+            yield from entries_in(file, cell_of(file))
+    except BadSnapshot as error:
+        raise InputError(f"{stream.label}: {error}") from None
+
+
+def _of_dump(stream: Stream) -> Iterator[Entry | Other]:
+    # Before Redis 7 an append-only file was a dump and then requests. Only then must the keys be in memory.
+    rdb = Rdb(stream, stream.label)
+    if not re.search(rb"aof-(preamble|base)\xc0\x01", stream.head):
+        yield from rdb.keys()
+        # Reading to the end also has a decompressor check its sum. A dump that a master sent may end with a mark.
+        if not re.fullmatch(rb"[0-9a-f]{40}|\s*", stream.read(100)):
+            raise InputError(f"{stream.label}: more follows the end of the dump")
+        return
+    keyspace = Keyspace(is_logged=True)
+    keyspace.load(rdb.keys())
+    keyspace.replay(of_resp(stream), stream.label)
+    yield from keyspace.drain()
+
+
+def _of_text(stream: Stream, tally: Tally) -> Iterator[Entry | Other]:
+    label, pieces = stream.label, stream.pieces()
+    if b"\0\0\0\0" in stream.head and not stream.head.startswith((b"\xff\xfe", b"\0\0\xfe\xff")):
+        raise InputError(f"{label} is no text, no dump of Redis and no backup")
+    top = []
+    for piece in islice(pieces, LOOK_LINES):
+        top.append(piece)
+        if piece.strip() and not piece.startswith("#"):
+            break
+    first, pieces = top[-1].lstrip() if top else "", chain(top, pieces)
+    if not first or first[0] in "{[":
+        return records.entries(records.of_json(pieces, label), label, tally)
+    lines = records.lines(pieces, label)
+    if re.fullmatch(r"\*[0-9]+\s*", first):  # in UTF-16, as PowerShell saves the output of a command
+        return _replayed(of_resp(BytesIO("".join(lines).encode())), label)
+    if is_command(first.split(maxsplit=1)[0].encode()):
+        return _replayed(of_lines(line.encode() for line in lines), label)
+    return records.entries(records.of_csv(lines, label), label, tally)
+
+
+def _replayed(requests: Iterator[list[bytes]], label: str) -> Iterator[Entry | Other]:
+    keyspace = Keyspace(is_logged=".aof" in Path(label).suffixes)
+    keyspace.replay(requests, label)
+    return keyspace.drain()

@@ -1,0 +1,242 @@
+"""The keys of a running redis-server, or of all masters of a Redis Cluster.
+
+SCAN returns each key that a server holds from its first step to its last. That says nothing about a server that was
+restarted meanwhile, or that holds only some of the keys. So each step also checks which server answers, and its role.
+"""
+
+import os
+import re
+from collections.abc import Iterator
+from contextlib import closing
+from typing import Any, NamedTuple
+from urllib.parse import urlencode
+
+import redis
+from redis.backoff import NoBackoff
+from redis.connection import parse_url
+from redis.retry import Retry
+
+from ...client import code_of
+from ...disk.snapshots import Entry
+from ...reference.db_ops import DEADLINE_MAX
+from ...spec.limits import DATABASES_MAX
+from ...text import Address, InputError, Url, parse_address
+from ..failure import CommandFailed
+from .tally import TOO_LONG, Tally, now_ms, shown
+
+STEP_KEYS = 500
+STEP_BYTES = 1 << 20
+TIMEOUT_S = 30.0
+GONE = -2  # the reply to PTTL: the key was removed meanwhile
+CLUSTER_SLOTS = 16384
+PASSWORD_VARIABLES = ("REDISCLI_AUTH", "VALKEYCLI_AUTH")
+AGAIN = "so keys may be missing: import again"
+
+
+class Incomplete(redis.RedisError):
+    """The server can't show all keys."""
+
+
+class Master(NamedTuple):
+    """A node of a cluster that has slots."""
+
+    id: str
+    address: Address | None  # None: the node that was asked, which may not know its address
+    slots: tuple[str, ...]
+
+
+def entries(url: Url, tally: Tally, one_node: bool = False) -> Iterator[Entry]:
+    """Yield the strings that fit the cell, and count the other keys. Raises CommandFailed."""
+    place = url
+    try:
+        url = _reachable(url)
+        masters = None if one_node else _masters(url)
+        for master in masters or [None]:
+            place = url._replace(addresses=(master.address,)) if master and master.address else url
+            if place != url and url.scheme == "unix":
+                place = place._replace(scheme="redis", path="")
+            yield from _of_server(place, tally, master is not None)
+        place = url
+        if masters:
+            if _masters(url) != masters:
+                raise Incomplete(f"the cluster has moved slots or changed a master meanwhile, {AGAIN}")
+            tally.notes.append(f"{url} is a cluster: read all {len(masters)} of its masters")
+    except redis.AuthenticationError as error:
+        raise CommandFailed(f"{place}: {error} A password comes from --password-file or REDISCLI_AUTH") from None
+    except (redis.RedisError, ValueError, TypeError) as error:  # TypeError: an option in the URL that no client has
+        raise CommandFailed(f"{place}: {error}") from None
+
+
+def _connect(url: Url, database: int = 0) -> redis.Redis:
+    options: dict[str, Any] = {"socket_timeout": TIMEOUT_S, "socket_connect_timeout": TIMEOUT_S, "protocol": 2}
+    options |= parse_url(f"redis://?{urlencode(url.options)}")  # gives them their types
+    if url.scheme == "unix":
+        options["unix_socket_path"] = url.path
+    else:
+        options |= {"host": url.addresses[0].host, "port": url.addresses[0].port, "ssl": url.scheme == "rediss"}
+    options |= {"username": url.user, "password": url.password, "db": database, "decode_responses": False}
+    return redis.Redis(**options, retry=Retry(NoBackoff(), 0))
+
+
+def _reachable(url: Url) -> Url:
+    # Returns the URL with one address that answers, and with the password of the environment if the server wants one.
+    variable = next(filter(None, map(os.environ.get, PASSWORD_VARIABLES)), None)
+    if url.user and url.password is None:
+        url = url._replace(password=variable)
+    first = url._replace(addresses=url.addresses[:1])
+    try:
+        with closing(_connect(first)) as server:
+            server.info("server")
+    except redis.AuthenticationError:
+        if url.password is None and variable is not None:
+            return _reachable(first._replace(password=variable))
+        if url.password is None and url.user:  # redis-cli takes redis://WORD@HOST for a password
+            return _reachable(first._replace(user=None, password=url.user))
+        raise
+    except (redis.ConnectionError, redis.TimeoutError):
+        if len(url.addresses) < 2:
+            raise
+        return _reachable(url._replace(addresses=url.addresses[1:]))
+    return first
+
+
+def _masters(url: Url) -> list[Master] | None:
+    # Returns None for a server that is no node of a cluster.
+    with closing(_connect(url)) as server:
+        info: Any = server.info()
+        if not info.get("cluster_enabled") or _is_replica_of_cell(info):
+            return None
+        masters, covered = [], 0
+        for id, address, flags, *rest in _nodes(server):
+            if slots := tuple(word for word in rest[5:] if not word.startswith("[")):
+                covered += sum(int(word.rpartition("-")[2]) - int(word.partition("-")[0]) + 1 for word in slots)
+                try:
+                    place = None if "myself" in flags else parse_address(address.partition("@")[0])
+                except InputError:
+                    raise Incomplete(f"the cluster's master {id} has no address") from None
+                masters.append(Master(id, place, slots))
+    if covered < CLUSTER_SLOTS:
+        raise Incomplete(f"only {covered} of the cluster's {CLUSTER_SLOTS} slots have a master; see --one-node")
+    return sorted(masters, key=lambda master: master.id)
+
+
+def _nodes(server: redis.Redis) -> list[list[str]]:
+    text = server.execute_command("CLUSTER", "NODES")
+    return [line.split() for line in text.decode(errors="replace").splitlines() if line.strip()]
+
+
+def _is_replica_of_cell(info: dict[str, Any]) -> bool:
+    # It gives the master's replies or an error, whatever its role and its own data.
+    return "replica_role" in info
+
+
+def _identity(info: dict[str, Any]) -> object:
+    # Returns a value that stays the same as long as a cursor of SCAN is valid. Raises Incomplete.
+    if _is_replica_of_cell(info):
+        return info["cell_id"]
+    if "sentinel" in (info.get("redis_mode"), info.get("server_mode")):
+        raise Incomplete("this is a Sentinel, which has no keys: name the master")
+    if info.get("loading") or info.get("async_loading"):
+        raise Incomplete("it is still loading its keys")
+    if info.get("role") != "slave":
+        return info.get("run_id")
+    if info.get("master_link_status") != "up":
+        raise Incomplete(
+            "this replica has no link to its master, so it may lack keys: import from the master, or promote the "
+            "replica with REPLICAOF NO ONE")
+    return info.get("run_id"), info.get("master_replid")
+
+
+def _of_server(url: Url, tally: Tally, is_node: bool) -> Iterator[Entry]:
+    with closing(_connect(url)) as server:
+        info: Any = server.info()
+        identity = _identity(info)
+        counts = {int(name[2:]): found["keys"] for name, found in info.items() if re.fullmatch("db[0-9]+", name)}
+        if _is_replica_of_cell(info):
+            counts = dict.fromkeys(range(DATABASES_MAX), 0) | counts
+        if is_node:
+            _check_no_migration(server)
+        for database, count in counts.items():
+            if url.database in (None, database) and database < DATABASES_MAX:
+                yield from _of_database(url, database, identity, tally)
+            elif count:
+                tally.left[f"in db{database}"] += count
+        _check_identity(server, identity)
+        if is_node:
+            _check_no_migration(server)
+    if url.database:  # a wrong number must not pass for an empty database
+        with closing(_connect(url, url.database)) as server:
+            server.dbsize()
+
+
+def _check_no_migration(server: redis.Redis) -> None:
+    if any(word.startswith("[") for node in _nodes(server) for word in node[8:]):
+        raise Incomplete(f"the cluster is moving a slot, {AGAIN} afterwards")
+
+
+def _check_identity(server: redis.Redis, identity: object) -> None:
+    info: Any = server.info()
+    if _identity(info) != identity:
+        raise Incomplete(f"the server was restarted or replaced meanwhile, {AGAIN}")
+
+
+def _of_database(url: Url, database: int, identity: object, tally: Tally) -> Iterator[Entry]:
+    with closing(_connect(url, database)) as server:
+        cursor = None
+        while cursor != 0:
+            step: Any = server.scan(cursor or 0, count=STEP_KEYS)
+            cursor, keys = step
+            for group in _short_strings(server, keys, tally):
+                yield from _strings(server, database, group)
+            _check_identity(server, identity)  # redis-py connects again without a word
+
+
+def _short_strings(server: redis.Redis, keys: list[bytes], tally: Tally) -> Iterator[list[bytes]]:
+    # Yields those of some keys that are strings and fit the cell, in lists whose values are not too many bytes.
+    pipeline = server.pipeline(transaction=False)
+    for key in keys:
+        pipeline.type(key)
+    found = []
+    for key, kind in zip(keys, pipeline.execute(), strict=True):
+        if kind == b"string":
+            found.append(key)
+            pipeline.strlen(key)
+        elif kind != b"none":  # it is gone
+            tally.left[f"of type {kind.decode(errors='replace')}"] += 1
+    group: list[bytes] = []
+    size = 0
+    for key, length in zip(found, pipeline.execute(raise_on_error=False), strict=True):
+        if not _is_string(key, length):
+            continue
+        if length > tally.longest:
+            tally.left[TOO_LONG] += 1
+            continue
+        if group and size + length > STEP_BYTES:
+            yield group
+            group, size = [], 0
+        group.append(key)
+        size += length
+    if group:
+        yield group
+
+
+def _strings(server: redis.Redis, database: int, keys: list[bytes]) -> Iterator[Entry]:
+    # Yields the strings with these keys, except for those that are gone.
+    pipeline = server.pipeline(transaction=False)
+    for key in keys:
+        pipeline.get(key)
+        pipeline.pttl(key)
+    replies: list[Any] = pipeline.execute(raise_on_error=False)
+    now = now_ms()  # after the replies: a key may live a little longer, but not shorter
+    for key, value, left_ms in zip(keys, replies[::2], replies[1::2], strict=True):
+        if _is_string(key, value) and _is_string(key, left_ms) and left_ms != GONE:
+            yield Entry(key, value, min(now + left_ms, DEADLINE_MAX) if left_ms >= 0 else 0, database)
+
+
+def _is_string(key: bytes, reply: object) -> bool:
+    # Returns whether a key may still be a string, by a reply about it. Raises RedisError if the server does not say.
+    if not isinstance(reply, redis.RedisError):
+        return reply is not None
+    if code_of(reply) != "WRONGTYPE":
+        raise redis.RedisError(f"key {shown(key)}: {reply}")
+    return False

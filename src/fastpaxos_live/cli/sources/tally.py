@@ -1,0 +1,65 @@
+"""The keys of a source that do not reach the cell, and the rules that all sources share."""
+
+import time
+from collections import Counter
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from ...disk.snapshots import Entry
+from ...spec.limits import DATABASES_MAX
+from ...text.showing import quoted
+
+DEADLINE_MIN = 10**12  # ms since 1970: September 2001. In seconds it is 30,000 years ahead, as a duration 31 years
+PASSED = "deadline has passed"
+TOO_LONG = "longer than the cell allows"
+
+
+class Other(NamedTuple):
+    """A key of Redis that is no string."""
+
+    key: bytes
+    type: str
+    deadline: int
+    database: int
+
+
+@dataclass
+class Tally:
+    """Decides which keys the cell gets, and counts the others by reason."""
+
+    longest: int  # bytes of a key or a value
+    left: Counter[str] = field(default_factory=Counter)
+    notes: list[str] = field(default_factory=list)  # for the operator, about the source
+
+    def admits(self, found: Entry | Other) -> bool:
+        """Return whether the key is to be written now; count it otherwise."""
+        if 0 < found.deadline <= now_ms():
+            reason = PASSED  # writing it would delete a key of that name
+        elif found.database >= DATABASES_MAX:
+            reason = f"in db{found.database}"
+        elif isinstance(found, Other):
+            reason = f"of type {found.type}"
+        elif max(len(found.key), len(found.value)) > self.longest:
+            reason = TOO_LONG
+        else:
+            return True
+        self.left[reason] += 1
+        return False
+
+
+def now_ms() -> int:
+    """Return the time by which deadlines pass."""
+    return time.time_ns() // 1_000_000
+
+
+def check_deadline(deadline: int, name: str) -> int:
+    """Return a deadline in ms since 1970. Raises ValueError for one that can't be meant so."""
+    if deadline < DEADLINE_MIN:
+        raise ValueError(
+            f"{name} {deadline} lies before 2001: it is in seconds, or a duration, but must be milliseconds since 1970")
+    return deadline
+
+
+def shown(key: bytes) -> str:
+    """Return a key for a message."""
+    return quoted(key[:200].decode(errors="replace"))
