@@ -23,6 +23,7 @@ LINES = f'{{"key": "a", "value": "1.10", "expires_ms": {LATE}}}\n{{"key": "é", 
 OBJECTS = [json.loads(line) for line in LINES.splitlines()]
 FORMS = {
     "lines": LINES,
+    "commented": "// keys\n# of today\n" + LINES.replace(str(LATE), "4.000000000E+12"),
     "array": json.dumps(OBJECTS),
     "indented array": json.dumps(OBJECTS, indent=2),
     "indented objects": "\n".join(json.dumps(each, indent=2) for each in OBJECTS),
@@ -100,6 +101,7 @@ ROW = '{"key": "a", "value": "1"}\n'
         ("a,1\nkey,value\n", "line 1: expected JSON such as"),
         ("key,value,ttl\n", "unknown column 'ttl'"),
         ("key,value\na,1,5\n", "line 2: more cells"),
+        ("key,value\n,1\n", "line 2: the key is missing"),
         ("key,value\na\n", "line 2: fewer cells"),
         ('key,value\na,"1\nb,2\n', "line 2: unexpected end of data"),
         (b"key,value\na,\xe9\n", "line 2: this is not UTF-8"),

@@ -72,8 +72,8 @@ def _number(name: str, fields: dict[str, Any], least: int, most: int, form: str)
     text = written.strip() if isinstance(written, str) else "" if written is None else json.dumps(written)
     if text.lower() in GAPS:
         return 0
-    # No exponent as spreadsheets write it, 1.9E+12: they have dropped the other digits.
-    if re.fullmatch(r"-?[0-9]{1,20}(\.[0-9]{1,20})?(e\+?[0-9]{1,2})?", text):
+    # A spreadsheet that writes 1.9E+12 has dropped the other digits. Nine places still have the second.
+    if re.fullmatch(r"-?[0-9]{1,20}(\.[0-9]{1,20})?(e\+?[0-9]{1,2})?|[0-9]\.[0-9]{9,20}E\+?[0-9]{1,2}", text):
         number = Decimal(text)
         if least <= number <= most and (number == int(number) or name == "expires_ms"):
             return math.ceil(number)

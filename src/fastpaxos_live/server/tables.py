@@ -42,6 +42,8 @@ def explain(error: tomllib.TOMLDecodeError, text: str) -> str:
         return f"{said}; `{line}` needs two pairs of brackets: [[{table[1]}]]"
     if re.search("[\u2018\u2019\u201c-\u201e]", line):
         return f'{said}; expected straight quotes (")'
+    if "\N{NO-BREAK SPACE}" in line:
+        return f"{said}; expected a plain space in place of \\xa0"
     if bare := re.fullmatch(r"""(\w+)\s*[=:]\s*([^\s"'#\[{][^"'#]{0,60}?)\s*(#.*)?""", line):
         value = bare[2].lower() if re.fullmatch(r"(?i)true|false|[1-9][0-9]*|0", bare[2]) else f'"{bare[2]}"'
         if re.search("(?i)invalid|expected", str(error)):

@@ -126,10 +126,13 @@ def _of_text(stream: Stream, tally: Tally) -> Iterator[Entry | Other]:
         raise InputError(f"{label} is no text, no dump of Redis and no backup")
     top = []
     for piece in islice(pieces, LOOK_LINES):
-        top.append(piece)
-        if piece.strip() and not piece.startswith("#"):
+        is_comment = re.match("#|//", piece) and piece[-1] in "\r\n"
+        top.append("\n" if is_comment else piece)
+        if top[-1].strip():
             break
     first, pieces = top[-1].lstrip() if top else "", chain(top, pieces)
+    if not top:
+        tally.notes.append(f"{label} is empty")  # as the export of an empty cell is, and one that failed
     if not first or first[0] in "{[":
         return records.entries(records.of_json(pieces, label), label, tally)
     lines = records.lines(pieces, label)

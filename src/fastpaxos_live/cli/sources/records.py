@@ -171,9 +171,10 @@ def _fields(names: list[str], row: list[str], delimiter: str) -> dict[str, str]:
         raise ValueError(f"more cells than the header has names; a value with {delimiter!r} needs quotes")
     cells = dict(zip(names, row, strict=False))
     fields = {name: cell for name, cell in cells.items() if name and cell}
-    for name in ("key", "value"):
-        if name not in fields and f"{name}_base64" not in fields:
-            if name not in cells and f"{name}_base64" not in cells:
-                raise ValueError(f"fewer cells than the header has names: the {name} is missing")
-            fields[name] = ""
+    if not {"key", "key_base64"} & fields.keys():  # more likely a gap than the empty key, which JSON can name
+        raise ValueError("the key is missing")
+    if not {"value", "value_base64"} & fields.keys():
+        if not {"value", "value_base64"} & cells.keys():
+            raise ValueError("fewer cells than the header has names: the value is missing")
+        fields["value"] = ""
     return fields
