@@ -44,7 +44,10 @@ from .systems.faults import Fault
 AGAIN_S = 0.05
 FILE_WIDTH = 132  # columns of the output when it goes to a file
 
-app = typer.Typer(help=__doc__, add_completion=False, pretty_exceptions_enable=False)
+app = typer.Typer(
+    help=__doc__, add_completion=False, pretty_exceptions_enable=False,
+    context_settings={"help_option_names": ["-h", "--help"]},
+)
 
 
 class Client(StrEnum):
