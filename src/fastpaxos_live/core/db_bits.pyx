@@ -1,40 +1,69 @@
 # Operations on the bits of values: db_run_x executes OP_X. The first bit is the highest one of the first byte.
 
+cdef extern from *:
+    """
+    /* Without its instruction a count takes five times as long, and a compiler for all x86-64 must not use that. */
+    static inline __attribute__((always_inline)) uint64_t bits_sum(const char *words, size_t count) {
+        uint64_t a = 0, b = 0, c = 0, d = 0;
+        for (; count >= 4; count -= 4, words += 32) {
+            a += __builtin_popcountll(xx_u64(words));
+            b += __builtin_popcountll(xx_u64(words + 8));
+            c += __builtin_popcountll(xx_u64(words + 16));
+            d += __builtin_popcountll(xx_u64(words + 24));
+        }
+        for (; count; count--, words += 8) a += __builtin_popcountll(xx_u64(words));
+        return a + b + c + d;
+    }
+    #if defined(__x86_64__) && !defined(__POPCNT__)
+    static __attribute__((target("popcnt"))) uint64_t bits_sum_popcnt(const char *words, size_t count) {
+        return bits_sum(words, count);
+    }
+    #define bits_in_words(words, n) (__builtin_cpu_supports("popcnt") ? bits_sum_popcnt(words, n) : bits_sum(words, n))
+    #else
+    #define bits_in_words bits_sum
+    #endif
+    """
+    uint64_t bits_in_words(const char *words, size_t count) noexcept nogil
+    uint64_t bits_in_word "__builtin_popcountll"(uint64_t word) noexcept nogil
+
+
 cdef inline bint bits_at(const char *value, uint64_t at) noexcept nogil:
     return (<uint8_t>value[at >> 3] >> (7 - (at & 7))) & 1
 
 
-cdef inline uint64_t bits_in_word(uint64_t x) noexcept nogil:
-    x -= x >> 1 & <uint64_t>0x5555555555555555
-    x = (x & <uint64_t>0x3333333333333333) + (x >> 2 & <uint64_t>0x3333333333333333)
-    return ((x + (x >> 4)) & <uint64_t>0x0F0F0F0F0F0F0F0F) * <uint64_t>0x0101010101010101 >> 56
-
-
 cdef uint64_t bits_count(const char *value, uint64_t at, uint64_t end) noexcept nogil:
-    cdef uint64_t total = 0
+    cdef uint64_t total = 0, words
     while at < end and at & 7:
         total += bits_at(value, at)
         at += 1
-    while at + 64 <= end:
-        total += bits_in_word(xx_u64(value + (at >> 3)))
-        at += 64
+    words = (end - at) // 64
+    total += bits_in_words(value + (at >> 3), words)
+    at += 64 * words
     while at < end:
         total += bits_at(value, at)
         at += 1
     return total
 
 
+cdef inline bint bits_are_all(const char *words, uint64_t word) noexcept nogil:
+    # Whether the next four words are like this one.
+    return not (
+        xx_u64(words) ^ word | xx_u64(words + 8) ^ word | xx_u64(words + 16) ^ word | xx_u64(words + 24) ^ word)
+
+
 cdef uint64_t bits_find(const char *value, uint64_t at, uint64_t end, bint one) noexcept nogil:
     # Return the place of the first bit like that, or `end`.
     cdef uint64_t others = 0 if one else <uint64_t>-1
-    while at < end:
-        if not at & 7 and at + 64 <= end and xx_u64(value + (at >> 3)) == others:
-            at += 64
-        elif bits_at(value, at) == one:
-            return at
-        else:
-            at += 1
-    return end
+    while at < end and at & 7 and bits_at(value, at) != one:
+        at += 1
+    if not at & 7:
+        while at + 256 <= end and bits_are_all(value + (at >> 3), others):
+            at += 256
+        while at + 8 <= end and <uint8_t>value[at >> 3] == <uint8_t>others:
+            at += 8
+    while at < end and bits_at(value, at) != one:
+        at += 1
+    return at
 
 
 cdef inline void bits_span(
@@ -78,30 +107,21 @@ cdef void db_run_bitpos(DbCall *call) noexcept nogil:
             reply_integer(call.out, <int64_t>at)
 
 
-cdef inline void bits_combine_word(char *to, const char *value, size_t size, int kind) noexcept nogil:
-    # Combine up to 8 bytes.
-    cdef uint64_t a = 0, b = 0
-    memcpy(&a, to, size)
-    memcpy(&b, value, size)
+cdef void bits_combine(char *to, size_t size, const Entry *entry, int kind) noexcept nogil:
+    # Combine with a value; a missing one is empty, and zeros follow a shorter one. The compiler turns these plain loops
+    # into vector instructions.
+    cdef size_t length = entry.value_size if entry != NULL else 0, i
+    cdef const char *value = db_value(entry) if entry != NULL else NULL
     if kind == BITOP_AND:
-        a &= b
-    elif kind == BITOP_OR:
-        a |= b
-    else:
-        a ^= b
-    memcpy(to, &a, size)
-
-
-cdef void bits_combine(char *to, size_t size, Entry *entry, int kind) noexcept nogil:
-    # Combine with a value; a missing one is empty, and zeros follow a shorter one.
-    cdef size_t length = entry.value_size if entry != NULL else 0
-    cdef size_t words = length // 8, i
-    for i in range(words):
-        bits_combine_word(to + 8 * i, db_value(entry) + 8 * i, 8, kind)
-    if length % 8:
-        bits_combine_word(to + 8 * words, db_value(entry) + 8 * words, length % 8, kind)
-    if kind == BITOP_AND:
+        for i in range(length):
+            to[i] &= value[i]
         memset(to + length, 0, size - length)
+    elif kind == BITOP_OR:
+        for i in range(length):
+            to[i] |= value[i]
+    else:
+        for i in range(length):
+            to[i] ^= value[i]
 
 
 cdef void db_run_bitop(DbCall *call) noexcept nogil:

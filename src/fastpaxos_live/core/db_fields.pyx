@@ -1,5 +1,9 @@
 # BITFIELD: integers of any length at any place within a value. SETBIT and GETBIT are a single step of it.
 
+cdef extern from *:
+    uint64_t bytes_swapped "__builtin_bswap64"(uint64_t word) noexcept nogil
+
+
 cdef bint db_fields_are_sound(const char *steps, size_t size) noexcept nogil:
     # Whether these are the steps of a BITFIELD, which can be executed.
     cdef FieldRecord field
@@ -39,24 +43,36 @@ cdef inline uint64_t field_wrap(const FieldRecord *field, uint64_t number) noexc
     return number & ~above
 
 
+cdef inline uint64_t field_load(const char *value, uint64_t size, uint64_t at) noexcept nogil:
+    # Return eight bytes as a big-endian number. Zeros follow the value.
+    cdef uint64_t word = 0
+    if at + 8 <= size:
+        word = xx_u64(value + at)
+    elif at < size:
+        memcpy(&word, value + at, size - at)
+    return bytes_swapped(word)
+
+
 cdef inline uint64_t field_read(const FieldRecord *field, const char *value, uint64_t size) noexcept nogil:
-    # Zeros follow the value.
-    cdef uint64_t number = 0, at
-    for at in range(field.offset, field.offset + field.bits):
-        number <<= 1
-        if at >> 3 < size:
-            number |= bits_at(value, at)
-    return field_wrap(field, number)
+    cdef uint64_t at = field.offset >> 3
+    cdef int skipped = field.offset & 7
+    cdef uint64_t number = field_load(value, size, at) << skipped
+    if skipped + field.bits > 64 and at + 8 < size:   # it reaches into a ninth byte
+        number |= <uint8_t>value[at + 8] >> (8 - skipped)
+    return field_wrap(field, number >> (64 - field.bits))
 
 
-cdef inline void field_write(const FieldRecord *field, char *value, uint64_t number) noexcept nogil:
-    cdef uint64_t at = field.offset + field.bits
-    cdef uint8_t bit
-    while at > field.offset:
-        at -= 1
-        bit = 0x80 >> (at & 7)
-        value[at >> 3] = <char>(value[at >> 3] | bit if number & 1 else value[at >> 3] & ~bit)
-        number >>= 1
+cdef inline void field_write(const FieldRecord *field, char *value, uint64_t size, uint64_t number) noexcept nogil:
+    cdef uint64_t at = field.offset >> 3, mask = <uint64_t>-1 << (64 - field.bits), word
+    cdef int skipped = field.offset & 7
+    number <<= 64 - field.bits
+    word = bytes_swapped(field_load(value, size, at) & ~(mask >> skipped) | number >> skipped)
+    if at + 8 <= size:
+        memcpy(value + at, &word, 8)
+    else:
+        memcpy(value + at, &word, size - at)
+    if skipped + field.bits > 64:
+        value[at + 8] = <char>(<uint8_t>value[at + 8] & ~(mask << (8 - skipped)) | number << (8 - skipped))
 
 
 cdef inline bint field_is_over(const FieldRecord *field, uint64_t old, uint64_t wrapped, bint *high) noexcept nogil:
@@ -91,7 +107,7 @@ cdef void db_run_field(
         if field.overflow == OVERFLOW_SAT:
             new = highest if high else ~highest if field.is_signed else 0
     db_changed(call, grown or new != old)
-    field_write(field, value, new)
+    field_write(field, value, size, new)
     reply_integer(call.out, <int64_t>(old if field.action == FIELD_SET else new))
 
 
