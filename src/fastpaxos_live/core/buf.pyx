@@ -1,7 +1,6 @@
 # A growing byte buffer: the valid bytes are data[start:end]. Callers limit its size.
 
 cdef enum:
-    PAGE_BYTES = 4 << 10    # madvise fails where pages are larger; such a system reclaims them later
     HEAVY_BYTES = 16 << 10  # from this size on buf_leave returns a buffer's pages at once
 
 cdef struct Buf:
@@ -11,16 +10,8 @@ cdef struct Buf:
     size_t capacity  # bytes of `data`
 
 
-cdef void pages_give_back(void *block, size_t size) noexcept nogil:
-    # Return the pages that lie completely within the block to the system. Their content is lost.
-    cdef size_t first = (<size_t>block + PAGE_BYTES - 1) & ~<size_t>(PAGE_BYTES - 1)
-    cdef size_t end = (<size_t>block + size) & ~<size_t>(PAGE_BYTES - 1)
-    madvise(<void *>first, end - first, MADV_DONTNEED)
-
-
 cdef void buf_reserve(Buf *b, size_t room) noexcept nogil:
-    # Make room for at least `room` bytes at data + end. Running out of memory ends the process: no answer of this
-    # replica would be reliable.
+    # Make room for at least `room` bytes at data + end.
     cdef size_t size, capacity
     debug_expect(b.start <= b.end <= b.capacity, b"a buffer ends behind its room")
     if b.capacity - b.end >= room:
@@ -35,9 +26,7 @@ cdef void buf_reserve(Buf *b, size_t room) noexcept nogil:
             capacity *= 2
         if b.start:
             memmove(b.data, b.data + b.start, size)
-        b.data = <char *>realloc(b.data, capacity)
-        if b.data == NULL:
-            abort()
+        b.data = <char *>memory_resize(b.data, capacity)
         b.capacity = capacity
     b.start = 0
     b.end = size

@@ -2,14 +2,20 @@
 # are laid aside (buried), and returned step by step, from their ends. The allocator merges many blocks of some pages
 # each before it returns all of them at once, so their pages are returned first, block by block. None of this is
 # observable, so the reference does not have it.
+#
+# Entries and tables get, resize and free their blocks only here. Each allocation first returns twice its size from the
+# graves. So they can't pile up, however many values are applied without a turn between them.
 
 cdef enum:
     LARGE_BYTES = 256 << 10
-    PAGED_BYTES = 16 << 10
+    SPARE_SHARE = 32  # a block of some pages that grows gets at most this share more
     BURIED_BYTES = 4 << 20  # returned in one step
     HOLLOW_BYTES = 256 << 10  # of a block that is made of small ones ...
     LOOSE_BYTES = 4 << 20     # ... if these have more bytes together
     TIDIED_BYTES = 2 << 20  # freed in one turn, of smaller blocks
+
+# From this size on most of a block consists of whole pages.
+cdef size_t paged_bytes = u64_min(4 * page_bytes, LARGE_BYTES)
 
 # Lies at the beginning of a block that was laid aside.
 cdef struct Grave:
@@ -19,6 +25,7 @@ cdef struct Grave:
 cdef struct Blocks:
     Grave *graves  # the newest one
     size_t bytes   # of all graves
+    size_t owed    # bytes to be returned from them for small allocations, once that is worth a call
     size_t loose   # about the bytes of small blocks that were freed, and whose pages were not returned or used since
     void *last     # a small block to be freed after their pages are returned; NULL: it is not time for that
     Grave *hollow  # large blocks without pages, made of the others
@@ -30,11 +37,8 @@ cdef inline size_t blocks_room(size_t size) noexcept nogil:
 
 
 cdef void *db_allocate(void *old, size_t size) noexcept nogil:
-    # As in buf_reserve, a replica without memory must end.
-    cdef void *new = realloc(old, size)
-    if new == NULL:
-        abort()
-    return new
+    # Allocate or resize memory that holds no entry and no table.
+    return memory_resize(old, size)
 
 
 cdef void blocks_bury(Blocks *b, size_t bytes) noexcept nogil:
@@ -56,7 +60,7 @@ cdef void blocks_bury(Blocks *b, size_t bytes) noexcept nogil:
 cdef inline void blocks_release(Blocks *b, void *block, size_t size) noexcept nogil:
     cdef Grave *grave = <Grave *>block
     if size < LARGE_BYTES:
-        if size >= PAGED_BYTES:
+        if size >= paged_bytes:
             pages_give_back(block, size)
         free(block)
         return
@@ -68,15 +72,9 @@ cdef inline void blocks_release(Blocks *b, void *block, size_t size) noexcept no
 
 cdef inline void blocks_free(Blocks *b, void *block, size_t size) noexcept nogil:
     # Release a block of blocks_allocate.
-    if size < PAGED_BYTES:
+    if size < paged_bytes:
         b.loose += size
     blocks_release(b, block, size)
-
-
-cdef inline void blocks_grown(Blocks *b, size_t size, size_t before) noexcept nogil:
-    # Such a block has another size now.
-    if before < size < PAGED_BYTES:
-        b.loose -= u64_min(b.loose, size - before)
 
 
 # The blocks of a cleared table are many, small, and neighbours. The allocator would keep their pages, or return all of
@@ -84,7 +82,7 @@ cdef inline void blocks_grown(Blocks *b, size_t size, size_t before) noexcept no
 # returned.
 cdef inline void blocks_release_swept(Blocks *b, void *block, size_t size) noexcept nogil:
     cdef void *last = b.last
-    if size < PAGED_BYTES and <size_t>block > <size_t>last:
+    if size < paged_bytes and <size_t>block > <size_t>last:
         b.last = block
         block = last
     blocks_free(b, block, size)
@@ -106,7 +104,7 @@ cdef void blocks_hollow(Blocks *b) noexcept nogil:
     cdef Grave *grave
     cdef size_t done = 0
     while b.loose >= LOOSE_BYTES and done < BURIED_BYTES:
-        grave = <Grave *>realloc(NULL, HOLLOW_BYTES)
+        grave = <Grave *>memory_try(NULL, HOLLOW_BYTES)
         if grave == NULL:   # the system allows no more addresses: then the allocator keeps the pages
             b.loose = 0
             break
@@ -126,10 +124,52 @@ cdef void blocks_hollow(Blocks *b) noexcept nogil:
         b.loose = 0
 
 
+cdef void blocks_repay(Blocks *b, size_t size) noexcept nogil:
+    b.owed += 2 * size
+    if b.owed >= LARGE_BYTES:
+        blocks_bury(b, b.owed)
+        b.owed = 0
+
+
+cdef inline void blocks_need(Blocks *b, size_t size, size_t more) noexcept nogil:
+    # Run this before a block of that size takes `more` bytes from the allocator.
+    if b.graves != NULL:
+        blocks_repay(b, more)
+    if size < paged_bytes:
+        b.loose -= u64_min(b.loose, more)
+
+
 cdef inline void *blocks_allocate(Blocks *b, size_t size) noexcept nogil:
-    # Allocate a block. The graves shrink by twice its size first, so the total does not grow while there are any.
-    if size >= LARGE_BYTES and b.graves != NULL:
-        blocks_bury(b, 2 * size)
-    if size < PAGED_BYTES:
-        b.loose -= u64_min(b.loose, size)
-    return db_allocate(NULL, size)
+    blocks_need(b, size, size)
+    return memory_resize(NULL, size)
+
+
+cdef void *blocks_allocate_zeroed(Blocks *b, size_t size) noexcept nogil:
+    blocks_need(b, size, size)
+    return memory_zeroed(size)
+
+
+cdef inline size_t blocks_spared(size_t size) noexcept nogil:
+    # Return the size to ask for when a block grows. It stays the same for many small steps, so these move nothing.
+    cdef size_t step = 1
+    if size < paged_bytes:
+        return size
+    while 2 * step * SPARE_SHARE <= size:
+        step *= 2
+    return (size + step - 1) & ~(step - 1)
+
+
+cdef void *blocks_resize(Blocks *b, void *block, size_t before, size_t size) noexcept nogil:
+    # Give a block another size; new bytes are zeros. It may move.
+    cdef void *moved
+    if size <= before:
+        return memory_resize(block, size)
+    if size >= LARGE_BYTES and size // 2 >= before:   # copying the old bytes costs less than clearing the new ones
+        moved = blocks_allocate_zeroed(b, size)
+        memcpy(moved, block, before)
+        blocks_free(b, block, before)
+        return moved
+    blocks_need(b, size, size - before)
+    moved = memory_resize(block, blocks_spared(size))
+    memset(<char *>moved + before, 0, size - before)
+    return moved

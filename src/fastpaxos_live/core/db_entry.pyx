@@ -135,11 +135,11 @@ cdef inline void entry_begin(
     memcpy(db_key(entry), key, key_size)
 
 
-cdef Entry *entry_resize(Entry *entry, size_t value_size, uint64_t deadline) noexcept nogil:
-    # Set the deadline, and the size of the value, which may only grow: the new bytes are undefined. The entry may move.
+cdef Entry *entry_resize(Blocks *blocks, Entry *entry, size_t value_size, uint64_t deadline) noexcept nogil:
+    # Set the deadline, and the size of the value, which may only grow: the new bytes are zeros. The entry may move.
     cdef char *fields = <char *>entry + sizeof(Entry)
     cdef uint64_t digest = entry_digest(entry)
-    cdef size_t key_size = db_key_size(entry), room = entry_room(entry), new_room
+    cdef size_t key_size = db_key_size(entry), room = entry_room(entry), new_room, end
     cdef uint64_t facts = entry_facts(key_size, value_size, deadline)
     cdef size_t rest = entry_size(entry) - sizeof(Entry) - (entry.facts & ENTRY_TIMED)   # bytes after the deadline
     cdef uint64_t differs = (facts ^ entry.facts) & ENTRY_TIMED
@@ -147,11 +147,14 @@ cdef Entry *entry_resize(Entry *entry, size_t value_size, uint64_t deadline) noe
         memmove(fields, fields + ENTRY_TIMED, rest)
     new_room = blocks_room(entry_bytes(facts, key_size, value_size))
     if new_room != room:
-        entry = <Entry *>db_allocate(entry, new_room)
+        entry = <Entry *>blocks_resize(blocks, entry, room, new_room)
         fields = <char *>entry + sizeof(Entry)
     if differs and facts & ENTRY_TIMED:
         memmove(fields + ENTRY_TIMED, fields, rest)
     entry.facts ^= differs
+    end = entry_size(entry)
+    if end < room and value_size > entry.value_size:   # the old block had some bytes left
+        memset(<char *>entry + end, 0, u64_min(room, new_room) - end)
     entry.value_size = <uint32_t>value_size
     if facts & ENTRY_TIMED:
         entry_set_deadline(entry, deadline)

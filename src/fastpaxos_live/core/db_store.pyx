@@ -135,8 +135,7 @@ cdef Entry *db_put_hashed(
         created_place(&s.shared.created, key, key_size, s.number)[0] = db_stamp(s.shared)
     if entry == NULL:
         slot = db_add_slot(s, slot, key, key_size, hash)
-        entry = <Entry *>blocks_allocate(&s.shared.blocks, room)
-        db_weigh(s, room + BLOCK_HEAD, 0)
+        entry = <Entry *>db_take_block(s, room, room + BLOCK_HEAD)
         entry_begin(entry, facts, key, key_size, hash)
         slot_fill(slot, entry, hash, (<size_t>(slot - s.slots) - hash) & s.mask)
     else:
@@ -146,9 +145,8 @@ cdef Entry *db_put_hashed(
         before = db_deadline_of(entry)
         old_room = blocks_room(entry_bytes(entry.facts, key_size, entry.value_size))
         if room != old_room or (entry.facts ^ facts) & ENTRY_TIMED:
-            blocks_free(&s.shared.blocks, entry, old_room)
-            db_weigh(s, room, old_room)
-            entry = <Entry *>blocks_allocate(&s.shared.blocks, room)
+            db_free_block(s, entry, old_room, old_room + BLOCK_HEAD)
+            entry = <Entry *>db_take_block(s, room, room + BLOCK_HEAD)
             entry_begin(entry, facts, key, key_size, hash)
             slot_set(slot, entry)
     if facts & ENTRY_TIMED:
@@ -163,20 +161,26 @@ cdef Entry *db_put_hashed(
     return entry
 
 
+cdef Entry *db_resize(Store *s, Slot *slot, size_t value_size, uint64_t deadline) noexcept nogil:
+    # Run entry_resize on the slot's entry, and return it.
+    cdef Entry *entry = slot_entry(slot[0])
+    cdef size_t memory = entry_memory(entry)
+    entry = entry_resize(&s.shared.blocks, entry, value_size, deadline)
+    db_weigh(s, entry_memory(entry), memory)
+    slot_set(slot, entry)
+    return entry
+
+
 cdef void db_set_deadline(Store *s, const Item *item, uint64_t deadline) noexcept nogil:
     # Change the deadline of an existing key; 0 removes it. The entry may move.
     cdef uint64_t hash = db_hash(s, item.key, item.key_size)
     cdef Slot *slot = db_slot_of(s, item.key, item.key_size, hash)
     cdef Entry *entry = slot_entry(slot[0])
     cdef uint64_t before = db_deadline_of(entry)
-    cdef size_t memory = entry_memory(entry)
     db_compare_deadline(s, entry, hash)
     db_keep(s, entry, hash)
     s.state_sum -= db_sum(entry)
-    entry = entry_resize(entry, entry.value_size, deadline)
-    db_weigh(s, entry_memory(entry), memory)
-    blocks_grown(&s.shared.blocks, entry_memory(entry), memory)
-    slot_set(slot, entry)
+    entry = db_resize(s, slot, entry.value_size, deadline)
     entry_change(entry, s.shared.stamp, db_form(entry))
     s.state_sum += db_sum(entry)
     db_mark(s, hash, before, deadline)
@@ -198,7 +202,6 @@ cdef void db_open(Store *s, const Item *item, size_t size, Opened *opened) noexc
     cdef uint64_t hash = db_hash(s, item.key, item.key_size)
     cdef Slot *slot = db_slot_of(s, item.key, item.key_size, hash)
     cdef Entry *entry = slot_entry(slot[0])
-    cdef size_t memory
     if entry == NULL or db_hides(s, entry, hash):
         entry = db_put_hashed(s, item.key, item.key_size, hash, b"", 0, 0, FORM_RAW)
         slot = db_slot_of(s, item.key, item.key_size, hash)
@@ -211,12 +214,7 @@ cdef void db_open(Store *s, const Item *item, size_t size, Opened *opened) noexc
     opened.kept = db_keep(s, entry, hash)
     s.state_sum -= db_sum(entry)
     if size > entry.value_size:
-        memory = entry_memory(entry)
-        entry = entry_resize(entry, size, db_deadline_of(entry))
-        db_weigh(s, entry_memory(entry), memory)
-        blocks_grown(&s.shared.blocks, entry_memory(entry), memory)
-        slot_set(slot, entry)
-        memset(db_value(entry) + opened.value_before, 0, size - opened.value_before)
+        entry = db_resize(s, slot, size, db_deadline_of(entry))
     opened.entry = entry
 
 
@@ -242,8 +240,7 @@ cdef void db_remove(Store *s, Slot *slot, uint64_t hash) noexcept nogil:
     s.state_sum -= db_sum(entry)
     s.size -= 1
     db_empty_slot(s, slot)
-    db_weigh(s, 0, entry_memory(entry))
-    blocks_free(&s.shared.blocks, entry, entry_room(entry))
+    db_free_block(s, entry, entry_room(entry), entry_memory(entry))
     db_make_less(s)
 
 

@@ -97,6 +97,28 @@ cdef inline void db_weigh(Store *s, size_t more, size_t less) noexcept nogil:
     s.shared.memory += more - less
 
 
+cdef inline void *db_take_block(Store *s, size_t size, size_t counted) noexcept nogil:
+    # Allocate a block for an entry or a table, and count it.
+    db_weigh(s, counted, 0)
+    return blocks_allocate(&s.shared.blocks, size)
+
+
+cdef inline void db_free_block(Store *s, void *block, size_t size, size_t counted) noexcept nogil:
+    db_weigh(s, 0, counted)
+    blocks_free(&s.shared.blocks, block, size)
+
+
+cdef void db_new_slots(Store *s, size_t count) noexcept nogil:
+    # Give the store an empty table. The caller has taken the last one.
+    db_weigh(s, count * sizeof(Slot), 0)
+    s.slots = <Slot *>blocks_allocate_zeroed(&s.shared.blocks, count * sizeof(Slot))
+    s.mask = count - 1
+
+
+cdef inline void db_free_slots(Store *s, Slot *slots, size_t count) noexcept nogil:
+    db_free_block(s, slots, count * sizeof(Slot), count * sizeof(Slot))
+
+
 # Slots.
 cdef inline Entry *slot_entry(Slot slot) noexcept nogil:
     # Return the entry, or NULL if the slot is empty or its entry is gone.
@@ -192,16 +214,12 @@ cdef void db_empty_slot(Store *s, Slot *slot) noexcept nogil:
 
 cdef void db_begin(Store *s) noexcept nogil:
     # Begin with the smallest table.
-    cdef size_t size = SLOTS_OF_STORE_MIN * sizeof(Slot)
-    s.slots = <Slot *>db_allocate(NULL, size)
-    s.mask = SLOTS_OF_STORE_MIN - 1
-    memset(s.slots, 0, size)
-    db_weigh(s, size, 0)
+    db_new_slots(s, SLOTS_OF_STORE_MIN)
 
 
 # Tables that were cleared.
 cdef void db_abandon(Shared *shared, Slot *slots, size_t count, size_t left, DueNode *dues) noexcept nogil:
-    cdef Junk *junk = <Junk *>db_allocate(NULL, sizeof(Junk))
+    cdef Junk *junk = <Junk *>blocks_allocate(&shared.blocks, sizeof(Junk))
     junk.slots = slots
     junk.bytes = count * sizeof(Slot)
     junk.left = left
@@ -229,12 +247,12 @@ cdef size_t db_sweep(Shared *shared, size_t count, size_t bytes) noexcept nogil:
         if junk.dues != NULL:   # there are fewer leaves than slots
             due_free_leaf(&junk.dues)
         if not junk.left:
-            blocks_release(&shared.blocks, junk.slots, junk.bytes)
+            blocks_free(&shared.blocks, junk.slots, junk.bytes)
             while shared.fault != NULL and junk.dues != NULL:   # its deadlines may be wrong
                 due_free_leaf(&junk.dues)
             expect(junk.dues == NULL, b"the deadlines of a cleared table are more than its slots")
             shared.junk = junk.next
-            free(junk)
+            blocks_free(&shared.blocks, junk, sizeof(Junk))
             junk = shared.junk
     return swept
 
@@ -251,7 +269,7 @@ cdef void db_clear(Store *s) noexcept nogil:
     if not snapshot_holds_tables(s):
         db_abandon_tables(s, s.slots, s.mask, s.dues, s.old, s.old_mask, s.old_left)
     if s.next != NULL:
-        blocks_release(&s.shared.blocks, s.next, db_next_bytes(s))
+        db_free_slots(s, s.next, 2 * (s.mask + 1))
     s.old = s.next = NULL
     s.old_left = s.next_ready = 0
     s.dues = NULL
@@ -281,8 +299,7 @@ cdef size_t db_move(Store *s, size_t count) noexcept nogil:
                 to = (to + 1) & s.mask
             slot_fill(&s.slots[to], entry, hash, (to - hash) & s.mask)
     if s.old != NULL and not s.old_left:
-        blocks_release(&s.shared.blocks, s.old, (s.old_mask + 1) * sizeof(Slot))
-        db_weigh(s, 0, (s.old_mask + 1) * sizeof(Slot))
+        db_free_slots(s, s.old, s.old_mask + 1)
         s.old = NULL
     return moved
 
@@ -306,16 +323,11 @@ cdef void db_make_less(Store *s) noexcept nogil:
         db_move(s, SPARSE_MOVED if db_shrinks(s) else MOVED_SLOTS)
     elif SPARSE_SLOTS * s.size <= s.mask:
         if s.next != NULL:
-            blocks_release(&s.shared.blocks, s.next, db_next_bytes(s))
-            db_weigh(s, 0, db_next_bytes(s))
+            db_free_slots(s, s.next, 2 * (s.mask + 1))
         s.next = NULL
         s.next_ready = 0
         s.old, s.old_mask, s.old_left = s.slots, s.mask, s.mask + 1
-        s.slots = <Slot *>calloc(size, sizeof(Slot))
-        if s.slots == NULL:
-            abort()
-        s.mask = size - 1
-        db_weigh(s, size * sizeof(Slot), 0)
+        db_new_slots(s, size)
 
 
 cdef void db_prepare(Store *s) noexcept nogil:
@@ -323,8 +335,7 @@ cdef void db_prepare(Store *s) noexcept nogil:
     # 24 slots, clear more than the 16 bytes for each slot. Earlier, the memory would be wasted in many stores.
     cdef size_t size = u64_min(FDB_CLEARED, db_next_bytes(s) - s.next_ready)
     if s.next == NULL:
-        s.next = <Slot *>db_allocate(NULL, db_next_bytes(s))
-        db_weigh(s, db_next_bytes(s), 0)
+        s.next = <Slot *>db_take_block(s, db_next_bytes(s), db_next_bytes(s))
     memset(<char *>s.next + s.next_ready, 0, size)
     s.next_ready += size
 

@@ -1,0 +1,44 @@
+# Memory from the allocator, and pages back to the system. No other file of the core asks the allocator for memory.
+
+from posix.unistd cimport _SC_PAGESIZE, sysconf
+
+# The C library knows this from the start of the process: 4 KiB on x86-64, and 4, 16 or 64 KiB on ARM.
+cdef size_t page_bytes = <size_t>sysconf(_SC_PAGESIZE)
+
+
+cdef void memory_lacking(size_t size) noexcept nogil:
+    # End the process: no answer of a replica without memory would be reliable.
+    fprintf(
+        stderr, "FATAL fastpaxos_live: out of memory: the system refused %zu bytes. Give the process more memory, "
+        "or lower [limits] memory_bytes_max\n", size)
+    abort()
+
+
+cdef inline void *memory_try(void *old, size_t size) noexcept nogil:
+    # Resize a block, or allocate one if `old` is NULL. Return NULL if the system refuses.
+    return realloc(old, size)
+
+
+cdef inline void *memory_resize(void *old, size_t size) noexcept nogil:
+    # The same, for memory that the replica needs.
+    cdef void *block = memory_try(old, size)
+    if block == NULL:
+        memory_lacking(size)
+    return block
+
+
+cdef void *memory_zeroed(size_t size) noexcept nogil:
+    # Allocate a block of zeros. The pages of a large one cost neither time nor memory until they are written.
+    cdef void *block = calloc(1, size)
+    if block == NULL:
+        memory_lacking(size)
+    return block
+
+
+cdef void pages_give_back(void *block, size_t size) noexcept nogil:
+    # Return the pages that lie completely within the block to the system. Their content is lost. madvise(2) rounds a
+    # length up to whole pages, so any other length would erase the next block, too.
+    cdef size_t first = (<size_t>block + page_bytes - 1) & ~(page_bytes - 1)
+    cdef size_t end = (<size_t>block + size) & ~(page_bytes - 1)
+    if first < end:
+        madvise(<void *>first, end - first, MADV_DONTNEED)
