@@ -59,14 +59,13 @@ cdef void db_free(Databases *all) noexcept nogil:
     for i in range(STORES_MAX):
         snapshot_free(&all.stores[i], <size_t>-1)
         db_clear(&all.stores[i])
-        free(all.stores[i].slots)
+        db_free_slots(&all.stores[i], all.stores[i].slots, all.stores[i].mask + 1)
     db_sweep(&all.shared, <size_t>-1, <size_t>-1)
+    db_free_edits(&all.shared)
     db_free_fault(&all.shared)
     buf_free(&all.shared.failures)
-    blocks_bury(&all.shared.blocks, <size_t>-1)
     all.shared.blocks.loose = 0
-    while blocks_are_loose(&all.shared.blocks):
-        blocks_hollow(&all.shared.blocks)
+    db_give_back(&all.shared)
     memset(all, 0, sizeof(Databases))
 
 
@@ -182,9 +181,11 @@ cdef uint64_t db_next_deadline(Databases *all) noexcept nogil:
 
 cdef uint64_t db_state_sum(Databases *all) noexcept nogil:
     # Return the sum over the state of all databases, in which it matters where a key is.
-    cdef uint64_t total = all.of[0].state_sum
+    cdef uint64_t total
     cdef uint32_t left = all.used & ~<uint32_t>1, number
     cdef Store *s
+    db_settle(&all.shared)
+    total = all.of[0].state_sum
     while left:
         number = db_lowest(left)
         s = db_next(all, &left)
@@ -230,6 +231,7 @@ cdef bint db_begin_snapshot(Databases *all) noexcept nogil:
     for i in range(STORES_MAX):
         if all.stores[i].snapshot != NULL:
             return False
+    db_settle(&all.shared)
     state.stamp = db_stamp(&all.shared)
     buf_add(&all.state, &state, STATE_BYTES)
     for i in range(STORES_MAX):

@@ -162,6 +162,22 @@ cdef Entry *entry_resize(Blocks *blocks, Entry *entry, size_t value_size, uint64
     return entry
 
 
+cdef Entry *entry_rekey(Blocks *blocks, Entry *entry, const char *key, size_t key_size, uint64_t hash) noexcept nogil:
+    # Give a large entry another key, without its form and version. Its digest stays. The entry may move.
+    cdef uint64_t digest = entry_digest(entry), facts = key_facts(key_size) | ENTRY_TIMED
+    cdef size_t before = db_value(entry) - <char *>entry, at = entry_bytes(facts, key_size, 0)
+    cdef size_t room = entry_room(entry), new_room = blocks_room(at + entry.value_size)
+    if new_room > room:
+        entry = <Entry *>blocks_resize(blocks, entry, room, new_room)
+    if at != before:
+        memmove(<char *>entry + at, <char *>entry + before, entry.value_size)
+    if new_room < room:
+        entry = <Entry *>blocks_resize(blocks, entry, room, new_room)
+    entry_begin(entry, facts, key, key_size, hash)
+    entry_seal(entry, digest)
+    return entry
+
+
 cdef inline int keys_compare(const char *one, size_t size, const char *other, size_t other_size) noexcept nogil:
     # Return a number below 0 if the first key comes before the other one, 0 if they are equal.
     cdef size_t common = u64_min(size, other_size)

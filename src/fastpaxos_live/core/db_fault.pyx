@@ -100,9 +100,19 @@ cdef inline void db_compare_deadline(Store *s, const Entry *entry, uint64_t hash
         db_blame(s.shared, FAULT_DEADLINE, s, entry, -1)
 
 
+cdef inline bint db_is_intact(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+    # Whether all of the entry, whose key has this hash, is as it was written.
+    cdef const Edit *edit = edit_of(&s.shared.edits, entry)
+    if edit != NULL and edit.owed:
+        return edit_is_intact(&s.shared.edits, edit, hash)
+    if entry.value_size > EDITED_BYTES:
+        s.shared.edits.hashed += entry.value_size
+    return xxh64(db_value(entry), entry.value_size, hash) == entry_digest(entry)
+
+
 cdef inline void db_compare(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
-    # Note a fault if anything of the entry, whose key has this hash, is not as it was written.
-    if db_seldom(xxh64(db_value(entry), entry.value_size, hash) != entry_digest(entry)):
+    # Note a fault if it is not.
+    if db_seldom(not db_is_intact(s, entry, hash)):
         db_blame_entry(s, entry)
 
 
@@ -122,6 +132,12 @@ cdef inline void db_compare_whole(Store *s, const Entry *entry) noexcept nogil:
 cdef inline void db_compare_long(Store *s, const Entry *entry) noexcept nogil:
     # The same if all of a long value is about to be used.
     if entry.value_size > CHECKED_BYTES:
+        db_compare_whole(s, entry)
+
+
+cdef inline void db_compare_facts(Store *s, const Entry *entry) noexcept nogil:
+    # The same if the version of a long value is about to be used. Only an Edit can check that without the value.
+    if entry.value_size > CHECKED_BYTES and db_checked_edit(s, entry, db_hash_of(s, entry)) == NULL:
         db_compare_whole(s, entry)
 
 

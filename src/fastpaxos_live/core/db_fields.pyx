@@ -133,9 +133,14 @@ cdef void db_run_bitfield_ro(DbCall *call) noexcept nogil:
 cdef void db_run_bitfield(DbCall *call) noexcept nogil:
     cdef Item item
     cdef Opened opened
+    cdef FieldRecord field
+    cdef uint32_t i
     cdef uint64_t size, changes = call.all.shared.changes
     db_item(call.items, &item)
     db_open(call.store, &item, db_fields_end(item.value, item.value_size), &opened)
     size = opened.entry.value_size
+    for i in range(item.value_size // FIELD_BYTES if opened.edit != NULL else 0):
+        memcpy(&field, item.value + i * FIELD_BYTES, FIELD_BYTES)
+        db_expose(call.store, &opened, field.offset // 8, (field.offset + field.bits + 7) // 8)
     db_run_fields(call, &item, db_value(opened.entry), size, size > opened.value_before)
-    db_close(call.store, &opened, call.all.shared.changes != changes)   # two values may have the same digest
+    db_close(call.store, &opened, call.all.shared.changes != changes)

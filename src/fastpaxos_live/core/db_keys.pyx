@@ -86,6 +86,20 @@ cdef bint db_copy(DbCall *call, Entry *entry, Store *store, const Item *to) noex
     return True
 
 
+cdef bint db_rename(DbCall *call, const Item *item, Entry *entry, Store *store, const Item *to) noexcept nogil:
+    # The same, and then delete the first key.
+    cdef Entry *other = db_entry(store, to.key, to.key_size)
+    if call.flags & FLAG_NX and other != NULL:
+        return False
+    if other != entry and db_may_relink(call.store, entry):
+        db_relink(call.store, item, store, to)
+        db_changed(call, 1)
+    else:
+        db_copy(call, entry, store, to)
+        db_delete(call.store, item.key, item.key_size)
+    return True
+
+
 cdef void db_run_copy(DbCall *call) noexcept nogil:
     cdef Item item, to
     cdef Entry *entry = db_first(call, &item)
@@ -97,10 +111,7 @@ cdef void db_run_copy(DbCall *call) noexcept nogil:
 cdef void db_run_move(DbCall *call) noexcept nogil:
     cdef Item item
     cdef Entry *entry = db_first(call, &item)
-    cdef bint done = entry != NULL and db_copy(call, entry, db_target(call), &item)
-    if done:
-        db_delete(call.store, item.key, item.key_size)
-    reply_integer(call.out, done)
+    reply_integer(call.out, entry != NULL and db_rename(call, &item, entry, db_target(call), &item))
 
 
 cdef void db_run_rename(DbCall *call) noexcept nogil:
@@ -111,9 +122,7 @@ cdef void db_run_rename(DbCall *call) noexcept nogil:
     if entry == NULL:
         reply_text(call.out, REPLY_ERR_NO_KEY)
         return
-    done = db_entry(call.store, to.key, to.key_size) != entry and db_copy(call, entry, call.store, &to)
-    if done:
-        db_delete(call.store, item.key, item.key_size)
+    done = db_entry(call.store, to.key, to.key_size) != entry and db_rename(call, &item, entry, call.store, &to)
     if call.flags & FLAG_NX:
         reply_integer(call.out, done)
     else:

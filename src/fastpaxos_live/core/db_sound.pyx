@@ -40,7 +40,7 @@ cdef void db_check_table(
         expect(db_hash_of(s, entry) == hash, b"store: a hash is wrong")
         expect(db_slot_of(s, db_key(entry), db_key_size(entry), hash) == &slots[i], b"store: a key can't be found")
         expect(slot_home(s, slots, mask, i) == hash & mask, b"store: a slot names another home")
-        expect(entry_digest(entry) == xxh64(db_value(entry), entry.value_size, hash), b"store: a digest is wrong")
+        expect(db_is_intact(s, entry, hash), b"store: a digest is wrong")
         facts = entry_facts(db_key_size(entry), entry.value_size, db_deadline_of(entry))
         expect(
             not (entry.facts ^ facts) & ((1 << ENTRY_VERSION_AT) - 1 - ENTRY_FORM), b"store: an entry has other fields")

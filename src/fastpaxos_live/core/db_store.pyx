@@ -3,7 +3,8 @@
 # 1. db_table.pyx has the invariants of the table, db_entry.pyx those of entries.
 # 2. `dues` has a mark with an entry's deadline and the hash of its key if and only if the entry has a deadline.
 #    `next_deadline` is the earliest, or 0.
-# 3. `state_sum` is the sum of db_sum over all entries, including those that are due and not removed yet.
+# 3. `state_sum` is the sum of db_sum over all entries, including those that are due and not removed yet. Digests of
+#    long values may be stale in it, until db_settle has run (db_edit.pyx).
 # 4. An entry whose deadline is not above `time_ms` is hidden: db_entry does not find it.
 # 5. `check` is right, unless the memory has changed by itself. Then `fault` says so as soon as the entry is used, and
 #    no reply leaves any more. `dues` stays as it is from then on: it may not have the mark of the entry.
@@ -69,7 +70,7 @@ cdef inline uint64_t db_version(Store *s, const char *key, size_t size) noexcept
     cdef Entry *entry = db_entry(s, key, size)
     if entry == NULL:
         return 0
-    db_compare_long(s, entry)
+    db_compare_facts(s, entry)
     return u64_max(db_counted(s.shared, entry_changed(entry)), 1)
 
 
@@ -140,6 +141,7 @@ cdef Entry *db_put_hashed(
         slot_fill(slot, entry, hash, (<size_t>(slot - s.slots) - hash) & s.mask)
     else:
         db_compare_short(s, entry, hash)
+        db_forget_edit(s.shared, entry)
         db_keep(s, entry, hash)
         s.state_sum -= db_sum(entry)
         before = db_deadline_of(entry)
@@ -162,7 +164,7 @@ cdef Entry *db_put_hashed(
 
 
 cdef Entry *db_resize(Store *s, Slot *slot, size_t value_size, uint64_t deadline) noexcept nogil:
-    # Run entry_resize on the slot's entry, and return it.
+    # Run entry_resize on the slot's entry, and return it. A long value moves only if it grows.
     cdef Entry *entry = slot_entry(slot[0])
     cdef size_t memory = entry_memory(entry)
     entry = entry_resize(&s.shared.blocks, entry, value_size, deadline)
@@ -189,59 +191,122 @@ cdef void db_set_deadline(Store *s, const Item *item, uint64_t deadline) noexcep
 # An entry whose value a write may change in place.
 cdef struct Opened:
     Entry *entry           # has room for the new value
+    Edit *edit             # if that is long
     uint64_t hash          # of its key
-    uint64_t digest        # of the value before
-    uint32_t value_before  # bytes of that value
+    uint32_t value_before  # bytes of the value before
     bint kept              # the snapshot under way has got a copy
     bint missed            # it lacked another one before
 
 
 cdef void db_open(Store *s, const Item *item, size_t size, Opened *opened) noexcept nogil:
     # Open the entry of a key, perhaps a new one, whose value then has at least `size` bytes: zeros follow the old ones.
-    # db_close must follow.
+    # db_expose gives access to them, and db_close must follow.
     cdef uint64_t hash = db_hash(s, item.key, item.key_size)
     cdef Slot *slot = db_slot_of(s, item.key, item.key_size, hash)
     cdef Entry *entry = slot_entry(slot[0])
+    cdef Edit *edit
     if entry == NULL or db_hides(s, entry, hash):
         entry = db_put_hashed(s, item.key, item.key_size, hash, b"", 0, 0, FORM_RAW)
         slot = db_slot_of(s, item.key, item.key_size, hash)
-    else:
+    edit = db_checked_edit(s, entry, hash)
+    if u64_max(size, entry.value_size) <= EDITED_BYTES:
         db_compare(s, entry, hash)   # all of it: bytes that stay get a new checksum, too
+    elif edit == NULL:
+        edit = db_begin_edit(s, entry, hash)
     opened.hash = hash
-    opened.digest = entry_digest(entry)
     opened.value_before = entry.value_size
     opened.missed = s.shared.missed
     opened.kept = db_keep(s, entry, hash)
     s.state_sum -= db_sum(entry)
     if size > entry.value_size:
+        if edit != NULL:
+            db_lengthen_edit(s, edit, size)
+            edit_detach(&s.shared.edits, edit)
         entry = db_resize(s, slot, size, db_deadline_of(entry))
-    opened.entry = entry
+        if edit != NULL:
+            edit_attach(&s.shared.edits, edit, entry)
+    opened.entry, opened.edit = entry, edit
+
+
+cdef inline char *db_expose(Store *s, const Opened *opened, size_t first, size_t end) noexcept nogil:
+    # Run this before a write reads or changes these bytes of the value. Return the first one.
+    if opened.edit != NULL:
+        db_open_pieces(s, opened.edit, first, end, opened.value_before)
+    return db_value(opened.entry) + first
 
 
 cdef void db_close(Store *s, const Opened *opened, bint counts) noexcept nogil:
-    # The entry has changed if its value has, or if the write counts as a change in any case.
+    # The entry has changed if its value has grown, or if the write counts as a change. It must if any byte has changed.
     cdef Entry *entry = opened.entry
-    cdef uint64_t digest = xxh64(db_value(entry), entry.value_size, opened.hash)
-    if counts or digest != opened.digest or entry.value_size != opened.value_before:
+    cdef bint changed = counts or entry.value_size != opened.value_before
+    cdef size_t first
+    if changed:
         entry_change(entry, s.shared.stamp, FORM_RAW)
     elif opened.kept:
         snapshot_drop(s, opened.hash)
     else:
         s.shared.missed = opened.missed
-    entry_seal(entry, digest)
+    if changed and opened.edit == NULL:
+        entry_seal(entry, xxh64(db_value(entry), entry.value_size, opened.hash))
     s.state_sum += db_sum(entry)
+    if opened.edit != NULL:
+        first = pieces_close(&s.shared.edits, opened.edit)
+        if changed:
+            edit_postpone(&s.shared.edits, opened.edit, first)
+
+
+cdef inline void db_unlink(Store *s, Slot *slot, uint64_t hash) noexcept nogil:
+    # Take the slot's entry out of the store, except for its memory. db_make_less must follow.
+    cdef Entry *entry = slot_entry(slot[0])
+    db_mark(s, hash, db_deadline_of(entry), 0)
+    s.state_sum -= db_sum(entry)
+    s.size -= 1
+    db_empty_slot(s, slot)
 
 
 cdef void db_remove(Store *s, Slot *slot, uint64_t hash) noexcept nogil:
     # Remove the slot's entry.
     cdef Entry *entry = slot_entry(slot[0])
+    db_forget_edit(s.shared, entry)
     db_keep(s, entry, hash)
-    db_mark(s, hash, db_deadline_of(entry), 0)
-    s.state_sum -= db_sum(entry)
-    s.size -= 1
-    db_empty_slot(s, slot)
+    db_unlink(s, slot, hash)
     db_free_block(s, entry, entry_room(entry), entry_memory(entry))
     db_make_less(s)
+
+
+cdef inline bint db_may_relink(const Store *s, const Entry *entry) noexcept nogil:
+    # Whether db_relink is worth it, and possible: a snapshot may need the entry as it is.
+    return entry.value_size > EDITED_BYTES and s.snapshot == NULL
+
+
+cdef void db_relink(Store *s, const Item *item, Store *target, const Item *to) noexcept nogil:
+    # Do what db_put for another key and db_delete would, but with the same block for the value.
+    cdef uint64_t hash = db_hash(s, item.key, item.key_size), to_hash = db_hash(target, to.key, to.key_size)
+    cdef Entry *entry = slot_entry(db_slot_of(s, item.key, item.key_size, hash)[0])
+    cdef Edits *edits = &s.shared.edits
+    cdef Edit *edit = db_checked_edit(s, entry, hash)
+    cdef int form = db_form(entry)
+    cdef Entry *empty
+    if edit == NULL and to_hash != hash:   # the hash of the key is the seed of the digest
+        edit = db_begin_edit(s, entry, hash)
+    empty = db_put_hashed(target, to.key, to.key_size, to_hash, b"", 0, db_deadline_of(entry), form)
+    db_unlink(s, db_slot_of(s, item.key, item.key_size, hash), hash)
+    db_weigh(s, 0, entry_memory(entry))
+    db_make_less(s)
+    if edit != NULL:
+        edit_detach(edits, edit)
+    entry = entry_rekey(&s.shared.blocks, entry, to.key, to.key_size, to_hash)
+    entry_change(entry, s.shared.stamp, form)
+    slot_set(db_slot_of(target, to.key, to.key_size, to_hash), entry)
+    target.state_sum += db_sum(entry) - db_sum(empty)
+    db_weigh(target, entry_memory(entry), 0)
+    db_free_block(target, empty, entry_room(empty), entry_memory(empty))
+    if edit != NULL:
+        edit_attach(edits, edit, entry)
+        edit.store, edit.clears = target, target.clears
+    if to_hash != hash:
+        xx_begin(&edit.hashing, to_hash)
+        edit_postpone(edits, edit, 0)
 
 
 cdef bint db_delete(Store *s, const char *key, size_t size) noexcept nogil:

@@ -171,7 +171,7 @@ cdef void db_run_append(DbCall *call) noexcept nogil:
         db_put(call.store, item.key, item.key_size, item.value, item.value_size, 0, FORM_SET)
     else:
         db_open(call.store, &item, size, &opened)
-        memcpy(db_value(opened.entry) + size - item.value_size, item.value, item.value_size)
+        memcpy(db_expose(call.store, &opened, size - item.value_size, size), item.value, item.value_size)
         db_close(call.store, &opened, True)
     db_changed(call, 1)
     reply_integer(call.out, <int64_t>size)
@@ -180,12 +180,14 @@ cdef void db_run_append(DbCall *call) noexcept nogil:
 cdef void db_run_setrange(DbCall *call) noexcept nogil:
     cdef Item item
     cdef Opened opened
+    cdef size_t end
     db_item(call.items, &item)
     if call.arg < 0 or call.arg > <int64_t>BULK_BYTES_MAX - item.value_size:   # the master keeps a lower limit
         reply_text(call.out, REPLY_ERR_TOO_LONG)
         return
-    db_open(call.store, &item, <size_t>call.arg + item.value_size, &opened)
-    memcpy(db_value(opened.entry) + call.arg, item.value, item.value_size)
+    end = <size_t>call.arg + item.value_size
+    db_open(call.store, &item, end, &opened)
+    memcpy(db_expose(call.store, &opened, <size_t>call.arg, end), item.value, item.value_size)
     db_close(call.store, &opened, True)   # even if nothing has changed: Redis's WATCH notices that, too
     db_changed(call, 1)
     reply_integer(call.out, opened.entry.value_size)

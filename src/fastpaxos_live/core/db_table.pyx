@@ -60,6 +60,7 @@ cdef struct Shared:
     Created created      # when keys were created
     Junk *junk           # cleared tables; NULL: none
     Blocks blocks        # memory to be returned
+    Edits edits          # of long values
     Work work            # done since the start
     uint64_t hits        # reads by clients that found their key
     uint64_t misses      # reads by clients that did not
@@ -78,7 +79,8 @@ cdef struct Store:
     size_t mask             # number of slots - 1; the number is a power of two
     uint64_t size           # entries
     uint64_t longest        # bytes of the longest key so far
-    uint64_t state_sum      # over all entries, in any order
+    uint64_t state_sum      # over all entries, in any order; see db_settle
+    uint64_t clears         # how often all keys were removed
     uint64_t next_deadline  # the earliest; 0: none
     Slot *next              # the next, larger table, while it is prepared
     size_t next_ready       # bytes of it that are cleared
@@ -243,6 +245,7 @@ cdef size_t db_sweep(Shared *shared, size_t count, size_t bytes) noexcept nogil:
         if entry != NULL:
             room = entry_room(entry)
             freed += room
+            db_forget_edit(shared, entry)
             blocks_release_swept(&shared.blocks, entry, room)
         if junk.dues != NULL:   # there are fewer leaves than slots
             due_free_leaf(&junk.dues)
@@ -257,6 +260,14 @@ cdef size_t db_sweep(Shared *shared, size_t count, size_t bytes) noexcept nogil:
     return swept
 
 
+cdef void db_give_back(Shared *shared) noexcept nogil:
+    # Return all memory at once that turns would return in steps. This takes long: no client or peer must be waiting.
+    db_sweep(shared, <size_t>-1, <size_t>-1)
+    blocks_bury(&shared.blocks, <size_t>-1)
+    while blocks_are_loose(&shared.blocks):
+        blocks_hollow(&shared.blocks)
+
+
 cdef inline size_t db_next_bytes(Store *s) noexcept nogil:
     return 2 * (s.mask + 1) * sizeof(Slot)
 
@@ -266,6 +277,7 @@ cdef void db_clear(Store *s) noexcept nogil:
     if s.old == NULL and not s.size and s.mask + 1 == SLOTS_OF_STORE_MIN:
         return
     s.shared.changes += s.size
+    s.clears += 1
     if not snapshot_holds_tables(s):
         db_abandon_tables(s, s.slots, s.mask, s.dues, s.old, s.old_mask, s.old_left)
     if s.next != NULL:

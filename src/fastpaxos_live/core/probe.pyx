@@ -371,6 +371,10 @@ cdef class MemoryProbe(SnapshotProbe):
         cdef Entry *entry = db_flip_fact(self.dbs.of[database], place, bit)
         return None if entry == NULL else db_key(entry)[:db_key_size(entry)]
 
+    def hashed(self) -> int:
+        """Return the bytes of long values that were hashed so far to check or change them. Only this core counts."""
+        return self.dbs.shared.edits.hashed
+
     def fault(self):
         """Return the fault that was found, as `_api.Replica.fault` does."""
         return db_fault(&self.dbs)

@@ -139,9 +139,7 @@ cdef Client *client_new(
     uint32_t id, uint32_t peer, uint64_t stream, size_t value_bytes_max, size_t request_bytes_max,
     Counts *counts
 ) noexcept nogil:
-    cdef Client *c = <Client *>calloc(1, sizeof(Client))
-    if c == NULL:
-        abort()
+    cdef Client *c = <Client *>memory_zeroed(sizeof(Client))
     c.refs = 1
     c.counts = counts
     c.id = id
@@ -252,9 +250,7 @@ cdef void clients_set(Clients *clients, uint32_t id, Client *c) noexcept nogil:
     if id >= clients.capacity:
         while capacity <= id:
             capacity *= 2
-        clients.items = <Client **>realloc(clients.items, capacity * sizeof(Client *))
-        if clients.items == NULL:
-            abort()
+        clients.items = <Client **>memory_resize(clients.items, capacity * sizeof(Client *))
         memset(clients.items + clients.capacity, 0, (capacity - clients.capacity) * sizeof(Client *))
         clients.capacity = capacity
     if clients.items[id] != NULL:
@@ -282,9 +278,7 @@ cdef void list_drop(Buf *list) noexcept nogil:
 
 
 cdef Batch *batch_new() noexcept nogil:
-    cdef Batch *b = <Batch *>calloc(1, sizeof(Batch))
-    if b == NULL:
-        abort()
+    cdef Batch *b = <Batch *>memory_zeroed(sizeof(Batch))
     buf_reserve(&b.body, VALUE_BYTES)
     b.body.end += VALUE_BYTES
     return b

@@ -28,26 +28,43 @@ cdef inline uint64_t xx_merge(uint64_t h, uint64_t lane) noexcept nogil:
     return (h ^ xx_round(0, lane)) * XXP1 + XXP4
 
 
-cdef uint64_t xxh64(const void *data, size_t size, uint64_t seed) noexcept nogil:
-    cdef const uint8_t *p = <const uint8_t *>data
-    cdef const uint8_t *end = p + size
-    cdef uint64_t h, a, b, c, d
-    if size >= 32:
-        a = seed + XXP1 + XXP2
-        b = seed + XXP2
-        c = seed
-        d = seed - XXP1
-        while end - p >= 32:
-            a = xx_round(a, xx_u64(p))
-            b = xx_round(b, xx_u64(p + 8))
-            c = xx_round(c, xx_u64(p + 16))
-            d = xx_round(d, xx_u64(p + 24))
-            p += 32
-        h = xx_rotl(a, 1) + xx_rotl(b, 7) + xx_rotl(c, 12) + xx_rotl(d, 18)
-        h = xx_merge(xx_merge(xx_merge(xx_merge(h, a), b), c), d)
-    else:
-        h = seed + XXP5
-    h += size
+# The hash of data that comes in parts.
+cdef struct Hashing:
+    uint64_t lanes[4]  # each takes every fourth word
+    uint64_t seed      # of the hash
+    uint64_t size      # bytes so far: a multiple of 32
+
+
+cdef inline void xx_begin(Hashing *state, uint64_t seed) noexcept nogil:
+    state.lanes[0] = seed + XXP1 + XXP2
+    state.lanes[1] = seed + XXP2
+    state.lanes[2] = seed
+    state.lanes[3] = seed - XXP1
+    state.seed = seed
+    state.size = 0
+
+
+cdef inline const uint8_t *xx_add(Hashing *state, const uint8_t *p, const uint8_t *end) noexcept nogil:
+    # Add all of the data but a rest of less than 32 bytes, and return that rest.
+    cdef uint64_t a = state.lanes[0], b = state.lanes[1], c = state.lanes[2], d = state.lanes[3]
+    state.size += <size_t>(end - p) & ~<size_t>31
+    while end - p >= 32:
+        a = xx_round(a, xx_u64(p))
+        b = xx_round(b, xx_u64(p + 8))
+        c = xx_round(c, xx_u64(p + 16))
+        d = xx_round(d, xx_u64(p + 24))
+        p += 32
+    state.lanes[0], state.lanes[1], state.lanes[2], state.lanes[3] = a, b, c, d
+    return p
+
+
+cdef inline uint64_t xx_joined(const Hashing *state) noexcept nogil:
+    cdef uint64_t a = state.lanes[0], b = state.lanes[1], c = state.lanes[2], d = state.lanes[3]
+    cdef uint64_t h = xx_rotl(a, 1) + xx_rotl(b, 7) + xx_rotl(c, 12) + xx_rotl(d, 18)
+    return xx_merge(xx_merge(xx_merge(xx_merge(h, a), b), c), d)
+
+
+cdef inline uint64_t xx_finish(uint64_t h, const uint8_t *p, const uint8_t *end) noexcept nogil:
     while end - p >= 8:
         h = xx_rotl(h ^ xx_round(0, xx_u64(p)), 27) * XXP1 + XXP4
         p += 8
@@ -60,3 +77,21 @@ cdef uint64_t xxh64(const void *data, size_t size, uint64_t seed) noexcept nogil
     h = (h ^ (h >> 33)) * XXP2
     h = (h ^ (h >> 29)) * XXP3
     return h ^ (h >> 32)
+
+
+cdef uint64_t xx_end(Hashing state, const uint8_t *p, const uint8_t *end) noexcept nogil:
+    # Return the hash of the parts so far, followed by this last one.
+    p = xx_add(&state, p, end)
+    return xx_finish((xx_joined(&state) if state.size else state.seed + XXP5) + state.size + <size_t>(end - p), p, end)
+
+
+cdef uint64_t xxh64(const void *data, size_t size, uint64_t seed) noexcept nogil:
+    cdef const uint8_t *p = <const uint8_t *>data
+    cdef const uint8_t *end = p + size
+    cdef uint64_t h = seed + XXP5
+    cdef Hashing state
+    if size >= 32:
+        xx_begin(&state, seed)
+        p = xx_add(&state, p, end)
+        h = xx_joined(&state)
+    return xx_finish(h + size, p, end)
