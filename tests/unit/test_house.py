@@ -58,9 +58,11 @@ OUTSIDE_WORLD = {
 READS_ENVIRONMENT = {"_select"}  # chooses the core by FASTPAXOS_CORE
 C_LIBRARY = {"libc.stdint", "libc.stdio", "libc.stdlib", "libc.string"}
 NO_IO = "from posix.mman cimport MADV_DONTNEED, madvise\n"  # gives memory back, as free() does
+NO_CALL = "from posix.unistd cimport _SC_PAGESIZE, sysconf\n"  # the C library has that without asking the kernel
 C_HEADERS = {"stdint.h", "stddef.h", "stdio.h", "stdlib.h", "string.h"}
 C_ONLY = {
     "layers",  # a table of contents,
+    "memory",  # Python has its own allocator,
     "buf",  # Python has bytearray,
     "expect",  # assert,
     "replica_check",  # of debugging builds; the compiled core is what runs with the sanitizers,
@@ -68,6 +70,7 @@ C_ONLY = {
     "xxh64",  # the xxhash package,
     "db_block",  # its own memory,
     "db_entry",  # a tuple of bytes and numbers,
+    "db_edit",  # a new hash of the whole value with each change,
     "db_ahead",  # what the processor fetches ahead,
     "db_sound",  # the invariants of its tables,
     "db_expiry",  # a few lines of db_store there,
@@ -345,7 +348,7 @@ def root_name(node: ast.expr) -> str:
 
 def test_the_core_makes_no_system_call() -> None:
     for path in [PACKAGE / "_core.pyx", GENERATED / "machines.pxi", *CORE.iterdir()]:
-        text = path.read_text().replace(NO_IO, "")
+        text = path.read_text().replace(NO_IO, "").replace(NO_CALL, "")
         modules = re.findall(r"^\s*(?:from\s+([\w.]+)\s+cimport|cimport\s+([\w.]+))", text, re.M)
         assert {a or b for a, b in modules} <= C_LIBRARY, path
         headers = re.findall(r"^\s*(?:cdef extern from|#include) [\"<](.+)[\">]", text, re.M)

@@ -35,9 +35,7 @@ cdef inline void db_growth_free(Growth *growth) noexcept nogil:
 cdef inline Grown *db_grown(Growth *growth, uint64_t place) noexcept nogil:
     # Return the place to change it.
     if growth.places == NULL:
-        growth.places = <Grown *>calloc(GROWN_PLACES, sizeof(Grown))
-        if growth.places == NULL:
-            abort()
+        growth.places = <Grown *>memory_zeroed(GROWN_PLACES * sizeof(Grown))
     return &growth.places[place]
 
 

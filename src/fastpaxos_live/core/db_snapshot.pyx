@@ -345,12 +345,8 @@ cdef void db_reserve(Store *s, uint64_t keys) noexcept nogil:
     cdef size_t count = SLOTS_OF_STORE_MIN
     while 3 * keys > 2 * count:
         count *= 2
-    db_weigh(s, count * sizeof(Slot), (s.mask + 1) * sizeof(Slot))
-    free(s.slots)
-    s.slots = <Slot *>calloc(count, sizeof(Slot))
-    if s.slots == NULL:
-        abort()
-    s.mask = count - 1
+    db_free_slots(s, s.slots, s.mask + 1)
+    db_new_slots(s, count)
 
 
 cdef inline const char *db_record_end(

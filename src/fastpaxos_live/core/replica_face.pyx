@@ -38,6 +38,11 @@ cdef class Replica(Face):
             raise KeyError(conn)
         return c
 
+    def feed_log(self, data) -> int:
+        consumed = Face.feed_log(self, data)
+        db_give_back(&self.state.dbs.shared)   # a replay has no turns
+        return consumed
+
     def start(self, uint64_t boot_us, uint64_t wall_ms):
         replica_clock(&self.state, boot_us, wall_ms)
         log_start(&self.state.log)

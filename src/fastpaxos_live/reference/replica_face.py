@@ -12,6 +12,11 @@ from .replica_status import status
 class Replica(Face, ReplicaState):
     """One replica of a cell; the reference implementation of `_api.Replica`."""
 
+    def feed_log(self, data: bytes | memoryview) -> int:
+        consumed = super().feed_log(data)
+        self.dbs.shared.sweep(self.dbs.shared.junk)  # a replay has no turns
+        return consumed
+
     def open_client(self, conn: int) -> None:
         self.clients[conn] = client = self.new_client(conn, 0, 0)
         client.active_at = self.now
