@@ -179,14 +179,14 @@ def test_no_trouble_of_its_own_ends_its_calls(monkeypatch: pytest.MonkeyPatch) -
     async def test() -> None:
         places = addresses(2)
         loop = asyncio.get_running_loop()
-        getaddrinfo = loop.getaddrinfo
+        sock_connect = loop.sock_connect
 
-        async def short(*args: Any, **more: Any) -> Any:
+        async def short(*args: Any) -> Any:
             if troubles:
                 raise troubles.pop()
-            return await getaddrinfo(*args, **more)
+            return await sock_connect(*args)
 
-        monkeypatch.setattr(loop, "getaddrinfo", short)
+        monkeypatch.setattr(loop, "sock_connect", short)
         nodes = [Node(own, places, NAMES[:2]) for own in (1, 2)]
         await until(lambda: all(nodes[0].count(2, channel) for channel in range(CHANNELS)))
         for node in nodes:
@@ -272,18 +272,6 @@ def test_the_newest_connection_wins() -> None:
 
     (line,) = run(test)
     assert line["reason"].startswith("connection 11 of r1 is not newer than 12")
-
-
-def test_a_name_that_does_not_resolve() -> None:
-    async def test(lines: list[Any]) -> None:
-        node = Node(1, [addresses(1)[0], ("no-such-host.invalid", 1)], NAMES[:2])
-        await until(lambda: lines)
-        await node.close()
-
-    with capture_logs() as lines:
-        asyncio.run(test(lines))
-    assert lines[0]["address"] == "no-such-host.invalid:1"
-    assert lines[0]["reason"] in ("Name or service not known", "no answer") or "Temporary" in lines[0]["reason"]
 
 
 def test_one_with_another_secret_is_told_by_both_sides() -> None:

@@ -21,11 +21,12 @@ import structlog
 
 from ..peers.handshake import CHANNELS, NONCE_BYTES, Greeter, Handshake, Hello, Refused
 from ..peers.notes import Forgotten
-from .sockets import Listener, address_text, error_text, tune
+from .resolver import Resolver
+from .sockets import Endpoint, Listener, address_text, error_text, tune
 
 log = structlog.get_logger()
 
-HANDSHAKE_S = 2.0
+HANDSHAKE_S = 2.0  # at one address, with the connection; the look-up of a name is not part of it
 GREETINGS_MAX = 64  # incoming connections that may be in a handshake at a time
 ACCEPTS_MAX = 8  # in one go, so that a flood doesn't replace connections that had no time to send anything
 COMPLAINTS_MAX = 256  # remembered, so that each is logged once
@@ -68,6 +69,7 @@ class Links:
         self._greeter = greeter
         self._own = own
         self._addresses = addresses
+        self._resolvers = [Resolver(loop, address) for address in addresses]
         self._counter = counter
         self._meet = meet
         self._adopt = adopt
@@ -126,14 +128,9 @@ class Links:
             began = self._loop.time()
             place = self._place(peer)
             try:
-                async with asyncio.timeout(HANDSHAKE_S):
-                    sock = await self._call(peer, channel)
-            except TimeoutError:
-                self._complain(place, "no answer")
+                sock = await self._dial(peer, channel)
             except OSError as error:
                 self._complain(place, error_text(error))
-            except Refused as error:
-                self._complain(place, str(error))
             except Forgotten as error:
                 self._forgotten(str(error))
                 return
@@ -149,10 +146,25 @@ class Links:
             await asyncio.sleep(delay * (0.5 + random() / 2))
             delay = min(delay * 2, REDIAL_MAX_S)
 
-    async def _call(self, peer: int, channel: int) -> socket.socket:
-        host, port = self._addresses[peer - 1]
-        found = await self._loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-        family, _, _, _, address = found[0]
+    async def _dial(self, peer: int, channel: int) -> socket.socket:
+        # Calls one address of the peer after the other.
+        resolver = self._resolvers[peer - 1]
+        reasons = {}
+        for endpoint in await resolver.endpoints():
+            try:
+                async with asyncio.timeout(HANDSHAKE_S):
+                    sock = await self._call(peer, channel, endpoint)
+            except (OSError, Refused) as error:
+                reasons[endpoint[1][0]] = _reason(error)
+            else:
+                resolver.prefer(endpoint)
+                return sock
+        if len(alike := set(reasons.values())) == 1:
+            raise OSError(alike.pop())
+        raise OSError("; ".join(f"at {host}: {reason}" for host, reason in sorted(reasons.items())))
+
+    async def _call(self, peer: int, channel: int, endpoint: Endpoint) -> socket.socket:
+        family, address = endpoint
         sock = socket.socket(family, socket.SOCK_STREAM)
         try:
             _tune_peer(sock)
@@ -238,6 +250,12 @@ class Links:
                 self._complaints.clear()
             self._complaints.add(complaint)
             log.warning("no connection to a peer", address=place, reason=reason)
+
+
+def _reason(error: OSError | Refused) -> str:
+    if isinstance(error, TimeoutError):
+        return "no answer"
+    return error_text(error) if isinstance(error, OSError) else str(error)
 
 
 def _tune_peer(sock: socket.socket) -> None:

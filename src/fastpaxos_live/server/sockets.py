@@ -1,10 +1,13 @@
 """Listening sockets that survive a lack of descriptors, and the socket options of connections."""
 
 import asyncio
+import errno
 import os
 import resource
 import socket
 from collections.abc import Callable
+from contextlib import ExitStack
+from ipaddress import ip_address
 
 import structlog
 
@@ -15,12 +18,26 @@ BACKLOG = 1024
 FILES_RESERVED = 128  # descriptors kept for peers, the log and administration
 PAUSE_S = 0.5  # how long to accept nothing after the process or the machine has run out of resources
 KEEPALIVE_S = 300  # silence after which the kernel probes whether the other side still exists
+# A name may have addresses of other machines, or of a family that this one lacks, as `localhost` without IPv6.
+NOT_HERE = {errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT}
+
+Endpoint = tuple[int, tuple]
+"""A family, and an address for sockets of that family."""
 
 
-def resolve(host: str, port: int) -> tuple[int, tuple]:
-    """Return (family, address) of the first address of `host`. May query a name server. Raises OSError."""
-    family, _, _, _, address = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0]
-    return family, address
+def is_ip_address(host: str) -> bool:
+    """Return whether a host is given by its number, so that no name server has a say."""
+    try:
+        ip_address(host)
+    except ValueError:
+        return False
+    return True
+
+
+def resolve(host: str, port: int) -> list[Endpoint]:
+    """Return each address of `host` once, in the order of getaddrinfo(3). May query a name server. Raises OSError."""
+    found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    return list(dict.fromkeys((family, address) for family, _, _, _, address in found))
 
 
 def error_text(error: OSError) -> str:
@@ -66,14 +83,14 @@ class Listener:
         self, loop: asyncio.AbstractEventLoop, address: tuple[str, int],
         on_socket: Callable[[socket.socket, tuple], None], accepts_max: int = ACCEPTS_MAX,
     ) -> None:
-        """Bind and listen. Raises OSError, whose text names the address."""
+        """Listen on each address of the host that this machine has. Raises OSError, whose text names the address."""
         self._loop = loop
         self._accepts_max = accepts_max
         self._on_socket = on_socket
         self._retry: asyncio.TimerHandle | None = None
         self._short = False  # the last accept failed
         try:
-            self._socket = _listen(address)
+            self._sockets = _listen_on_all(address)
         except OSError as error:
             text = f"can't listen on {address_text(address)}: {error_text(error)}"
             raise OSError(error.errno, text) from None
@@ -81,12 +98,13 @@ class Listener:
     def start(self) -> None:
         """Start or resume accepting."""
         self._retry = None
-        self._loop.add_reader(self._socket.fileno(), self._accept)
+        for listening in self._sockets:
+            self._loop.add_reader(listening.fileno(), self._accept, listening)
 
-    def _accept(self) -> None:
+    def _accept(self, listening: socket.socket) -> None:
         for _ in range(self._accepts_max):
             try:
-                sock, address = self._socket.accept()
+                sock, address = listening.accept()
             except (BlockingIOError, ConnectionAbortedError):
                 return
             except OSError as error:
@@ -105,20 +123,41 @@ class Listener:
         if not self._short:
             log.warning("can't accept connections for a moment", reason=error_text(error))
         self._short = True
-        self._loop.remove_reader(self._socket.fileno())
+        self._stop()
         self._retry = self._loop.call_later(PAUSE_S, self.start)
+
+    def _stop(self) -> None:
+        if self._retry is not None:
+            self._retry.cancel()
+        for listening in self._sockets:
+            self._loop.remove_reader(listening.fileno())
 
     def close(self) -> None:
         """Stop accepting."""
-        if self._retry is not None:
-            self._retry.cancel()
-        else:
-            self._loop.remove_reader(self._socket.fileno())
-        self._socket.close()
+        self._stop()
+        while self._sockets:
+            self._sockets.pop().close()
 
 
-def _listen(address: tuple[str, int]) -> socket.socket:
-    family, place = resolve(*address)
+def _listen_on_all(address: tuple[str, int]) -> list[socket.socket]:
+    # Any of them may be the first one that a client gets.
+    sockets, errors = [], []
+    with ExitStack() as opened:
+        for endpoint in resolve(*address):
+            try:
+                sockets.append(opened.enter_context(_listen(endpoint)))
+            except OSError as error:
+                if error.errno not in NOT_HERE:
+                    raise
+                errors.append(error)
+        if not sockets:
+            raise errors[0]
+        opened.pop_all()
+    return sockets
+
+
+def _listen(endpoint: Endpoint) -> socket.socket:
+    family, place = endpoint
     sock = socket.socket(family, socket.SOCK_STREAM)
     try:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
