@@ -1,0 +1,133 @@
+"""The stderr of a replica: a bounded queue before the descriptor, so that a reader that stops does not stop it.
+
+A write blocks if a pipe is not read, a terminal is suspended, or a file's disk hangs. So only a thread writes. The
+queue takes the place of `sys.stderr`, and thus also has warnings and tracebacks. When it is full the oldest lines go,
+since the last ones say why a process ended. A line in their place gives their number.
+"""
+
+import atexit
+import io
+import os
+import select
+import sys
+from collections import deque
+from collections.abc import Callable
+from datetime import UTC, datetime
+from threading import Condition, Thread
+from typing import Any
+
+QUEUE_BYTES = 1 << 20
+WRITE_S = 0.01  # a line that finds the queue empty is waited for that long: a crash may follow it
+DRAIN_S = 1.0  # at the exit, for all lines; ...
+LAST_S = 2.0  # ... then for ...
+LAST_BYTES = 2 << 10  # ... only the last ones, which a slow reader can take in that time
+
+
+class LineQueue(io.RawIOBase):
+    """Writes to a descriptor without waiting for its reader. Each write is kept or dropped whole."""
+
+    def __init__(self, descriptor: int, notice: Callable[[int], str]) -> None:
+        """Start the thread. `notice` returns the line that replaces a number of dropped ones."""
+        self.dropped = 0  # lines, since the start
+        self._descriptor = descriptor
+        self._notice = notice
+        self._changed = Condition()
+        self._queue: deque[bytes] = deque()
+        self._bytes = 0  # in the queue
+        self._reported = 0  # of `dropped`
+        self._busy = False  # the queue or the thread has something
+        Thread(target=self._run, name="stderr", daemon=True).start()
+
+    def writable(self) -> bool:
+        return True
+
+    def fileno(self) -> int:
+        return self._descriptor
+
+    def write(self, data: Any) -> int:
+        """Queue these bytes."""
+        if sys.is_finalizing():  # the thread has ended, perhaps with the lock
+            return len(data)
+        with self._changed:
+            self._queue.append(bytes(data))
+            self._bytes += len(data)
+            self._shorten(QUEUE_BYTES)
+            if not self._busy:
+                self._busy = True
+                self._changed.notify_all()
+                self._wait(WRITE_S)
+        return len(data)
+
+    def drain(self) -> None:
+        """Wait until all lines are written, or at least the last ones; give up after DRAIN_S + LAST_S."""
+        with self._changed:
+            if not self._wait(DRAIN_S):
+                self._shorten(LAST_BYTES)
+                self._wait(LAST_S)
+
+    def _wait(self, seconds: float) -> bool:
+        return self._changed.wait_for(lambda: not self._busy, seconds)
+
+    def _shorten(self, most: int) -> None:
+        while self._bytes > most and len(self._queue) > 1:
+            self.dropped += self._take().count(b"\n")
+
+    def _take(self) -> bytes:
+        data = self._queue.popleft()
+        self._bytes -= len(data)
+        return data
+
+    def _run(self) -> None:
+        while True:
+            with self._changed:
+                while not self._queue:
+                    self._busy = False
+                    self._changed.notify_all()
+                    self._changed.wait()
+                data, dropped = self._take(), self.dropped
+            notice = self._notice(dropped - self._reported).encode() if dropped > self._reported else b""
+            try:
+                self._write_all(notice + data)
+            except OSError:  # a full disk, a reader that has ended, a terminal that is gone
+                with self._changed:
+                    self.dropped += data.count(b"\n")
+            else:
+                self._reported = dropped
+
+    def _write_all(self, data: bytes) -> None:
+        while data:
+            try:
+                data = data[os.write(self._descriptor, data) :]
+            except BlockingIOError:  # any process that shares the descriptor can make it non-blocking
+                select.select([], [self._descriptor], [])
+
+
+_queue: LineQueue | None = None
+
+
+def queue_stderr(replica: str) -> None:
+    """Put a queue before stderr for the rest of the process, unless the program has put something else there."""
+    global _queue
+    if sys.stderr is not sys.__stderr__ or sys.stderr is None:
+        return
+
+    def notice(count: int) -> str:
+        now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
+        event = "lines were dropped: stderr did not take them"
+        return f"timestamp={now!r} level='warning' replica={replica!r} event={event!r} count={count}\n"
+
+    _queue = LineQueue(sys.stderr.fileno(), notice)
+    sys.stderr = io.TextIOWrapper(_queue, sys.stderr.encoding, "backslashreplace", line_buffering=True)
+    atexit.register(drain_stderr)
+
+
+def drain_stderr() -> None:
+    """Write the queued lines, within a time limit. `os._exit` needs this before it."""
+    sys.stderr.flush()
+    if _queue is not None:
+        _queue.drain()
+
+
+def lines_dropped() -> int:
+    """Return the number of lines that stderr did not take."""
+    return _queue.dropped if _queue is not None else 0
