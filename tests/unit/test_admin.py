@@ -13,7 +13,8 @@ from tests.unit.test_commands import STATUS, cell_of, status_of
 
 from fastpaxos_live.disk.snapshots import snapshot_name
 from fastpaxos_live.server.admin import http as admin_module
-from fastpaxos_live.server.admin.http import CONNECTIONS_MAX, HEAD_BYTES_MAX, Admin
+from fastpaxos_live.server.admin.http import CONNECTIONS_MAX, Admin
+from fastpaxos_live.server.admin.request import HEAD_BYTES_MAX
 from fastpaxos_live.server.config import Address
 from fastpaxos_live.server.edge.interface import EdgeFailed
 from fastpaxos_live.sim.cell.disk import Disk
@@ -41,7 +42,7 @@ class Served:
         self.replica = Replica()
         self.port = free_ports(1)[0]
         cell = cell_of(3)
-        me = replace(cell.replicas[0], admin=Address(HOST, self.port))
+        me = replace(cell.replicas[0], admin=Address(HOST, self.port), client=Address("Bücher.example", 1))
         self.cell = replace(cell, replicas=(me, *cell.replicas[1:]))
         self.disk = Disk("r1")
         self.admin = Admin(self.replica, self.cell, "r1", lambda: {"rounds": 7}, self.disk)  # type: ignore[arg-type]
@@ -102,13 +103,77 @@ def test_what_is_answered() -> None:
         (b"GET\r\n\r\n", 400),
         (b"*1\r\n$4\r\nPING\r\n\r\n", 400),
         (b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n", 400),
-        (b"GET /\xff HTTP/1.1\r\n\r\n", 404),
+        (b"GET /\xff HTTP/1.1\r\n\r\n", 400),
+        (b"GET /%ff HTTP/1.1\r\n\r\n", 404),
+        (b"GET http://[/status HTTP/1.1\r\n\r\n", 400),
+        (b"PRI * HTTP/2.0\r\n\r\n", 400),
+        (b"GET /snapshot HTTP/1.1\r\nHost: localhost\r\nHost: other\r\n\r\n", 400),
+        (b"OPTIONS /snapshot HTTP/1.1\r\n\r\n", 405),
         (b"GET /status HTTP/1.1\r\n" + b"x: y\r\n" * (HEAD_BYTES_MAX // 6), 431),
     ],
 )
 def test_what_is_refused(data: bytes, status: int) -> None:
     async def test(served: Served) -> None:
         assert (await served.send(data)).startswith(b"HTTP/1.1 %d " % status)
+
+    run(test)
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        b"OPTIONS / HTTP/1.0\r\n\r\n",  # HAProxy's default
+        b"OPTIONS /healthz HTTP/1.0\r\ncontent-length: 0\r\n\r\n",
+        b"GET / HTTP/1.1\r\nHost: any.example\r\n\r\n",
+        b"GET /healthz HTTP/1.1\r\n\r\n",
+        b"GET http://any.example:9001/healthz?x=1 HTTP/1.1\r\nHost: any.example\r\n\r\n",
+        b"GET http://any.example HTTP/1.1\r\n\r\n",
+        b"\r\n\r\nGET /healthz HTTP/1.1\r\n\r\n",
+        b"GET /health%7A HTTP/1.0\n\n",
+    ],
+)
+def test_health_checks_as_they_are_sent(data: bytes) -> None:
+    async def test(served: Served) -> None:
+        assert (await served.send(data)).startswith(b"HTTP/1.1 503 ")
+        served.replica.now = status_of(master=2)
+        assert (await served.send(data)).startswith(b"HTTP/1.1 200 ")
+
+    run(test)
+
+
+@pytest.mark.parametrize(
+    ("target", "host", "status"),
+    [
+        *(("/snapshot", host, 200) for host in ("127.0.0.1:1", "[::1]:1", "[::1]", "LocalHost.")),
+        ("/snapshot", "xn--bcher-kva.example:9001", 200),
+        *(("/snapshot", host, 403) for host in ("other.example", "localhost.other.example:1", "127.0.0.1.example")),
+        ("/snapshot?x=1", "localhost", 200),
+        ("http://localhost/snapshot", "localhost", 200),
+        ("http://other.example/snapshot", "localhost", 403),
+        ("/%73napshot", "other.example", 403),
+    ],
+)
+def test_the_data_is_only_sent_under_a_name_of_the_replica(target: str, host: str, status: int) -> None:
+    async def test(served: Served) -> None:
+        served.disk.create(snapshot_name(7)).pwrite(b"all keys", 0)
+        reply = await served.send(f"GET {target} HTTP/1.1\r\nHost: {host}\r\n\r\n".encode())
+        assert (int(reply.split()[1]), b"all keys" in reply) == (status, status == 200)
+
+    run(test)
+
+
+def test_idle_connections_end_no_download() -> None:
+    async def test(served: Served) -> None:
+        size = 16 << 20  # more than the kernel buffers
+        served.disk.create(snapshot_name(7)).pwrite(bytes(size), 0)
+        async with AsyncExitStack() as stack:
+            reader, writer = await asyncio.open_connection(HOST, served.port)
+            stack.callback(writer.close)
+            writer.write(b"GET /snapshot HTTP/1.0\r\n\r\n")
+            await reader.readuntil(b"\r\n\r\n")
+            for _ in range(2 * CONNECTIONS_MAX):
+                stack.callback((await asyncio.open_connection(HOST, served.port))[1].close)
+            assert len(await reader.read()) == size
 
     run(test)
 

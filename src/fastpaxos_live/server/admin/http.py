@@ -1,15 +1,18 @@
 """Admin HTTP of one replica: /status and /profile for tools, /healthz for process monitors, /snapshot for backups.
 
 A connection carries one request, which must arrive within REQUEST_S. At most CONNECTIONS_MAX connections are open at a
-time; one more closes the oldest. So a client that opens connections and sends nothing can't block others for long, nor
-use up descriptors.
+time; one more closes the oldest, downloads last. So a client that opens connections and sends nothing can't block
+others for long, nor use up descriptors.
 """
 
 import asyncio
 import json
+import os
+import re
 import socket
 import time
 from collections.abc import Callable
+from http import HTTPStatus
 from typing import Any
 
 import structlog
@@ -19,17 +22,15 @@ from ...disk.files import Directory
 from ..commands.info import failures_tolerated, shown_sum
 from ..config import CellConfig
 from ..edge.interface import EdgeFailed
-from ..sockets import Listener
+from ..sockets import Listener, is_ip_address
+from ..stderr import lines_dropped
 from .download import send_snapshot
+from .request import BadRequest, Request, read_request
 
 CONNECTIONS_MAX = 32
 REQUEST_S = 5.0  # from the connection to the end of the reply
-HEAD_BYTES_MAX = 8 << 10  # of a request with its headers
-
-STATUSES = {
-    200: "OK", 400: "Bad Request", 404: "Not Found", 405: "Method Not Allowed", 431: "Request Header Fields Too Large",
-    500: "Internal Server Error", 503: "Service Unavailable",
-}  # fmt: skip
+DOWNLOAD = "/snapshot"
+METHODS = ("GET", "HEAD", "OPTIONS")  # HAProxy checks with OPTIONS, so that has the status of GET
 
 log = structlog.get_logger()
 
@@ -52,10 +53,13 @@ class Admin:
             "/status": lambda: (200, json.dumps(self.status())),
             "/profile": lambda: (200, json.dumps(self.profile())),
             "/healthz": self.health,
+            "/": self.health,  # load balancers ask for it by default
         }
         self._loop = asyncio.get_running_loop()
         self._listener: Listener | None = None
-        self._tasks: dict[asyncio.Task[None], None] = {}  # of the connections, oldest first
+        self._tasks: dict[asyncio.Task[None], socket.socket] = {}  # of the connections, oldest first
+        self._downloads: set[socket.socket] = set()
+        self._began = time.monotonic()
 
     def start(self) -> None:
         """Start to listen. Raises EdgeFailed if the address can't be used."""
@@ -76,58 +80,57 @@ class Admin:
 
     def _on_socket(self, sock: socket.socket, address: tuple) -> None:
         if len(self._tasks) >= CONNECTIONS_MAX:
-            oldest = next(iter(self._tasks))
+            oldest = min(self._tasks, key=lambda task: self._tasks[task] in self._downloads)
             del self._tasks[oldest]
             oldest.cancel()
         task = self._loop.create_task(self._serve(sock))
-        self._tasks[task] = None
+        self._tasks[task] = sock
         task.add_done_callback(lambda done: self._forget(done, sock))
 
     def _forget(self, task: asyncio.Task[None], sock: socket.socket) -> None:
         self._tasks.pop(task, None)
+        self._downloads.discard(sock)
         sock.close()
 
     async def _serve(self, sock: socket.socket) -> None:
         try:
             async with asyncio.timeout(REQUEST_S):
-                head = await self._head(sock)
-                wants = head.startswith(b"GET /snapshot ")
-                if not wants:
-                    await self._loop.sock_sendall(sock, self._reply(head))
-            if wants:
-                await send_snapshot(self._loop, sock, self.directory)
+                try:
+                    reply = self._reply(await read_request(self._loop, sock))
+                except BadRequest as error:
+                    reply = _response((error.status, f"{error}\n"))
+                if reply is not None:
+                    await self._loop.sock_sendall(sock, reply)
+                    return
+            self._downloads.add(sock)
+            await send_snapshot(self._loop, sock, self.directory)
         except (OSError, TimeoutError):
             pass  # the client is gone, or sent nothing in time
 
-    async def _head(self, sock: socket.socket) -> bytes:
-        # Reads the request up to the empty line; less if the client stops, or sends more than it may.
-        head = b""
-        while b"\r\n\r\n" not in head and len(head) <= HEAD_BYTES_MAX:
-            part = await self._loop.sock_recv(sock, HEAD_BYTES_MAX)
-            if not part:
-                break
-            head += part
-        return head
+    def _reply(self, request: Request) -> bytes | None:
+        # Returns the whole response; None: the client gets the snapshot.
+        allowed = ("GET",) if request.path == DOWNLOAD else METHODS
+        if request.method not in allowed:
+            answer = 405, f"expected {' or '.join(allowed)}\n"
+        elif request.path != DOWNLOAD:
+            answer = self._answer(request.path)
+        elif all(map(self._is_own, request.authorities)):
+            return None
+        else:
+            answer = 403, f"the Host header names another host: ask at http://{self.me.admin}, or by IP address\n"
+        return _response(answer, allowed, with_body=request.method != "HEAD")
 
-    def _reply(self, head: bytes) -> bytes:
-        status, text = self._answer(head)
-        body = text.encode("utf-8", "surrogateescape")
-        kind = "application/json" if text.startswith("{") else "text/plain"
-        lines = (
-            f"HTTP/1.1 {status} {STATUSES[status]}", f"Content-Type: {kind}; charset=utf-8",
-            f"Content-Length: {len(body)}", "Connection: close", "\r\n",
-        )  # fmt: skip
-        return "\r\n".join(lines).encode() + (b"" if head.startswith(b"HEAD ") else body)
+    def _is_own(self, authority: str) -> bool:
+        # Any web page can point its own name at this address, and may then read the reply in a browser that reaches it
+        # (DNS rebinding). It can't do that with an IP address, or with a name that the operator controls. The port does
+        # not matter: tunnels change it.
+        host = re.sub(r":[0-9]*\Z", "", authority).removeprefix("[").removesuffix("]")
+        names = ("localhost", self.me.admin.host, self.me.client.host, self.me.peer.host)
+        sent = {name.encode("idna").decode().lower().removesuffix(".") for name in names}
+        return is_ip_address(host) or host.lower().removesuffix(".") in sent
 
-    def _answer(self, head: bytes) -> Answer:
-        if len(head) > HEAD_BYTES_MAX:
-            return 431, f"a request has at most {HEAD_BYTES_MAX} bytes\n"
-        words = head.partition(b"\r\n")[0].split(b" ")
-        if len(words) != 3 or b"\r\n\r\n" not in head or not words[2].startswith(b"HTTP/1."):
-            return 400, "this is no request of HTTP/1.1\n"
-        if words[0] not in (b"GET", b"HEAD"):
-            return 405, "there is nothing but GET\n"
-        route = self._routes.get(words[1].partition(b"?")[0].decode("latin-1"))
+    def _answer(self, path: str) -> Answer:
+        route = self._routes.get(path)
         if route is None:
             return 404, "there are /status, /profile, /healthz and /snapshot\n"
         try:
@@ -172,4 +175,23 @@ class Admin:
             "fsync": str(self.cell.fsync),
             "failures_configured": len(replicas) - self.cell.quorum,
             "failures_tolerated": failures_tolerated(status),
+            "cell_id": f"{self.cell.id:#018x}",
+            "members": [
+                {"name": each.name, "client": str(each.client), "peer": str(each.peer), "admin": str(each.admin)}
+                for each in replicas
+            ],
+            "process_id": os.getpid(),
+            "uptime_in_seconds": int(time.monotonic() - self._began),
+            "log_lines_dropped": lines_dropped(),
         }
+
+
+def _response(answer: Answer, allowed: tuple[str, ...] = METHODS, with_body: bool = True) -> bytes:
+    status, text = answer
+    body = text.encode("utf-8", "surrogateescape")
+    kind = "application/json" if text.startswith("{") else "text/plain"
+    lines = (
+        f"HTTP/1.1 {status} {HTTPStatus(status).phrase}", f"Content-Type: {kind}; charset=utf-8",
+        f"Content-Length: {len(body)}", f"Allow: {', '.join(allowed)}", "Connection: close", "\r\n",
+    )  # fmt: skip
+    return "\r\n".join(lines).encode() + (body if with_body else b"")
