@@ -5,12 +5,13 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 from threading import Barrier
+from types import SimpleNamespace
 
 import pytest
 from structlog.testing import capture_logs
 
 from fastpaxos_live.cli.local import config_text
-from fastpaxos_live.server.access.secret import cell_secret, make_secret, read_secret
+from fastpaxos_live.server.access.secret import cell_secret, is_open_to_others, make_secret, read_secret
 from fastpaxos_live.server.config import CellConfig, ConfigError, FsyncPolicy, parse_config
 
 TEXT = "00112233445566778899aAbBcCdDeEfF" * 2
@@ -38,7 +39,7 @@ def refused(path: Path) -> str:
     return line.removeprefix(f"[cell] secret: {path}")
 
 
-@pytest.mark.parametrize("end", ["", "\n"])
+@pytest.mark.parametrize("end", ["", "\n", "\r\n", " \n\n"])
 def test_it_is_read_as_it_was_written(file: Path, end: str) -> None:
     file.write_text(TEXT + end)
     assert read_secret(file) == bytes.fromhex(TEXT)
@@ -46,15 +47,45 @@ def test_it_is_read_as_it_was_written(file: Path, end: str) -> None:
     assert read_secret(file) == bytes.fromhex(TEXT)
 
 
-@pytest.mark.parametrize("mode", [0o640, 0o604, 0o620, 0o602, 0o610, 0o601, 0o644, 0o777])
+@pytest.mark.parametrize("mode", [0o604, 0o602, 0o601, 0o644, 0o777])
 def test_a_file_that_is_open_to_others_is_refused(file: Path, mode: int) -> None:
     file.chmod(mode)
     assert refused(file) == f" is open to others (mode {mode:04o}): chmod 600 {file}"
 
 
+@pytest.mark.parametrize("mode", [0o440, 0o640, 0o660])
+def test_the_group_of_the_replica_may_have_it(file: Path, mode: int) -> None:
+    os.chown(file, -1, os.getegid())
+    file.chmod(mode)
+    assert read_secret(file) == bytes.fromhex(TEXT)
+
+
 @pytest.mark.parametrize(
-    "text", ["", "\n", TEXT[:-1], TEXT[:-2], TEXT + "0", TEXT + "00", TEXT + "\n\n", TEXT[:-1] + "g", " " + TEXT[1:],
-             TEXT[:-1] + "\u0663", TEXT + "\r\n", TEXT * 100],
+    ("mode", "owner", "group", "is_open"),
+    [
+        (0o440, 0, 2000, False),  # a secret of Kubernetes with fsGroup
+        (0o660, 1000, 2000, False),  # a file on its volume
+        (0o440, 0, 0, False),  # a credential of systemd, with an ACL
+        (0o640, 1000, 50, True),
+        (0o444, 0, 2000, True),
+    ],
+)
+def test_the_modes_of_orchestrators(mode: int, owner: int, group: int, is_open: bool) -> None:
+    status = os.stat_result((mode, 0, 0, 1, owner, group, 0, 0, 0, 0))
+    assert is_open_to_others(status, {1000, 2000}) == is_open
+
+
+def test_a_mode_that_cannot_be_changed_is_a_warning(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    file.chmod(0o444)
+    monkeypatch.setattr(os, "fstatvfs", lambda _: SimpleNamespace(f_flag=os.ST_RDONLY))
+    with capture_logs() as lines:
+        assert read_secret(file) == bytes.fromhex(TEXT)
+    assert [(line["log_level"], line["mode"]) for line in lines] == [("warning", "0444")]
+
+
+@pytest.mark.parametrize(
+    "text", ["", "\n", TEXT[:-1], TEXT[:-2], TEXT + "0", TEXT + "00", TEXT + "\nx", TEXT[:-1] + "g", " " + TEXT[1:],
+             TEXT[:-1] + "\u0663", TEXT + " " * 2000 + "x", TEXT * 100],
 )  # fmt: skip
 def test_only_a_whole_secret_will_do(file: Path, text: str) -> None:
     file.write_text(text)

@@ -1,8 +1,9 @@
-"""The file with the cell's secret: 64 hex digits, the same on every replica's machine, readable by its owner only.
+"""The file with the cell's secret: 64 hex digits, the same on every replica's machine, not readable by other users.
 
 The secret itself never appears in a setting, argument, log line or reply; only values derived from it do.
 """
 
+import codecs
 import os
 import secrets
 import stat
@@ -17,6 +18,7 @@ from ..config import CellConfig, ConfigError
 log = structlog.get_logger()
 
 TEXT_BYTES = 2 * SECRET_BYTES
+FILE_BYTES_MAX = 1024  # with white space around the digits
 
 
 def cell_secret(cell: CellConfig, *, new: bool) -> bytes | None:
@@ -41,24 +43,43 @@ def read_secret(path: Path) -> bytes:
         raise ConfigError(
             f"[cell] secret: {path} is missing: copy it from another replica's machine (only `serve --new` makes one)"
         ) from None
+    except PermissionError as error:
+        raise ConfigError(
+            f"[cell] secret: {path}: {error.strerror} for user {os.geteuid()}: give the file to this user, or to one "
+            "of its groups (in Kubernetes with fsGroup)"
+        ) from None
     except OSError as error:
         raise ConfigError(f"[cell] secret: {path}: {error.strerror}") from None
     try:
         status = os.fstat(file)
         if not stat.S_ISREG(status.st_mode):
             raise ConfigError(f"[cell] secret: {path} is not a file")
-        if status.st_mode & 0o077:
-            mode = stat.S_IMODE(status.st_mode)
-            raise ConfigError(f"[cell] secret: {path} is open to others (mode {mode:04o}): chmod 600 {path}")
-        text = os.read(file, TEXT_BYTES + 2)
+        if is_open_to_others(status, {os.getegid(), *os.getgroups()}):
+            mode = f"{stat.S_IMODE(status.st_mode):04o}"
+            if not os.fstatvfs(file).f_flag & os.ST_RDONLY:
+                raise ConfigError(f"[cell] secret: {path} is open to others (mode {mode}): chmod 600 {path}")
+            # Docker mounts secrets with 0444 and Kubernetes with 0644, for one container; chmod is impossible there.
+            log.warning("the cell's secret is open to others: mount it with mode 0440", file=str(path), mode=mode)
+        text = os.read(file, FILE_BYTES_MAX + 1)
     except OSError as error:
         raise ConfigError(f"[cell] secret: {path}: {error.strerror}") from None
     finally:
         os.close(file)
-    digits = text.removesuffix(b"\n")
-    if len(digits) != TEXT_BYTES or digits.strip(b"0123456789abcdefABCDEF"):
+    digits = text.removeprefix(codecs.BOM_UTF8).strip()
+    if len(text) > FILE_BYTES_MAX or len(digits) != TEXT_BYTES or digits.strip(b"0123456789abcdefABCDEF"):
         raise ConfigError(f"[cell] secret: {path} must hold {TEXT_BYTES} hexadecimal digits and nothing else")
     return bytes.fromhex(digits.decode())
+
+
+def is_open_to_others(status: os.stat_result, groups: set[int]) -> bool:
+    """Return whether a file is open to users for which it can't be meant; `groups` are those of this process.
+
+    A service that is not root gets its secrets through the group's bits. Kubernetes gives files to the pod's fsGroup,
+    also those that the replica made on a volume. systemd leaves a credential with root and adds an ACL, whose mask
+    shows as these bits.
+    """
+    shared = status.st_uid == 0 or status.st_gid in groups
+    return bool(status.st_mode & (0o007 if shared else 0o077))
 
 
 def make_secret(path: Path) -> bool:
