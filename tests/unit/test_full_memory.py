@@ -2,6 +2,7 @@
 
 import asyncio
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -12,7 +13,7 @@ from tests.some import CORES
 from fastpaxos_live.server import full_memory
 from fastpaxos_live.server.config import data_bytes, parse_config, replica_config
 from fastpaxos_live.server.full_memory import FullMemory
-from fastpaxos_live.server.memory import memory_bytes
+from fastpaxos_live.server.memory import DATA_BYTES_MIN, PROCESS_BYTES, data_limit, memory_bytes
 from fastpaxos_live.spec.limits import REMOVED_KEYS
 
 BOTH = pytest.mark.parametrize("core", ["cython", "python"])
@@ -210,6 +211,8 @@ GIB = 1 << 30
         ("", {}, None),
         ("", {"memory.max": "1000"}, 1000),  # in a container
         ("0::/a/b", {"a/b/memory.max": "max", "a/memory.max": "2000", "memory.max": "max"}, 2000),
+        ("0::/a", {"a/memory.max": "2000", "a/memory.high": "1500"}, 1500),  # MemoryHigh of systemd
+        ("5:memory:/", {"memory/memory.stat": "cache 1\nhierarchical_memory_limit 2500"}, 2500),
         ("0::/../other", {"memory.max": "3000"}, 3000),
         ("4:cpu:/\n5:memory,x:/a", {"memory/a/memory.limit_in_bytes": "4000", "a/memory.max": "1"}, 4000),
         ("5:memory:/a", {"memory/memory.limit_in_bytes": "9223372036854771712"}, None),
@@ -225,6 +228,29 @@ def test_memory_of_this_process(tmp_path: Path, own: str, files: dict[str, str],
     assert memory_bytes(tmp_path, tmp_path / "own") == (limit or machine)
 
 
+@pytest.mark.parametrize("mib", [0, 64, 128, 256, 512, 1024, 2048, 1 << 20])
+def test_the_default_leaves_room_for_the_process_and_a_snapshot(mib: int) -> None:
+    limit = data_limit(mib << 20)
+    assert limit + min(limit, 256 << 20) + PROCESS_BYTES <= mib << 20 or limit == DATA_BYTES_MIN
+    assert limit == (mib << 20) * 3 // 4 or mib < 2048
+
+
+def test_a_limit_that_does_not_fit_is_worth_a_line(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(full_memory, "memory_bytes", lambda: 128 << 20)
+
+    async def main() -> None:
+        shown = {"refused": 0, "store": 0}
+        watch = FullMemory(asyncio.get_running_loop(), SimpleNamespace(memory=lambda: shown))
+        for limit in (data_limit(128 << 20), 100 << 20, 100 << 20, 0):
+            shown["limit"] = limit
+            watch.start()
+            watch.stop()
+
+    with capture_logs() as lines:
+        asyncio.run(main())
+    assert [line["maxmemory"] for line in lines] == [100 << 20]
+
+
 HOSTS = {  # where the replicas are, and how many of them share the memory of the first
     ("127.0.0.1", "127.0.0.1", "127.0.0.1"): 3, ("127.0.0.1", "localhost", "[::1]"): 3,
     ("10.0.0.1", "10.0.0.2", "10.0.0.3"): 1, ("one", "one", "two"): 2,
@@ -238,7 +264,7 @@ def test_replicas_on_one_machine_share_its_memory(hosts: tuple[str, ...]) -> Non
         text += f'[[replica]]\nname = "r{i}"\ndata = "{i}"\n'
         text += "".join(f'{use} = "{host}:{port}{i}"\n' for use, port in (("client", 1), ("peer", 2), ("admin", 3)))
     cell = parse_config(text, Path("/c.toml"))
-    assert data_bytes(cell, "r0", 8 * GIB) == 6 * GIB // HOSTS[hosts]
+    assert data_bytes(cell, "r0", 24 * GIB) == 18 * GIB // HOSTS[hosts]
     assert replica_config(cell, "r0", 1)["memory_bytes_max"] == data_bytes(cell, "r0", memory_bytes())
     limited = parse_config(text + "[limits]\nmemory_bytes_max = 5\n", Path("/c.toml"))
     assert replica_config(limited, "r0", 1)["memory_bytes_max"] == 5

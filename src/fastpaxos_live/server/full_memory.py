@@ -5,6 +5,7 @@ import asyncio
 import structlog
 
 from .._api import Replica
+from .memory import PROCESS_BYTES, memory_bytes
 
 CHECK_S = 1.0
 CALM_S = 60.0  # without a refused write, until the memory counts as free again
@@ -24,6 +25,8 @@ class FullMemory:
         self._timer: asyncio.TimerHandle | None = None
         self._refused = 0  # requests, at the last check
         self._full_at: float | None = None  # when the memory was full last; None: it is not
+        self._memory = memory_bytes()
+        self._limit = 0  # at the last check
 
     def start(self) -> None:
         self._check()
@@ -35,6 +38,12 @@ class FullMemory:
     def _check(self) -> None:
         self._timer = self._loop.call_later(CHECK_S, self._check)
         memory, now = self._replica.memory(), self._loop.time()
+        limit, before = memory["limit"], self._limit
+        self._limit = limit
+        if limit != before and limit + PROCESS_BYTES > self._memory:
+            log.warning(
+                "maxmemory does not fit into the memory: the system may kill the replica before it refuses writes",
+                maxmemory=limit, process=PROCESS_BYTES, memory=self._memory)
         refused, self._refused = memory["refused"] > self._refused, memory["refused"]
         if refused or memory["store"] > memory["limit"] > 0:
             if self._full_at is None:
