@@ -5,8 +5,9 @@
 
 A client follows the master. If it gets no reply, or an error that will pass, it repeats the request at the next replica
 until `patience` seconds have passed. Writes are numbered requests of a session (FPL.SESSION), so a repetition gets the
-first reply. Each request has a session to itself meanwhile: threads and tasks may share a client. `close` ends the
-sessions; otherwise they count for ten more minutes, and a cell has a limited number of them.
+first reply. Each request has a session to itself meanwhile: threads and tasks may share a client. At most
+`max_connections` requests are under way (100), and the others wait for their turn, so a client has no more sessions
+than that. `close` ends the sessions; otherwise they count for ten more minutes, and a cell has only 16,384.
 
 A pipeline is one request as well, and executed at one moment (FPL.MULTIOP). There is no WATCH: `fastpaxos_live.multiop`
 has tests of values and versions. If a pipeline or a MultiOp has a write, it can't have commands to which replicas may
@@ -19,24 +20,37 @@ There is no SELECT, since requests use many connections: the option `db` chooses
 
 import asyncio
 import os
+import socket
+import threading
 import time
 from collections import deque
 from collections.abc import Generator
 from contextlib import closing, suppress
+from ipaddress import ip_address
 from typing import Any, NamedTuple, NoReturn
-from urllib.parse import urlsplit, urlunsplit
+from urllib.parse import urlencode
 
 import redis
 import redis.asyncio
 from redis.client import EMPTY_RESPONSE
-from redis.connection import parse_url
-from redis.exceptions import BusyLoadingError, ClusterDownError, MovedError, TryAgainError
+from redis.connection import parse_url as parse_options
+from redis.exceptions import (
+    AuthenticationError,
+    AuthorizationError,
+    BusyLoadingError,
+    ClusterDownError,
+    MovedError,
+    TryAgainError,
+)
 
 from .multiop import MultiOp, raise_first, split
 from .spec.commands import COMMANDS
 from .spec.limits import SESSION_MS
+from .text import Address, InputError, parse_address, parse_addresses, parse_url
 
 PAUSE_S = 0.02  # before a request is repeated
+CONNECTIONS = 100  # to one replica, unless `max_connections` is given
+WAIT_S_MAX = 1e9  # `patience` may be infinite, but not the timeout of a lock
 FRESH_S = SESSION_MS / 2000  # a session that was not used for longer may expire soon
 UNREACHED_S = 10.0  # after a failed attempt at the master, other replicas pass requests on to it for that long
 CODES: dict[type, str] = {MovedError: "MOVED", ClusterDownError: "CLUSTERDOWN", TryAgainError: "TRYAGAIN"}
@@ -47,6 +61,7 @@ NOT_DONE_NOW = {"NOSESSION", "request"}
 # be room later, and a repetition needs none in memory once an earlier attempt was executed.
 NO_ROOM = {"disk", "OOM", "command"}
 POOL_FULL = "Too many connections"  # an error of redis-py, without a class in some releases: nothing was sent
+CLIENTS_FULL = "max number of clients reached"  # the replica's answer to a new connection: nothing was read
 # These would change one connection, but the next request or attempt may use another one. With each: the alternative.
 OF_CONNECTION = {
     "select": "make a client with db=NUMBER",
@@ -78,6 +93,36 @@ class Session:
         self.number = 0  # of the last request
         self.pid = os.getpid()  # a process that is forked needs its own sessions
         self.used = time.monotonic()
+
+
+class Places:
+    """A semaphore for threads that no thread overtakes again and again, as the one that has just released it would."""
+
+    def __init__(self, count: int) -> None:
+        self._free = threading.Semaphore(count)
+        self._next = threading.Lock()  # of the thread that gets the next place
+
+    def acquire(self, seconds: float) -> bool:
+        """Take a place, and return whether there was one in time."""
+        seconds = min(max(0.0, seconds), WAIT_S_MAX)
+        deadline = time.monotonic() + seconds
+        if not self._next.acquire(timeout=seconds):
+            return self._free.acquire(blocking=False)
+        try:
+            return self._free.acquire(timeout=deadline - time.monotonic())
+        finally:
+            self._next.release()
+
+    def release(self) -> None:
+        """Give a place back."""
+        self._free.release()
+
+
+def replicas_of(addresses: tuple[str, ...]) -> list[Address]:
+    """Return the addresses in the arguments of a client; each argument may be a list. Raises ValueError."""
+    if not addresses:
+        raise InputError("a client needs the address of at least one replica, such as '127.0.0.1:7001'")
+    return [address for text in addresses for address in parse_addresses(text)]
 
 
 def code_of(error: redis.RedisError) -> str:
@@ -112,28 +157,35 @@ class Following:
 
         The URL may have the options that redis.Redis takes there. Raises ValueError.
         """
-        parts = urlsplit(url)
+        parts = parse_url(url)
         if parts.scheme != "redis":
             raise ValueError(f"{parts.scheme}: replicas have redis:// only")
-        user, at, hosts = parts.netloc.rpartition("@")
-        found = {**options, **parse_url(urlunsplit(parts._replace(netloc=f"{user}{at}{hosts.partition(',')[0]}")))}
+        named = {"username": parts.user, "password": parts.password, "db": parts.database}
+        found = {**options, **parse_options(f"redis://?{urlencode(parts.options)}")}
+        found |= {name: value for name, value in named.items() if value is not None}
         if "patience" in found:
             found["patience"] = float(found["patience"])
         found = {name: value for name, value in found.items() if name not in ("host", "port")}
         make: Any = cls
-        return make(*(host if ":" in host else f"{host or 'localhost'}:6379" for host in hosts.split(",")), **found)
+        return make(*map(str, parts.addresses), **found)
 
     def client(self) -> NoReturn:
         """Refuse redis-py's client with a single connection, which could not follow the master."""
         raise redis.RedisError("a client of a cell has no single connection: use redis.Redis for one replica")
 
-    def _follow(self, kind: type, addresses: tuple[str, ...], patience: float, options: dict[str, Any]) -> None:
-        self._kind, self._addresses, self._patience, self._options = kind, addresses, patience, options
-        self._address = addresses[0]  # of the master, as far as known
+    def _follow(self, kind: Any, replicas: list[Address], patience: float, options: dict[str, Any]) -> None:
+        self._kind, self._addresses, self._patience, self._options = kind, tuple(map(str, replicas)), patience, options
+        self._address = self._addresses[0]  # of the master, as far as known
+        self._places: dict[int, Any] = {}  # by process: a child has none of its parent's requests
         self._replicas: dict[tuple[str, bool], Any] = {}
         self._unreached: dict[str, float] = {}  # when an attempt at an address failed last
         self._sessions: deque[Session] = deque()  # those that no request uses
         self.response_callbacks["FPL.SESSION"] = self._parsed
+
+    def _places_here(self, kind: type) -> Any:
+        # Returns the semaphore for requests under way. One without a connection would only hold a session.
+        pid = os.getpid()
+        return self._places.get(pid) or self._places.setdefault(pid, kind(self._options["max_connections"]))
 
     def _parsed(self, reply: Any, inner: str | bytes = "", **options: Any) -> Any:
         # Returns the reply to a command within another one as redis-py does.
@@ -143,9 +195,9 @@ class Following:
     def _replica(self, address: str, forwards: bool = False) -> Any:
         # Returns the client of a replica. If it `forwards`, it passes requests on instead of naming the master.
         if (address, forwards) not in self._replicas:
-            host, _, port = address.rpartition(":")
+            host, port = parse_address(address)
             options = self._options | ({"redis_connect_func": None} if forwards else {})
-            replica = self._kind(host=host, port=int(port), **options)
+            replica = self._kind(host=host, port=port, **options)
             replica.response_callbacks = self.response_callbacks
             self._replicas[address, forwards] = replica
         return self._replicas[address, forwards]
@@ -156,9 +208,10 @@ class Following:
             at = self._addresses.index(address) + 1 if address in self._addresses else 0
             self._address = self._addresses[at % len(self._addresses)]
 
-    def _asked(self, args: tuple[Any, ...], options: dict[str, Any]) -> Generator[Attempt, Any, Any]:
+    def _asked(
+        self, args: tuple[Any, ...], options: dict[str, Any], deadline: float
+    ) -> Generator[Attempt, Any, Any]:
         """Return the reply to a command."""
-        deadline = time.monotonic() + self._patience
         words = split(args)
         name = name_of(words[0])
         full_name = " ".join(map(name_of, words[:2])) if name == "client" else name
@@ -201,10 +254,14 @@ class Following:
             address = self._address
             try:
                 return (yield Attempt(self._replica(address, forwards), args, options, pause_s))
+            except (AuthenticationError, AuthorizationError) as error:  # for redis-py these are errors of connections
+                if unknown is not None:
+                    raise unknown from error
+                raise
             except (redis.ConnectionError, redis.TimeoutError) as error:
                 last: redis.RedisError = error
                 if not isinstance(error, BusyLoadingError) and str(error) != POOL_FULL:
-                    unknown = error
+                    unknown = unknown if str(error) == CLIENTS_FULL else error
                     self._unreached[address] = time.monotonic()
             except redis.ResponseError as error:
                 last, code = error, code_of(error)
@@ -216,7 +273,7 @@ class Following:
                     raise
             pause_s = PAUSE_S
             if code_of(last) == "MOVED":
-                master = str(last).rpartition(" ")[2]
+                master = str(parse_address(str(last).rpartition(" ")[2]))  # MOVED has IPv6 without brackets
                 forwards = not forwards and self._is_unreached(master)
                 if forwards:
                     pause_s = 0.0
@@ -282,7 +339,8 @@ def settings(options: dict[str, Any], on_connect: Any) -> dict[str, Any]:
     """Return redis-py's options for the client of one replica, which repeats nothing and takes redirections."""
     timeout = options.get("socket_timeout", 2.0)  # also to connect: redis-py has a longer one for that
     times = {"socket_timeout": timeout, "socket_connect_timeout": timeout}
-    return {**times, **options, "retry": None, "redis_connect_func": on_connect}
+    connections = options.get("max_connections") or CONNECTIONS
+    return {**times, **options, "max_connections": connections, "retry": None, "redis_connect_func": on_connect}
 
 
 def ask_redirects(connection: Any) -> None:
@@ -300,13 +358,22 @@ class Client(Following, redis.Redis):
     """
 
     def __init__(self, *addresses: str, patience: float = 30.0, **options: Any) -> None:
-        host, _, port = addresses[0].rpartition(":")
-        redis.Redis.__init__(self, host=host, port=int(port), **options)
-        self._follow(redis.Redis, addresses, patience, settings(options, ask_redirects))
+        replicas = replicas_of(addresses)
+        redis.Redis.__init__(self, host=replicas[0].host, port=replicas[0].port, **options)
+        self._follow(redis.Redis, replicas, patience, settings(options, ask_redirects))
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute a command, and return its parsed reply."""
-        with closing(self._asked(args, options)) as steps:  # an interrupted write gives its session back at once
+        deadline, places = time.monotonic() + self._patience, self._places_here(Places)
+        if not places.acquire(self._patience):
+            raise redis.ConnectionError(POOL_FULL)
+        try:
+            return self._attempt(self._asked(args, options, deadline))
+        finally:
+            places.release()
+
+    def _attempt(self, steps: Generator[Attempt, Any, Any]) -> Any:
+        with closing(steps):  # an interrupted write gives its session back at once
             attempt = next(steps)
             while True:
                 if attempt.pause_s:
@@ -367,17 +434,65 @@ async def ask_redirects_async(connection: Any) -> None:
     await connection.read_response()
 
 
+class NamedConnection(redis.asyncio.Connection):
+    """A connection whose timeout is for each address of its host, and not for the look-up, as in `redis.Redis`.
+
+    With one dead name server each look-up takes longer than the timeout, and succeeds.
+    """
+
+    async def _connect(self) -> None:
+        name = self.host
+        *others, last = await hosts_of(name)
+        try:
+            for host in others:
+                self.host = host
+                with suppress(OSError):
+                    return await super()._connect()
+            self.host = last
+            await super()._connect()
+        finally:
+            self.host = name
+
+
+async def hosts_of(name: str) -> list[str]:
+    """Return the IP addresses of a host. Raises OSError."""
+    with suppress(ValueError):
+        return [str(ip_address(name))]
+    found = await asyncio.get_running_loop().getaddrinfo(name, None, type=socket.SOCK_STREAM)
+    return [socket.getnameinfo(address, socket.NI_NUMERICHOST)[0] for *_, address in found]  # with the zone of IPv6
+
+
+def replica_async(**options: Any) -> redis.asyncio.Redis:
+    """Return redis-py's client of one replica."""
+    replica = redis.asyncio.Redis(**options)
+    if replica.connection_pool.connection_class is redis.asyncio.Connection:
+        replica.connection_pool.connection_class = NamedConnection
+    return replica
+
+
 class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redis-py contradicts itself
     """The same as `Client` for asyncio."""
 
     def __init__(self, *addresses: str, patience: float = 30.0, **options: Any) -> None:
-        host, _, port = addresses[0].rpartition(":")
-        redis.asyncio.Redis.__init__(self, host=host, port=int(port), **options)
-        self._follow(redis.asyncio.Redis, addresses, patience, settings(options, ask_redirects_async))
+        replicas = replicas_of(addresses)
+        redis.asyncio.Redis.__init__(self, host=replicas[0].host, port=replicas[0].port, **options)
+        self._follow(replica_async, replicas, patience, settings(options, ask_redirects_async))
 
     async def execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute a command, and return its parsed reply."""
-        with closing(self._asked(args, options)) as steps:  # a cancelled write gives its session back at once
+        deadline, places = time.monotonic() + self._patience, self._places_here(asyncio.Semaphore)
+        try:
+            async with asyncio.timeout(self._patience if places.locked() else None):
+                await places.acquire()
+        except TimeoutError:
+            raise redis.ConnectionError(POOL_FULL) from None
+        try:
+            return await self._attempt(self._asked(args, options, deadline))
+        finally:
+            places.release()
+
+    async def _attempt(self, steps: Generator[Attempt, Any, Any]) -> Any:
+        with closing(steps):  # a cancelled write gives its session back at once
             attempt = next(steps)
             while True:
                 if attempt.pause_s:

@@ -1,6 +1,8 @@
 """Which requests `fastpaxos_live.client` sends, and where. The replicas are played by the tests."""
 
 import asyncio
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 from typing import Any
 
@@ -47,6 +49,8 @@ FULL = redis.ResponseError("disk full, nothing was done")
 MEMORY = redis.ResponseError("command not allowed when used memory > 'maxmemory'.")  # some releases have a class
 GONE = redis.ResponseError("NOSESSION nothing was done: this session has expired")
 LARGE = redis.ResponseError("request too large: at most 9 bytes an argument and 9 in all")
+DENIED = redis.AuthenticationError("invalid username-password pair")
+NO_PLACE = redis.ConnectionError("max number of clients reached")
 WRITES: dict[str, tuple[list[Any], str, Any]] = {  # the replies, the ports, and the result
     "a master": ([7], "1", 7),
     "a slow master": ([SLOW, 7], "1 2", 7),
@@ -57,6 +61,9 @@ WRITES: dict[str, tuple[list[Any], str, Any]] = {  # the replies, the ports, and
     "no session, perhaps after the write": ([SLOW, GONE], "1 2", SLOW),
     "a lower limit, perhaps after the write": ([SLOW, LARGE], "1 2", SLOW),
     "no free connection": ([CROWDED, FULL], "1 1", FULL),
+    "no place at a replica": ([NO_PLACE, FULL], "1 2", FULL),
+    "a wrong user": ([DENIED], "1", DENIED),
+    "a wrong user, perhaps after the write": ([SLOW, DENIED], "1 2", SLOW),
     "another master": ([MOVED, 7], "1 9", 7),
     "a master that only replicas reach": ([MOVED, REFUSED, MOVED, 7], "1 9 1 1+", 7),
     "a master that comes back": ([MOVED, REFUSED, MOVED, MOVED, 7], "1 9 1 1+ 9", 7),
@@ -100,6 +107,58 @@ def test_a_client_of_a_url(kind: Any) -> None:
     for url in ("unix:///run/socket", "rediss://h:7"):
         with pytest.raises(ValueError, match="redis:// only"):
             kind.from_url(url)
+
+
+@pytest.mark.parametrize("kind", [Client, AsyncClient])
+def test_addresses_as_people_write_them(kind: Any) -> None:
+    for client in (kind("[::1]:7, redis://h:8"), kind("::1:7", "h:8"), kind.from_url("redis://[::1]:7,h:8")):
+        assert client._addresses == ("[::1]:7", "h:8")
+        assert client._replica("[::1]:7").connection_pool.connection_kwargs["host"] == "::1"
+    options = kind.from_url("redis://me:a?b@h:7?max_connections=3")._options
+    assert (options["username"], options["password"], options["max_connections"]) == ("me", "a?b", 3)
+    for wrong in ((), ("h",), ("redis://me:hunter2@h:7",)):
+        with pytest.raises(ValueError, match="address") as caught:
+            kind(*wrong)
+        assert "hunter2" not in str(caught.value)
+
+
+def test_a_master_on_ipv6_is_followed() -> None:
+    client = Replicas(MovedError("1 ::1:9"), b"v").client(Client)
+    assert (client.get("k"), client._address) == (b"v", "[::1]:9")
+
+
+def test_a_thread_waits_for_its_turn_no_longer_than_its_patience() -> None:
+    sent, answered = threading.Event(), threading.Event()
+
+    def execute_command(*_: Any, **__: Any) -> bool:
+        sent.set()
+        return answered.wait(60)
+
+    client = Client("h:1", max_connections=1, patience=0.01)
+    client._kind = lambda **_: SimpleNamespace(execute_command=execute_command)
+    with ThreadPoolExecutor() as pool:
+        first = pool.submit(client.ping)
+        assert sent.wait(60)
+        with pytest.raises(redis.ConnectionError, match="Too many connections"):
+            client.ping()
+        answered.set()
+        assert first.result() and client.ping()
+
+
+def test_a_task_waits_for_its_turn_no_longer_than_its_patience() -> None:
+    async def main() -> None:
+        answered = asyncio.Event()
+        client = AsyncClient("h:1", max_connections=1, patience=0.01)
+        client._kind = lambda **_: SimpleNamespace(execute_command=lambda *_, **__: answered.wait())
+        first = asyncio.ensure_future(client.ping())
+        with pytest.raises(redis.ConnectionError, match="Too many connections"):
+            await asyncio.ensure_future(client.ping())
+        first.cancel()  # this frees its place as well
+        await asyncio.wait([first])
+        answered.set()
+        assert await client.ping()
+
+    asyncio.run(main())
 
 
 def test_a_pipeline_begins_anew() -> None:
