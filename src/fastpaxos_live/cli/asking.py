@@ -1,21 +1,28 @@
 """Queries the replicas of a cell, and combines their answers."""
 
+import json
 import re
 from collections.abc import Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import closing
+from http.client import HTTPConnection, HTTPException
 from typing import Any, NamedTuple
 
 import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from ..server.config import Address, parse_address
+from ..spec.limits import REPLICAS_MAX
+from ..text import Address, parse_address, parse_addresses
+from .failure import CommandFailed
 
 TIMEOUT_S = 2.0
 LAG_INSTANCES = 1000  # a replica that lags the master by more than this is a problem
 
 NAMES = {"cell", "replica", "heard", "cell_id"}  # fields of INFO that stay text, even if they look like numbers
 NUMBER = re.compile("-?[0-9]+")
+ADMIN_URL = re.compile(r"\s*http://([^/]*)(?:/status|/)?\s*", re.IGNORECASE)
+CLIENTS_FULL = "max number of clients reached"
 
 Info = dict[str, Any]
 
@@ -35,17 +42,56 @@ class Asker:
     def __init__(self, timeout_s: float = TIMEOUT_S) -> None:
         self._timeout_s = timeout_s
         self._connections: dict[Address, redis.Redis] = {}
-        self._pool = ThreadPoolExecutor(thread_name_prefix="ask")
+        self._pool = ThreadPoolExecutor(REPLICAS_MAX + 1, thread_name_prefix="ask")  # and one for `begin`
+        self._troubles: dict[Address, str] = {}  # why the last query there failed
 
     def ask(self, address: Address) -> Info | None:
         """Return INFO of the replica at that address; None if it does not answer."""
         connection = self.connection(address)
         try:
             info = connection.info()
-        except Exception:  # redis-py fails in many ways on the replies of other services
+        except Exception as error:  # redis-py fails in many ways on the replies of other services
             connection.close()
+            self._troubles[address] = trouble_text(error)
             return None
-        return info if "replica_role" in info else None
+        if "replica_role" not in info:
+            self._troubles[address] = "it is another server"
+            return None
+        return info
+
+    def ask_any(self, addresses: str) -> Info:
+        """Return INFO of the first replica that answers at these client addresses, or at this URL of admin HTTP.
+
+        Raises CommandFailed, InputError.
+        """
+        if url := ADMIN_URL.fullmatch(addresses):
+            info = self._ask_admin(parse_address(url[1]))
+            if "members" not in info:
+                raise CommandFailed(f"the replica at {url[1]} is too old to list its members: ask at a client address")
+            return info
+        places = parse_addresses(addresses)
+        if found := next(filter(None, map(self.ask, places)), None):
+            return found
+        troubles = dict.fromkeys(self._troubles[place] for place in places)
+        hint = "; its admin address, as http://HOST:PORT, works without a place" if CLIENTS_FULL in troubles else ""
+        raise CommandFailed(f"no replica answers at {','.join(map(str, places))}: {', '.join(troubles)}{hint}")
+
+    def ask_member(self, member: Member) -> Info | None:
+        """Do the same as `ask`. If the replica takes no more clients, return the fields that its admin HTTP has."""
+        info = self.ask(member.client)
+        if info is None and self._troubles[member.client] == CLIENTS_FULL:
+            try:
+                return {**self._ask_admin(parse_address(member.admin)), "clients_full": 1}
+            except CommandFailed:
+                return None
+        return info
+
+    def _ask_admin(self, admin: Address) -> Info:
+        status = fetch(admin, "/status", self._timeout_s)
+        try:
+            return info_of(status)
+        except (KeyError, TypeError):
+            raise CommandFailed(f"no status at http://{admin}/status: it is another server") from None
 
     def connection(self, address: Address) -> redis.Redis:
         """Return the client for that address; it never repeats a request."""
@@ -63,8 +109,8 @@ class Asker:
         return connection
 
     def ask_all(self, members: Sequence[Member]) -> list[Info | None]:
-        """Query several replicas in parallel, as `ask` does."""
-        return list(self._pool.map(self.ask, [member.client for member in members]))
+        """Query several replicas in parallel, as `ask_member` does."""
+        return list(self._pool.map(self.ask_member, members))
 
     def ask_master(self, info: Info) -> Info | None:
         """Return INFO of the master of the cell that a replica with this INFO is in; None if no master answers.
@@ -83,6 +129,62 @@ class Asker:
         self._pool.shutdown()
         for connection in self._connections.values():
             connection.close()
+
+
+def trouble_text(error: BaseException) -> str:
+    """Return in a few words why a query failed."""
+    if CLIENTS_FULL in str(error):
+        return CLIENTS_FULL
+    if isinstance(error, TimeoutError | redis.TimeoutError):
+        return "no answer in time"
+    for cause in (error, error.__context__):
+        if isinstance(cause, OSError) and cause.strerror:
+            return cause.strerror
+    return "it closed the connection" if isinstance(error, redis.ConnectionError) else "it is another server"
+
+
+def fetch(admin: Address, path: str, timeout_s: float = TIMEOUT_S) -> dict[str, Any]:
+    """Return the JSON at a path of admin HTTP. Raises CommandFailed.
+
+    It connects directly, like all else here: urllib would send the request to the host in `http_proxy`.
+    """
+    try:
+        with closing(HTTPConnection(admin.host, admin.port, timeout=timeout_s)) as connection:
+            connection.request("GET", path)
+            response = connection.getresponse()
+            if response.status != 200:
+                trouble = f"{response.status} {response.reason}"
+            elif isinstance(found := json.load(response), dict) and "replica" in found:
+                return found
+            else:
+                trouble = "it is another server"
+    except (OSError, HTTPException, ValueError) as error:
+        trouble = trouble_text(error)
+    raise CommandFailed(f"no {path[1:]} at http://{admin}{path}: {trouble}")
+
+
+def info_of(status: dict[str, Any]) -> Info:
+    """Return the fields of INFO that `report` and `ask_master` need, from /status. Earlier versions lack some."""
+    same = (
+        "cell", "replica", "serving", "voting", "epoch", "sequence_number", "instance_committed", "instance_applied",
+        "failures_tolerated",
+    )  # fmt: skip
+    info = {name: status[name] for name in same} | {
+        "replica_role": status["role"],
+        "heard": ",".join(status["heard"]),
+        "lease_held": status["lease_us_left"] > 0,
+        "lease_ms_left": status["lease_us_left"] // 1000,
+        "operations_applied": status["operations"],
+        "reads_answered": status["reads"],
+        "incarnation": status.get("incarnation", 1),
+        "cell_id": status.get("cell_id"),
+        "process_id": status.get("process_id"),
+        "uptime_in_seconds": status.get("uptime_in_seconds"),
+    }
+    if members := status.get("members"):
+        info["members"] = len(members)
+        info |= {f"member{number}": member for number, member in enumerate(members, 1)}
+    return info
 
 
 def parse_info(text: bytes, **_: Any) -> Info:
@@ -159,13 +261,15 @@ def find_master(infos: Sequence[Info]) -> Info | None:
 
 def replica_problems(member: Member, info: Info, master: Info | None) -> list[str]:
     problems = []
-    if not info["incarnation"]:
+    if info.get("clients_full"):
+        problems.append(f"{member.name} takes no more clients: it has `clients_max` of them")
+    if not info.get("incarnation", 1):  # replicas of the first release always count
         problems.append(
             f"{member.name} has a new disk, and does not count until it has learned everything{progress(info, master)}")
     elif not info["voting"]:
         problems.append(f"{member.name} does not vote (yet)")
     if master:
-        if str(master["cell_id"]) != str(info["cell_id"]):
+        if len({master["cell_id"], info["cell_id"]} - {None}) > 1:
             problems.append(f"{member.name} has another cell id than {master['replica']}")
         lag = master["instance_committed"] - info["instance_applied"]
         if lag > LAG_INSTANCES:
@@ -178,7 +282,7 @@ def replica_problems(member: Member, info: Info, master: Info | None) -> list[st
 def progress(info: Info, master: Info | None) -> str:
     """Return how far a replica is that learns everything anew, and how long the rest may take."""
     there = info["instance_applied"]
-    if master is None or not 0 < there < master["instance_committed"]:
+    if master is None or not 0 < there < master["instance_committed"] or info["uptime_in_seconds"] is None:
         return ""
     left = master["instance_committed"] - there
     return f": {100 * there // (there + left)} %, {info['uptime_in_seconds'] * left // there + 1} s left"

@@ -25,6 +25,11 @@ def message_of(line: str) -> str:
     return logged["message"] if logged else line.removeprefix("fastpaxos-live: ")
 
 
+def signal_name(number: int) -> str:
+    """Return the name of a signal; most real-time signals only have a number."""
+    return signal.Signals(number).name if number in set(signal.Signals) else f"signal {number}"
+
+
 class Child:
     """One `fastpaxos-live serve`, whose output goes to a file in the cell's directory."""
 
@@ -91,7 +96,7 @@ class Child:
         self._close_pipe()
         self._process = None
         if code < 0:
-            how = f"was ended by {signal.Signals(-code).name}"
+            how = f"was ended by {signal_name(-code)}"
         else:
             how = f"ended with code {code}: {self.last_line()}"
         self.trouble = f"{self.name} {how}"

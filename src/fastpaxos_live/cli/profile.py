@@ -6,23 +6,21 @@ import subprocess
 import tempfile
 import time
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Annotated, Any
-from urllib.error import URLError
-from urllib.request import urlopen
 
 import typer
-from rich.console import Console
 from rich.table import Table
 
 from ..server.admin.profile import difference
-from ..server.config import Address, parse_address
-from .asking import Asker, members_of, report
+from ..text import Address, escape, parse_address
+from .asking import Asker, fetch, members_of, report
 from .failure import CommandFailed
+from .flame import check_process, find_py_spy, record
 from .status import DEFAULT
+from .table import output
 
-TIMEOUT_S = 2.0
 MEASURES = {  # histograms of the edge, with labels for people
     "durable_us": "disk wait, us: a group handed to the writer -> durable",
     "chosen_us": "acknowledge wait, us: a batch sealed -> a majority has it",
@@ -50,10 +48,13 @@ def profile(
     """Show where the replicas spend their time, by stages of their loops."""
     if out is not None and out.suffix != ".png":
         raise typer.BadParameter("--out takes a .png file")
-    if flame is not None and not shutil.which("py-spy"):
-        raise CommandFailed("--flame needs py-spy (pip install 'fastpaxos-live[bench]')")
+    for file in filter(None, (out, flame)):
+        if not file.parent.is_dir():
+            raise CommandFailed(f"can't write {file}: there is no directory {file.parent}")
+    if flame is not None:
+        find_py_spy()
     if not start:
-        result = measure([parse_address(text) for text in address.split(",")], seconds, flame)
+        result = measure(address, seconds, flame)
     else:
         with _loaded_cell(clients, depth, command) as addresses:
             result = measure(addresses, seconds, flame)
@@ -62,14 +63,12 @@ def profile(
     if as_json:
         print(json.dumps(result, indent=2))
         return
-    console = Console()
-    if not console.is_terminal:
-        console.width = 120
+    console = output()
     for replica in result["replicas"]:
-        console.print(heading(replica, result["master"]), highlight=False)
+        console.print(heading(replica, result["master"]))
         console.print(table(replica))
         if replica["writer"]["groups"]:
-            console.print(groups(replica["writer"]), highlight=False)
+            console.print(groups(replica["writer"]))
         batches = distributions(replica)
         if batches.row_count:
             console.print(batches)
@@ -98,18 +97,21 @@ def _loaded_cell(clients: int, depth: int, command: str) -> Iterator[list[Addres
             process.wait()
 
 
-def measure(addresses: list[Address], seconds: float, flame: Path | None) -> dict[str, Any]:
+def measure(addresses: str | list[Address], seconds: float, flame: Path | None) -> dict[str, Any]:
     """Compare two readings of all replicas that answer, the master first. Raises CommandFailed."""
-    asker = Asker()
-    try:
-        info = next((info for info in map(asker.ask, addresses) if info), None)
-        if info is None:
-            raise CommandFailed(f"no replica answers at {','.join(map(str, addresses))}")
+    with closing(Asker()) as asker:
+        info = asker.ask_any(addresses if isinstance(addresses, str) else ",".join(map(str, addresses)))
         members = members_of(info)
         cell = str(info["cell"])
         before = report(cell, members, asker.ask_all(members))
         rows = [row for row in before["replicas"] if row["role"] != "down"]
+        if not rows:
+            raise CommandFailed(f"no replica answers at the cell's own addresses: {before['problems'][0]}")
         rows.sort(key=lambda row: row["role"] != "master")
+        if flame is not None:
+            if before["master"] is None or rows[0]["pid"] is None:
+                raise CommandFailed(f"--flame needs the master's process: {', '.join(before['problems'])}")
+            check_process(rows[0]["pid"], parse_address(rows[0]["admin"]))
         first = [read(row["admin"]) for row in rows]
         if flame is None:
             time.sleep(seconds)
@@ -117,41 +119,28 @@ def measure(addresses: list[Address], seconds: float, flame: Path | None) -> dic
             record(rows[0]["pid"], seconds, flame)
         second = [read(row["admin"]) for row in rows]
         after = report(cell, members, asker.ask_all(members))
-    finally:
-        asker.close()
     if before["master"] != after["master"]:
         raise CommandFailed(f"the master changed meanwhile: {before['master']}, then {after['master']}")
+    for old, new in zip(first, second, strict=True):
+        if new["rounds"] < old["rounds"] or new["time_ns"] <= old["time_ns"]:
+            raise CommandFailed(f"{new['replica']} was restarted meanwhile")
     replicas = [difference(*pair) for pair in zip(first, second, strict=True)]
     return {"cell": cell, "master": before["master"], "replicas": replicas}
 
 
 def read(admin: str) -> dict[str, Any]:
     """Fetch /profile from an admin address. Raises CommandFailed."""
-    try:
-        with urlopen(f"http://{admin}/profile", timeout=TIMEOUT_S) as response:
-            counters: dict[str, Any] = json.load(response)
-    except (URLError, OSError, ValueError) as error:
-        raise CommandFailed(f"no profile at http://{admin}/profile: {error}") from None
+    counters = fetch(parse_address(admin), "/profile")
     if "stages_ns" not in counters:
         raise CommandFailed(f"{counters['replica']} runs on the core python, which counts nothing")
     return counters
-
-
-def record(pid: int, seconds: float, file: Path) -> None:
-    """Record a flame graph of this process, its C functions included. Raises CommandFailed."""
-    command = ["py-spy", "record", "--native", "--format", "flamegraph", "--output", str(file)]
-    done = subprocess.run(
-        [*command, "--duration", str(max(1, round(seconds))), "--pid", str(pid)], capture_output=True, text=True
-    )
-    if done.returncode:
-        raise CommandFailed(f"py-spy failed: {done.stderr.strip()}")
 
 
 def heading(replica: dict[str, Any], master: str | None) -> str:
     role = "master" if replica["replica"] == master else "replica"
     rounds, operations = (replica[name] / replica["seconds"] for name in ("rounds", "operations"))
     return (
-        f"\n{replica['replica']} ({role}): busy {replica['busy_share']:.1%}, {rounds:,.0f} rounds/s, "
+        f"\n{escape(replica['replica'])} ({role}): busy {replica['busy_share']:.1%}, {rounds:,.0f} rounds/s, "
         f"{operations:,.0f} op/s"
     )
 

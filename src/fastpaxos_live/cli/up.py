@@ -9,10 +9,10 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from rich.console import Console
 from rich.live import Live
 
 from ..server.config import CellConfig, parse_fsync
+from ..text import escape
 from .asking import Asker, Member, report
 from .child import Child
 from .choices import Core
@@ -20,7 +20,7 @@ from .failure import CommandFailed
 from .local import lock_directory, open_cell
 from .serve import choose_core
 from .signals import Signals
-from .table import cell_table
+from .table import cell_table, output
 
 POLL_S = 0.1  # until the cell is ready
 PATIENCE_S = 5.0  # after that time problems are printed; with a master, silent replicas are waited for that long
@@ -79,7 +79,7 @@ class Supervisor:
         self.cell = cell
         self.restart = restart
         self.signals = signals
-        self.console = Console()
+        self.console = output()
         self.live = live
         self.asker = Asker(ASK_TIMEOUT_S)
         self.members = [
@@ -169,7 +169,7 @@ class Supervisor:
                 child.restart()
 
     def say(self, line: str) -> None:
-        print(line, flush=True)
+        print(escape(line), flush=True)
 
     def say_changes(self, result: dict[str, Any]) -> None:
         """Print a line for each change: a new master, and problems that came or went."""
