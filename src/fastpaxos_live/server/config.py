@@ -32,7 +32,7 @@ from ..spec.limits import (
 )
 from ..spec.operations import LAST
 from ..text import Address, InputError, did_you_mean, parse_address, parse_duration, read_text
-from .memory import SHARE, memory_bytes
+from .memory import SHARE, data_limit, memory_bytes
 from .tables import check_keys, convert, explain, read_toml
 
 FILE_BYTES_MAX = 1 << 20  # of a configuration
@@ -419,7 +419,7 @@ def data_bytes(cell: CellConfig, name: str, memory: int) -> int:
         other.name for other in cell.replicas
         if other.peer.host == host or is_loopback(other.peer.host) and is_loopback(host)
     ]  # fmt: skip
-    return memory * (SHARE - 1) // SHARE // len(there)
+    return data_limit(memory // len(there))
 
 
 def replica_config(

@@ -44,10 +44,12 @@ from .noting import Noting, notes_of
 from .read_pace import ReadPace
 from .rebuild import Rebuild, tell_if_lost
 from .row_log import RowLog
+from .signals import survive_signals
 from .slow_disk import SlowDisk
 from .snapshot_files import SnapshotFiles
 from .snapshots import Snapshots
 from .sockets import Listener, address_text, raise_file_limit
+from .stderr import drain_stderr, queue_stderr
 from .transfers import Transfers
 from .turns import Turns
 
@@ -103,6 +105,8 @@ def run(config: CellConfig, name: str, *, new: bool, core: str, log_level: str =
 
     `new` formats the data directory first.
     """
+    survive_signals()
+    queue_stderr(name)
     configure_logging(log_level)
     give_back()
     structlog.contextvars.bind_contextvars(replica=name)
@@ -118,10 +122,7 @@ def run(config: CellConfig, name: str, *, new: bool, core: str, log_level: str =
 
 
 def configure_logging(level: str = "info") -> None:
-    """Log events of at least this level to stderr, one line each.
-
-    A line that stderr does not take, as on a full disk, is dropped.
-    """
+    """Log events of at least this level to stderr, one line each."""
     logging.raiseExceptions = False
     logging.basicConfig(stream=sys.stderr, level=level.upper(), format="%(message)s")
     structlog.configure(
@@ -165,7 +166,7 @@ async def serve(
     except BaseException:
         data_dir.close()
         raise
-    sys.stderr.flush()
+    drain_stderr()
     # At once: a normal exit would wait for a thread that hangs on a broken disk, as in the sync of a snapshot.
     os._exit(code)
 

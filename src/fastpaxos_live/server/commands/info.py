@@ -18,6 +18,7 @@ from ..._api import Counts as CoreCounts
 from ...spec.commands import COMMANDS
 from ..config import CellConfig, ReplicaConfig
 from ..saving import Saving
+from ..stderr import lines_dropped
 from .topology import shard_id
 
 VERSION_OF_REDIS = "7.2.5"  # the version whose commands and texts this program follows
@@ -136,6 +137,7 @@ def server_section(view: View) -> Fields:
         "uptime_in_seconds": up_s,
         "uptime_in_days": up_s // 86400,
         "config_file": view.cell.path,
+        "log_lines_dropped": lines_dropped(),
     }
 
 
