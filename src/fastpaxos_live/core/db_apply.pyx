@@ -28,6 +28,7 @@ cdef void db_run(Databases *all, const char *op, uint64_t time_ms, int resp, Buf
         all.used |= <uint32_t>1 << db_op_database(op)
         all.shared.stamp += 1
         db_step(call.store)
+        db_note_work(all, op)
     if db_runs[opcode] == NULL:
         reply_text(out, REPLY_ERR_OPERATION)
     else:
@@ -44,6 +45,10 @@ cdef inline void db_note_failure(DbCall *call, uint32_t number, size_t before) n
     buf_add(&call.all.shared.failures, &failure, sizeof(failure))
 
 
+cdef inline bint db_is_write(const DbCall *call) noexcept nogil:
+    return not READS[db_op_code(call.items - OP_BYTES)]
+
+
 cdef void db_run_part(DbCall *call, const char *part, uint32_t number, size_t first) noexcept nogil:
     # Run an operation of a MultiOp, with its index. `first`: where the reply to the first one is. Reads run only where
     # a client waits for them.
@@ -53,6 +58,8 @@ cdef void db_run_part(DbCall *call, const char *part, uint32_t number, size_t fi
     if ON_ALL_KEYS[db_op_code(part)] and buf_size(call.out) - first > HANDLED_BYTES_MAX:   # there are very long keys
         reply_text(call.out, REPLY_ERR_REPLY)
     else:
+        if READS[db_op_code(part)] and db_is_write(call):
+            db_note_work(call.all, part)
         db_run(call.all, part, <uint64_t>call.time_ms, call.resp, call.out)
     if call.out != NULL and call.out.data[call.out.start + before] == c'-':
         db_note_failure(call, number, before)
@@ -74,6 +81,7 @@ cdef void db_run_multiop(DbCall *call) noexcept nogil:
     cdef size_t before = buf_size(call.out) if call.out != NULL else 0, first
     cdef uint32_t tests = db_op_counted(call.arg, 0), count = db_op_counted(call.arg, 1), i, _
     cdef bint plain = call.flags & MULTIOP_PLAIN, passed = True, passes
+    cdef const char *test
     cdef DbPrefetch ahead
     cdef Parts parts
     buf_trim(&call.all.shared.failures, IDLE_BYTES)
@@ -84,7 +92,10 @@ cdef void db_run_multiop(DbCall *call) noexcept nogil:
         reply_number(call.out, c'*', 2)
         reply_number(call.out, c'*', tests)
     for _ in range(tests):
-        passes = db_passes(call.all, db_next_part(&parts))
+        test = db_next_part(&parts)
+        if db_is_write(call):
+            db_note_work(call.all, test)
+        passes = db_passes(call.all, test)
         passed = passed and passes
         if not plain:
             reply_integer(call.out, passes)

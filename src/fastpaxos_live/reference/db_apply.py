@@ -13,6 +13,7 @@ from .db_databases import Databases
 from .db_ops import is_read, op_code, op_counts, op_database, op_decode, op_parts, op_places, op_size
 from .db_reply import handled_bytes
 from .db_scan import scan_is_due
+from .db_work import note_work
 from .reply import ERR_HANDLED, ERR_OPERATION, ERR_REPLY, array, integer, null_array
 
 
@@ -28,6 +29,7 @@ def run(
     `resp` is the RESP version of the reply, 2 or 3. Without `out` there is no reply. Before a write, the caller must
     expire keys up to `time_ms`. For a read, `time_ms` only decides how much time is left.
     """
+    all.applies = not is_read(op_code(data, at))
     reply = _reply(all, data, at, time_ms, resp, out is not None)
     if out is not None:
         out += reply
@@ -39,6 +41,8 @@ def _reply(all: Databases, data: bytes | memoryview, at: int, time_ms: int, resp
     if not is_read(opcode):
         all.shared.stamp += all.shared.stamp > 0
         call.store.step()
+    if all.applies:
+        note_work(all, bytes(data[at : at + op_size(data, at)]))
     return _RUN.get(opcode, _unknown)(call)
 
 

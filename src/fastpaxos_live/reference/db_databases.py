@@ -4,10 +4,13 @@ Clients know them by number, and SWAPDB changes which store a number means. A da
 nothing.
 """
 
+from collections import deque
+
 from xxhash import xxh64_intdigest
 
 from ..spec.formats import SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_GIVEN_UP, STATE_BYTES
 from ..spec.limits import (
+    CHANGED_KEYS,
     DATABASES_MAX,
     REMOVED_BYTES,
     REMOVED_KEYS,
@@ -34,6 +37,9 @@ class Databases:
         `seed` is a u64, the same on all replicas and secret. Equal seeds and entries give equal sums.
         """
         self.shared = Shared()
+        self.handled = 0  # bytes of stored values that applied writes have read or made (`db_work`)
+        self.changed: deque[int] = deque(maxlen=CHANGED_KEYS)  # hashes of keys whose long values changed in place
+        self.applies = False  # the present operation is a write, or a part of one
         self._seed = seed
         self._stores: dict[int, Store] = {}
 
