@@ -1,20 +1,20 @@
 """A snapshot on its way from one replica to another that needs values which only snapshots have by now (PML 5.5).
 
-The receiver asks for one part after the other, so it sets the pace, and may go on after a broken connection or a
+The receiver asks for each part (`Window`), so it sets the pace, and may go on after a broken connection or a
 restart. It goes on with any replica that has the same snapshot, which the first part shows. But replicas take theirs at
 different instances: so if the first one has it no more, or is silent for long, the receiver mostly has to begin again
 with another snapshot. Before that it asks each other replica, also those that were away when the log asked.
 """
 
+from collections import deque
 from collections.abc import Collection
 from contextlib import suppress
 from errno import ENOSPC
 from typing import NamedTuple
 
-from ..spec.limits import SNAPSHOT_PART_BYTES
+from ..spec.limits import BATCH_BYTES, SNAPSHOT_PART_BYTES
 from .files import ARRIVING, PASSES, Directory, File
 from .snapshots import (
-    SYNC_BYTES,
     BadSnapshot,
     Handle,
     arriving_instance,
@@ -25,6 +25,8 @@ from .snapshots import (
 )
 
 TRIES = 5  # requests to one replica without an answer
+PARTS_MAX = 96  # under way; with replies to clients they fit into the source's channel
+SYNC_BYTES = BATCH_BYTES  # between two syncs: with fewer, the others' logs could grow many times as fast
 
 
 class Part(NamedTuple):
@@ -204,3 +206,41 @@ class Receiver:
                 self._directory.unlink(snapshot_name(self.instance) + ARRIVING)
         self.instance = self.offset = self.size = self._unsynced = 0
         self._lacking, self._givers, self._agreed = set(), set(), True
+
+
+class Window:
+    """The requests of one `Receiver` that wait for their answers.
+
+    With one part for each round trip, a distant replica would need minutes for a gigabyte, and the log would run away
+    from it. Too many would queue in front of the replies to its clients, or in its memory. So the window doubles with
+    each round trip until parts take twice as long as the quickest one did, and then shrinks, much as in TCP Vegas.
+    """
+
+    def __init__(self, part_bytes: int = SNAPSHOT_PART_BYTES) -> None:
+        self._part_bytes = part_bytes
+        self._asked: deque[tuple[int, float]] = deque()  # offset and time of each request
+        self._of = 0, 0  # the source, and the instance of its snapshot
+        self._parts = 1.0  # that may be under way
+        self._least_s = 0.0  # the quickest answer since only one was under way
+
+    def begin(self, source: int, wanted: Part, now_s: float) -> list[Part]:
+        """Give up all requests, and return the only one to send: that for the part which `Receiver.ask` returned."""
+        self._asked = deque([(wanted.offset, now_s)])
+        self._of, self._parts = (source, wanted.instance), 1.0
+        return [wanted]
+
+    def go_on(self, source: int, wanted: Part, size: int, now_s: float) -> list[Part]:
+        """Return the requests to send after a part has come; `wanted` is the next one, of `size` bytes in all."""
+        if self._of != (source, wanted.instance) or not self._asked:
+            return self.begin(source, wanted, now_s)
+        offset, asked_s = self._asked.popleft()
+        if offset + self._part_bytes != wanted.offset:
+            return self.begin(source, wanted, now_s)
+        if self._parts < 2 or now_s - asked_s < self._least_s:  # a single part waits for no other one
+            self._least_s = now_s - asked_s
+        is_quick = now_s - asked_s <= 2 * self._least_s
+        self._parts = min(self._parts + 1, PARTS_MAX) if is_quick else max(self._parts - 0.5, 1)
+        first = wanted.offset + len(self._asked) * self._part_bytes
+        offsets = range(first, min(size, wanted.offset + int(self._parts) * self._part_bytes), self._part_bytes)
+        self._asked += [(offset, now_s) for offset in offsets]
+        return [wanted._replace(offset=offset) for offset in offsets]

@@ -22,12 +22,20 @@ class Pins:
     def __init__(self) -> None:
         self._pins: dict[int, _Pin] = {}
 
+    def __bool__(self) -> bool:
+        return bool(self._pins)
+
     def renew(self, now_s: float, position: int, instance: int, size: int) -> None:
         """Note a request for a part of the snapshot with this instance, which has `size` bytes."""
         self._expire(now_s)
         first = self._pins.get(instance)
         limit = position + GROWN_BYTES + GROWN * size if first is None else first.until_position
         self._pins[instance] = _Pin(now_s + PIN_S, limit)
+
+    def extend(self, now_s: float) -> None:
+        """Note that a replica catches up from the log: after its snapshot, that may take longer than a pin lasts."""
+        self._expire(now_s)
+        self._pins = {instance: pin._replace(until_s=now_s + PIN_S) for instance, pin in self._pins.items()}
 
     def held(self, now_s: float, position: int) -> set[int]:
         """Return the instances of the snapshots that must stay."""

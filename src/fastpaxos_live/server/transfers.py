@@ -16,7 +16,7 @@ from .._api import Face
 from ..disk.beginning import beginning_after, log_end
 from ..disk.datadir import DataDir, InstallFailed
 from ..disk.snapshots import BadSnapshot, Handle
-from ..disk.transfer import Part, Receiver, read_part
+from ..disk.transfer import PARTS_MAX, Part, Receiver, Window, read_part
 from ..spec.formats import SNAPSHOT_FETCH, SNAPSHOT_PART
 from .again import AGAIN
 from .edge.interface import EdgeFailed
@@ -57,11 +57,14 @@ class Transfers:
         self._sent = sent
         self._installed = installed
         self._receiver = Receiver(data_dir.directory, data_dir.meta.cell_id, others)
+        self._window = Window()
         self._thread = ThreadPoolExecutor(1, "transfer")
         self._asked = self._told = -ANSWER_S  # when another replica was asked, and the progress was logged, last
-        self._busy = False  # with a part that came
+        self._taking = asyncio.Lock()  # parts are taken one at a time, in the order of their arrival
+        self._busy = 0  # parts that came, and are not taken yet
         self._full = False  # the log lacks room
         self._pins = Pins()
+        self._reads_ahead = 0  # of the log, when the pins were last looked at
         self._tasks: set[asyncio.Task[None]] = set()
 
     def start(self) -> None:
@@ -94,7 +97,8 @@ class Transfers:
         for peer, type, *fields in parts:
             if type == SNAPSHOT_FETCH:
                 self._spawn(self._give(peer, Part._make(fields)))
-            elif type == SNAPSHOT_PART:
+            elif type == SNAPSHOT_PART and self._busy < 2 * PARTS_MAX:  # more answer only repeated requests
+                self._busy += 1
                 self._spawn(self._take(peer, Part._make(fields)))
 
     def _spawn(self, work: Any) -> None:
@@ -124,11 +128,17 @@ class Transfers:
             self._asked = self._loop.time()
         while True:
             await asyncio.sleep(CHECK_S)
+            self._keep_pins()
             if self._busy or self._loop.time() < self._asked + ANSWER_S:
                 continue
             self._ask()
             if self._receiver.offset and self._is_useless():
                 await self._run(self._receiver.discard)
+
+    def _keep_pins(self) -> None:
+        if self._pins and (reads := self._face.reads_ahead()) != self._reads_ahead:
+            self._reads_ahead = reads
+            self._pins.extend(self._loop.time())
 
     def _is_useless(self) -> bool:
         # Did the log go on after all? If no other replica answers, as after a loss of power, it has not.
@@ -136,17 +146,28 @@ class Transfers:
             return True
         return self._full and self._loop.time() > self._asked + FULL_S
 
-    def _ask(self) -> None:
+    def _ask(self, *, answered: bool = False) -> None:
         if lacking := self._face.lacks():
+            receiver, window = self._receiver, self._window
             self._asked = self._loop.time()
-            wanted = self._receiver.ask(lacking)
-            self._face.send_part(self._receiver.source, SNAPSHOT_FETCH, *wanted)
+            wanted = receiver.ask(lacking)
+            if answered:
+                requests = window.go_on(receiver.source, wanted, receiver.size, time.monotonic())
+            else:
+                requests = window.begin(receiver.source, wanted, time.monotonic())
+            for request in requests:
+                self._face.send_part(receiver.source, SNAPSHOT_FETCH, *request)
             self._sent()
 
     async def _take(self, peer: int, part: Part) -> None:
-        if self._busy:
-            return  # the answer to a request that was repeated
-        self._busy, began = True, time.monotonic()
+        try:
+            async with self._taking:
+                await self._write(peer, part)
+        finally:
+            self._busy -= 1
+
+    async def _write(self, peer: int, part: Part) -> None:
+        began = time.monotonic()
         try:
             taken = await self._run(self._receiver.take, peer, part)
             if isinstance(taken, Handle):
@@ -154,14 +175,12 @@ class Transfers:
             elif taken:
                 self._tell(peer)
                 await asyncio.sleep(time.monotonic() - began)  # at most half of the disk's time is for this
-                self._ask()
+                self._ask(answered=True)
         except (OSError, RuntimeError, BadSnapshot) as error:
             log.warning("a snapshot did not arrive", source=peer, reason=getattr(error, "strerror", None) or str(error))
             if isinstance(error, OSError):  # the disk can't take it, and each attempt costs all replicas
                 self._asked = self._loop.time() + FULL_S
             await self._run(self._receiver.discard)
-        finally:
-            self._busy = False
 
     def _tell(self, peer: int) -> None:
         if self._loop.time() >= self._told + PROGRESS_S:
