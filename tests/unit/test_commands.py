@@ -344,6 +344,7 @@ STATUS: Status = {
     "incarnation": 1,
     "quorum": 2,
     "heard": [],
+    "lagging": [],
     "followers": {},
     "linked": [1, 2, 3],
     "databases": {0: (3, 1)},

@@ -16,6 +16,9 @@ cdef int face_settings(LogSettings *s, dict config) except -1:
     s.boost_us = config["boost_us"]
     s.patience_us = config.get("patience_us", 0)
     s.election_us = config["election_us"]
+    s.apply_work_max = config.get("apply_work_max", APPLY_WORK_MAX)
+    s.replay_work_max = config.get("replay_work_max", 0)
+    s.fetch_bytes = config.get("fetch_bytes", FETCH_BYTES)
     if not 1 <= s.replica <= s.replicas <= REPLICAS_MAX:
         raise ValueError("replica and replicas must be within 1..%d" % REPLICAS_MAX)
     return 0
@@ -91,6 +94,9 @@ cdef class Face:
     def lacks(self) -> list:
         cdef uint32_t peer, peers = log_lacks(self.log)
         return [peer for peer in range(1, log_replicas(self.log) + 1) if peers >> peer & 1]
+
+    def reads_ahead(self) -> int:
+        return log_reads_ahead(self.log)
 
     def drain_parts(self) -> list:
         cdef Head h

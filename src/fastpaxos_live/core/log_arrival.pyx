@@ -1,9 +1,5 @@
 # Frames from peers: takes them out of the input, checks them, and feeds them to the machines as events.
 
-cdef enum:
-    RESEND_MAX = 32  # entries sent again for one NACK
-
-
 cdef bint paxos_feed(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
     # Handle the complete frames in a link's input. Return False if the bytes are no frames of this peer.
     cdef Link *link = &log.links[peer][channel]
@@ -25,8 +21,9 @@ cdef bint paxos_feed(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
             return False
         if not paxos_is_sound(log, peer, &h, data):
             return False
-        if paxos_counts(log, peer, &h) and not paxos_on_frame(log, peer, &h, data):
-            return False
+        if paxos_counts(log, peer, &h) and not pending_keeps(log, peer, &h, data):
+            if not paxos_on_frame(log, peer, &h, data):
+                return False
         buf_take(&link.input, <size_t>n)
     buf_rest(&link.input, 2 * BATCH_BYTES)
     return True
@@ -148,6 +145,7 @@ cdef bint paxos_on_frame(Log *log, uint32_t peer, const Head *h, const char *dat
                 log.host.confirm_state(log.host.self, h.mark)
     elif h.type == PROMISE:
         paxos_note_room(log, peer, h.sent, log.now)
+    lag_note(log, peer, h)
     if h.type == FETCH:
         paxos_on_fetch(log, peer, h)
     elif h.type == FETCHED:
@@ -209,11 +207,12 @@ cdef bint paxos_learn(Log *log, uint32_t peer, const Head *h, const char *data) 
 
 cdef void paxos_on_where(Log *log, uint32_t peer, const Head *h) noexcept nogil:
     # A follower that lacks one entry mostly lacks the following ones, too, so send them as well. On a slow link, wait
-    # until most of the entries sent before have left: otherwise each NACK makes the queue longer.
+    # until most of the entries sent before have left: otherwise each NACK makes the queue longer. On a long link, more
+    # NACKs come before these entries arrive, so wait the longer, the more bytes they have.
     cdef Message m = paxos_message(log, peer, h)
-    cdef uint64_t end = h.instance + RESEND_MAX
+    cdef uint64_t end = h.instance + SLOTS, before = buf_size(&log.links[peer][0].output), parts
     cdef int row
-    cdef bint waits = log.now < log.resend_at[peer] or buf_size(&log.links[peer][0].output) > CHANNEL_RESERVE
+    cdef bint waits = log.now < log.resend_at[peer] or before > CHANNEL_RESERVE
     if waits and h.instance <= log.machines.reign.proposed:
         paxos_drop(log, DROP_SOON)
         return
@@ -224,5 +223,6 @@ cdef void paxos_on_where(Log *log, uint32_t peer, const Head *h) noexcept nogil:
                 paxos_drop(log, DROP_NEEDLESS)
             return
         debug_expect(m.instance <= log.machines.reign.proposed, b"what was not proposed is sent again")
-        log.resend_at[peer] = log.now + log.settings.beat_us // 4
+        parts = (buf_size(&log.links[peer][0].output) - before) // CHANNEL_RESERVE
+        log.resend_at[peer] = log.now + log.settings.beat_us // 4 + parts * log.settings.beat_us
         m.instance += 1

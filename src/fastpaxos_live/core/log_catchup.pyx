@@ -1,14 +1,27 @@
 # Catch-up (PML 4.2): asks peers for chosen entries that this replica lacks, and sends them such entries. These are read
 # back from this replica's log, at the place noted when they were applied.
+#
+# Each FETCH has one answer: a part of the log, and FETCHED. The next FETCH asks for the entries after that part, so the
+# peer can answer it before it comes. The FETCH then only acknowledges the part before, and opens a window that doubles
+# with each round trip. Any other FETCH begins anew, with a single part.
 
 cdef enum:
-    DOUBLINGS = 6    # of the wait for a peer's answer: one each time it did not answer
-    FULL_BEATS = 20  # heartbeats between requests while the disk drops entries: it is full, or lags
+    DOUBLINGS = 6     # of the wait for a peer's answer: one each time it did not answer
+    DISTANCE_MAX = 4  # more of them, for peers that answer, but later than they were waited for
+    FULL_BEATS = 20   # heartbeats between requests while the disk drops entries: it is full, or lags
 
 
 cdef void paxos_maybe_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogil:
+    # Ask for entries if an ACCEPT or a heartbeat shows that this replica lags, and they are not on their way. An ACCEPT
+    # without a gap before it is followed by all later ones. Catch-up would then bring each entry twice, and neither
+    # copy might come as fast as the log grows.
     cdef Acceptor *a = &log.machines.acceptor
-    if h.mark > a.chosen and (h.number >= a.promised or a.state == ACCEPTOR_MUTE):
+    cdef uint64_t known = u64_max(a.last, a.chosen) if h.number == a.reign else a.chosen
+    if log.pending_accepts:   # they may be all that it lacks
+        return
+    if h.type == ACCEPT and h.number >= a.promised and a.state != ACCEPTOR_MUTE and h.instance <= known:
+        log.follows = True
+    elif h.mark > a.chosen and (h.number >= a.promised or a.state == ACCEPTOR_MUTE):
         paxos_fetch(log, peer)
 
 
@@ -21,8 +34,8 @@ cdef void paxos_seek(Log *log) noexcept nogil:
 
 cdef bint paxos_may_fetch(Log *log) noexcept nogil:
     # Repeated requests would only delay a slow answer further.
-    cdef uint32_t doublings = min(log.fetch_silent[log.fetch_peer], <uint32_t>DOUBLINGS)
-    if log.fetch_peer and log.now < log.fetch_at + (2 * log.settings.beat_us << doublings):
+    cdef uint32_t doublings = min(log.fetch_silent[log.fetch_peer] + log.fetch_distance, <uint32_t>DOUBLINGS)
+    if log.fetch_peer and (log.now < log.fetch_at + (2 * log.settings.beat_us << doublings) or buf_size(&log.pending)):
         return False
     if not log.short and disk_backlog(&log.disk) <= 2 * DISK_BYTES_HIGH:
         return True
@@ -33,12 +46,15 @@ cdef void paxos_fetch(Log *log, uint32_t peer) noexcept nogil:
     cdef Head h
     if peer == log.me:
         return
+    log.follows = False
     if not paxos_may_fetch(log):
         paxos_drop(log, DROP_ASKED)
         return
     if log.fetch_peer:  # no answer to the last request
         log.fetch_silent[log.fetch_peer] += 1
         log.fetch_skip += 1
+    elif log.now >= log.fetch_at + (2 * log.settings.beat_us << DOUBLINGS):
+        log.fetch_distance = 0
     peer = (peer - (peer > log.me) - 1 + log.fetch_skip) % (log.replicas - 1) + 1  # among the peers
     peer += peer >= log.me
     expect(0 < peer <= log.replicas and peer != log.me, b"entries are asked for at no other replica")
@@ -55,8 +71,9 @@ cdef void paxos_fetch(Log *log, uint32_t peer) noexcept nogil:
 cdef void paxos_on_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogil:
     cdef uint64_t first = h.instance
     cdef Place place
-    cdef Wanted want
     cdef uint64_t available
+    if paxos_is_answered(log, &log.streams[peer], first):
+        return
     if buf_size(&log.serving) >= SERVED_MAX * sizeof(Wanted):
         paxos_drop(log, DROP_BUSY)
         return
@@ -74,11 +91,83 @@ cdef void paxos_on_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogil:
         paxos_fetched(log, peer, first, FETCHED_ALL)
         return
     available = log.disk.durable_position - place.position
-    place.length = <uint32_t>u64_max(place.length, u64_min(available, FETCH_BYTES))
-    buf_add(&log.reads, &place, sizeof(Place))
+    place.length = <uint32_t>u64_max(place.length, u64_min(available, log.settings.fetch_bytes))
+    paxos_read(log, peer, first, &place)
+
+
+cdef bint paxos_is_answered(Log *log, Stream *stream, uint64_t first) noexcept nogil:
+    # Move the window for a request, and return whether the answer is on its way already.
+    cdef bint follows = stream.asked < first <= stream.next
+    cdef uint64_t position
+    stream.asked = first
+    if not follows:
+        stream.next = stream.until = 0
+        stream.window = log.settings.fetch_bytes
+        return False
+    if log.begins < first <= log.applied:
+        position = paxos_place(log, first).position
+        # If the link or the disk leaves it half empty, a wider window would only add needless parts at the end.
+        if position + stream.window // 2 < stream.end + stream.part:
+            stream.window = u64_min(stream.window + stream.part, FETCH_AHEAD_MAX * log.settings.fetch_bytes)
+        stream.until = position + stream.window
+    return first < stream.next or stream.reads
+
+
+cdef void paxos_read(Log *log, uint32_t peer, uint64_t first, const Place *place) noexcept nogil:
+    cdef Wanted want
     want.peer = peer
     want.instance = first
+    buf_add(&log.reads, place, sizeof(Place))
     buf_add(&log.serving, &want, sizeof(Wanted))
+    log.streams[peer].reads += 1
+    log.streams[peer].part = place.length
+    log.streams[peer].end = place.position + place.length
+
+
+cdef inline bint paxos_may_read_ahead(Log *log, uint32_t peer) noexcept nogil:
+    # Replies to forwarded requests share the channel, so only a part or two may wait in it.
+    cdef Stream *stream = &log.streams[peer]
+    return stream.until and not stream.reads and buf_size(&log.links[peer][1].output) < log.settings.fetch_bytes
+
+
+cdef inline bint paxos_reads_ahead(Log *log) noexcept nogil:
+    # Whether paxos_read_ahead has something to do.
+    cdef uint32_t peer
+    for peer in range(1, log.replicas + 1):
+        if paxos_may_read_ahead(log, peer):
+            return True
+    return False
+
+
+cdef void paxos_read_ahead(Log *log) noexcept nogil:
+    # Read the next part for each peer whose window has room. The rest after the last whole part waits for its request:
+    # by then it is longer, or not needed any more.
+    cdef Stream *stream
+    cdef Place place
+    cdef uint32_t peer
+    for peer in range(1, log.replicas + 1):
+        if not paxos_may_read_ahead(log, peer):
+            continue
+        stream = &log.streams[peer]
+        if log.begins < stream.next <= log.applied and buf_size(&log.serving) < SERVED_MAX * sizeof(Wanted):
+            place = paxos_place(log, stream.next)[0]
+            place.length = <uint32_t>u64_max(place.length, log.settings.fetch_bytes)
+            if place.position < stream.until and place.position + place.length <= log.disk.durable_position:
+                paxos_read(log, peer, stream.next, &place)
+                log.reads_ahead += 1
+                continue
+        stream.until = 0
+
+
+cdef inline uint64_t log_reads_ahead(Log *log) noexcept nogil:
+    return log.reads_ahead
+
+
+cdef void paxos_end_stream(Log *log, uint32_t peer) noexcept nogil:
+    # The parts on their way to a peer, and from it, are lost.
+    log.streams[peer].asked = log.streams[peer].next = log.streams[peer].until = 0
+    log.fetch_sending &= ~(<uint32_t>1 << peer)
+    log.fetch_helping &= ~(<uint32_t>1 << peer)
 
 
 cdef void paxos_fetched(Log *log, uint32_t peer, uint64_t after, uint8_t why) noexcept nogil:
@@ -104,6 +193,7 @@ cdef uint64_t log_read_done(Log *log, uint64_t position, const char *data, size_
     # or 0. Entries of the last group do not count: nothing proves that it was durable, so the next start would cut it
     # off, and lose entries that are still known here.
     cdef Wanted want
+    cdef Stream *stream
     cdef Place *place
     cdef Head h, out
     cdef uint64_t instance, at
@@ -112,6 +202,8 @@ cdef uint64_t log_read_done(Log *log, uint64_t position, const char *data, size_
     memcpy(&want, log.serving.data + log.serving.start, sizeof(Wanted))
     buf_take(&log.serving, sizeof(Wanted))
     instance = want.instance
+    stream = &log.streams[want.peer]
+    stream.reads -= 1
     while log.begins < instance <= log.applied:
         place = paxos_place(log, instance)
         if place.position < position or place.position + place.length > position + size:
@@ -127,6 +219,10 @@ cdef uint64_t log_read_done(Log *log, uint64_t position, const char *data, size_
         if not log_send(log, want.peer, 1, &out, data + at + HEADER_BYTES, place.length - HEADER_BYTES):
             break
         instance += 1
+    if instance == want.instance:
+        stream.until = 0
+    if stream.asked and not stream.reads:   # the connection is the same, and no later request has begun anew
+        stream.next = instance
     paxos_fetched(log, want.peer, instance, FETCHED_ALL)
     return 0
 
@@ -134,12 +230,16 @@ cdef uint64_t log_read_done(Log *log, uint64_t position, const char *data, size_
 cdef void paxos_on_learn(Log *log, uint32_t peer, const Head *h, const char *data) noexcept nogil:
     # Take a chosen entry if the disk keeps up and has room.
     log.fetch_at = log.now   # even for a known entry: more are on their way
+    log.fetch_sending |= <uint32_t>1 << peer
     if paxos_no_room(log, h, data + HEADER_BYTES):
         return
     if not paxos_learn(log, peer, h, data):
         paxos_drop(log, DROP_NEEDLESS)
         return
     debug_expect(log.machines.acceptor.chosen == h.instance, b"an entry was learned that is not the last one chosen")
+    log.fetch_helping |= <uint32_t>1 << peer
+    if log.fetch_silent[peer]:
+        log.fetch_distance = min(log.fetch_distance + 1, <uint32_t>DISTANCE_MAX)
     log.fetch_skip = 0
     memset(log.fetch_silent, 0, sizeof(log.fetch_silent))
     paxos_apply_chosen(log)
@@ -154,8 +254,20 @@ cdef void paxos_note_gone(Log *log, uint32_t peer) noexcept nogil:
     log.gone |= <uint32_t>1 << peer
 
 
+cdef bint paxos_ends_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogil:
+    # Whether this FETCHED ends the request under way. A late answer does if it brought the newest entries: its sender
+    # may have the next parts on their way. An answer to a repetition of an earlier request does not.
+    cdef uint32_t bit = <uint32_t>1 << peer
+    cdef bint sent = log.fetch_sending & bit != 0, helped = log.fetch_helping & bit != 0
+    log.fetch_sending &= ~bit
+    log.fetch_helping &= ~bit
+    if helped and h.instance == log.machines.acceptor.chosen + 1 > log.fetch_first > 0:
+        return True
+    return peer == log.fetch_peer and not (sent and h.instance <= log.fetch_first)
+
+
 cdef void paxos_on_fetched(Log *log, uint32_t peer, const Head *h) noexcept nogil:
-    if peer != log.fetch_peer:
+    if not paxos_ends_fetch(log, peer, h):
         paxos_drop(log, DROP_NEEDLESS)
         return
     expect(0 < log.fetch_first <= log.machines.acceptor.chosen + 1, b"entries were asked for behind a gap")
@@ -167,5 +279,5 @@ cdef void paxos_on_fetched(Log *log, uint32_t peer, const Head *h) noexcept nogi
         paxos_note_gone(log, peer)
     if h.instance == log.fetch_first:
         log.fetch_skip += 1  # this peer has nothing or can't read it; asked again at once, it would answer the same
-    elif h.mark > log.machines.acceptor.chosen and h.instance == log.machines.acceptor.chosen + 1:
+    elif h.mark >= h.instance == log.machines.acceptor.chosen + 1 and not log.follows:
         paxos_fetch(log, peer)

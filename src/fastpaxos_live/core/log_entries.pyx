@@ -69,7 +69,7 @@ cdef uint32_t log_in_flight(Log *log, uint64_t *size) noexcept nogil:
 
 cdef inline uint64_t log_memory(const Log *log) noexcept nogil:
     # Return the bytes of memory for values, and for the places of the others.
-    return log.bytes + buf_size(&log.index)
+    return log.bytes + buf_size(&log.pending) + buf_size(&log.index)
 
 
 cdef inline Place *paxos_place(Log *log, uint64_t instance) noexcept nogil:

@@ -24,6 +24,22 @@ cdef struct Wanted:    # entries that a peer asked for
     uint32_t peer      # which asked
     uint64_t instance  # the first one wanted
 
+cdef struct Stream:  # the parts of the log on their way to one peer
+    uint64_t asked   # the instance that it asked for last
+    uint64_t next    # the first one that was not sent; 0: unknown
+    uint64_t part    # bytes of the last read ...
+    uint64_t end     # ... and the position after them
+    uint64_t window  # bytes that may be under way
+    uint64_t until   # parts that begin before this position are sent ahead; 0: no part until it asks again
+    uint32_t reads   # that are not answered yet
+
+cdef struct Follower:      # the progress of one peer
+    uint64_t has           # all up to this instance, when it last reported a gap
+    uint64_t spared_until  # until then it gets no new values
+    uint64_t goal          # the chosen mark here ...
+    uint64_t goal_at       # ... at this time
+    uint64_t current_at    # it has all that was chosen at this time
+
 cdef struct EventSource:  # the frame that an event came with, or the value being proposed
     const char *data      # the frame
     size_t length         # of the frame
@@ -47,6 +63,7 @@ cdef struct Link:  # one channel to a peer
     bint up        # connected
     Buf input      # received, not handled yet
     Buf output     # to be sent
+    size_t bulk    # bytes of that up to the end of the last bulk frame
 
 cdef struct Place:     # where the frame of an applied instance lies
     uint64_t position  # in the log
@@ -69,6 +86,9 @@ cdef struct LogSettings:
     uint64_t boost_us         # between two sequence numbers of one master
     uint64_t patience_us      # after the last sign of a master, silence alone starts an election only then
     uint64_t election_us      # the random part of the wait before an election
+    uint64_t apply_work_max   # work in a turn after which values of peers wait
+    uint64_t replay_work_max  # work after which a step of the replay ends; 0: no limit
+    uint64_t fetch_bytes      # of the log in one read for catch-up
 
 cdef struct LogStatus:                    # arrays are indexed by replica
     uint64_t number                       # of this reign, or else the highest promised
@@ -83,6 +103,7 @@ cdef struct LogStatus:                    # arrays are indexed by replica
     uint32_t incarnation                  # as in LogSettings; 0: this replica does not count
     bint linked[REPLICAS_MAX + 1]         # both channels are open
     bint heard[REPLICAS_MAX + 1]          # within a lease; only set on a master
+    bint lags[REPLICAS_MAX + 1]           # it lacks values that were chosen long ago, on a master
     uint64_t silent_us[REPLICAS_MAX + 1]  # since the peer was heard last, on a master
     uint64_t acked[REPLICAS_MAX + 1]      # last instance acknowledged, on a master
 
@@ -168,11 +189,23 @@ cdef struct Log:
     uint64_t fetch_first                      # the first instance asked for
     uint32_t fetch_skip                       # peers asked without success since the last progress
     uint32_t fetch_silent[REPLICAS_MAX + 1]   # how often a peer did not answer, since it last did
+    bint follows                              # ACCEPTs have come without a gap since entries were last missed
+    uint32_t fetch_distance                   # doublings of each wait, until catch-up rests
+    uint32_t fetch_sending                    # bit set of peers that have sent an entry since their last FETCHED ...
+    uint32_t fetch_helping                    # ... and of those whose entry was learned
     uint32_t gone                             # bit set of those whose logs begin later than this instance, ...
     uint64_t gone_first                       # ... which is the first one that this replica lacked then
     uint32_t gone_skip                        # `fetch_skip` before the first of them said so
     Buf reads                                 # of Place: disk reads wanted
     Buf serving                               # of Wanted: one for each read not yet answered
+    Stream streams[REPLICAS_MAX + 1]          # catch-up of each peer from this log
+    uint64_t reads_ahead                      # for these, since the start
+    Follower followers[REPLICAS_MAX + 1]      # by peer
+    Buf pending                               # frames that wait for their turn, each a Part with the peer
+    uint32_t pending_accepts                  # how many of them are ACCEPTs
+    uint64_t work                             # of all values applied, as the layer above counts it ...
+    uint64_t work_before                      # ... and the same at the last tick
+    uint32_t awaited                          # bit set of peers whose channels took no more bulk in this turn
     uint64_t offered[SLOTS]                   # instance of each offer
     Buf offers[SLOTS]                         # values that promises brought in
     Buf parts                                 # frames about snapshots, each a Part with the peer
@@ -248,6 +281,7 @@ cdef void log_free(Log *log) noexcept nogil:
     buf_free(&log.scratch)
     buf_free(&log.reads)
     buf_free(&log.serving)
+    buf_free(&log.pending)
     buf_free(&log.parts)
     buf_free(&log.transitions)
 
@@ -403,6 +437,7 @@ cdef void log_status(Log *log, LogStatus *status) noexcept nogil:
         status.linked[id] = id == log.me or log.links[id][0].up and log.links[id][1].up
         status.silent_us[id] = log.now - r.heard[id]
         status.acked[id] = u64_max(r.acked[id], log.reached[id])
+        status.lags[id] = id != log.me and lag_lags(log, id)
         status.heard[id] = serving and (id == log.me or log.now < r.heard[id] + log.machines.lease_grant)
 
 

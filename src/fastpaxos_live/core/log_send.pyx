@@ -47,6 +47,8 @@ cdef inline uint64_t paxos_extra(Log *log, const Message *m) noexcept nogil:
 
 cdef bint paxos_may_ask_where(Log *log, uint64_t instance) noexcept nogil:
     cdef bint full = disk_full(&log.disk, BATCH_BYTES)
+    if log.pending_accepts:   # a heartbeat has overtaken them
+        return False
     if (full or instance == log.where_instance) and log.now < log.where_at:
         return False
     debug_expect(instance > log.machines.acceptor.chosen, b"a value is asked for that is known to be chosen")
@@ -119,7 +121,7 @@ cdef void paxos_send_accept(Log *log, uint32_t to, const Message *m, const Event
     expect(
         paxos_step(log, &own, &source) == ROW_ACCEPTOR_ACCEPT, b"the master's own acceptor did not take its proposal")
     for peer in range(1, log.replicas + 1):
-        if paxos_goes_to(log, peer, to):
+        if paxos_goes_to(log, peer, to) and not lag_is_spared(log, peer):
             paxos_send_bytes(log, peer, 0, source.data, source.length)
     buf_trim(&log.scratch, 2 * BATCH_BYTES)
     buf_free(&made)

@@ -3,6 +3,10 @@
 cdef void log_tick(Log *log, bint nudge) noexcept nogil:
     # Feed ticks at the time `now` until no machine has anything more to do. `nudge` asks for a heartbeat.
     cdef Message m
+    if not nudge:   # that may come in the middle of a turn
+        pending_go_on(log)
+        paxos_read_ahead(log)
+        log.awaited = 0
     paxos_watch_disk(log)
     paxos_seal(log)
     paxos_seek(log)
@@ -24,11 +28,16 @@ cdef uint64_t paxos_due(Log *log) noexcept nogil:
         return 0
     if log_may_propose(log) and host_nameless(s):
         return 0
-    return log_wakeup(log)
+    return paxos_timer(log)
 
 
 cdef uint64_t log_wakeup(Log *log) noexcept nogil:
     # Return when the next tick has something to do, if nothing happens before.
+    return log.now if pending_is_ready(log) or paxos_reads_ahead(log) or paxos_takes_more(log) else paxos_timer(log)
+
+
+cdef uint64_t paxos_timer(Log *log) noexcept nogil:
+    # The same for the machines alone.
     cdef Machines *s = &log.machines
     cdef uint64_t at = paxos_wakeup(log)
     return u64_min(at, s.acceptor.quiet) if s.acceptor.state == ACCEPTOR_SILENT else at

@@ -13,6 +13,9 @@ cdef void log_close(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
     cdef bint broken = link.up and channel == 0
     expect(0 < peer <= log.replicas and peer != log.me, b"a connection to no peer is closed")
     link.up = False
+    link.bulk = 0
+    if channel:
+        paxos_end_stream(log, peer)
     buf_trim(&link.input, 0)
     buf_trim(&link.output, 0)
     if broken:
@@ -51,6 +54,7 @@ cdef void log_sent(Log *log, uint32_t peer, uint32_t channel, size_t size) noexc
     cdef Buf *b = &log.links[peer][channel].output
     expect(size <= buf_size(b), b"more bytes went out than waited")
     buf_take(b, size)
+    log.links[peer][channel].bulk -= u64_min(size, log.links[peer][channel].bulk)
     if not buf_size(b) and b.capacity > 4 * BATCH_BYTES:
         buf_trim(b, 0)
 
@@ -107,6 +111,30 @@ cdef bint log_send(
     if log_offer(log, peer, channel, h, payload, size):
         return True
     paxos_lose(log, peer, channel)
+    return False
+
+
+cdef bint log_takes_bulk(Log *log, uint32_t peer) noexcept nogil:
+    # Whether a long frame on channel 1 would hardly delay short ones; if not, wake up when it would. Frames after the
+    # last bulk do not count. So bulk has its turn, however many others there are.
+    if log.links[peer][1].bulk < BULK_WAITING_BYTES:
+        return True
+    log.awaited |= <uint32_t>1 << peer
+    return False
+
+
+cdef inline void log_note_bulk(Log *log, uint32_t peer) noexcept nogil:
+    # Note that the frame queued last on channel 1 is such a frame.
+    log.links[peer][1].bulk = buf_size(&log.links[peer][1].output)
+
+
+cdef inline bint paxos_takes_more(Log *log) noexcept nogil:
+    # Whether a channel takes bulk again that refused it in this turn.
+    cdef uint32_t peer
+    if log.awaited:
+        for peer in range(1, log.replicas + 1):
+            if log.awaited >> peer & 1 and log.links[peer][1].bulk < BULK_WAITING_BYTES:
+                return True
     return False
 
 

@@ -190,7 +190,10 @@ cdef void replica_on_forward(
 cdef void replica_send_streams(ReplicaState *replica) noexcept nogil:
     # Once a turn, retry frames that wait for room in a channel: first reports and requests to the master, then replies.
     cdef size_t count = buf_size(&replica.posts) // sizeof(Client *)
+    cdef Buf served   # these come last in the next turn, so that long replies share a channel
+    cdef uint64_t shipped
     cdef Client *c
+    memset(&served, 0, sizeof(served))
     while count:
         count -= 1
         c = client_pop(&replica.posts)
@@ -206,20 +209,33 @@ cdef void replica_send_streams(ReplicaState *replica) noexcept nogil:
         c = client_pop(&replica.streams_ready)
         c.lists &= ~IN_TOUCHED
         debug_expect(c.peer > 0, b"replies to a client of its own go to another replica")
+        shipped = c.shipped
         if c.sending != SENDING_HELD and not replica_send_replies(replica, c):
-            client_mark_ready(replica, c)
+            if c.shipped == shipped:
+                client_mark_ready(replica, c)
+            else:
+                client_push(&served, c)
         replica_weigh(replica, c)
         client_unref(c)
+    while buf_size(&served):
+        c = client_pop(&served)
+        client_mark_ready(replica, c)
+        client_unref(c)
+    buf_free(&served)
 
 
 cdef bint replica_send_replies(ReplicaState *replica, Client *c) noexcept nogil:
-    # Send replies, divided into frames; only the last frame counts them. Return False if the channel is full.
+    # Send replies, divided into frames; only the last frame counts them. Return False if the channel is full. Long
+    # replies wait here instead of in the channel, so that short ones can overtake them.
     cdef Head h
     cdef size_t size
-    cdef bint last
+    cdef bint last, is_bulk
     expect(c.sending != SENDING_HELD, b"a reply leaves before its lease check")
     while c.connection != CONNECTION_GONE and (buf_size(&c.output) or c.connection == CONNECTION_CLOSING):
         size = buf_size(&c.output)
+        is_bulk = size > REPLIES_BULK_BYTES
+        if is_bulk and not log_takes_bulk(&replica.log, c.peer):
+            return False
         last = size <= REPLIES_BYTES_MAX
         if not last:
             size = REPLIES_BYTES_MAX
@@ -230,6 +246,8 @@ cdef bint replica_send_replies(ReplicaState *replica, Client *c) noexcept nogil:
         h.extra = c.stream
         if not log_offer(&replica.log, c.peer, 1, &h, c.output.data + c.output.start, size):
             return False
+        if is_bulk:
+            log_note_bulk(&replica.log, c.peer)
         buf_take(&c.output, size)
         c.shipped += size
         if last:

@@ -80,6 +80,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
             replica_fail(replica, b)
         batch_free(b)
     replica_weigh_flights(replica)
+    log_note_work(&replica.log, replica.dbs.handled)
     replica_note_applied(replica, instance, v.checksum)
     if replica.comparing.questions:
         compare_answer(replica, instance)

@@ -44,6 +44,9 @@ class Face:
     def lacks(self) -> list[int]:
         return self.log.lacks()
 
+    def reads_ahead(self) -> int:
+        return self.log.reads_ahead()
+
     def drain_parts(self) -> list[tuple[int, int, int, int, int, bytes]]:
         return [
             (peer, frame.type, frame.instance, frame.extra, frame.sent, frame.payload)

@@ -34,8 +34,6 @@ from .log_parts import Parts
 if TYPE_CHECKING:
     from .log_paxos import PaxosLog
 
-RESEND_MAX = 32  # entries sent again after one NACK
-
 # A message and its frame have the same name.
 FRAME_OF = {getattr(M, f"M_{FRAMES[type]}"): type for type in sorted(OF_MACHINES)}
 MESSAGE_OF = {frame: message for message, frame in FRAME_OF.items()}
@@ -90,7 +88,9 @@ class Arrival:
                 if frame.sender != peer or not self._is_sound(peer, frame):
                     return False
                 if self._counts(peer, frame):
-                    self._on_frame(peer, frame, bytes(link.input[at : at + n]))
+                    whole = bytes(link.input[at : at + n])
+                    if not log.pending.keeps(peer, frame, whole):
+                        self.on_frame(peer, frame, whole)
                 at += n
         except BadFrame:
             return False
@@ -161,7 +161,8 @@ class Arrival:
         known = max(log.acceptor.promised, e.seen, e.number, c.number)
         return number >> 24 <= (known >> 24) + ROUNDS_AHEAD_MAX
 
-    def _on_frame(self, peer: int, frame: Frame, data: bytes) -> None:
+    def on_frame(self, peer: int, frame: Frame, data: bytes) -> None:
+        """Take a frame that was checked."""
         type, log = frame.type, self.log
         if type in (ACK, HEARTBEAT_ACK) or type == HEARTBEAT and log.members.is_named(peer, frame.incarnation):
             late = frame.flags if type == HEARTBEAT else 0
@@ -176,6 +177,7 @@ class Arrival:
                     self.reached[peer] = max(self.reached[peer], frame.instance)
                     if frame.mark:
                         log.host.confirm_state(frame.mark)
+        log.lag.note(peer, frame)
         if type in STEPPED:
             if type == ACCEPT and self._too_far(frame):
                 log.catchup.maybe_fetch(peer, frame)  # as if the frame had been lost: the disk or catch-up lags
@@ -227,18 +229,21 @@ class Arrival:
 
     def _on_where(self, peer: int, frame: Frame) -> None:
         # A follower that reports a gap usually lacks the entries after it as well. On a slow link, wait until most of
-        # the entries sent before have left: otherwise each NACK makes the queue longer.
+        # the entries sent before have left: otherwise each NACK makes the queue longer. On a long link, more NACKs
+        # come before these entries arrive, so wait the longer, the more bytes they have.
         log = self.log
         m = self._message(peer, frame)
         waits = log.now < self.resend_at[peer] or len(log.wire.links[peer][0].output) > CHANNEL_RESERVE
         if waits and frame.instance <= log.reign.proposed:
             log.dropped[DROP_SOON] += 1
             return
-        for instance in range(frame.instance, frame.instance + RESEND_MAX):
+        before = len(log.wire.links[peer][0].output)
+        for instance in range(frame.instance, frame.instance + SLOTS):
             m.instance = instance
             row = log.events.step(m)
             if row != M.ROW_REIGN_RESEND:
                 if row == M.IGNORED and instance == frame.instance:
                     log.dropped[DROP_NEEDLESS] += 1
                 return
-            self.resend_at[peer] = log.now + log.beat_us // 4
+            parts = (len(log.wire.links[peer][0].output) - before) // CHANNEL_RESERVE
+            self.resend_at[peer] = log.now + log.beat_us // 4 + parts * log.beat_us

@@ -76,7 +76,7 @@ class Entries:
 
     def memory(self) -> int:
         """Return the bytes of memory for values, and for the places of the others."""
-        return self.bytes + PLACE_BYTES * len(self.index)
+        return self.bytes + self.log.pending.bytes + PLACE_BYTES * len(self.index)
 
     def place(self, instance: int) -> Place:
         """Return where an applied instance is that the log has."""

@@ -18,8 +18,10 @@ from .log_events import Events, EventSource, Transition
 from .log_frame import Frame
 from .log_group import Groups
 from .log_history import HasHistory, History
+from .log_lag import Lag
 from .log_members import Members
 from .log_parts import HasParts
+from .log_pending import Pending
 from .log_replay import Replay
 from .log_room import Rooms
 from .log_send import Sending
@@ -76,7 +78,8 @@ class LogStatus(NamedTuple):
     quorum: int
     linked: list[int]  # replicas with both channels open
     heard: list[int]  # replicas heard within a lease; empty except for a master
-    silent_us: dict[int, int]  # time since then, at a master
+    lagging: list[int]  # those of them that lack values which were chosen long ago
+    silent_us: dict[int, int]  # time since they were heard, at a master
     acked: dict[int, int]  # the last instance acknowledged, at a master
 
 
@@ -115,7 +118,9 @@ class PaxosLog(HasHistory, HasBeginning, HasParts, HasStall):
         self.groups = Groups(self)
         self.rooms = Rooms(self)
         self.stall = Stall(self, config["lease_us"])
-        self.catchup = CatchUp(self)
+        self.catchup = CatchUp(self, config)
+        self.pending = Pending(self, config)
+        self.lag = Lag(self)
         self.timers = Timers(self)
 
     # --- time
@@ -136,7 +141,8 @@ class PaxosLog(HasHistory, HasBeginning, HasParts, HasStall):
 
     def wakeup(self) -> int:
         """Return when the next tick has work to do, if nothing happens before."""
-        return self.timers.wakeup()
+        goes_on = self.pending.is_ready() or self.catchup.is_ready() or self.wire.is_ready()
+        return self.now if goes_on else self.timers.wakeup()
 
     # --- mastership
     def serving(self) -> bool:
@@ -209,6 +215,10 @@ class PaxosLog(HasHistory, HasBeginning, HasParts, HasStall):
         """Return the last instance that this master proposed a value for."""
         return self.reign.proposed
 
+    def note_work(self, work: int) -> None:
+        """Note how much work all delivered values have caused besides their bytes; a turn ends by it."""
+        self.pending.work = work
+
     def may_propose(self) -> bool:
         """Return whether the master takes values now; it does not during a boost, or a change of the members."""
         m = self.machines
@@ -276,6 +286,8 @@ class PaxosLog(HasHistory, HasBeginning, HasParts, HasStall):
         """Close a channel; frames on their way are lost."""
         broken = channel == 0 and self.wire.links[peer][channel].up
         self.wire.close(peer, channel)
+        if channel:
+            self.catchup.end_stream(peer)
         self.timers.due = 0
         if broken:
             self.events.raise_event(M.M_GONE, source=peer)
@@ -308,6 +320,14 @@ class PaxosLog(HasHistory, HasBeginning, HasParts, HasStall):
         """Queue a frame; it is lost if the channel is closed or full, which the protocol tolerates."""
         return self.wire.send(peer, channel, frame)
 
+    def takes_bulk(self, peer: int) -> bool:
+        """Return whether a long frame on channel 1 would hardly delay short ones; if not, wake up when it would."""
+        return self.wire.takes_bulk(peer)
+
+    def note_bulk(self, peer: int) -> None:
+        """Note that the frame queued last on channel 1 is such a frame."""
+        self.wire.note_bulk(peer)
+
     def other_history(self) -> tuple[int, int]:
         """See `_api.Face.other_history`."""
         return self.history.other
@@ -339,6 +359,10 @@ class PaxosLog(HasHistory, HasBeginning, HasParts, HasStall):
         """See `_api.Replica.drain_reads`."""
         return self.catchup.drain_reads()
 
+    def reads_ahead(self) -> int:
+        """See `_api.Face.reads_ahead`."""
+        return self.catchup.reads_ahead
+
     def read_done(self, position: int, data: bytes) -> int:
         """See `_api.Replica.read_done`."""
         return self.catchup.read_done(position, data)
@@ -347,6 +371,7 @@ class PaxosLog(HasHistory, HasBeginning, HasParts, HasStall):
     def status(self) -> LogStatus:
         """Return the status, which is for display."""
         a, r, all, lease = self.acceptor, self.reign, range(1, self.replicas + 1), self.machines.lease_grant
+        heard = [id for id in all if self.serving() and (id == self.me or self.now < r.heard[id] + lease)]
         return LogStatus(
             number=r.number if r.state != M.REIGN_IDLE else a.promised,
             promised=a.promised,
@@ -360,7 +385,8 @@ class PaxosLog(HasHistory, HasBeginning, HasParts, HasStall):
             incarnation=self.incarnation,
             quorum=self.quorum,
             linked=[id for id in all if id == self.me or self.wire.both_up(id)],
-            heard=[id for id in all if self.serving() and (id == self.me or self.now < r.heard[id] + lease)],
+            heard=heard,
+            lagging=[id for id in heard if id != self.me and self.lag.lags(id)],
             silent_us={id: self.now - r.heard[id] for id in all},
             acked={id: max(r.acked[id], self.arrival.reached[id]) for id in all},
         )

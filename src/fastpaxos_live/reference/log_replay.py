@@ -69,8 +69,8 @@ class Replay:
 
     def feed(self, data: bytes | memoryview) -> int:
         """See `_api.Replica.feed_log`."""
-        log, at = self.log, 0
-        while True:
+        log, at, work = self.log, 0, self.log.pending.work
+        while not 0 < log.pending.replay_work_max <= log.pending.work - work:
             length, frames, promised, chosen, incarnation = log.disk.parse(data, at)
             if not length:
                 return at
@@ -85,6 +85,7 @@ class Replay:
             self._replay_record(number=promised, mark=chosen)
             log.disk.replayed(length, chosen, incarnation)
             at += length
+        return at
 
     def _replay_record(self, **fields: int) -> None:
         # The actions of the rows were carried out before the restart: their results are in the log.

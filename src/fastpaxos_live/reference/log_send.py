@@ -57,6 +57,8 @@ class Sending:
 
     def _may_ask_where(self, instance: int) -> bool:
         log = self.log
+        if log.pending.accepts:  # a heartbeat has overtaken them
+            return False
         full = log.disk.full(BATCH_BYTES)
         if (full or instance == self.where_instance) and log.now < self.where_at:
             return False
@@ -91,7 +93,8 @@ class Sending:
             row = log.events.step(m, EventSource(data, value, 0))
             assert row == M.ROW_ACCEPTOR_ACCEPT
         for peer in self._peers(to):
-            log.wire.send(peer, 0, data)
+            if m.value == M.SPAN_LOGGED or not log.lag.is_spared(peer):
+                log.wire.send(peer, 0, data)
 
     def _needed(self, m: M.Message, value: bytes) -> bool:
         # Whether even a full disk must take the entry: a new master can't take over without it, a follower joins the

@@ -22,6 +22,10 @@ class Timers:
 
     def tick(self, nudge: bool) -> None:
         """Run the timers until no machine has more to do; `nudge` asks for a heartbeat."""
+        if not nudge:  # that may come in the middle of a turn
+            self.log.pending.go_on()
+            self.log.catchup.read_ahead()
+            self.log.wire.awaited.clear()
         self.log.stall.watch()
         self.log.groups.seal()
         self.log.catchup.seek()

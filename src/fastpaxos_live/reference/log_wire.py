@@ -3,7 +3,14 @@
 from typing import TYPE_CHECKING, Any
 
 from ..spec.drops import DROP_CLOSED, DROP_FULL
-from ..spec.limits import BARE_BYTES, CHANNEL_BYTES_MAX, CHANNEL_RESERVE, FRAME_BYTES_MAX, SHORT_BYTES
+from ..spec.limits import (
+    BARE_BYTES,
+    BULK_WAITING_BYTES,
+    CHANNEL_BYTES_MAX,
+    CHANNEL_RESERVE,
+    FRAME_BYTES_MAX,
+    SHORT_BYTES,
+)
 from .log_frame import frame_encode
 
 if TYPE_CHECKING:
@@ -13,12 +20,13 @@ if TYPE_CHECKING:
 class Link:
     """One channel to a peer."""
 
-    __slots__ = ("up", "input", "output")
+    __slots__ = ("up", "input", "output", "bulk")
 
     def __init__(self) -> None:
         self.up = False
         self.input = bytearray()
         self.output = bytearray()
+        self.bulk = 0  # bytes of the output up to the end of the last bulk frame
 
 
 def has_room(waiting: int, length: int) -> bool:
@@ -39,6 +47,7 @@ class Wire:
         self.log = log
         self.seed, self.me = log.seed, log.me
         self.links = [(Link(), Link()) for _ in range(log.replicas + 1)]
+        self.awaited: set[int] = set()  # peers whose channels took no more bulk in this turn
 
     def both_up(self, peer: int) -> bool:
         """Return whether both channels are open."""
@@ -48,6 +57,7 @@ class Wire:
         """Close a channel; frames on their way are lost."""
         link = self.links[peer][channel]
         link.up = False
+        link.bulk = 0
         link.input.clear()
         link.output.clear()
 
@@ -74,6 +84,25 @@ class Wire:
         self.log.dropped[DROP_FULL if self.links[peer][channel].up else DROP_CLOSED] += 1
         return False
 
+    def takes_bulk(self, peer: int) -> bool:
+        """See `PaxosLog.takes_bulk`.
+
+        Frames after the last bulk do not count. So bulk has its turn, however many others there are.
+        """
+        if self.links[peer][1].bulk < BULK_WAITING_BYTES:
+            return True
+        self.awaited.add(peer)
+        return False
+
+    def note_bulk(self, peer: int) -> None:
+        """See `PaxosLog.note_bulk`."""
+        link = self.links[peer][1]
+        link.bulk = len(link.output)
+
+    def is_ready(self) -> bool:
+        """Return whether a channel takes bulk again that refused it in this turn."""
+        return any(self.links[peer][1].bulk < BULK_WAITING_BYTES for peer in self.awaited)
+
     def waiting(self) -> list[tuple[int, int]]:
         """Return the peers and channels with bytes to send."""
         return [(peer, channel) for peer, links in enumerate(self.links) for channel in (0, 1) if links[channel].output]
@@ -85,4 +114,5 @@ class Wire:
             return b""
         output = bytes(link.output)
         link.output.clear()
+        link.bulk = 0
         return output

@@ -15,7 +15,7 @@ from ..spec.formats import (
     STREAM_RESET,
     STREAM_WINDOW,
 )
-from ..spec.limits import FORWARD_BYTES_MAX, OUTPUT_BYTES_MAX, REPLIES_BYTES_MAX, STREAMS_MAX
+from ..spec.limits import FORWARD_BYTES_MAX, OUTPUT_BYTES_MAX, REPLIES_BULK_BYTES, REPLIES_BYTES_MAX, STREAMS_MAX
 from . import replica_connection as machine
 from .log_frame import Frame
 from .replica_client import IN_POSTS, IN_TOUCHED, Client
@@ -126,11 +126,18 @@ class Forwarding:
                 if client.outbox_count:
                     self._post(client)
         virtual, self.streams_ready = self.streams_ready, []
+        served = []  # these come last in the next turn, so that long replies share a channel
         for client in virtual:
             client.lists &= ~IN_TOUCHED
+            shipped = client.shipped
             if client.sending != machine.SENDING_HELD and not self._send_replies(client):
-                self.replica.mark_ready(client)
+                if client.shipped == shipped:
+                    self.replica.mark_ready(client)
+                else:
+                    served.append(client)
             self.replica.keeping.weigh(client)
+        for client in served:
+            self.replica.mark_ready(client)
 
     def must_report(self, client: Client) -> bool:
         """Return whether to report to the master how much the client has taken.
@@ -204,10 +211,13 @@ class Forwarding:
 
     def _send_replies(self, client: Client) -> bool:
         # A reply may be longer than a frame: all frames except for the last carry only bytes. Returns False if the
-        # channel is full.
+        # channel is full. Long replies wait here instead of in the channel, so that short ones can overtake them.
         while client.connection != machine.CONNECTION_GONE and (
             client.output or client.connection == machine.CONNECTION_CLOSING
         ):
+            is_bulk = len(client.output) > REPLIES_BULK_BYTES
+            if is_bulk and not self.replica.log.takes_bulk(client.peer):
+                return False
             payload = bytes(client.output[:REPLIES_BYTES_MAX])
             last = len(payload) == len(client.output)
             count = client.replies if last else 0
@@ -218,6 +228,8 @@ class Forwarding:
                 extra=client.stream, payload=payload))
             if not sent:
                 return False
+            if is_bulk:
+                self.replica.log.note_bulk(client.peer)
             del client.output[: len(payload)]
             client.shipped += len(payload)
             client.answered += count

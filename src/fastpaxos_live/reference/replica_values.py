@@ -74,6 +74,7 @@ class Values:
         if batch is not None:
             replica.replies.fail(batch)
         replica.memory_limit.look()
+        replica.log.note_work(replica.dbs.handled)
         replica.history.append((instance, header.checksum))
         replica.comparing.on_applied(instance)
 

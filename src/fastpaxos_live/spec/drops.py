@@ -20,7 +20,7 @@ DROP_UNASKED = 4
 DROP_FAR = 5
 """ACCEPT, too far above the chosen mark of this replica"""
 DROP_DISK_LATE = 6
-"""ACCEPT or LEARN, while the disk lags"""
+"""ACCEPT or LEARN, while the disk lags, or too many values wait to be applied"""
 DROP_DISK_FULL = 7
 """ACCEPT or LEARN, without room on the disk"""
 DROP_SOON = 8

@@ -21,7 +21,7 @@ from libc.string cimport memcpy, memmove, memset
 from ..._core cimport *
 from ...disk.segments import encode_header, reserve_bytes
 from ...disk.storage import StorageError, log_damaged
-from .interface import GONE_S, LINGER_S, EdgeFailed, SpanKeeper, report
+from .interface import GONE_S, LINGER_S, EdgeFailed, SpanKeeper, limit_unsent, report
 
 include "../../generated/limits.pxi"
 include "../../core/xxh64.pyx"
@@ -227,6 +227,7 @@ cdef class Edge:
         if link.file >= 0:
             replica_peer_close(self.state, peer, channel)
             close(link.file)
+        limit_unsent(sock, channel)
         link.file = sock.detach()
         link.readable = link.hung_up = link.blocked = 0
         replica_peer_open(self.state, peer, channel)
@@ -499,7 +500,7 @@ cdef int edge_rounds(Edge self, bint forced, bint *again) noexcept nogil:
             until = now + SECTION_US
         replica_clock(self.state, now, edge_wall_ms())
         error = edge_round(self, count, again)
-        if error or now >= until:
+        if error or now >= until or replica_has_parts(self.state):   # the log keeps only a few parts
             break
     profile_stage(&self.profiled, STAGE_OUTSIDE)
     return error

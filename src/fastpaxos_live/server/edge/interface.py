@@ -3,12 +3,14 @@
 import asyncio
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from importlib import import_module
-from socket import socket
+from socket import IPPROTO_TCP, TCP_NOTSENT_LOWAT, socket
 from typing import Any, NamedTuple, Protocol
 
 from ..._api import Replica
 from ...disk.files import LACKS
+from ...spec.limits import BULK_WAITING_BYTES
 
 # The module that drives each core. The plain edge can drive both, but that has no advantage.
 EDGES = {"cython": "._edge", "python": ".plain"}
@@ -120,6 +122,16 @@ class SpanKeeper:
         """Wait for the current write."""
         while self._keeping is not None and not self._keeping.done():
             await self._keeping
+
+
+def limit_unsent(sock: socket, channel: int) -> None:
+    """Keep the kernel from queueing megabytes of bulk on channel 1, which short replies could not overtake.
+
+    The limit is for bytes that were not sent yet, so it does not slow a long link.
+    """
+    if channel:
+        with suppress(OSError):  # then they only wait longer
+            sock.setsockopt(IPPROTO_TCP, TCP_NOTSENT_LOWAT, BULK_WAITING_BYTES)
 
 
 def load_edge(core: str) -> Callable[..., Edge]:

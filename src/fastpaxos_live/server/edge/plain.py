@@ -22,12 +22,13 @@ from typing import Any
 from ..._api import Replica
 from ...disk.storage import NoRoom, Storage, StorageError, log_damaged
 from ...peers.handshake import CHANNELS
+from ...spec.limits import BULK_WAITING_BYTES
 from ..config import FsyncPolicy
 from ..sockets import error_text
-from .interface import GONE_S, LINGER_S, RETRY_S, EdgeFailed, Hooks, SpanKeeper, boot_us, report, wall_ms
+from .interface import GONE_S, LINGER_S, RETRY_S, EdgeFailed, Hooks, SpanKeeper, boot_us, limit_unsent, report, wall_ms
 
 CLIENT_BUFFER_BYTES = 1 << 20  # in a transport, not yet sent; above it no more replies are drained
-PEER_BUFFER_BYTES = 4 << 20
+PEER_BUFFER_BYTES = 4 << 20, BULK_WAITING_BYTES  # the same by channel
 WATCH_S = 0.2  # between two looks at the connections that are not read from
 
 
@@ -93,6 +94,7 @@ class Edge:
             old.abort()
         link = self._links[peer, channel] = Peer(self, peer, channel)
         self.replica.open_peer(peer, channel)
+        limit_unsent(sock, channel)
         self._connect(link, sock)
 
     def profile(self) -> dict[str, Any]:
@@ -176,8 +178,6 @@ class Edge:
             return
         for conn, what in self.replica.drain_complaints():
             self.hooks.on_complaint(conn, what)
-        if parts := self.replica.drain_parts():
-            self.hooks.on_parts(parts)
         self.disk.start_write()
         for link in self._links.values():
             link.drain()
@@ -390,13 +390,12 @@ class Watch:
 class Peer(Connection):
     """One channel of another replica."""
 
-    limit = PEER_BUFFER_BYTES
-
     def __init__(self, edge: Edge, peer: int, channel: int) -> None:
         super().__init__(edge)
         assert channel < CHANNELS
         self.peer = peer
         self.channel = channel
+        self.limit = PEER_BUFFER_BYTES[channel]
         self.refused = False
 
     @guarded
@@ -409,6 +408,8 @@ class Peer(Connection):
         if not self.edge.replica.feed_peer(self.peer, self.channel, data):
             self.refused = True
             self.transport.abort()
+        if parts := self.edge.replica.drain_parts():  # the log keeps only a few, and many may come before a turn
+            self.edge.hooks.on_parts(parts)
 
     @guarded
     def connection_lost(self, exc: Exception | None) -> None:

@@ -19,6 +19,7 @@ from ...disk.snapshots import load_snapshot
 from ...disk.startup import REFUSALS, start_up
 from ...disk.storage import log_damaged
 from ...peers.notes import Forgotten, Note, Notes, Past
+from ...spec.limits import APPLY_WORK_MAX, FETCH_BYTES
 from ..cell.plan import draw_settings
 from ..judge import trace as t
 from ..judge.invariants import Violation
@@ -386,6 +387,8 @@ class Node:
             window=own.window, batch_bytes=own.batch_bytes, value_bytes_max=plan.value_bytes_max,
             wait_master_us=plan.wait_master_us, write_timeout_us=own.write_timeout_us, redirect=own.redirect,
             quorum_reads=plan.quorum_reads, memory_bytes_max=plan.memory_bytes_max, work_max=plan.work_max,
+            # States are small here. So with short turns, catch-up has many parts, and values wait for their turn.
+            fetch_bytes=min(plan.work_max, FETCH_BYTES), apply_work_max=min(plan.work_max // 8, APPLY_WORK_MAX),
         )  # fmt: skip
 
     def crash(self) -> None:
@@ -570,6 +573,7 @@ class Node:
         world, replica = self.world, self.replica
         entries = replica.applied()
         if entries:
+            self.spins = 0  # it goes on with values that were left over
             world.check.applied(self.id, entries, world.now)
         if world.trace.with_rows:
             self._show_rows()
