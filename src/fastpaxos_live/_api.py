@@ -50,6 +50,9 @@ class Config(TypedDict, total=False):
     clients_bytes_max: int  # requests and replies kept here for all clients together (absent: no limit)
     memory_bytes_max: int  # memory for the store (absent or 0: no limit)
     work_max: int  # work for clients' requests in the feeds of a turn, and again in `turn` (absent: WORK_MAX)
+    apply_work_max: int  # `apply_work` in a turn after which values of peers wait (absent: APPLY_WORK_MAX)
+    replay_work_max: int  # `apply_work` after which `feed_log` returns, though more groups follow (absent or 0: never)
+    fetch_bytes: int  # of the log in one read for catch-up (absent: FETCH_BYTES)
 
 
 class Status(TypedDict):
@@ -69,6 +72,7 @@ class Status(TypedDict):
     incarnation: int  # of the disk with which this replica counts; 0: it has a new one, and does not count yet
     quorum: int  # replicas that decide; fewer than a majority of the cell only after a recovery
     heard: list[int]  # replicas that acknowledged within one lease, this one included; empty except for a master
+    lagging: list[int]  # those of them that lack values which were chosen seconds ago
     followers: dict[int, tuple[int, int]]  # by id, at a master: durable up to this instance, heard this many us ago
     linked: list[int]  # replicas with both channels open, this one included; a stopped process has them, too
     databases: dict[int, tuple[int, int]]  # by number: keys, and keys that expire; without empty ones
@@ -77,6 +81,9 @@ class Status(TypedDict):
     sessions: int  # of clients (FPL.SESSION)
     state_sum: int  # order-independent sum over all entries
     operations: int  # operations applied
+    # Bytes of stored values that applied writes have read or made since the start, the replay included: the work that
+    # the length of the log does not show. An upper bound; a byte takes about a tenth of the time of one in the log.
+    apply_work: int
     reads: int  # reads answered
     clients: int
     log_position: int
@@ -147,7 +154,7 @@ class Face(Protocol):
         """Replay whole groups from the start of `data`; return the number of bytes consumed (a multiple of 64).
 
         The replay stops before the first byte that does not begin a complete valid group. `disk/recovery.py` decides
-        how to go on from there.
+        how to go on from there. With `replay_work_max` it may stop after any group: then feed the rest again.
         """
 
     def begin_log(self, position: int, instance: int, history: int, members: bytes) -> None:
@@ -270,6 +277,9 @@ class Face(Protocol):
 
         The list is empty while any peer's log may have it.
         """
+
+    def reads_ahead(self) -> int:
+        """Return how many parts of the log were sent ahead of their requests: it grows while a peer lags far."""
 
     def members(self) -> bytes:
         """Return a value that names the members in force."""

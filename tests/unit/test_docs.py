@@ -169,6 +169,7 @@ def test_every_field_of_info_is_documented(role: str) -> None:
     status = dict.fromkeys(_api.Status.__annotations__, 1)
     followers = {member.id: (1, 1) for member in cell.replicas[1:]}
     status |= {"role": role, "serving": role == "master", "heard": [1], "followers": followers, "linked": [1]}
+    status["lagging"] = []
     status["databases"] = {0: (1, 1)}
     counts = dict.fromkeys(_api.Counts.__annotations__, 1) | {"calls": {"get": 1}, "errors": {"ERR": 1}}
     counts |= {"rejected": {}, "failed": {}}

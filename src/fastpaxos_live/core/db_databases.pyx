@@ -5,14 +5,16 @@
 # 2. A database that `used` lacks has been empty so far, and costs nothing.
 
 cdef struct Databases:
-    Shared shared                # what the stores have in common
-    Store stores[STORES_MAX]     # in any order
-    Store *of[STORES_MAX]        # by number
-    uint32_t used                # numbers that were written, as bits
-    bint taking                  # a snapshot is under way
-    Buf state                    # its first chunk, until that is written
-    Store *taken[STORES_MAX]     # stores that it still has to write, by the numbers that they had then
-    uint64_t checks              # self-checks requested, in a debugging build
+    Shared shared                   # what the stores have in common
+    Store stores[STORES_MAX]        # in any order
+    Store *of[STORES_MAX]           # by number
+    uint32_t used                   # numbers that were written, as bits
+    bint taking                     # a snapshot is under way
+    Buf state                       # its first chunk, until that is written
+    Store *taken[STORES_MAX]        # stores that it still has to write, by the numbers that they had then
+    uint64_t handled                # bytes of stored values that applied writes have read or made (db_work.pyx)
+    uint64_t changed[CHANGED_KEYS]  # hashes of the last keys whose long values changed in place
+    uint64_t checks                 # self-checks requested, in a debugging build
 
 # A part of a snapshot.
 cdef struct Chunk:

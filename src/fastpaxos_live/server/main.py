@@ -26,6 +26,7 @@ from ..disk.snapshots import load_snapshot
 from ..disk.startup import REFUSALS, start_up
 from ..disk.storage import Storage
 from ..peers.handshake import COUNTER_SHIFT, Greeter
+from ..spec.limits import REPLAY_WORK_MAX
 from .access.secret import cell_secret
 from .admin.http import Admin
 from .again import AGAIN
@@ -182,6 +183,7 @@ async def _serve(
         settings["silence_us"] = data_dir.meta.lease_us
         settings["disk_id"] = data_dir.meta.disk_id
         settings["segment_bytes"] = data_dir.meta.segment_bytes
+        settings["replay_work_max"] = REPLAY_WORK_MAX
         replica: Replica = replica_class(settings)
         return replica
 

@@ -98,10 +98,13 @@ def _less(counts: dict[str, int], base: dict[str, int]) -> dict[str, int]:
 
 
 def failures_tolerated(status: Status) -> int | None:
-    """Return how many more replicas may fail right now; None if this replica can't know."""
+    """Return how many more replicas may fail right now; None if this replica can't know.
+
+    A follower that lags can't take the place of another one: writes would wait until it has caught up.
+    """
     if status["role"] != "master":
         return None
-    return max(0, len(status["heard"]) - status["quorum"]) if status["serving"] else 0
+    return max(0, len(status["heard"]) - len(status["lagging"]) - status["quorum"]) if status["serving"] else 0
 
 
 class View(NamedTuple):
@@ -338,6 +341,7 @@ def keyspace_section(view: View) -> Fields:
 
 def cell_section(view: View) -> Fields:
     tolerated = failures_tolerated(view.status)
+    lagging = [view.cell.replicas[member - 1].name for member in view.status["lagging"]]
     heard = [view.cell.replicas[member - 1].name for member in sorted(view.status["heard"])]
     master = view.status["master"]
     fields: dict[str, object] = {
@@ -351,6 +355,7 @@ def cell_section(view: View) -> Fields:
         "failures_configured": len(view.cell.replicas) - view.cell.quorum,
         "failures_tolerated": UNKNOWN if tolerated is None else tolerated,
         "heard": ",".join(heard) if view.status["role"] == "master" else UNKNOWN,
+        "lagging": ",".join(lagging) if view.status["role"] == "master" else UNKNOWN,
     }
     for member in view.cell.replicas:
         fields[f"member{member.id}"] = (

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 from ...disk.beginning import beginning_after, next_begin
 from ...disk.datadir import InstallFailed
 from ...disk.snapshots import KEPT, BadSnapshot, Handle, SnapshotWriter
-from ...disk.transfer import Part, Receiver, read_part
+from ...disk.transfer import Part, Receiver, Window, read_part
 from ...spec.formats import SNAPSHOT_FETCH, SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE, SNAPSHOT_PART
 from .disk import Died
 
@@ -36,6 +36,8 @@ class Snapshots:
         """Begin with a life of the replica."""
         others = {*range(1, self.world.plan.replicas + 1)} - {self.node.id}
         self.receiver = Receiver(self.node.disk, self.world.cell_id, others)
+        self.window = Window(PART_BYTES)
+        self.heard = 0  # when the last frame about a snapshot is handled
         self.asked = 0  # when another replica was asked last
         self.begun = 0  # when the last snapshot began, by the replica's clock
         self.pins: dict[int, int] = {}  # by instance: until when others may want the rest of that snapshot
@@ -137,11 +139,17 @@ class Snapshots:
             self._ask()
         self._later(self.world.plan.lease_us // 2, self._look)
 
-    def _ask(self) -> None:
+    def _ask(self, *, answered: bool = False) -> None:
         if lacking := self.node.replica.lacks():
             self.asked = self.world.now
-            wanted = self.receiver.ask(lacking)
-            self._send(self.receiver.source, SNAPSHOT_FETCH, wanted)
+            receiver, now_s = self.receiver, self.world.now / 1e6
+            wanted = receiver.ask(lacking)
+            if answered:
+                requests = self.window.go_on(receiver.source, wanted, receiver.size, now_s)
+            else:
+                requests = self.window.begin(receiver.source, wanted, now_s)
+            for request in requests:
+                self._send(receiver.source, SNAPSHOT_FETCH, request)
 
     def _send(self, peer: int, type: int, part: Part) -> None:
         self.node.replica.send_part(peer, type, *part)
@@ -151,7 +159,9 @@ class Snapshots:
         """Take what other replicas sent about snapshots."""
         for peer, type, *fields in parts:
             then = self._give if type == SNAPSHOT_FETCH else self._take
-            self._later(self.world.plan.disk_us[1], then, peer, Part._make(fields))
+            took = 1 + int(self.random.random() * 2 * self.world.plan.disk_us[1])
+            self.heard = max(self.heard, self.world.now) + took  # one at a time, in order
+            self.world.at(self.heard, self._go_on, self.node.boots, then, (peer, Part._make(fields)))
 
     def _give(self, peer: int, wanted: Part) -> None:
         with suppress(OSError):  # it asks again
@@ -166,7 +176,7 @@ class Snapshots:
             if isinstance(taken, Handle):
                 self._install(taken)
             elif taken:
-                self._ask()
+                self._ask(answered=True)
         except (OSError, BadSnapshot):
             self.receiver.discard()
 
