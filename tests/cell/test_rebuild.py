@@ -106,7 +106,14 @@ def test_a_damaged_directory_heals_itself(tmp_path: Path, damage: Damage) -> Non
             damage(cell.data(lost), cell.data(1), drawn)
             cell.start(lost)
             wait_whole(cell)
-            wait_until(lambda lost=lost: not list(cell.data(lost).glob("lost.*")), "the end of the old files")
+            assert list(cell.data(lost).glob("lost.*"))
+
+            def is_replaced(lost: int = lost) -> bool:
+                cell.client(lost).incr("changes")
+                cell.client(lost).save()
+                return not list(cell.data(lost).glob("lost.*"))
+
+            wait_until(is_replaced, "the end of the old files")
 
 
 def empty(path: Path, other: Path, drawn: random.Random) -> None:

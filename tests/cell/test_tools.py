@@ -69,7 +69,7 @@ def test_a_damaged_backup_is_refused(left: tuple[Cell, Path], capsys: Capture, t
         for command in (["export", damaged], ["restore", damaged, "--data", tmp_path / "cell"]):
             assert str(damaged) in asked(capsys, *command, code=1)
     os.mkfifo(tmp_path / "pipe")
-    assert "can't be read" in asked(capsys, "restore", tmp_path / "pipe", "--data", tmp_path / "cell", code=1)
+    assert "no snapshot" in asked(capsys, "restore", tmp_path / "pipe", "--data", tmp_path / "cell", code=1)
     assert not (tmp_path / "cell" / "cell.toml").exists()
 
 
@@ -169,7 +169,7 @@ def places(data: Path) -> list[Path]:
     return [replica.data for replica in load_config(data / "cell.toml").replicas]
 
 
-STEPS = ["write", "restore_replica", "restore_replica", "restore_replica", "write", "write", "rmtree", "rmtree"]
+STEPS = ["write", "restore_replica", "restore_replica", "restore_replica", "write", "write", "rmdir", "rmdir"]
 EFFECT = 5  # the first step after the change of cell.toml
 
 
@@ -200,9 +200,9 @@ def test_an_interrupted_restore(
         setattr(module, name, run_step)
 
     if (child := os.fork()) == 0:
-        for name in {*STEPS} - {"rmtree"}:
+        for name in {*STEPS} - {"rmdir"}:
             interrupted(restoring, name)
-        interrupted(shutil, "rmtree")
+        interrupted(os, "rmdir")
         os._exit(run(["restore", str(backup), "--data", str(data), "--discard-newer"]))
     assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == (9 if kill else 1)
     if passes < EFFECT:

@@ -9,6 +9,8 @@ from tests.hand import CELL_ID
 from tests.sim.test_damage import META, disks, opened, started, written
 
 from fastpaxos_live._select import load_core
+from fastpaxos_live.disk.aside import discard
+from fastpaxos_live.disk.names import snapshot_name
 from fastpaxos_live.disk.salvage import Left, salvage, survey
 from fastpaxos_live.disk.storage import Storage
 from fastpaxos_live.reference.log_disk import LogDisk
@@ -108,6 +110,7 @@ def test_the_log_survives_while_old_files_are_removed(disks: dict[int, Disk]) ->
     for name in list(first.files):  # a second copy of the log, set aside, as after a rebuild
         if name != "lock":
             first.files[f"lost.{name}"] = deepcopy(first.files[name])
+    first.put(snapshot_name(1), b"newer")
     first.sync()
     done, passes = False, 0
     while not done:
@@ -115,7 +118,7 @@ def test_the_log_survives_while_old_files_are_removed(disks: dict[int, Disk]) ->
         data_dir = opened(disk, 1)
         die_after(disk, passes)
         try:
-            data_dir.count()
+            discard(data_dir.directory)
             done = True
         except Died:
             disk.trouble = None

@@ -166,7 +166,8 @@ def test_unfinished_log_files_are_removed(path):
 
 def test_a_damaged_meta_file_is_refused(path):
     text = (path / "meta.json").read_bytes()
-    for at in range(len(text) - 1):  # the last byte is the newline
+    used = len(text.rstrip())
+    for at in (*range(used), *range(used, len(text), 997)):  # blanks fill it up
         damaged = bytearray(text)
         damaged[at] ^= 0x15
         (path / "meta.json").write_bytes(damaged)
@@ -349,10 +350,10 @@ def test_a_replica_of_a_larger_cell_begins_anew_and_keeps_what_is_left(path):
     Storage(here.directory, here.segment_header(), fresh=True).close()
     damaged(path)
     here.close()
-    here = open_dir(path, replicas=3)  # the new log is worth less than the old one
+    here = open_dir(path, replicas=3)
     assert (path / "lost.log.00000000").read_bytes() == log and not (path / "log.00000000").exists()
     here.count()
-    assert not list(path.glob("lost.*")) and here.meta.incarnation == 1
+    assert (path / "lost.2.log.00000000").exists() and here.meta.incarnation == 1
     here.close()
 
 

@@ -113,3 +113,30 @@ def test_a_cell_that_went_on_without_this_disk() -> None:
     assert fresh.problem(2, 5, later) == ""  # its note is of the cell as it was
     fresh.meet(2, 5, later)
     assert adopted == [2] and fresh.past().generation == 2 and fresh.known() == {2: Note(5, 1, 8, 0)}
+
+
+RESTORED = 5 << 16
+
+
+@pytest.mark.parametrize(("own", "theirs"), [(1, RESTORED), (RESTORED, 1), (RESTORED, 2 * RESTORED)])
+@pytest.mark.parametrize("replicas", [2, 3, 5])
+def test_only_a_majority_decides_for_or_against_a_restored_disk(own: int, theirs: int, replicas: int) -> None:
+    here, past = notes(generation=own), Past(theirs, LIVES, 8)
+    for peer in range(2, replicas + 1):
+        here.check_majority(peer, False, past, replicas)  # a new disk has the generation of any peer
+    for peer in [*range(2, replicas // 2 + 2)] * 2:
+        here.check_majority(peer, True, past, replicas)
+        here.check_own(1, past)
+        assert "restored from a backup" in here.problem(peer, 5, past)
+    if replicas > 2:
+        with pytest.raises(Forgotten, match="a majority of the cell"):
+            here.check_majority(replicas, True, past, replicas)
+
+
+def test_a_recovery_outranks_the_restore_before_it() -> None:
+    with pytest.raises(Forgotten, match="the cell went on"):
+        notes(generation=RESTORED).check_own(1, Past(2 * RESTORED + 1, LIVES, 8))
+    recovered = notes(generation=2 * RESTORED + 1)
+    for peer in (2, 3):
+        recovered.check_majority(peer, True, Past(RESTORED, LIVES, 8), 3)
+        assert "the cell went on" in recovered.problem(peer, 5, Past(RESTORED, LIVES, 8))

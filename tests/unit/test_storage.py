@@ -11,6 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from fastpaxos_live.disk.names import snapshot_name
 from fastpaxos_live.disk.recovery import Recovery
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES, SegmentHeader, file_name
 from fastpaxos_live.disk.storage import SLICE_BYTES, NoRoom, Storage, StorageError
@@ -400,6 +401,7 @@ def test_no_file_that_is_removed_stays_open(storage, tmp_path, doubtful):
     storage.prepare(1)
     storage.read(0, 100)
     storage.settle(SimpleNamespace(position=100, dirty=0), doubtful)
+    (tmp_path / snapshot_name(1)).touch()
     storage.drop_before(SEGMENT)
     opened = [os.path.realpath(path) for path in glob("/proc/self/fd/*")]
     assert [path for path in opened if str(tmp_path / file_name(0)) in path] == []
@@ -407,6 +409,7 @@ def test_no_file_that_is_removed_stays_open(storage, tmp_path, doubtful):
 
 def test_a_file_that_shrinks_while_it_is_removed_is_no_loss(storage, tmp_path):
     storage.write(0, pattern(SEGMENT + 100))
+    (tmp_path / snapshot_name(1)).touch()
     storage.drop_before(SEGMENT, lambda name: os.truncate(tmp_path / name, 0))
     with pytest.raises(BlockingIOError, match="begins later"):
         storage.read(0, 100)

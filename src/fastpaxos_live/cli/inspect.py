@@ -14,7 +14,7 @@ from ..disk.files import LostState
 from ..disk.inspection import Fields, log_groups, snapshot_fields
 from ..disk.segments import BadSegment
 from ..server.files import ReadOnlyDirectory
-from ..server.lines import one_line
+from ..text import escape
 from .failure import CommandFailed
 from .files import read
 from .replay import time_text
@@ -44,7 +44,7 @@ def inspect(
             found = snapshot_fields(opened)
     else:
         found = of_meta(file)
-    lines = [one_line(f"{name}: {said(name, value)}") for name, value in found.items()]
+    lines = [escape(f"{name}: {said(name, value)}") for name, value in found.items()]
     print(json.dumps(found, indent=2) if as_json else "\n".join(lines))
 
 
@@ -77,7 +77,7 @@ def line_of(fields: Fields) -> str:
     records = what.pop("records", [])
     lines = [what, *records]
     return "\n    ".join(
-        one_line(" ".join(f"{name}={said(name, value)}" for name, value in line.items())) for line in lines)
+        escape(" ".join(f"{name}={said(name, value)}" for name, value in line.items())) for line in lines)
 
 
 def said(name: str, value: Any) -> str:

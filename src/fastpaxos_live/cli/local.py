@@ -10,15 +10,18 @@ import re
 import secrets
 import shutil
 import sys
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from pathlib import Path
 
-from ..disk.datadir import DataDirError, Identity, disown, has_crashed, open_data_dir, read_meta
+from ..disk.datadir import DataDirError, Identity, check_owner, disown, has_crashed, lock, open_data_dir, read_meta
 from ..disk.files import LostState
+from ..disk.names import is_of_volume
+from ..disk.removal import remove_restored
 from ..disk.salvage import forgive
 from ..server.access.secret import make_secret
 from ..server.config import CellConfig, ConfigError, FsyncPolicy, load_config
 from ..server.files import OsDirectory, kernel_boot_id
+from ..text import escape
 from .failure import CommandFailed
 from .files import sync
 
@@ -45,6 +48,11 @@ def lock_directory(directory: Path) -> int:
     except OSError as error:
         raise CommandFailed(f"{directory}: {error.strerror}") from None
     return descriptor
+
+
+def is_empty(directory: Path) -> bool:
+    """Return whether a directory has nothing but the files of its volume."""
+    return all(map(is_of_volume, os.listdir(directory)))
 
 
 def open_cell(
@@ -98,10 +106,13 @@ def mend_directories(cell: CellConfig) -> None:
         print(f"{lost}. If no master appears, stop the cell; `fastpaxos-live recover {left[0]}` goes on with that log",
               flush=True)
         return
-    from .recover import describe, go_on, later_generation, opened, survey_left  # late: only this needs the core
+    from .recover import describe, go_on, identity_of, later_generation, opened, survey_left  # late: it needs the core
 
     with ExitStack() as stack:
         directories = [stack.enter_context(opened(path, changes=True)) for path in left]
+        owners = {replica.data: identity_of(cell, replica) for replica in cell.replicas}
+        for path, directory in zip(left, directories, strict=True):
+            check_owner(directory, owners[path])
         logs, useless = [], []
         for directory in directories:
             try:
@@ -154,7 +165,7 @@ def create_cell(directory: Path, replicas: int, port: int, fsync: FsyncPolicy) -
         if not draft.exists():
             if (directory / RESTORED).exists():
                 raise CommandFailed(f"a `restore` of {directory} was interrupted: repeat it")
-            if any(directory.iterdir()):
+            if not is_empty(directory):
                 raise CommandFailed(f"{directory} is neither empty nor the directory of a cell")
             write(draft, config_text(replicas, port, fsync))
         cell = load_config(draft)
@@ -207,19 +218,31 @@ def remove_unused(directory: Path, *, elsewhere: bool = False) -> None:
     if not other.exists():
         return
     used = {replica.data.resolve() for replica in load_config(path).replicas} if path.exists() else set()
-    for replica in load_config(other).replicas:
+    unused = load_config(other)
+    for replica in unused.replicas:
         place = replica.data.resolve()
         if place in used or not (elsewhere or place.is_relative_to(directory.resolve())):
             continue
         try:
             if replica.data.exists():
-                shutil.rmtree(place)
+                remove_directory(place, Identity(unused.id, unused.name, replica.id, replica.name))
             if replica.data.is_symlink():
                 replica.data.unlink()
-        except OSError as error:
-            print(f"{replica.data} is not used any more, and can't be removed: {error.strerror}", file=sys.stderr)
+        except (OSError, DataDirError) as error:
+            reason = getattr(error, "strerror", None) or error
+            print(escape(f"{replica.data} is not used any more, and can't be removed: {reason}"), file=sys.stderr)
     if path.exists():  # otherwise `up` should say that the restore is not complete
         other.unlink()
+
+
+def remove_directory(path: Path, owner: Identity) -> None:
+    """Remove that replica's directory. Raises DataDirError if it is in use or has other files, and OSError."""
+    with closing(OsDirectory(path)) as directory:
+        directory.enter(make=False)
+        lock(directory)
+        check_owner(directory, owner)
+        remove_restored(directory)
+    path.rmdir()
 
 
 def add_secret(cell: CellConfig) -> CellConfig:

@@ -12,59 +12,119 @@ from typing import Annotated, Any
 import typer
 
 from .._select import load_core
-from ..disk.datadir import LOCK, META, DataDirError
+from ..disk.datadir import DataDirError, Identity, lock
 from ..disk.files import LostState
-from ..disk.salvage import Left, salvage, survey
+from ..disk.names import LOCK, META, is_aside, is_data
+from ..disk.salvage import Left, salvage, survey, survey_all
+from ..peers.notes import RANDOM_BITS
+from ..server.config import CellConfig, ReplicaConfig, load_config
 from ..server.files import OsDirectory, ReadOnlyDirectory, kernel_boot_id
+from ..text import escape
 from .failure import CommandFailed
 from .table import number_text
 
-RANDOM_BITS = 16  # of a generation, after its time: if two replicas are recovered, the later one counts
+DAY_S = 86_400
+IN_USE = "current"  # the name of the log that was not set aside
 
 
 def recover(
     directory: Annotated[Path, typer.Argument(metavar="DIR", help="The data directory of one replica.")],
-    yes: Annotated[bool, typer.Option("--yes", help="Do it; without this, only show the log's end.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Do it; without this, only show the logs.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+    log: Annotated[
+        str | None, typer.Option(metavar="NAME", help="Which log of the directory; else that of the highest rank.")
+    ] = None,
+    config: Annotated[Path | None, typer.Option(help="The cell's file, if meta.json is lost; with --name.")] = None,
+    name: Annotated[str | None, typer.Option(help="Which replica of that file the directory belongs to.")] = None,
 ) -> None:
     """Begin a cell anew with one replica's log, when a majority has lost its data.
 
-    Acknowledged writes that are only in other logs are lost for good.
+    Acknowledged writes that are only in other logs are lost for the cell. No file is removed.
     """
+    if (config is None) != (name is None):
+        raise typer.BadParameter("--config and --name go together")
+    cell = None if config is None else load_config(config)
+    identity = None if cell is None or name is None else identity_of(cell, cell.replica(name))
     with opened(directory, changes=yes) as files:
-        left = survey_left(files)
-        if left is None:
-            raise CommandFailed(f"{directory}: nothing is left of the log")
-        if yes:
-            go_on(files, left)
-    said = describe(left)
+        logs, useless = survey_all(files, load_core("cython").Replica, identity)
+        if not logs:
+            raise CommandFailed(str(useless[0][1]) if useless else f"{directory}: nothing is left of the log")
+        left = logs[0] if log is None else named(logs, log)
+        if yes:  # the other replicas may have the generation of any of these logs
+            salvage(files, left, later_generation(max(each.meta.generation for each in logs)), kernel_boot_id())
+    others = [describe(other) for other in logs if other is not left]
+    unusable = [{"log": log_name(prefix), "reason": str(error)} for prefix, error in useless]
     if as_json:
-        print(json.dumps({**said, "recovered": yes}, indent=2))
+        print(json.dumps({**describe(left), "others": others, "unusable": unusable, "recovered": yes}, indent=2))
         return
-    print(f"{said['replica']} of cell {said['cell']}: sequence number {said['sequence_number']}, "
-          f"{said['instances']} instances, the last value of {said['time']}")
-    if left.damage:
-        print(f"There may have been more: {left.damage}")
+    for line in (*report(left, others), *(f"Log {each['log']} can't be used: {each['reason']}" for each in unusable)):
+        print(escape(line))
     if yes:
         print("Start this replica first, then the others: they begin anew, and learn everything from this one.")
     else:
-        print("Compare this with the other replicas' directories: the highest sequence number is the best log, and of "
-              "equal ones the longest. With --yes the cell goes on from here, and writes that only other logs have are "
-              "lost.")
+        print("Compare this with the other replicas' directories: the best log has the highest rank, read from left to "
+              "right (recoveries and restores, sequence number, instances). With --yes the cell goes on from here, and "
+              "writes that only other logs have are lost.")
+
+
+def report(left: Left, others: list[dict[str, Any]]) -> Iterator[str]:
+    """Yield the lines about the chosen log, and about the others in its directory."""
+    def end(said: dict[str, Any]) -> str:
+        return (
+            f"sequence number {said['sequence_number']}, {said['instances']} instances, the last value of "
+            f"{said['time']}; rank {said['rank'][0]} / {said['sequence_number']} / {said['instances']}")
+
+    said = describe(left)
+    yield f"{said['replica']} of cell {said['cell']}: {end(said)}"
+    if left.prefix:
+        yield f"This is log {said['log']}, which was set aside."
+    if left.damage:
+        yield f"There may have been more: {left.damage}"
+    for damage in left.harmless:
+        yield f"No value is lost by the damage in {damage.file}, byte {damage.byte}: a later snapshot has them."
+    for other in others:
+        state = "in use" if other["log"] == IN_USE else "set aside"
+        damage_text = f"; there may have been more: {other['damage']}" if other["damage"] else ""
+        yield f"Another log, {state} (--log {other['log']}): {end(other)}{damage_text}"
+
+
+def log_name(prefix: str) -> str:
+    """Return how a user names the log whose files have this prefix."""
+    return prefix.removesuffix(".") or IN_USE
+
+
+def named(logs: list[Left], name: str) -> Left:
+    """Return the log that a user names. Raises CommandFailed."""
+    for left in logs:
+        if log_name(left.prefix) == name.strip().rstrip(".*"):
+            return left
+    usable = ", ".join(log_name(left.prefix) for left in logs)
+    raise CommandFailed(f"there is no log {name!r} that can be used, only {usable}")
+
+
+def identity_of(cell: CellConfig, replica: ReplicaConfig) -> Identity:
+    """Return the owner of that replica's directory."""
+    return Identity(cell.id, cell.name, replica.id, replica.name)
 
 
 @contextmanager
-def opened(path: Path, *, changes: bool = False) -> Iterator[OsDirectory]:
-    """Lock a data directory, which the caller only reads unless it `changes` it.
+def opened(path: Path, *, changes: bool = False, make: bool = False) -> Iterator[OsDirectory]:
+    """Lock a data directory, which the caller only reads unless it `changes` it; `make` allows an empty or missing one.
 
     Raises CommandFailed, also for errors of its files within the context.
     """
     directory = OsDirectory(path) if changes else ReadOnlyDirectory(path)
     try:
-        if not (path / META).exists() and (inside := min(path.glob(f"*/{META}"), default=None)) is not None:
+        directory.enter(make=make)
+        is_replicas = any(is_data(name) or is_aside(name) for name in directory.names())
+        if not is_replicas and (inside := min(path.glob(f"[!.]*/{META}"), default=None)) is not None:
             raise CommandFailed(f"{path} is no replica's directory: name one of those in it, such as {inside.parent}")
-        directory.enter(make=False)
-        directory.lock(LOCK)
+        if changes and (is_replicas or make):
+            lock(directory)
+        elif changes:
+            raise CommandFailed(f"{path}: no file says which replica this is, and it has no log")
+        else:
+            directory.lock(LOCK)
         yield directory
     except BlockingIOError:
         raise CommandFailed(f"data directory in use: {path}") from None
@@ -87,9 +147,11 @@ def go_on(directory: OsDirectory, left: Left) -> None:
 
 
 def later_generation(generation: int = 0) -> int:
-    """Return a generation of the cell after that one."""
-    begins = max(int(time.time() * 1000), (generation >> RANDOM_BITS) + 1)
-    return begins << RANDOM_BITS | secrets.randbits(RANDOM_BITS)
+    """Return the generation of a recovery, after that one. If two replicas are recovered, the later one counts."""
+    now = time.time()
+    # The time of a restored generation is the end of its day.
+    begins = max(int(now * 1000), (generation >> RANDOM_BITS) + 1 + int(now) % DAY_S)
+    return begins << RANDOM_BITS | 1 + secrets.randbelow((1 << RANDOM_BITS) - 1)
 
 
 def describe(left: Left) -> dict[str, Any]:
@@ -98,5 +160,5 @@ def describe(left: Left) -> dict[str, Any]:
     said = {"cell": left.meta.cell, "replica": left.meta.replica}
     return {
         **said, "sequence_number": number_text(left.newest), "instances": left.instances, "time": written,
-        "damage": left.damage,
+        "damage": left.damage, "rank": list(left.rank), "log": log_name(left.prefix),
     }  # fmt: skip

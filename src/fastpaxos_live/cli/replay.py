@@ -1,9 +1,9 @@
 """`fastpaxos-live replay`: the past of a stopped replica."""
 
 import json
-import re
 import sys
 import time
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated
@@ -15,14 +15,14 @@ from ..disk.datadir import read_meta
 from ..disk.past import Moment, Past, TooEarly, differences, entries, replay_until, write_snapshot
 from ..disk.snapshots import Entry, entries_in
 from ..spec.limits import DATABASES_MAX, INSTANCE_MAX, SESSIONS_AT
+from ..text import InputError, escape, parse_duration
 from .bar import progress
-from .entries import Format, fields_of, lines_of
+from .entries import Format, fields_of, json_line, lines_of
 from .failure import CommandFailed
 from .files import placed, read
 from .recover import opened
 
 TIME_MS_MAX = 253_402_300_799_000  # the end of the year 9999
-AGES = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 DOUBT = "the last write until then may be missing: the next start finds out whether it was chosen"
 
 
@@ -68,17 +68,30 @@ def replay(
             summarize(past, save, as_json)
     except CommandFailed as error:
         raise CommandFailed(f"{error}; {DOUBT}" if past.undecided else str(error)) from None
+    for damage in past.damages:
+        print(escape(f"{directory / damage.file} is damaged at byte {damage.byte}; this state does not depend on that"),
+              file=sys.stderr)
     if past.undecided:
         print(DOUBT, file=sys.stderr)
 
 
+def put(data: bytes) -> None:
+    """Print these bytes as they are; on a terminal, in a form that can't control it."""
+    if sys.stdout.isatty():
+        sys.stdout.write(escape(data, keep="\n\t"))
+    else:
+        sys.stdout.buffer.write(data)
+
+
 def parse_moment(text: str) -> Moment:
     """Return the moment that a user means. Raises typer.BadParameter."""
+    text = text.strip()
     try:
         if text.isdecimal():
             return Moment(instance=int(text))
-        if age := re.fullmatch(r"(\d+(?:\.\d+)?)([smhd])", text):
-            return Moment(time_ms=int(1000 * (time.time() - float(age[1]) * AGES[age[2]])))
+        if text[-1:].isalpha():  # a number alone is no age
+            with suppress(InputError):
+                return Moment(time_ms=int(1000 * time.time() - parse_duration(text.removesuffix(" ago"), "ms")))
         return Moment(time_ms=int(1000 * min(time.time(), datetime.fromisoformat(text).timestamp())))
     except (ValueError, OverflowError):
         raise typer.BadParameter(
@@ -89,7 +102,7 @@ def state_at(directory: Path, until: Moment) -> Past:
     """Return the state of a replica at that moment. Raises CommandFailed."""
     core = load_core("cython")
     with opened(directory) as files, progress() as bar:
-        task = bar.add_task(str(directory), total=None)
+        task = bar.add_task("the log", total=None)
         try:
             return replay_until(
                 files, core.Replica, core.LogMember, until,
@@ -114,8 +127,8 @@ def summarize(past: Past, save: Path | None, as_json: bool) -> None:
     if as_json:
         print(json.dumps({**said, "undecided": past.undecided, "saved": str(save) if save else None}, indent=2))
         return
-    print(f"{said['replica']} of cell {said['cell']} after instance {past.instance}, at {when}: {keys} keys"
-          + (f"; saved as {save}" if save else ""))
+    print(escape(f"{said['replica']} of cell {said['cell']} after instance {past.instance}, at {when}: {keys} keys"
+                 + (f"; saved as {save}" if save else "")))
 
 
 def time_text(time_ms: int) -> str:
@@ -137,7 +150,7 @@ def show(past: Past, key: str, database: int, as_json: bool) -> None:
     if as_json:
         print(json.dumps({"instance": past.instance, "time": time_text(past.time_ms), **fields_of(found)}, indent=2))
     else:
-        sys.stdout.buffer.write(found.value + b"\n")
+        put(found.value + b"\n")
 
 
 def compare(directory: Path, past: Past, other: Path) -> None:
@@ -154,7 +167,7 @@ def compare(directory: Path, past: Past, other: Path) -> None:
     for place, here, there in differences(ours, theirs):
         count += 1
         said = {**name_of(*place), "here": without_key(here), "there": without_key(there)}
-        print(json.dumps(said, ensure_ascii=False))
+        print(json_line(said))
     if count:
         raise CommandFailed(f"{count} keys differ after instance {past.instance}")
     print(f"no key differs after instance {past.instance}", file=sys.stderr)

@@ -1,4 +1,4 @@
-"""`fastpaxos-live verify`: checks the files of a stopped replica."""
+"""`fastpaxos-live verify`: checks the files of a stopped replica, or a backup."""
 
 import json
 import sys
@@ -8,36 +8,58 @@ from typing import Annotated
 import typer
 
 from .._select import load_core
+from ..disk.proof import Damage
+from ..disk.snapshots import BadSnapshot, cell_of, check_snapshot
 from ..disk.verification import Verified
 from ..disk.verification import verify as verify_directory
+from ..text import STANDARD, escape
 from .bar import progress
 from .failure import CommandFailed
+from .files import read
 from .recover import opened
 
 
 def verify(
-    directory: Annotated[Path, typer.Argument(metavar="DIR", help="The data directory of one replica.")],
+    directory: Annotated[Path, typer.Argument(
+        metavar="DIR|FILE", help="The data directory of one replica, or a backup; - reads standard input.")],
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
-    """Check every byte that a stopped replica has on its disk, and change nothing.
+    """Check every byte of a stopped replica or of a backup, and change nothing.
 
     The exit code is 1 if anything is not as it was written.
     """
-    with opened(directory) as files, progress() as bar:
-        task = bar.add_task("the log", total=None)
-        found = verify_directory(
-            files, load_core("cython").LogMember, lambda done, end: bar.update(task, completed=done, total=end))
+    is_replicas = str(directory) != STANDARD and directory.is_dir() and not any(directory.glob("*.manifest"))
+    found = of_replica(directory) if is_replicas else of_backup(directory)
     if as_json:
         print(json.dumps(described(directory, found), indent=2))
     elif not found.damages:
         note = "; the last write was cut short by a crash, and the next start removes it" if found.cut_short else ""
-        print(f"{directory}: {found.files} files, {found.size} bytes, {found.instances} instances: all is as it was "
-              f"written{note}")
+        files = f"{found.files} files" if found.meta else "a backup"
+        print(escape(
+            f"{directory}: {files}, {found.size} bytes, {found.instances} instances: all is as it was written{note}"))
     if found.damages:
         sys.stdout.flush()
         first = found.damages[0]
-        more = "\n".join(f"{each.file}, byte {each.byte}: {each.what}" for each in found.damages[1:])
-        raise CommandFailed(f"{directory}/{first.file}, byte {first.byte}: {first.what}", more)
+        more = "\n".join(escape(f"{each.file}, byte {each.byte}: {each.what}") for each in found.damages[1:])
+        raise CommandFailed(f"{directory / first.file}, byte {first.byte}: {first.what}", more)
+
+
+def of_replica(directory: Path) -> Verified:
+    """Check a data directory. Raises CommandFailed."""
+    with opened(directory) as files, progress() as bar:
+        task = bar.add_task("the log", total=None)
+        return verify_directory(
+            files, load_core("cython").LogMember, lambda done, end: bar.update(task, completed=done, total=end))
+
+
+def of_backup(path: Path) -> Verified:
+    """Check a backup; a damage names no file. Raises CommandFailed."""
+    with read(path) as file:
+        try:
+            handle = check_snapshot(file, cell_of(file), alone=True)
+        except BadSnapshot as error:
+            return Verified(None, 1, file.size, 0, False, [Damage("", error.byte, str(error))])
+        return Verified(None, 1, file.size, handle.instance, False, [], True)
 
 
 def described(directory: Path, found: Verified) -> dict[str, object]:
@@ -45,4 +67,5 @@ def described(directory: Path, found: Verified) -> dict[str, object]:
     return {
         "directory": str(directory), "files": found.files, "bytes": found.size, "instances": found.instances,
         "cut_short": found.cut_short, "damages": [each._asdict() for each in found.damages],
+        "complete": found.is_complete,
     }  # fmt: skip

@@ -2,15 +2,16 @@
 
 `meta.json` names the format, cell, replica and disk, and records how the last process ended. The directory also holds
 the lock file, a reserve block, the segment files of the log, and snapshots. Any other file is an error, since this
-program can't know whether it matters.
+program can't know whether it matters; only those of the volume are ignored (`names.py`).
 
 If the directory has lost something, its replica begins anew and learns everything from the others. The old files are
-set aside until it counts again: if more replicas have lost something, these files may be all that is left.
+set aside until it counts again and has a newer snapshot: if more replicas have lost something, these files may be all
+that is left.
 """
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext, suppress
+from contextlib import AbstractContextManager, closing, nullcontext, suppress
 from errno import EAGAIN, EINVAL, ENOENT, ENOSYS
 from typing import Annotated, Any, NamedTuple, NoReturn
 
@@ -19,8 +20,26 @@ from xxhash import xxh64_hexdigest
 
 from ..spec.formats import HEADER_BYTES
 from ..spec.limits import GROUP_ALIGN, MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX, SEGMENT_BYTES
+from .aside import begin_aside, discard, log_sets, set_aside, set_single_aside
 from .beginning import Beginning
-from .files import ARRIVING, LACKS, OBSOLETE, PASSES, UNFINISHED, Directory, File, LostState
+from .files import ARRIVING, LACKS, PASSES, UNFINISHED, Directory, File, LostState
+from .names import ASIDE as ASIDE
+from .names import (
+    FAULTS,
+    LOCK,
+    META,
+    NOTES,
+    RESERVE,
+    is_aside,
+    is_data,
+    is_leftover,
+    snapshot_instance,
+    snapshot_name,
+    snapshots,
+    split_name,
+    unknown_files,
+)
+from .removal import remove_replaced, remove_unfinished, remove_unused
 from .segments import (
     SEGMENT_HEADER_BYTES,
     BadSegment,
@@ -29,28 +48,12 @@ from .segments import (
     file_number,
     read_header,
 )
-from .snapshots import (
-    arriving_instance,
-    drop_snapshots,
-    making_room,
-    newest_sound,
-    snapshot_instance,
-    snapshot_name,
-    snapshots,
-    sync_log,
-)
+from .snapshots import BadSnapshot, cell_of, making_room, newest_sound, sync_log
 
 FORMAT = 4  # 1: the log names no members; 2: it always begins with the first instance; 3: epochs name no features
 
-META = "meta.json"
-_NOTES = "peers.json"  # about the disks of the other replicas; it may be missing
-_FAULTS = "faults.json"  # of the memory, see `evidence.py`; it may be missing
-LOCK = "lock"
-_RESERVE = "reserve"  # room for meta.json on a full disk
 _RESERVE_BYTES = 4096 + 2 * REPLICAS_MAX * MEMBER_TEXT_BYTES_MAX  # the texts of all members are there as hex digits
 LIVES_MAX = 8  # starts whose beginnings are kept
-ASIDE = "lost."  # prefix of files that were set aside; the one of meta.json is the last to get it
-_FOREIGN = {"lost+found"}  # made by mkfs where the directory is the root of a file system
 
 class DataDirError(Exception):
     """The directory can't be used; the text is one line for the operator."""
@@ -106,7 +109,7 @@ class DataDir:
         self.alone = alone  # there are no others
         self._saving = saving
         self.lost = lost  # why the replica begins anew, "" if it does not
-        self.aside = ASIDE + META in directory.names()  # files were set aside
+        self.aside = _is_aside(directory)  # files were set aside
         self._anew = anew
 
     def segment_header(self) -> SegmentHeader:
@@ -118,7 +121,7 @@ class DataDir:
         """Set everything aside, and begin anew as a replica that has lost its disk. Raises `lost` if that can't be."""
         if self._anew is None:
             raise lost
-        _set_aside(self.directory)
+        set_aside(self.directory)
         self.meta = msgspec.structs.replace(self._anew, lease_us=self.meta.lease_us)
         write_meta(self.directory, self.meta)
         self.lost, self.aside = str(lost), True
@@ -130,10 +133,8 @@ class DataDir:
                 disown(self.directory)
 
     def count(self) -> None:
-        """Remove the files that were set aside, and note that the replica counts again."""
-        discard(self.directory)
-        self.aside = False
-        self._save_anyway(incarnation=1)  # last, or an interrupted removal is never completed
+        """Note that the replica counts again."""
+        self._save_anyway(incarnation=1)
 
     def adopt(self, generation: int) -> None:
         """Make durable to which generation of the cell this disk belongs.
@@ -155,7 +156,17 @@ class DataDir:
             if snapshot_name(begins.instance) not in self.directory.names():
                 raise OSError(ENOENT, f"{snapshot_name(begins.instance)} is gone")
             self._change(begins=begins)
-            return True
+        self._discard(begins.instance)
+        return True
+
+    def _discard(self, instance: int) -> None:
+        # The snapshot with this instance replaces the files that were set aside, if the replica counts, and took or got
+        # it later. The list of starts begins anew with each log.
+        meta = self.meta
+        if meta.incarnation and meta.lives and instance >= meta.lives[0][1]:
+            with suppress(OSError):  # the next snapshot removes the rest
+                discard(self.directory)
+                self.aside = False
 
     def install(self, begins: Beginning, *, counts: bool) -> None:
         """Let the log begin after another replica's snapshot, which gets its name now.
@@ -168,6 +179,9 @@ class DataDir:
         with self._saving:  # until the manifest is written, the older snapshots are needed
             if begins.position < self.meta.begins.position:
                 raise OSError(EAGAIN, "the log was shortened meanwhile")
+            # Until the manifest names it, the snapshot is ahead of the log. This mark says that nothing was lost.
+            self.directory.create(name + UNFINISHED).close()
+            self.directory.sync()
             self.directory.rename(name + ARRIVING, name)
             try:
                 self.directory.sync()
@@ -181,18 +195,21 @@ class DataDir:
             sync_log(self.directory)
 
     def keep_newest(self) -> bool:
-        """Remove all snapshots but the newest one that can be read to its end; return whether there is one.
+        """Keep only the newest snapshot that can be read to its end; return whether there is one.
 
         One that the log relies on already is not read again. Raises OSError.
         """
         known = snapshots(self.directory)
         if known == [self.meta.begins.instance]:
+            self._discard(known[0])
             return True
         sound = newest_sound(self.directory, self.meta.cell_id)
         with self._saving:
             for instance in known:
-                if sound and instance != sound:
-                    self.directory.unlink(snapshot_name(instance))
+                if 0 < sound < instance:
+                    set_single_aside(self.directory, snapshot_name(instance))
+                elif instance < sound:
+                    remove_replaced(self.directory, snapshot_name(instance))
         return sound > 0
 
     def lives(self, highest: int) -> tuple[tuple[int, int], ...]:
@@ -201,10 +218,10 @@ class DataDir:
 
     def notes(self) -> dict[int, list[int]] | None:
         """Return the notes about other replicas (`peers.notes.Note`), or None if they are damaged."""
-        if _NOTES not in self.directory.names():
+        if NOTES not in self.directory.names():
             return {}
         try:
-            fields = _read_json(self.directory, _NOTES)
+            fields = _read_json(self.directory, NOTES)
             if fields.pop("generation") != self.meta.generation:
                 return {}  # the logs of that time do not count any more
             return {int(replica): list(map(int, note)) for replica, note in fields.items()}
@@ -214,20 +231,20 @@ class DataDir:
     def keep_notes(self, generation: int, notes: Mapping[int, Sequence[int]]) -> None:
         """Make the notes about other replicas durable; they belong to that generation of the cell."""
         fields = {str(replica): list(note) for replica, note in notes.items()}
-        _write_file(self.directory, _NOTES, _sealed({"generation": generation, **fields}))
+        _write_file(self.directory, NOTES, _sealed({"generation": generation, **fields}))
 
     def faults(self) -> list[dict[str, Any]]:
         """Return the evidence of memory faults, the newest last; `evidence.py` knows the fields."""
-        if _FAULTS not in self.directory.names():
+        if FAULTS not in self.directory.names():
             return []
         try:
-            return list(_read_json(self.directory, _FAULTS)["faults"])
+            return list(_read_json(self.directory, FAULTS)["faults"])
         except (LostState, KeyError, TypeError):
             return []
 
     def keep_faults(self, faults: list[dict[str, Any]]) -> None:
         """Make the evidence of memory faults durable."""
-        _write_file(self.directory, _FAULTS, _sealed({"faults": faults}))
+        _write_file(self.directory, FAULTS, _sealed({"faults": faults}))
 
     def begin(self, fsync: str, boot_id: str, lease_us: int, highest: int) -> None:
         """Make durable that a process runs with this policy on this kernel. Call this before the replica serves.
@@ -241,6 +258,10 @@ class DataDir:
                 boots=self.meta.boots + 1,
                 lease_us=max(lease_us, self.meta.lease_us),
             )
+
+    def amend(self, boot_id: str) -> None:
+        """Make durable that the log is about to be written to before `begin`, so that a torn group proves no loss."""
+        self._save_anyway(clean=False, boot_id=boot_id)
 
     def keep_span(self, lease_us: int) -> None:
         """Make durable that grants last at most `lease_us`. Never call this during `begin` or `end`."""
@@ -276,11 +297,11 @@ class DataDir:
     def _exchange(self, meta: Meta) -> bool:
         # Returns False if there is no reserve, or if the file system does not support this.
         try:
-            file = self.directory.open(_RESERVE)
+            file = self.directory.open(RESERVE)
         except FileNotFoundError:
             return False
         try:
-            _fill(file, _text(meta), _RESERVE_BYTES, self.directory.size(_RESERVE))
+            _fill(file, _text(meta), _RESERVE_BYTES, self.directory.size(RESERVE))
             file.sync()
         except OSError as error:
             if error.errno in LACKS:  # the file system copies on write
@@ -289,7 +310,7 @@ class DataDir:
         finally:
             file.close()
         try:
-            self.directory.exchange(_RESERVE, META)
+            self.directory.exchange(RESERVE, META)
         except OSError as error:
             if error.errno in (EINVAL, ENOSYS):
                 return False
@@ -298,7 +319,7 @@ class DataDir:
         return True
 
     def _keep_reserve(self) -> None:
-        file = self.directory.create(_RESERVE)
+        file = self.directory.create(RESERVE)
         try:
             file.pwrite(bytes(_RESERVE_BYTES), 0)
             file.sync()
@@ -310,7 +331,7 @@ class DataDir:
 
     def _spend_reserve(self) -> None:
         with suppress(FileNotFoundError):
-            self.directory.unlink(_RESERVE)
+            remove_unfinished(self.directory, RESERVE)
 
     def _save(self, **changes: Any) -> None:
         meta = msgspec.structs.replace(self.meta, **changes)
@@ -352,51 +373,58 @@ def _open(
             "a replica learns everything from the others"
         ) from None
     try:
-        try:
-            directory.lock(LOCK)
-        except BlockingIOError:
-            raise DataDirError(f"data directory in use: {path}") from None
-        found = _found(directory)
-        if new and (found or _is_aside(directory)):
-            if _is_aside(directory) or not _is_unused(directory, found):
-                raise DataDirError(f"data directory {path} is not empty, so it can't be formatted")
-            for name in sorted(found):
-                directory.unlink(name)
-            found = set()
-        lost = ""
-        if not found:
-            if not (new or anew):
-                _refuse_lost_state(path)
-            drop_snapshots(directory)  # of a log that is gone
-            directory.claim()
-            with making_room(directory):
-                write_meta(directory, fresh)
-            lost = "" if new else "the data directory was empty"
-        try:
-            meta = read_meta(directory)
-            _check(directory, meta, identity)
-        except LostState as error:
-            if not anew or not _has_log_of(directory, identity):
-                raise
-            with making_room(directory):
-                _set_aside(directory)
-                write_meta(directory, fresh)
-            meta, lost = fresh, str(error)
+        lock(directory)
+        meta, lost = _format(directory, identity, fresh) if new else _resume(directory, identity, fresh, anew)
         return meta, fresh if anew else None, lost
     except BaseException:
         directory.close()
         raise
 
-def discard(directory: Directory) -> None:
-    """Remove the files of a locked directory that were set aside."""
-    names = sorted(name for name in directory.names() if name.startswith(ASIDE))
-    if ASIDE + META in names:  # while it is there, it says that the other logs are worth less than these
-        names.remove(ASIDE + META)
-        directory.unlink(ASIDE + META)
-        directory.sync()
-    for name in names:
-        directory.unlink(name)
-    directory.sync()
+def lock(directory: Directory) -> None:
+    """Lock a directory that is about to be changed. Raises DataDirError, before it makes a file in a stranger's."""
+    if unknown := unknown_files(directory):
+        raise DataDirError(f"data directory {directory.path} holds unknown files: {', '.join(unknown)}")
+    try:
+        directory.lock(LOCK)
+    except BlockingIOError:
+        raise DataDirError(f"data directory in use: {directory.path}") from None
+
+def _format(directory: Directory, identity: Identity, fresh: Meta) -> tuple[Meta, str]:
+    found = set(filter(is_data, directory.names()))
+    if _is_aside(directory) or found and not _is_unused(directory, found, identity):
+        raise DataDirError(f"data directory {directory.path} is not empty, so it can't be formatted")
+    for name in sorted(found):
+        remove_unused(directory, name)
+    _begin(directory, fresh)
+    return fresh, ""
+
+def _resume(directory: Directory, identity: Identity, fresh: Meta, anew: bool) -> tuple[Meta, str]:
+    # Returns the contents of meta.json, and why the replica has just begun anew.
+    if not any(map(is_data, directory.names())):
+        if not anew:
+            _refuse_lost_state(directory.path)
+        check_owner(directory, identity)
+        _begin(directory, fresh)
+        return fresh, "the data directory was empty"
+    try:
+        meta = read_meta(directory)
+        _check(directory, meta, identity)
+    except LostState as error:
+        if not anew or not (_has_log_of(directory, identity) or _has_only_snapshots_of(directory, identity)):
+            raise
+        _remove_leftovers(directory)
+        with making_room(directory):
+            set_aside(directory)
+            write_meta(directory, fresh)
+        return fresh, str(error)
+    _remove_leftovers(directory)
+    return meta, ""
+
+def _begin(directory: Directory, fresh: Meta) -> None:
+    _remove_leftovers(directory)
+    directory.claim()
+    with making_room(directory):
+        write_meta(directory, fresh)
 
 def disown(directory: Directory) -> None:
     """Make durable that the log of a locked directory must not be used: its replica begins anew."""
@@ -404,14 +432,42 @@ def disown(directory: Directory) -> None:
         meta = read_meta(directory)
     except LostState:
         return  # it does so anyway
-    names, first = directory.names(), file_name(meta.begins.position // meta.segment_bytes)
-    if first not in names:
-        return
-    if ASIDE + META in names:
-        directory.unlink(first)
-    else:
-        directory.rename(first, ASIDE + first)
-    directory.sync()
+    first = file_name(meta.begins.position // meta.segment_bytes)
+    if first in directory.names():
+        begin_aside(directory, first)
+
+def check_owner(directory: Directory, identity: Identity) -> None:
+    """Raise DataDirError unless a directory has no data, or data that is known to be that replica's.
+
+    Names may differ. A directory with the files of two owners belongs to neither.
+    """
+    names = [name for names in log_sets(directory).values() for name in names if directory.size(name)]
+    in_use = [name for name in names if is_data(name)]
+    owners = _owners(directory, in_use) or _owners(directory, names)
+    for cell_id, replica_id in sorted(owners):
+        if cell_id != identity.cell_id:
+            raise DataDirError(
+                f"data directory {directory.path} belongs to another cell: {cell_id:#x}, not {identity.cell_id:#x}")
+        if replica_id not in (0, identity.replica_id):
+            raise DataDirError(
+                f"data directory {directory.path} belongs to another replica: id {replica_id}, not "
+                f"{identity.replica_id} ({identity.replica})")
+    if in_use and not owners:
+        raise DataDirError(f"data directory {directory.path}: no file says which cell it belongs to: move it away")
+
+def _owners(directory: Directory, names: Sequence[str]) -> set[tuple[int, int]]:
+    # Returns the ids of the cells and the replicas that these files name. A snapshot names no replica: 0.
+    owners = {(header.cell_id, header.replica) for name, header in log_headers(directory) if name in names}
+    for name in names:
+        former = split_name(name)[1]
+        if former == META:
+            with suppress(LostState):
+                meta = read_meta(directory, name)
+                owners.add((meta.cell_id, meta.replica_id))
+        elif snapshot_instance(former) is not None:
+            with suppress(BadSnapshot, OSError), closing(directory.open(name)) as file:
+                owners.add((cell_of(file), 0))
+    return owners
 
 def has_crashed(meta: Meta, boot_id: str) -> bool:
     """Return whether the machine crashed while writes were not synced one by one."""
@@ -432,85 +488,52 @@ def _refuse_lost_state(path: str) -> NoReturn:
     )
 
 def _is_aside(directory: Directory) -> bool:
-    return any(name.startswith(ASIDE) for name in directory.names())
-
-def _set_aside(directory: Directory) -> None:
-    # Without its first file the log is never taken for whole again, whenever this is interrupted. Files that were set
-    # aside before may hold more than the log that was begun since.
-    names = directory.names()
-    again = ASIDE + META in names
-    logs = sorted(name for name in names if file_number(name) is not None)
-    for name in (*logs, *(name for name in names if snapshot_instance(name) is not None)):
-        if again:
-            directory.unlink(name)
-        else:
-            directory.rename(name, ASIDE + name)
-        if name in logs[:1]:
-            directory.sync()
-    if not again:
-        directory.sync()  # lost.meta.json says that all the others are complete
-        if META in names:
-            directory.rename(META, ASIDE + META)
-        else:
-            directory.create(ASIDE + META).close()
-    directory.sync()
+    return any(map(is_aside, directory.names()))
 
 def log_headers(directory: Directory) -> Iterator[tuple[str, SegmentHeader]]:
     """Yield the name and the header of each file of a log, also of those that were set aside, if it can be read."""
     for name in sorted(directory.names()):
-        if file_number(name.removeprefix(ASIDE)) is None:
+        if file_number(split_name(name)[1]) is None:
             continue
         file = directory.open(name)
         try:
             yield name, read_header(file.pread(SEGMENT_HEADER_BYTES, 0))
-        except (BadSegment, OSError):
+        except BadSegment:
             continue
+        except OSError as error:
+            if error.errno in PASSES:
+                raise
         finally:
             file.close()
 
 def _has_log_of(directory: Directory, identity: Identity) -> bool:
     # Whose directory is it, if meta.json does not say so, or says something else than expected?
     owner = identity.cell_id, identity.replica_id
-    return any(
-        (header.cell_id, header.replica) == owner for name, header in log_headers(directory)
-        if not name.startswith(ASIDE)
-    )  # fmt: skip
+    in_use = log_sets(directory)[""]
+    return any((header.cell_id, header.replica) == owner for name, header in log_headers(directory) if name in in_use)
 
-def _is_unused(directory: Directory, found: set[str]) -> bool:
+def _has_only_snapshots_of(directory: Directory, identity: Identity) -> bool:
+    names = list(filter(is_data, directory.names()))
+    return all(map(snapshot_instance, names)) and _owners(directory, names) == {(identity.cell_id, 0)}
+
+def _is_unused(directory: Directory, found: set[str], identity: Identity) -> bool:
     # Did a replica begin here to learn from others, and learn nothing? Then it was started without --new by mistake.
     if found != {META, file_name(0)} or read_meta(directory).incarnation:
         return False
+    check_owner(directory, identity)
     file = directory.open(file_name(0))
     try:
         return not any(file.pread(HEADER_BYTES, SEGMENT_HEADER_BYTES))
     finally:
         file.close()
 
-def _stems(directory: Directory) -> Iterator[tuple[str, str]]:
-    # Yields the name of each file that a start looks at, and that name without the suffix of unfinished work.
-    for name in sorted(directory.names()):
-        is_ignored = name in (LOCK, _RESERVE) or name in _FOREIGN or name.startswith(ASIDE)
-        if not is_ignored and arriving_instance(name) is None:
-            yield name, name.removesuffix(OBSOLETE).removesuffix(UNFINISHED)
-
-def unknown_files(directory: Directory) -> list[str]:
-    """Return the names of the files that no replica writes. A start refuses a directory with any of them."""
-    return [
-        name for name, stem in _stems(directory)
-        if stem not in (META, _NOTES, _FAULTS) and file_number(stem) is None and snapshot_instance(stem) is None
-    ]
-
-def _found(directory: Directory) -> set[str]:
-    # Returns the names of the relevant files, and removes leftovers of unfinished writes and removals.
-    if unknown := unknown_files(directory):
-        raise DataDirError(f"data directory {directory.path} holds unknown files: {', '.join(unknown)}")
-    found = set()
-    for name, stem in _stems(directory):
-        if stem != name:
-            directory.unlink(name)
-        elif name == META or file_number(name) is not None:
-            found.add(name)
-    return found
+def _remove_leftovers(directory: Directory) -> None:
+    # Removes the rest of unfinished writes and removals. The mark of `DataDir.install` stays until the log is judged.
+    names = directory.names()
+    for name in sorted(filter(is_leftover, names)):
+        stem = name.removesuffix(UNFINISHED)
+        if snapshot_instance(stem) is None or stem not in names or directory.size(name):
+            remove_unfinished(directory, name)
 
 def _checksum(fields: dict[str, Any]) -> str:
     return xxh64_hexdigest(json.dumps(fields, sort_keys=True).encode())
@@ -590,7 +613,7 @@ def damaged_texts(directory: Directory) -> Iterator[tuple[str, str]]:
 
     A start can do without them, or, if `read_meta` accepts meta.json, without the part that has changed.
     """
-    for name in (META, _NOTES, _FAULTS):
+    for name in (META, NOTES, FAULTS):
         if name in directory.names():
             try:
                 _read_json(directory, name, exactly=True)

@@ -49,7 +49,7 @@ class Directory(Protocol):
         """Open the directory; `make` creates it first if it is missing. Raises FileNotFoundError."""
 
     def claim(self) -> None:
-        """Make the directory readable by its owner only, and make its name durable."""
+        """Make the directory readable by its owner only, if this process is that, and make its name durable."""
 
     def lock(self, name: str) -> None:
         """Lock the file of that name until `close`, and create it if needed.

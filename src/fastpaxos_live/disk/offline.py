@@ -1,17 +1,18 @@
 """Parts of the commands that read or write the files of stopped replicas."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import closing
 from functools import partial
 from itertools import pairwise
 
 from .._api import Config
 from ..reference.log_disk import LogDisk
 from ..reference.log_frame import Frame, Member, frame_decode, frame_encode, frame_length, members_encode
-from ..spec.formats import HEADER_BYTES, LEARN
+from ..spec.formats import ACCEPT, HEADER_BYTES, LEARN
 from ..spec.limits import GROUP_ALIGN_MAX, REPLICAS_MAX
 from .datadir import DataDirError, Meta
-from .files import Directory, File
-from .recovery import Read, group_header
+from .files import PASSES, Directory, File
+from .recovery import CHUNK_BYTES, Progress, Read, group_header
 from .segments import pieces
 
 BLOCK_BYTES = 4096  # the least that a disk can't read
@@ -40,7 +41,8 @@ def reader_of(
 ) -> Read:
     """Return a function that reads a log from these files, by number.
 
-    Missing and unreadable parts are zero. `missed` gets the file of each, the byte, and the reason.
+    Missing and unreadable parts are zero. `missed` gets the file of each, the byte, and the reason. Reading raises
+    OSError for a temporary lack of resources (PASSES), which is no damage.
     """
     def read(position: int, size: int) -> bytes:
         parts = []
@@ -56,10 +58,19 @@ def reader_of(
     return read
 
 
+def read_file(directory: Directory, name: str) -> tuple[bytes, bool]:
+    """Return the content of a file, with zeros for unreadable parts, and whether all of it could be read."""
+    missed = []
+    with closing(directory.open(name)) as file:
+        return _read_around(file, 0, directory.size(name), lambda byte, _: missed.append(byte)), not missed
+
+
 def _read_around(file: File, offset: int, size: int, missed: Callable[[int, str], None]) -> bytes:
     try:
         part = file.pread(size, offset)
     except OSError as error:
+        if error.errno in PASSES:
+            raise
         block = offset - offset % BLOCK_BYTES
         ends = range(block + BLOCK_BYTES, offset + size, BLOCK_BYTES)
         if ends:  # perhaps only one block can't be read, and the groups before it count
@@ -70,6 +81,26 @@ def _read_around(file: File, offset: int, size: int, missed: Callable[[int, str]
     if len(part) < size:
         missed(offset + len(part), "it ends there")
     return part.ljust(size, b"\0")
+
+
+class ReadAhead:
+    """Reads a log in large parts: there may be millions of groups."""
+
+    def __init__(self, read: Read, end: int, progress: Progress | None) -> None:
+        self._read = read
+        self._end = end
+        self._progress = progress
+        self._start = 0  # position of `data`
+        self._data = b""
+
+    def __call__(self, position: int, size: int) -> bytes:
+        at = position - self._start
+        if not 0 <= at <= len(self._data) - size:
+            if self._progress is not None:
+                self._progress(position, self._end)
+            self._data = self._read(position, max(size, min(CHUNK_BYTES, self._end - position)))
+            self._start, at = position, 0
+        return self._data[at : at + size]
 
 
 def records(groups: bytes, cell_id: int) -> Iterator[Frame]:
@@ -91,15 +122,21 @@ def members_value(cell_id: int, epoch: int, incarnation: int, disks: Mapping[int
 
 
 def learned_group(
-    meta: Meta, incarnation: int, position: int, promised: int, values: Iterable[tuple[int, bytes]]
+    meta: Meta, incarnation: int, position: int, promised: int, values: Iterable[tuple[int, bytes]],
+    accepted: bytes = b"",
 ) -> bytes:
-    """Return a write group for this position of a replica's log, with values that are chosen: instance and value."""
+    """Return a write group for this position of a replica's log, with values that are chosen: instance and value.
+
+    A value that is only `accepted` follows them.
+    """
     disk = LogDisk(meta.cell_id, meta.replica_id, incarnation, GROUP_ALIGN_MAX)
     disk.base = disk.durable_position = position
+    record = partial(frame_encode, meta.cell_id, sender=meta.replica_id, incarnation=incarnation, number=promised)
     instance = 0
     for instance, value in values:
-        disk.append(frame_encode(
-            meta.cell_id, LEARN, meta.replica_id, incarnation, number=promised, instance=instance, payload=value))
+        disk.append(record(LEARN, instance=instance, payload=value))
+    if accepted:
+        disk.append(record(ACCEPT, instance=instance + 1, mark=instance, payload=accepted))
     group = disk.drain(promised, instance)
     assert group is not None
     return group[1]

@@ -6,20 +6,22 @@ proposed it.
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from itertools import zip_longest
 from typing import NamedTuple
 
 from .._api import Config, LogMember, Replica
 from ..reference.log_frame import value_header
-from ..spec.formats import ACCEPT, SECTION_ENTRIES, SNAPSHOT_MORE
+from ..spec.formats import ACCEPT, OPERATIONS, SECTION_ENTRIES, SNAPSHOT_MORE
 from ..spec.limits import INSTANCE_MAX
 from .beginning import TIME_MAX, restore
 from .datadir import Meta, read_meta
 from .files import Directory, LostState
 from .offline import foreign_log, learned_group, reader_of, records, replay_config
-from .recovery import CHUNK_BYTES, LogCorrupt, Progress, group_header, judge
-from .segments import file_name, file_number
-from .snapshots import BadSnapshot, Entry, Handle, SnapshotWriter, living, load_snapshot, read_handle, snapshots
+from .piles import piles
+from .proof import Damage, Follower, LogFiles, Proof, prove
+from .recovery import CHUNK_BYTES, Progress, group_header
+from .snapshots import BadSnapshot, Entry, Handle, SnapshotWriter, check_named, living, load_snapshot, read_handle
 
 RECENT = 2  # chunks of the log in which values are looked for that may not have been chosen
 
@@ -52,6 +54,7 @@ class Past(NamedTuple):
     instance: int  # the last one that counts
     time_ms: int  # the time in force, or the one that was asked for
     undecided: int  # values that belong there if they were chosen, which the log does not say
+    damages: tuple[Damage, ...] = ()  # of the log; none of them affects this state
 
 
 def replay_until(
@@ -63,63 +66,62 @@ def replay_until(
     Raises TooEarly, DataDirError, and LostState if the log is damaged before that moment.
     """
     meta = read_meta(directory)
-    begins, known, oldest = meta.begins, [], None
-    for instance in snapshots(directory):
+    files = next(each for each in piles(directory, "", [meta]) if each.meta.disk_id == meta.disk_id)
+    known, oldest = [], None
+    for instance, prefix in sorted(files.snapshots.items(), reverse=True):
         try:
-            handle = read_handle(directory, meta.cell_id, instance)
+            handle = read_handle(directory, meta.cell_id, instance, prefix)
         except BadSnapshot:
-            continue  # `restore` goes on with another one
+            continue  # `prove` goes on with another one
         if until.has(instance, handle.time_ms):
             known.append(instance)
         else:
             oldest = handle
-    if begins.instance and not known and oldest is not None:
+    if meta.begins.instance and not known and oldest is not None:
         raise TooEarly(oldest)
 
+    def check(follower: Follower, instance: int) -> Callable[[], bool]:
+        handle = check_named(directory, meta.cell_id, instance, files.snapshots[instance])
+        return partial(follower.fits_snapshot, instance, handle.history)
+
     def feed(replica: Replica) -> set[int]:
-        return _Feeder(directory, meta, replica, make_member(replay_config(meta)), until).run(progress)
+        return _Feeder(directory, files, proof, replica, make_member(config), until).run(progress)
 
     def load(replica: Replica, instance: int) -> Callable[[], bool]:
-        return load_snapshot(replica, directory, meta.cell_id, instance)
+        return load_snapshot(replica, directory, meta.cell_id, instance, files.snapshots[instance])
 
-    restored = restore(lambda: make(replay_config(meta)), begins, known, load, feed)
+    config = replay_config(meta)
+    proof = prove(directory, files, lambda: Follower(make_member(config)), check, usable=known, progress=progress)
+    restored = restore(lambda: make(config), proof.begins, [proof.snapshot] if proof.snapshot else [], load, feed)
     replica, instance = restored.replica, restored.replica.glance()[0]
     time_ms = replica.status()["time_ms"]
     if until.time_ms < TIME_MAX:  # keys may have expired between the last value and then
         time_ms = max(time_ms, until.time_ms)
     undecided = sum(later > instance for later in restored.found)
-    return Past(meta, replica, instance, time_ms, undecided)
+    return Past(meta, replica, instance, time_ms, undecided, tuple(proof.damages))
 
 
 class _Feeder:
     """Feeds a log to a replica up to a moment. A member of the log reads ahead, and finds the values chosen by then."""
 
     def __init__(
-        self, directory: Directory, meta: Meta, replica: Replica, member: LogMember, until: Moment
+        self, directory: Directory, files: LogFiles, proof: Proof[Follower], replica: Replica, member: LogMember,
+        until: Moment,
     ) -> None:
         self.directory = directory
-        self.meta = meta
+        self.meta = files.meta
         self.replica = replica
         self.member = member
         self.until = until
-        begins, size = meta.begins, meta.segment_bytes
+        self.missing = proof.missing
+        begins = proof.begins
         if begins.instance:
             member.begin_log(begins.position, begins.instance, begins.history, bytes.fromhex(begins.members))
-        first = begins.position // size
-        numbers = {number for number in map(file_number, directory.names()) if number is not None}
-        last = next(number for number in range(first, first + len(numbers) + 1) if number not in numbers)
-        if last == first and meta.boots:
-            raise LostState(f"lost state: {directory.path}/{file_name(first)} is missing")
-        names = {number: file_name(number) for number in range(first, last)}
-        self.missed = ""  # the first part that can't be read
-        self.read = reader_of(directory, names, size, self._miss)
-        self.position, self.end = begins.position, last * size
+        self.read = reader_of(directory, files.names, self.meta.segment_bytes)
+        self.position, self.end = begins.position, proof.found.position
         self.time_ms = 0
-        self.last = begins.instance  # the last value that the log says was chosen by then
+        self.last = proof.snapshot  # the last value that the files say was chosen by then
         self.recent: deque[bytes] = deque(maxlen=RECENT)  # the groups read last
-
-    def _miss(self, file: str, byte: int, what: str) -> None:
-        self.missed = self.missed or f"lost state: {self.directory.path}/{file}, byte {byte}: {what}"
 
     def run(self, progress: Progress | None) -> set[int]:
         """Feed the log, and return the instances of `Past.undecided`; a snapshot may say that some were chosen.
@@ -138,7 +140,7 @@ class _Feeder:
                 continue
             chosen = self.member.drain_values()
             there = list(self._there(chosen))
-            self.last = there[-1][0] if there else self.last
+            self.last = max(self.last, there[-1][0]) if there else self.last
             if len(there) < len(chosen):
                 self._end(data, there)
                 return set()
@@ -147,23 +149,11 @@ class _Feeder:
             self.position, size = self.position + consumed, CHUNK_BYTES
             if progress is not None:
                 progress(self.position, self.end)
-        if self.last < self.until.instance:
-            self._judge()
+        if self.missing and self.last < self.until.instance:  # more values may belong to that moment
+            raise LostState(f"{self.missing}. The state before that is the one after instance {self.last}")
         frames = (frame for groups in self.recent for frame in records(groups, self.meta.cell_id))
-        return {
-            frame.instance for frame in frames
-            if frame.type == ACCEPT and self.until.has(frame.instance, value_header(frame.payload).time_ms)
-        }  # fmt: skip
-
-    def _judge(self) -> None:
-        # After a damage there may be more values that belong to that moment.
-        damage = ""
-        try:
-            judge(self.read, self.position, self.end, self.meta.cell_id, self.meta.replica_id)
-        except LogCorrupt as error:
-            damage = str(error)
-        if damage := self.missed or damage:
-            raise LostState(f"{damage}. The state before that is the one after instance {self.last}")
+        values = ((frame.instance, value_header(frame.payload)) for frame in frames if frame.type == ACCEPT)
+        return {at for at, value in values if value.kind == OPERATIONS and self.until.has(at, value.time_ms)}
 
     def _feed(self, groups: bytes, position: int) -> None:
         if self.replica.feed_log(groups) != len(groups):

@@ -208,6 +208,29 @@ def is_whole(read: Read, position: int, end: int, cell_id: int, replica_id: int)
     return group.length - last < GROUP_ALIGN_MAX and is_padding(data[last:])
 
 
+def next_group(read: Read, position: int, end: int, cell_id: int) -> int:
+    """Return where the next group begins that has a valid header, or `end`."""
+    for start in range(position, end, CHUNK_BYTES):
+        data = read(start, min(CHUNK_BYTES, end - start))
+        for at in range(0, len(data), GROUP_ALIGN) if data.count(0) < len(data) else ():
+            group = group_header(data, at, cell_id)
+            if group is not None and group.position == start + at:
+                return start + at
+    return end
+
+
+def stray_bytes(read: Read, found: Recovery) -> list[int]:
+    """Return the positions of the bytes after the log's end if they are too few for a part of a write."""
+    places: list[int] = []
+    for start in range(found.position, found.dirty, CHUNK_BYTES):
+        data = read(start, min(CHUNK_BYTES, found.dirty - start))
+        if len(places) + len(data) - data.count(0) > STRAY_BYTES:
+            return []
+        if any(data):
+            places += [start + at for at, byte in enumerate(data) if byte]
+    return places
+
+
 def _lacks_sectors(read: Read, position: int, end: int, cell_id: int) -> bool:
     # When a process or a machine crashes, each sector of the group that it was writing is there or not. Is one missing
     # here? A missing one is zero, as all of a file is before it is written to. What follows the group was never used.

@@ -1,25 +1,30 @@
 """Begins a cell anew with what one replica has left, when a majority has lost something (PML 5.1).
 
-Everything in that replica's log up to the first damaged byte becomes chosen, also what may never have been. Then the
+Everything that its files lead to (`proof.py`) becomes chosen, also values that may never have been. Then the
 log gets one more value: it names this replica as the only member, and makes the epoch jump, so that no epoch that a
 client may know is used again. The other replicas learn everything from it, one after the other. A new *generation* of
 the cell keeps out those that return with their old logs.
+
+Nothing is removed: other logs, and each file with bytes that are given up, are set aside.
 """
 
 from collections.abc import Callable
+from contextlib import closing
 from typing import NamedTuple
 
 import msgspec
 
 from .._api import Config, Replica
-from ..spec.limits import GROUP_ALIGN
-from .beginning import Beginning, Restored, restore
-from .datadir import ASIDE, META, DataDirError, Meta, discard, log_headers, read_meta, write_meta
+from .aside import log_sets, move, set_aside, set_single_aside, single_name
+from .datadir import DataDirError, Identity, Meta, read_meta, write_meta
 from .files import UNFINISHED, Directory, LostState
-from .offline import foreign_log, learned_group, members_value, reader_of, replay_config
-from .recovery import LogCorrupt, Recovery, group_header, is_whole, judge, replay
-from .segments import SEGMENT_HEADER_BYTES, SegmentHeader, file_name, file_number
-from .snapshots import BadSnapshot, load_snapshot, read_handle, snapshot_instance, snapshot_name, snapshots
+from .names import META, snapshot_instance, snapshot_name, split_name
+from .offline import foreign_log, learned_group, members_value, read_file, reader_of, replay_config
+from .piles import known_metas, piles
+from .proof import Damage, LogFiles, prove
+from .recovery import Recovery, is_whole
+from .segments import SEGMENT_HEADER_BYTES, SegmentHeader, encode_header, file_name, pieces
+from .snapshots import load_snapshot
 from .storage import Storage
 
 EPOCHS = 1 << 20  # by which the epoch jumps: more masterships than can have been lost
@@ -42,6 +47,8 @@ class Left(NamedTuple):
     incarnation: int  # that counted last, or 0
     snapshot: str = ""  # the name of the one with the values before; "": the log has all values
     damage: str = ""  # why there may have been more after `position`
+    prefix: str = ""  # of its set (`aside.py`); "": it is the log in use
+    harmless: tuple[Damage, ...] = ()  # damages that cost no value
 
     @property
     def rank(self) -> tuple[int, int, int]:
@@ -49,24 +56,56 @@ class Left(NamedTuple):
         return self.epoch // EPOCHS, self.newest, self.instances
 
 
-def survey(directory: Directory, make: MakeReplica) -> Left | None:
+def survey(directory: Directory, make: MakeReplica, identity: Identity | None = None) -> Left | None:
     """Return the newest log in a locked directory, or None if it has no log.
 
     Raises DataDirError, and LostState if each log needs a snapshot that is gone.
     """
-    metas = _metas(directory)
-    if not metas:
-        raise DataDirError(f"{directory.path}: no file says which replica this is: put back a copy of meta.json")
-    found, lost = [], None
-    for names, header in _piles(directory):
+    logs, lost = survey_all(directory, make, identity)
+    if lost and not logs:
+        raise lost[0][1]
+    return logs[0] if logs else None
+
+
+def survey_all(
+    directory: Directory, make: MakeReplica, identity: Identity | None = None
+) -> tuple[list[Left], list[tuple[str, Exception]]]:
+    """Return the logs in a locked directory, the newest first, and the prefix and the error of each that is of no use.
+
+    `identity` says whose directory it is if no meta.json does. Raises DataDirError.
+    """
+    metas = known_metas(directory, identity)
+    found, lost = [], list[tuple[str, Exception]]()
+    for prefix, names in log_sets(directory).items():
         try:
-            found.append(_left(directory, metas, names, header, make))
+            for files in piles(directory, prefix, metas) if names else ():
+                found.append(_left(directory, files, make))
         except (LostState, DataDirError) as error:
-            lost = error
-    best = max((left for left in found if left.instances), key=lambda left: left.rank, default=None)
-    if best is None and lost is not None:
-        raise lost
-    return best
+            lost.append((prefix, error))
+    return sorted((left for left in found if left.instances), key=lambda left: left.rank, reverse=True), lost
+
+
+def _left(directory: Directory, files: LogFiles, make: MakeReplica) -> Left:
+    # Raises LostState if the log's first part was in snapshots that are gone, and DataDirError.
+    meta, known = files.meta, files.snapshots
+
+    def load(replica: Replica, instance: int) -> Callable[[], bool]:
+        return load_snapshot(replica, directory, meta.cell_id, instance, known[instance])
+
+    proof = prove(directory, files, lambda: make(replay_config(meta)), load)
+    replica, position, snapshot = proof.replica, proof.found.position, proof.snapshot
+    if proof.begins == meta.begins and position < proof.found.dirty and not proof.unreadable:
+        read = reader_of(directory, files.names, meta.segment_bytes)
+        if is_whole(read, position, proof.found.dirty, meta.cell_id, meta.replica_id):
+            raise foreign_log(directory, position)
+    if proof.missing and not replica.highest():
+        raise LostState(proof.missing)
+    _, _, promised, epoch, *_ = replica.glance()
+    return Left(
+        msgspec.structs.replace(meta, begins=proof.begins), files.names, position, proof.found.last, replica.newest(),
+        replica.highest(), replica.status()["time_ms"], max(promised, replica.newest()), epoch, replica.life(),
+        known[snapshot] + snapshot_name(snapshot) if snapshot else "", proof.missing, files.prefix,
+        () if proof.missing else tuple(proof.damages))
 
 
 def salvage(directory: Directory, left: Left, generation: int, boot_id: str) -> None:
@@ -74,25 +113,12 @@ def salvage(directory: Directory, left: Left, generation: int, boot_id: str) -> 
 
     Wherever this is interrupted, the files of this log remain, and it can be repeated.
     """
-    for name in directory.names():
-        if file_number(name) is not None and name not in left.names.values():
-            directory.unlink(name)  # first, or the next start could set it aside in place of the chosen one
-        if snapshot_instance(name.removeprefix(ASIDE)) is not None and name != left.snapshot:
-            directory.unlink(name)  # of other logs, or with values that this one lacks
-    write_meta(directory, left.meta)  # it says where the log begins
-    if ASIDE + META in directory.names():  # or the next start would take the log for the one that is worth less
-        directory.unlink(ASIDE + META)
-        directory.sync()
-    if left.snapshot.startswith(ASIDE):  # only now: a start that finds lost.meta.json removes all others
-        directory.rename(left.snapshot, left.snapshot.removeprefix(ASIDE))
-    for number, name in sorted(left.names.items(), reverse=True):
-        if name != file_name(number):
-            directory.rename(name, file_name(number))
-    directory.sync()
-    _complete(directory, left)
-    meta = left.meta
+    # The generation changes before the log does, so that a log without its end never counts in the old one.
+    meta = msgspec.structs.replace(left.meta, generation=generation, lives=())
+    _put_in_use(directory, left, meta)
     header = SegmentHeader(meta.cell_id, meta.replica_id, meta.disk_id, 0, meta.segment_bytes)
-    storage = Storage(directory, header, fresh=False, begins=meta.begins.position)
+    _repair(directory, left, header)
+    storage = Storage(directory, header, fresh=True, begins=meta.begins.position)
     storage.settle(Recovery(left.position, storage.end, "torn", left.last), left.last)
     incarnation = left.incarnation + 1
     value = members_value(meta.cell_id, left.epoch + EPOCHS, incarnation, {meta.replica_id: meta.disk_id})
@@ -101,8 +127,71 @@ def salvage(directory: Directory, left: Left, generation: int, boot_id: str) -> 
     storage.sync()
     storage.close()
     write_meta(directory, msgspec.structs.replace(
-        meta, generation=generation, incarnation=1, boots=meta.boots + 1, clean=True, boot_id=boot_id, lives=()))
-    discard(directory)
+        meta, incarnation=1, boots=meta.boots + 1, clean=True, boot_id=boot_id))
+
+
+def _put_in_use(directory: Directory, left: Left, meta: Meta) -> None:
+    # Gives the files of this log their own names, and sets all others aside.
+    if left.prefix:
+        if log_sets(directory)[""]:
+            set_aside(directory)
+        directory.rename(left.prefix + META, META)
+        directory.sync()
+    loaded = snapshot_instance(split_name(left.snapshot)[1]) or 0
+    wanted = []
+    for name in log_sets(directory)[""]:
+        former = split_name(name)[1]
+        if name in left.names.values() or 0 < (snapshot_instance(former) or 0) <= loaded:
+            wanted.append((name, former))
+        elif former != META:
+            set_single_aside(directory, name)
+    directory.sync()
+    write_meta(directory, meta)  # it says where the log begins
+    for name, former in sorted(wanted, key=lambda names: names[1], reverse=True):  # the first file of the log last
+        if name != former:
+            move(directory, name, former)
+    directory.sync()
+
+
+def _repair(directory: Directory, left: Left, header: SegmentHeader) -> None:
+    # Makes the files of the log such as a start wants them. Those with bytes that are given up are kept as well.
+    size = header.segment_bytes
+    first, last = left.meta.begins.position // size, left.position // size
+    for number in sorted(left.names, reverse=True):
+        name = file_name(number)
+        if number < first:
+            continue  # the snapshot replaces it
+        if number > last and left.damage:
+            set_single_aside(directory, name)
+            directory.sync()
+            continue
+        data, is_read = read_file(directory, name)
+        if not is_read:  # errors come and go, and none may put zeros into the part that was replayed
+            data = _with_replayed(directory, left, number, data)
+        head = encode_header(header._replace(number=number))
+        is_sound = is_read and data.startswith(head) and len(data) == SEGMENT_HEADER_BYTES + size
+        if not is_sound or number == last and left.damage:
+            _write(directory, name, data.rstrip(b"\0"), single_name(directory, name))
+        if not is_sound:
+            _write(directory, name, head + data[SEGMENT_HEADER_BYTES:][:size].ljust(size, b"\0"), name)
+
+
+def _with_replayed(directory: Directory, left: Left, number: int, data: bytes) -> bytes:
+    # Returns the content of a file with its part of the chosen log read once more. Raises OSError.
+    begins, whole = left.meta.begins.position, bytearray(data)
+    for piece in pieces(begins, left.position - begins, left.meta.segment_bytes):
+        if piece.number == number:
+            with closing(directory.open(file_name(number))) as file:
+                whole[piece.offset : piece.offset + piece.size] = file.pread(piece.size, piece.offset)
+    return bytes(whole)
+
+
+def _write(directory: Directory, name: str, data: bytes, target: str) -> None:
+    with closing(directory.create(name + UNFINISHED)) as file:
+        file.pwrite(data, 0)
+        file.sync()
+    directory.rename(name + UNFINISHED, target)
+    directory.sync()
 
 
 def forgive(directory: Directory, generation: int) -> None:
@@ -111,135 +200,3 @@ def forgive(directory: Directory, generation: int) -> None:
     This is right only if no log of the cell has any entries: promises are synced under each policy.
     """
     write_meta(directory, msgspec.structs.replace(read_meta(directory), generation=generation, clean=True, lives=()))
-
-
-def _metas(directory: Directory) -> list[Meta]:
-    found = []
-    for name in (META, ASIDE + META):
-        try:
-            found.append(read_meta(directory, name))
-        except LostState:
-            pass
-    return found
-
-
-def _piles(directory: Directory) -> list[tuple[dict[int, str], SegmentHeader]]:
-    # Returns the files of each log, by the disk that they were written for.
-    piles: dict[int, tuple[dict[int, str], SegmentHeader]] = {}
-    for name, header in log_headers(directory):
-        names, _ = piles.setdefault(header.disk_id, ({}, header))
-        names[header.number] = name
-    return list(piles.values())
-
-
-def _left(
-    directory: Directory, metas: list[Meta], names: dict[int, str], header: SegmentHeader, make: MakeReplica
-) -> Left:
-    # Raises LostState if the log's first part was in snapshots that are gone, and DataDirError.
-    known = {instance: prefix for prefix in (ASIDE, "") for instance in snapshots(directory, prefix)}
-    meta = next((meta for meta in metas if meta.disk_id == header.disk_id), metas[0])
-    begins = meta.begins if meta.disk_id == header.disk_id else Beginning()
-    meta = msgspec.structs.replace(meta, disk_id=header.disk_id, segment_bytes=header.segment_bytes)
-    left, failed = None, None
-    if begins.position // header.segment_bytes in names:
-        try:
-            left = _replayed(directory, msgspec.structs.replace(meta, begins=begins), names, known, make)
-        except (LostState, DataDirError) as error:
-            failed = error
-    # A snapshot that was set aside with another log may be of a cell that went on without it.
-    aside = ASIDE if any(name.startswith(ASIDE) for name in names.values()) else ""
-    own = {instance: prefix for instance, prefix in known.items() if prefix == aside}
-    if left is None or left.instances < max(own, default=0):  # no file says where this log begins, or an old one does
-        try:
-            begins = _beginning(directory, names, header, own)
-            later = _replayed(directory, msgspec.structs.replace(meta, begins=begins), names, own, make)
-            left = later if left is None or later.instances > left.instances else left
-        except (LostState, DataDirError) as error:
-            failed = failed or error
-    if left is None:
-        assert failed is not None
-        raise failed
-    return left
-
-
-def _replayed(
-    directory: Directory, meta: Meta, names: dict[int, str], known: dict[int, str], make: MakeReplica
-) -> Left:
-    # Replays a log that begins as `meta` says. Snapshots of other logs are among the known ones; they do not fit.
-    begins, size = meta.begins, meta.segment_bytes
-    first = begins.position // size
-    end = next(number for number in range(first, first + len(names) + 1) if number not in names)
-    names = {number: names[number] for number in range(first, end)}
-
-    damage = ""
-
-    def miss(name: str, byte: int, what: str) -> None:
-        nonlocal damage
-        damage = damage or f"{name}, byte {byte}: {what}"
-
-    read = reader_of(directory, names, size, miss)
-    end *= size
-
-    def load(replica: Replica, instance: int) -> Callable[[], bool]:
-        return load_snapshot(replica, directory, meta.cell_id, instance, known[instance])
-
-    def feed(replica: Replica) -> tuple[int, int]:
-        return replay(replica, read, end, meta.cell_id, None, begins.position)
-
-    restored: Restored[Replica, tuple[int, int]] = restore(
-        lambda: make(replay_config(meta)), begins, sorted(known, reverse=True) if begins.instance else (), load, feed)
-    replica, (position, last), snapshot, _ = restored
-    if is_whole(read, position, end, meta.cell_id, meta.replica_id):
-        raise foreign_log(directory, position)
-    try:
-        judge(read, position, end, meta.cell_id, meta.replica_id)
-    except LogCorrupt as error:
-        damage = damage or str(error)
-    _, _, promised, epoch, *_ = replica.glance()
-    return Left(
-        meta, names, position, last, replica.newest(), replica.highest(), replica.status()["time_ms"], promised, epoch,
-        replica.life(), known[snapshot] + snapshot_name(snapshot) if snapshot else "", damage)
-
-
-def _beginning(
-    directory: Directory, names: dict[int, str], header: SegmentHeader, known: dict[int, str]
-) -> Beginning:
-    # Returns where a log can begin according to its first file and the oldest snapshot that can be read.
-    first, handle, damaged = min(names), None, ""
-    for instance in sorted(known):
-        try:
-            handle = read_handle(directory, header.cell_id, instance, known[instance])
-            break
-        except BadSnapshot as error:
-            damaged = damaged or f"{snapshot_name(instance)}: {error}"
-    if handle is None:
-        if damaged:
-            raise LostState(f"lost state: {damaged}")
-        return Beginning()
-    file = directory.open(names[first])
-    try:
-        data = file.pread(header.segment_bytes, SEGMENT_HEADER_BYTES)
-    except OSError as error:
-        raise LostState(f"lost state: {directory.path}/{names[first]} can't be read: {error.strerror}") from None
-    finally:
-        file.close()
-    for at in range(0, len(data), GROUP_ALIGN):
-        group = group_header(data, at, header.cell_id)
-        if group is not None and group.position == first * header.segment_bytes + at:
-            return Beginning(group.position, handle.instance, handle.history, handle.members.hex())
-    return Beginning()
-
-
-def _complete(directory: Directory, left: Left) -> None:
-    # Gives files of another length a copy with the right one.
-    length = SEGMENT_HEADER_BYTES + left.meta.segment_bytes
-    for name in map(file_name, left.names):
-        if directory.size(name) == length:
-            continue
-        file, copy = directory.open(name), directory.create(name + UNFINISHED)
-        copy.pwrite(file.pread(length, 0).ljust(length, b"\0"), 0)
-        copy.sync()
-        copy.close()
-        file.close()
-        directory.rename(name + UNFINISHED, name)
-        directory.sync()

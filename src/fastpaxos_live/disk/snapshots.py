@@ -36,7 +36,11 @@ from ..spec.formats import (
     packing,
 )
 from ..spec.limits import FRAME_BYTES_MAX, SESSIONS_AT, SNAPSHOT_CHUNK_BYTES, STORES_MAX
+from .aside import set_single_aside
 from .files import ARRIVING, LACKS, PASSES, UNFINISHED, Directory, File, Readable
+from .names import arriving_instance, snapshot_name, snapshots
+from .names import snapshot_instance as snapshot_instance
+from .removal import remove_replaced, remove_unfinished
 from .segments import file_number
 
 KEPT = 2  # snapshots of which none is removed
@@ -47,7 +51,6 @@ _PAYLOAD_BYTES_MAX = SNAPSHOT_CHUNK_BYTES + FRAME_BYTES_MAX  # no entry is longe
 
 _HEAD = packing(SnapshotHead)
 _CHUNK = packing(ChunkHead)
-_PREFIX = "snapshot."
 _VERSIONS = {
     SECTION_END: 1, SECTION_ENTRIES: ENTRIES_VERSION, SECTION_MEMBERS: 1, SECTION_DATA: 1, SECTION_STATE: 2,
 }  # fmt: skip
@@ -98,39 +101,13 @@ class Stores(Protocol):
     def fits_snapshot(self, instance: int, history: int) -> bool: ...
 
 
-def snapshot_name(instance: int) -> str:
-    """Return the name of the snapshot that ends with this instance."""
-    return f"{_PREFIX}{instance:016x}"
-
-
-def snapshot_instance(name: str) -> int | None:
-    """Return the instance in a snapshot's name; None for any other name."""
-    try:
-        instance = int(name.removeprefix(_PREFIX), 16)
-    except ValueError:
-        return None
-    return instance if name == snapshot_name(instance) else None
-
-
-def arriving_instance(name: str) -> int | None:
-    """Return the instance in the name of a snapshot that has come in part; None for any other name."""
-    return snapshot_instance(name.removesuffix(ARRIVING)) if name.endswith(ARRIVING) else None
-
-
-def snapshots(directory: Directory, prefix: str = "") -> list[int]:
-    """Return the instances of all complete snapshots whose names begin with `prefix`, the newest first."""
-    names = [name for name in directory.names() if name.startswith(prefix)]
-    found = [snapshot_instance(name.removeprefix(prefix)) for name in names]
-    return sorted((instance for instance in found if instance is not None), reverse=True)
-
-
 def drop_snapshots(
-    directory: Directory, keep: int = 0, pinned: Collection[int] = (), remove: Callable[[str], None] | None = None
+    directory: Directory, keep: int = 1, pinned: Collection[int] = (), remove: Callable[[str], None] | None = None
 ) -> None:
     """Unlink, or `remove`, all snapshots except for the newest ones, and for those that are pinned."""
     for instance in snapshots(directory)[keep:]:
         if instance not in pinned:
-            (remove or directory.unlink)(snapshot_name(instance))
+            remove_replaced(directory, snapshot_name(instance), remove)
 
 
 @contextmanager
@@ -143,7 +120,7 @@ def making_room(directory: Directory) -> Iterator[None]:
             with suppress(OSError):
                 for name in directory.names():
                     if arriving_instance(name) is not None:
-                        directory.unlink(name)
+                        remove_unfinished(directory, name)
         raise
 
 
@@ -163,14 +140,24 @@ def newest_sound(directory: Directory, cell_id: int) -> int:
 
 
 def drop_unused(directory: Directory, begins: int, loaded: int) -> None:
-    """Remove the snapshots that no start can use.
+    """Put away the snapshots that no start can use. Raises OSError.
 
-    Those after the one that was loaded are damaged, and those before the instance where the log begins are too old.
+    Those before the instance where the log begins are too old, and are removed. Those after the one that was loaded are
+    damaged or foreign, and are set aside. One whose installation was interrupted can be installed again.
     """
     for instance in snapshots(directory):
-        if not begins <= instance <= loaded:
-            with suppress(OSError):
-                directory.unlink(snapshot_name(instance))
+        name = snapshot_name(instance)
+        is_marked = name + UNFINISHED in directory.names()  # see `DataDir.install`
+        if instance > loaded and is_marked:
+            directory.rename(name, name + ARRIVING)
+            directory.sync()  # before the mark goes
+        with suppress(OSError):
+            if is_marked:
+                remove_unfinished(directory, name + UNFINISHED)
+            elif instance > loaded:
+                set_single_aside(directory, name)
+            if instance < begins:
+                remove_replaced(directory, name)
 
 
 class SnapshotWriter:
@@ -277,7 +264,7 @@ class SnapshotWriter:
         if self._unfinished:
             self._unfinished = False
             with suppress(OSError):
-                (remove or self._directory.unlink)(self._name + UNFINISHED)
+                remove_unfinished(self._directory, self._name + UNFINISHED, remove)
 
 
 def sync_log(directory: Directory) -> None:
@@ -409,6 +396,13 @@ def check_snapshot(
     for _ in _chunks(file, cell_id, handle, wanted, alone=alone):
         go_on()
     return handle
+
+
+def check_named(directory: Directory, cell_id: int, instance: int, prefix: str = "") -> Handle:
+    """Read all of a snapshot in a directory, and return its handle. Raises as `read_handle` does."""
+    read_handle(directory, cell_id, instance, prefix)
+    with _opened(directory, prefix + snapshot_name(instance)) as file:
+        return check_snapshot(file, cell_id)
 
 
 def whole_bytes(file: Readable, cell_id: int, go_on: Callable[[], None]) -> int:

@@ -4,23 +4,22 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from typing import Generic, NamedTuple, Protocol, TypeVar
 
-from .beginning import Begins, restore
 from .datadir import DataDir, DataDirError, check_boot
 from .files import Directory, LostState
-from .recovery import Progress, Recovery, Replays, recover
-from .snapshots import drop_unused, making_room, snapshots
+from .growth import Grows, grow
+from .proof import files_in_use, prove
+from .recovery import Progress, Recovery
+from .snapshots import drop_unused, making_room
 from .storage import Storage
 
 REFUSALS = (DataDirError, LostState)  # the replica must not start, and trying again does not help
 SMALLER = "`backup` and `restore` make a smaller cell"
 
 
-class Restarts(Replays, Begins, Protocol):
+class Restarts(Grows, Protocol):
     """The part of a replica that a start drives."""
 
     def beyond(self) -> int: ...
-
-    def life(self) -> int: ...
 
 
 R = TypeVar("R", bound=Restarts)
@@ -48,7 +47,7 @@ def start_up(
 
     `make_replica` gets the incarnation. Without `load` no snapshot is used. The caller must call `data_dir.begin`
     before the replica serves. Raises LostState if the replica can't begin anew, OSError, and DataDirError with the
-    advice `smaller` if members were taken out.
+    advice `smaller` if members were taken out, or too many were added.
     """
     def start() -> Started[R]:
         meta = data_dir.meta
@@ -61,21 +60,21 @@ def start_up(
             assert load is not None
             return load(replica, directory, meta.cell_id, instance)
 
-        def feed(replica: R) -> Recovery:
-            return recover(
-                replica, storage.read, storage.end, meta.cell_id, meta.replica_id, progress, begins.position)
-
+        files = files_in_use(directory, meta)
         try:
-            restored = restore(
-                lambda: make_replica(meta.incarnation), begins, snapshots(directory) if load else (), load_one, feed)
-            check_members(restored.replica, data_dir, smaller)
+            proof = prove(
+                directory, files if load else files._replace(snapshots={}), lambda: make_replica(meta.incarnation),
+                load_one, progress=progress, strict=storage.read)
+            check_members(proof.replica, data_dir, smaller)
+            if load:
+                drop_unused(directory, begins.instance, proof.snapshot)
+            storage.drop_before(begins.position)  # that may have been interrupted
+            storage.settle(proof.found, _doubtful(data_dir, proof.found))
+            found = grow(proof.replica, data_dir, storage, proof.found, boot_id)
         except (DataDirError, LostState, OSError):
             storage.close()
             raise
-        if load:
-            drop_unused(directory, begins.instance, restored.snapshot)
-        storage.settle(restored.found, _doubtful(data_dir, restored.found))
-        return Started(storage, *restored)
+        return Started(storage, proof.replica, found, proof.snapshot, proof.unused)
 
     with making_room(data_dir.directory):
         try:

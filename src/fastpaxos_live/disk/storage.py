@@ -20,6 +20,7 @@ from math import inf
 
 from .files import LACKS, PASSES, UNFINISHED, Directory, File, LostState
 from .recovery import Recovery
+from .removal import remove_replaced, remove_unused
 from .segments import (
     SEGMENT_HEADER_BYTES,
     BadSegment,
@@ -62,7 +63,7 @@ class Storage:
     ) -> None:
         """Check all files. Raises StorageError, OSError.
 
-        The log begins at position `begins`: files before that are removed. `fresh` creates the first file if it is
+        The log begins at position `begins`: files before that are ignored. `fresh` creates the first file if it is
         missing. `preparing` is a lock, for callers that run `prepare` in a separate thread.
         """
         self.directory = directory
@@ -97,8 +98,8 @@ class Storage:
         return f"{self.directory.path}/{file_name(number)}"
 
     def _check_files(self) -> int:
-        self.drop_before(self.first * self.segment_bytes)  # that may have been interrupted
-        numbers = sorted(number for number in map(file_number, self.directory.names()) if number is not None)
+        found = map(file_number, self.directory.names())
+        numbers = sorted(number for number in found if number is not None and number >= self.first)
         for expected, number in enumerate(numbers, self.first):
             path = self._path(expected)
             if number != expected:
@@ -127,7 +128,7 @@ class Storage:
         for name in sorted(self.directory.names()):
             number = file_number(name)
             if number is not None and number < self.first:
-                (remove or self.directory.unlink)(name)
+                remove_replaced(self.directory, name, remove)
 
     def read(self, position: int, size: int) -> bytes:
         """Return exactly these bytes of the log.
@@ -271,7 +272,7 @@ class Storage:
             at = _zero(self._file_to_write(piece.number), at, end)
         _close(self._reading)  # recovery read to the end, and another file will have that number
         while self.files > piece.number + 1:
-            self.directory.unlink(file_name(self.files - 1))
+            remove_unused(self.directory, file_name(self.files - 1))
             self.directory.sync()  # one by one: a crash of the machine must not leave a gap
             self.files -= 1
 

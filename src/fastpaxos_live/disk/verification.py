@@ -5,27 +5,20 @@ cut short.
 """
 
 from collections.abc import Callable, Iterator
+from contextlib import closing
+from functools import partial
 from itertools import groupby
 from typing import NamedTuple
 
 from .._api import Config, LogMember
 from ..spec.formats import HEADER_BYTES
 from ..spec.limits import GROUP_ALIGN
-from .datadir import META, Meta, damaged_texts, read_meta, unknown_files
+from .datadir import Meta, damaged_texts, read_meta
 from .files import Directory, LostState
-from .offline import BLOCK_BYTES, reader_of, replay_config
-from .recovery import (
-    CHUNK_BYTES,
-    STRAY_BYTES,
-    LogCorrupt,
-    Progress,
-    Read,
-    Recovery,
-    group_header,
-    is_whole,
-    judge,
-    recover,
-)
+from .names import META, snapshot_name, snapshots, unknown_files
+from .offline import BLOCK_BYTES, ReadAhead, reader_of, replay_config
+from .proof import Damage, Follower, Proof, files_in_use, prove
+from .recovery import LogCorrupt, Progress, Read, Recovery, group_header, is_whole, judge, next_group, stray_bytes
 from .segments import (
     SEGMENT_HEADER_BYTES,
     BadSegment,
@@ -35,15 +28,7 @@ from .segments import (
     file_number,
     pieces,
 )
-from .snapshots import BadSnapshot, check_snapshot, snapshot_name, snapshots
-
-
-class Damage(NamedTuple):
-    """Something that is not as it was written."""
-
-    file: str
-    byte: int  # where that was noticed, 0 if it concerns all of the file
-    what: str
+from .snapshots import BadSnapshot, Handle, check_snapshot
 
 
 class Verified(NamedTuple):
@@ -55,6 +40,7 @@ class Verified(NamedTuple):
     instances: int  # the last one in the log, chosen or not
     cut_short: bool  # a crash cut short the last write; the next start removes the rest of it
     damages: list[Damage]
+    is_complete: bool = False  # the files still lead to all values: `recover` would lose none
 
 
 MakeMember = Callable[[Config], LogMember]
@@ -80,20 +66,6 @@ class _Unreadable:
                 yield Damage(name, places[0], what + upto)
 
 
-class _Follower:
-    """Replays the log without keeping any value."""
-
-    def __init__(self, member: LogMember, position: int) -> None:
-        self.member = member
-        self.position = position  # the end of what could be replayed
-
-    def feed_log(self, data: bytes) -> int:
-        consumed = self.member.feed_log(data)
-        self.member.drain_values()
-        self.position += consumed
-        return consumed
-
-
 def verify(directory: Directory, make: MakeMember, progress: Progress | None = None) -> Verified:
     """Check all files of a locked directory. Raises DataDirError, OSError."""
     try:
@@ -102,84 +74,80 @@ def verify(directory: Directory, make: MakeMember, progress: Progress | None = N
         return Verified(None, 0, 0, 0, False, [Damage(META, 0, str(error))])
     damages = [Damage(name, 0, what) for name, what in damaged_texts(directory)]
     damages += [Damage(name, 0, "it is unknown, and a start refuses it") for name in unknown_files(directory)]
-    size, files = directory.size(META), 1
-    sound = []
+    sound = _check_snapshots(directory, meta, damages)
+    unreadable = _Unreadable(directory)
+    numbers = _check_headers(directory, meta, damages, unreadable)
+    names = [META, *map(snapshot_name, snapshots(directory)), *map(file_name, numbers)]
+    size = sum(map(directory.size, names))
+
+    def load(follower: Follower, instance: int) -> Callable[[], bool]:
+        return partial(follower.fits_snapshot, instance, sound[instance].history)
+
+    try:
+        proof = prove(
+            directory, files_in_use(directory, meta), lambda: Follower(make(replay_config(meta))), load, usable=sound,
+            progress=progress)
+    except LostState:
+        proof = None
+    if meta.begins.instance and (proof is None or proof.snapshot < meta.begins.instance):
+        damages.append(Damage(META, 0, f"no snapshot has the values up to instance {meta.begins.instance}"))
+    if proof is None:
+        return Verified(meta, len(names), size, 0, False, [*damages, *unreadable.damages()])
+    damages += [
+        Damage(snapshot_name(instance), 0, "the log does not lead to it") for instance in sound
+        if proof.snapshot < instance <= proof.replica.highest()]
+    later, cut_short = _check_log(directory, meta, numbers, proof, unreadable, progress)
+    damages += [*unreadable.damages(), *(damage for damage in later if damage not in damages)]
+    return Verified(meta, len(names), size, proof.replica.highest(), cut_short, damages, not proof.missing)
+
+
+def _check_snapshots(directory: Directory, meta: Meta, damages: list[Damage]) -> dict[int, Handle]:
+    # Returns the sound ones, by instance.
+    sound = {}
     for instance in snapshots(directory):
         name = snapshot_name(instance)
-        files, size = files + 1, size + directory.size(name)
         try:
-            file = directory.open(name)
-            try:
-                if check_snapshot(file, meta.cell_id, alone=True).instance == instance:
-                    sound.append(instance)
-                else:
-                    damages.append(Damage(name, 0, "it shows another instance"))
-            finally:
-                file.close()
+            with closing(directory.open(name)) as file:
+                handle = check_snapshot(file, meta.cell_id, alone=True)
+            if handle.instance != instance:
+                raise BadSnapshot("it shows another instance")
+            sound[instance] = handle
         except (BadSnapshot, OSError) as error:
             what = getattr(error, "strerror", None) or str(error)
             damages.append(Damage(name, getattr(error, "byte", 0), what))
-    if meta.begins.instance and not any(instance >= meta.begins.instance for instance in sound):
-        damages.append(Damage(META, 0, f"no snapshot has the values up to instance {meta.begins.instance}"))
-    unreadable = _Unreadable(directory)
-    numbers = _check_headers(directory, meta, damages, unreadable)
-    if not numbers:
-        return Verified(meta, files, size, 0, False, damages)
-    before = len(damages)
-    end = (numbers[-1] + 1) * meta.segment_bytes
-    member = make(replay_config(meta))
-    if meta.begins.instance:
-        begins = meta.begins
-        member.begin_log(begins.position, begins.instance, begins.history, bytes.fromhex(begins.members))
-    names = {number: file_name(number) for number in numbers}
-    follower, cut_short = _Follower(member, meta.begins.position), False
+    return sound
+
+
+def _check_log(
+    directory: Directory, meta: Meta, numbers: list[int], proof: Proof[Follower], unreadable: _Unreadable,
+    progress: Progress | None,
+) -> tuple[list[Damage], bool]:
+    # Returns the damages of the log in order, and whether a crash cut its last write short.
+    for block in proof.unreadable:
+        unreadable.add(*block)
+    damages = {damage[:2]: damage for damage in reversed(proof.damages) if damage not in proof.unreadable}
 
     def note(position: int, what: str) -> None:
         piece = pieces(position, 1, meta.segment_bytes)[0]
-        damages.append(Damage(file_name(piece.number), piece.offset, what))
+        damage = Damage(file_name(piece.number), piece.offset, what)
+        damages.setdefault(damage[:2], damage)
 
-    read = reader_of(directory, names, meta.segment_bytes, unreadable.add)
-    try:
-        found: Recovery | None = recover(
-            follower, read, end, meta.cell_id, meta.replica_id, progress, meta.begins.position)
-    except LogCorrupt as error:
-        note(follower.position, str(error))
-        found = _go_on(_Ahead(read, end, progress), follower.position, end, meta, note)
-    if found is not None:
-        stray = _stray(read, found)
-        cut_short = found.tail == "torn" and not stray
-        for position in stray:
-            note(position, "it has changed, where nothing was written; a start clears it")
-    damages[before:before] = unreadable.damages()
-    size += len(numbers) * (SEGMENT_HEADER_BYTES + meta.segment_bytes)
-    return Verified(meta, files + len(numbers), size, member.highest(), cut_short, damages)
-
-
-class _Ahead:
-    """Reads a log in large parts: there may be millions of groups."""
-
-    def __init__(self, read: Read, end: int, progress: Progress | None) -> None:
-        self._read = read
-        self._end = end
-        self._progress = progress
-        self._start = 0  # position of `data`
-        self._data = b""
-
-    def __call__(self, position: int, size: int) -> bytes:
-        at = position - self._start
-        if not 0 <= at <= len(self._data) - size:
-            if self._progress is not None:
-                self._progress(position, self._end)
-            self._data = self._read(position, max(size, min(CHUNK_BYTES, self._end - position)))
-            self._start, at = position, 0
-        return self._data[at : at + size]
+    found: Recovery | None = proof.found
+    read = reader_of(directory, files_in_use(directory, meta).names, meta.segment_bytes, unreadable.add)
+    if proof.damages:  # the proof needs only some of the groups after the first one
+        end = (numbers[-1] + 1) * meta.segment_bytes if numbers else 0
+        found = _go_on(ReadAhead(read, end, progress), proof.sound, end, meta, note)
+    stray = [] if found is None else stray_bytes(read, found)
+    for position in stray:
+        note(position, "it has changed, where nothing was written; a start clears it")
+    return sorted(damages.values()), found is not None and found.tail == "torn" and not stray
 
 
 def _go_on(
     read: Read, position: int, end: int, meta: Meta, note: Callable[[int, str], None]
 ) -> Recovery | None:
     # Looks for more damages after the one at that position, and notes them. Returns the log's end if that is clear.
-    while (position := _next_group(read, position + GROUP_ALIGN, end, meta.cell_id)) < end:
+    while (position := next_group(read, position + GROUP_ALIGN, end, meta.cell_id)) < end:
         last = position
         while is_whole(read, position, end, meta.cell_id, meta.replica_id):
             group = group_header(read(position, HEADER_BYTES), 0, meta.cell_id)
@@ -190,29 +158,6 @@ def _go_on(
         except LogCorrupt as error:
             note(position, str(error))
     return None
-
-
-def _next_group(read: Read, position: int, end: int, cell_id: int) -> int:
-    # Returns where the next group begins that has a valid header, or `end`.
-    for start in range(position, end, CHUNK_BYTES):
-        data = read(start, min(CHUNK_BYTES, end - start))
-        for at in range(0, len(data), GROUP_ALIGN) if data.count(0) < len(data) else ():
-            group = group_header(data, at, cell_id)
-            if group is not None and group.position == start + at:
-                return start + at
-    return end
-
-
-def _stray(read: Read, found: Recovery) -> list[int]:
-    # Returns the positions of the bytes after the log's end if they are too few for a part of a write.
-    places: list[int] = []
-    for start in range(found.position, found.dirty, CHUNK_BYTES):
-        data = read(start, min(CHUNK_BYTES, found.dirty - start))
-        if len(places) + len(data) - data.count(0) > STRAY_BYTES:
-            return []
-        if any(data):
-            places += [start + at for at, byte in enumerate(data) if byte]
-    return places
 
 
 def _check_headers(

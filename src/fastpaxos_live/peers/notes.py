@@ -7,12 +7,17 @@ began below an instance that an earlier one had, something is lost.
 
 Replicas exchange all this when they connect, before anything else. The one that lost something finds out itself, and
 begins anew. Others refuse it, and so they refuse a second process on a copy of a directory.
+
+They also exchange the *generation* of the cell. That of a recovery outranks all earlier ones, since an operator has
+decided so. That of a restore has no rank: a replica gives up its log only for a majority of the cell.
 """
 
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
 _U64_END = 1 << 64
+
+RANDOM_BITS = 16  # of a generation, after its time. In that of a restore they are zero, in that of a recovery never.
 
 Lives = tuple[tuple[int, int], ...]
 """Number of a life, and the last instance on the disk when it began; the newest life comes last."""
@@ -46,6 +51,11 @@ class Knows(Protocol):
 
 class Forgotten(Exception):
     """This replica's disk has lost something that it had; the text is one line that says what."""
+
+
+def is_restored(generation: int) -> bool:
+    """Return whether this generation of a cell began with a backup."""
+    return generation > 0 and not generation % (1 << RANDOM_BITS)
 
 
 def past_lines(past: Past) -> dict[str, str]:
@@ -102,6 +112,7 @@ class Notes:
         self._lives = past.lives
         self._process = past.process
         self._known = dict(past.notes)
+        self._generations: dict[int, int] = {}  # of the peers that counted when they last connected
         self._log = log
         self._adopt = adopt
 
@@ -124,9 +135,26 @@ class Notes:
         """
         return self._log.highest() > 0
 
+    def check_majority(self, replica: int, counts: bool, past: Past, replicas: int) -> None:
+        """Note the generation of a peer. Raises Forgotten if it is another one, and a majority of `replicas` has it.
+
+        This is the only way to lose against a restored generation, or with one against an earlier one.
+        """
+        self._generations[replica] = past.generation if counts else 0
+        if not self._is_undecided(past) or [*self._generations.values()].count(past.generation) <= replicas // 2:
+            return
+        if past.generation > self._generation:
+            raise Forgotten("lost state: a majority of the cell was restored from a backup, without this disk")
+        raise Forgotten("lost state: this disk was restored from a backup, and a majority of the cell was not with it")
+
+    def _is_undecided(self, past: Past) -> bool:
+        # Are the generations different, and is the later one that of a restore?
+        earlier, later = sorted((self._generation, past.generation))
+        return 0 < earlier < later and is_restored(later)
+
     def check_own(self, own: int, past: Past) -> None:
         """Compare what a peer says of the cell, and of this replica's disk, with the disk. Raises Forgotten."""
-        if 0 < self._generation < past.generation:
+        if 0 < self._generation < past.generation and not is_restored(past.generation):
             raise Forgotten("lost state: the cell went on without this disk (see `recover`)")
         if self._generation != past.generation:
             return
@@ -136,6 +164,11 @@ class Notes:
 
     def problem(self, replica: int, disk_id: int, past: Past) -> str:
         """Return why a process with this disk and past can't be that replica, or ""."""
+        if self._is_undecided(past):
+            which = "its" if past.generation > self._generation else "this replica's"
+            return (
+                f"{which} disk was restored from a backup without the other one: the disks that a majority of the cell "
+                "shares will count, so restore all replicas from one backup, with the same --generation")
         if 0 < past.generation < self._generation:
             return "the cell went on without its disk"
         note = self.known().get(replica) if past.generation == self._generation else None

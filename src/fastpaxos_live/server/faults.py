@@ -71,14 +71,17 @@ class Faults:
         text = text_of(fault, instance)
         self._fail(WrongMemory(text) if again else WrongStart(text, self._data_dir.directory.path))
 
+    def _is_alone(self) -> bool:
+        return self._replica.status()["quorum"] == 1  # also after a recovery, until another replica counts
+
     def _is_right(self) -> bool:
         checks = self._replica.checks()
         return checks["same_us"] > 0 and not checks["doubted"]
 
     async def _judge(self) -> None:
-        while not self._data_dir.alone and not self._is_right():
+        while not self._is_alone() and not self._is_right():
             await asyncio.sleep(CHECK_S)
-        if self._data_dir.alone:
+        if self._is_alone():
             log.warning("the state was made again from the disk after a memory fault; no other replica can compare it")
         else:
             log.warning("the disk led to the same state as the others have: the memory was at fault, not the disk")

@@ -4,11 +4,18 @@ import ctypes
 import errno
 import fcntl
 import os
+import struct
 from contextlib import suppress
 from pathlib import Path
 from threading import Lock
 
 RENAME_EXCHANGE = 2  # flag of Linux's renameat2
+# See ioctl_iflags(2). The numbers say that the argument is a long, but the kernel takes an int.
+FS_IOC_GETFLAGS = 2 << 30 | struct.calcsize("l") << 16 | ord("f") << 8 | 1
+FS_IOC_SETFLAGS = 1 << 30 | struct.calcsize("l") << 16 | ord("f") << 8 | 2
+FS_NOCOW_FL = 0x00800000
+BTRFS_MAGIC, ZFS_MAGIC = 0x9123683E, 0x2FC12FC1  # `f_type` of statfs(2)
+STATFS_BYTES = 256  # more than struct statfs has on any processor
 
 
 class OsFile:
@@ -73,8 +80,13 @@ class OsDirectory:
 
     def claim(self) -> None:
         """See `Directory`."""
-        os.fchmod(self._directory, 0o700)
-        parent = os.open(Path(self.path).parent, os.O_RDONLY | os.O_DIRECTORY)
+        with suppress(PermissionError):  # a volume often belongs to root, and a group may write to it
+            os.fchmod(self._directory, 0o700)
+        _write_in_place(self._directory)
+        try:
+            parent = os.open(Path(self.path).parent, os.O_RDONLY | os.O_DIRECTORY)
+        except PermissionError:
+            return  # so another program has made the directory
         try:
             os.fsync(parent)
         except OSError as error:
@@ -108,7 +120,9 @@ class OsDirectory:
 
     def create(self, name: str) -> OsFile:
         """See `Directory`."""
-        return OsFile(self, self._open(name, os.O_CREAT | os.O_TRUNC))
+        file = self._open(name, os.O_CREAT | os.O_TRUNC)
+        _write_in_place(file)  # the directory may have another owner, or be older, and then passes on nothing
+        return OsFile(self, file)
 
     def _open(self, name: str, flags: int) -> int:
         flags |= self._access | os.O_CLOEXEC
@@ -165,6 +179,37 @@ class ReadOnlyDirectory(OsDirectory):
         with suppress(FileNotFoundError):
             self._lock = self._open(name, 0)
             fcntl.flock(self._lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+
+
+def _flags(file: int) -> int:
+    return int(struct.unpack_from("I", fcntl.ioctl(file, FS_IOC_GETFLAGS, bytes(8)))[0])
+
+
+def _write_in_place(file: int) -> None:
+    # On btrfs a write to a preallocated file needs new blocks, unless the file has had this flag since it was empty. A
+    # directory passes it on to new files. Other file systems refuse it. The files have their own checksums.
+    with suppress(OSError):
+        if not (flags := _flags(file)) & FS_NOCOW_FL:
+            fcntl.ioctl(file, FS_IOC_SETFLAGS, struct.pack("II", flags | FS_NOCOW_FL, 0))
+
+
+def file_system_type(path: Path) -> int:
+    """Return the magic number of the file system, 0 if that fails."""
+    found = ctypes.create_string_buffer(STATFS_BYTES)
+    if ctypes.CDLL(None).statfs(os.fsencode(path), found):
+        return 0
+    return int(struct.unpack_from("L", found)[0]) & 0xFFFFFFFF
+
+
+def copying_file_system(directory: Path) -> str:
+    """Return the name of the file system if it copies the newest file of the log on write, or else ""."""
+    kind = file_system_type(directory)
+    if kind != BTRFS_MAGIC:
+        return "ZFS" if kind == ZFS_MAGIC else ""
+    with suppress(OSError, ValueError), max(directory.glob("log.????????")).open("rb") as file:
+        if _flags(file.fileno()) & FS_NOCOW_FL:
+            return ""
+    return "btrfs"
 
 
 def kernel_boot_id() -> str:

@@ -1,11 +1,13 @@
 """Watches a replica that has lost its data while it learns everything from the others."""
 
 import asyncio
+from pathlib import Path
 
 import structlog
 
 from .._api import Face
 from ..disk.datadir import DataDir
+from .files import copying_file_system
 
 CHECK_S = 0.5
 PROGRESS_S = 10.0  # between two lines about the progress
@@ -21,6 +23,14 @@ def tell_if_lost(data_dir: DataDir) -> None:
             "a new cell begins when all are started as new ones", reason=data_dir.lost)
 
 
+def warn_of_copy_on_write(directory: str) -> None:
+    """Log it if the room that the log's files have reserved is not safe from other programs."""
+    if system := copying_file_system(Path(directory)):
+        log.warning(
+            "this file system copies on write: if it fills up, the replica ends instead of refusing writes",
+            file_system=system, directory=directory)
+
+
 class Rebuild:
     """Logs the progress of one replica, and notes in its directory when it counts again."""
 
@@ -31,11 +41,12 @@ class Rebuild:
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
+        warn_of_copy_on_write(self._data_dir.directory.path)
         if not self._data_dir.meta.incarnation:
             self._task = self._loop.create_task(self._watch())
 
     async def stop(self) -> None:
-        """Stop, after the removal of files if that has begun."""
+        """Stop, after the change of meta.json if that has begun."""
         if self._task is not None:
             self._task.cancel()
             await asyncio.gather(self._task, return_exceptions=True)
@@ -47,13 +58,13 @@ class Rebuild:
             if self._loop.time() - told >= PROGRESS_S:
                 told = self._loop.time()
                 log.info("learning from the others", instance=self._face.highest())
-        removal = self._loop.run_in_executor(None, self._data_dir.count)
+        change = self._loop.run_in_executor(None, self._data_dir.count)
         try:
-            await asyncio.shield(removal)
+            await asyncio.shield(change)
         except asyncio.CancelledError:
-            await asyncio.wait([removal])  # the directory is about to be closed
+            await asyncio.wait([change])  # the directory is about to be closed
             raise
         except OSError as error:
-            log.warning("the data directory can't be tidied", reason=error.strerror)
+            log.warning("meta.json can't be written", reason=error.strerror)
         else:
             log.info("this replica counts again")

@@ -34,6 +34,22 @@ class Replay:
         """Return what Replica.life does."""
         return self.made.life()
 
+    def highest(self) -> int:
+        """Return what Replica.highest does."""
+        return self.made.highest()
+
+    def newest(self) -> int:
+        """Return what Replica.newest does."""
+        return self.made.newest()
+
+    def members(self) -> bytes:
+        """Return what Replica.members does."""
+        return self.made.members()
+
+    def fits_snapshot(self, instance: int, history: int) -> bool:
+        """Return what Replica.fits_snapshot does."""
+        return self.made.fits_snapshot(instance, history)
+
     def feed_log(self, data: bytes) -> int:
         """Feed a part of the log, as Replica.feed_log does."""
         at, size = 0, REPLAY_BYTES

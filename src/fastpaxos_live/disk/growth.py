@@ -1,0 +1,72 @@
+"""Lets a cell go on whose configuration has got more replicas (PML 5.4).
+
+A new replica is a member that has lost its disk: a majority of the larger cell must decide that it counts. So the old
+replicas must be such a majority. One replica never is. But it is a majority of its old cell, so all that it has
+accepted is chosen, and it can choose one more value alone: the one that `recover` ends with, which leaves others out.
+"""
+
+from typing import Protocol
+
+from ..reference.log_frame import Member, members_decode, value_header
+from ..spec.formats import HEADER_BYTES, MEMBERS
+from .datadir import DataDir, DataDirError
+from .offline import ReadAhead, foreign_log, learned_group, members_value, records
+from .proof import Proves
+from .recovery import Recovery, group_header
+from .storage import Storage
+
+
+class Grows(Proves, Protocol):
+    """The part of a replica that this module needs."""
+
+    def life(self) -> int: ...
+
+    def newest(self) -> int: ...
+
+    def members(self) -> bytes: ...
+
+
+def grow(replica: Grows, data_dir: DataDir, storage: Storage, found: Recovery, boot_id: str) -> Recovery:
+    """Make sure that the old members can take in new ones, after the replay; return the log's end.
+
+    Raises DataDirError if too many replicas were added at once, and OSError.
+    """
+    if data_dir.alone or not replica.life():
+        return found
+    meta, members = data_dir.meta, [member for member in members_decode(replica.members()) if not member.out]
+    old = [member for member in members if member.text or member.disk_id]
+    if not old:  # a cell of one that stops at once has no later group that marks the naming of its member as chosen
+        old = _sole(data_dir, storage, found.last, found.position, b"")
+    elif not all(member.text for member in old):  # a value with texts has one for each replica of its cell
+        if len(old) > 1 or len(members) == 1:
+            return found
+        old = _sole(data_dir, storage, meta.begins.position, found.position, bytes.fromhex(meta.begins.members))
+    if not old or len(old) > len(members) // 2:
+        return found
+    if [(member.replica, member.disk_id) for member in old] != [(meta.replica_id, meta.disk_id)]:
+        raise DataDirError(
+            f"data directory {data_dir.directory.path}: the cell has {len(old)} members, which are no majority of "
+            f"{len(members)}: grow it to at most {2 * len(old) - 1} first, and add the others when all of these count")
+    value = members_value(meta.cell_id, 0, replica.life(), {meta.replica_id: meta.disk_id})
+    group = learned_group(meta, replica.life(), found.position, replica.newest(), [(replica.highest() + 1, value)])
+    if replica.feed_log(group) != len(group):
+        raise foreign_log(data_dir.directory, found.position)
+    data_dir.amend(boot_id)
+    storage.write(found.position, group)
+    storage.sync()
+    end = found.position + len(group)
+    found = Recovery(end, end, found.tail, found.position)
+    storage.settle(found, end)
+    return found
+
+
+def _sole(data_dir: DataDir, storage: Storage, position: int, end: int, named: bytes) -> list[Member]:
+    # Returns the member if the last value that names members, in this part of the log or else `named`, has only one.
+    cell_id, read = data_dir.meta.cell_id, ReadAhead(storage.read, end, None)
+    while position < end and (group := group_header(read(position, HEADER_BYTES), 0, cell_id)) is not None:
+        for frame in records(read(position, group.length), cell_id):
+            if frame.instance and value_header(frame.payload).kind == MEMBERS:
+                named = frame.payload
+        position += group.length
+    members = members_decode(named)
+    return members if len(members) == 1 else []
