@@ -79,7 +79,7 @@ def written(data: Path) -> int:
 
 
 def in_the_middle(data: Path) -> None:
-    spoil(data / LOG, (data / LOG).read_bytes().index(b"large 3") + 100)
+    spoil(data / LOG, (data / LOG).read_bytes().index(b"brief"))  # after the last snapshot
 
 
 def cut_short(data: Path) -> None:
@@ -142,6 +142,7 @@ def test_no_bit_changes_without_notice(data: Path, capsys: Capture) -> None:
 
 def test_an_unreadable_block(data: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
     """It is no end of the log, and the values before it are not lost."""
+    max(data.glob("snapshot.*")).unlink()  # or the block would not be needed
     bad = (data / LOG).read_bytes().index(b"large 3") & ~4095
     pread = OsFile.pread
 

@@ -289,6 +289,7 @@ class Greeter:
         self._check_identity(hello)
         self._check_settings(hello)
         if self._notes is not None:
+            self._notes.check_majority(hello.replica, hello.incarnation > 0, hello.past, len(self._terms.names))
             self._notes.check_own(self._own, hello.past)
         if dialled is None:
             self._check_call(hello)

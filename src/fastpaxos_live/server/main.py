@@ -20,7 +20,7 @@ from msgspec import structs
 from .._api import Replica
 from .._select import load_core
 from ..disk.datadir import DataDir, Identity, NoRoomToStart, open_data_dir
-from ..disk.files import LACKS, PASSES
+from ..disk.files import LACKS, PASSES, LostState
 from ..disk.retention import Retention
 from ..disk.snapshots import load_snapshot
 from ..disk.startup import REFUSALS, start_up
@@ -117,7 +117,8 @@ def run(config: CellConfig, name: str, *, new: bool, core: str, log_level: str =
     except Stopped:
         log.info("stopped before it served")
     except (ServeError, *REFUSALS) as error:
-        print(f"fastpaxos-live: {one_line(str(error))}", file=sys.stderr)
+        advice = "; `fastpaxos-live recover` shows how much is left" if isinstance(error, LostState) else ""
+        print(f"fastpaxos-live: {one_line(str(error))}{advice}", file=sys.stderr)
         return AGAIN if isinstance(error, NoRoomToStart) else 1
     return 0
 

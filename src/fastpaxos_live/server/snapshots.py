@@ -63,7 +63,6 @@ class Snapshots:
         self._loop = loop
         self._replica = replica
         self._files = files
-        self._alone = data_dir.alone
         self._every = every
         self._turns = turns
         self._saving = saving
@@ -222,7 +221,8 @@ class Snapshots:
         # Waits until another replica has had the same state since the snapshot began. So a wrong state gets neither to
         # a later process nor, in a snapshot, to other replicas: the right one could then be outvoted.
         end = self._loop.time() + SAME_S
-        while not self._alone and self._replica.checks()["same_us"] <= since_us:
+        # A sole member, as after a recovery, has no other replica to wait for.
+        while self._replica.status()["quorum"] > 1 and self._replica.checks()["same_us"] <= since_us:
             if self._saving.cancelled:
                 raise GivenUp("it was cancelled")
             if self._loop.time() >= end:
