@@ -1,6 +1,7 @@
 """Snapshots of the store: whatever happens meanwhile, the chunks show the state in which the snapshot began."""
 
 from functools import partial
+from itertools import product
 from random import Random
 from struct import pack
 from typing import Any
@@ -16,19 +17,12 @@ from fastpaxos_live.spec.formats import (
     ENTRIES_VERSION,
     SECTION_ENTRIES,
     SECTION_STATE,
-    SNAPSHOT_GIVEN_UP,
     SNAPSHOT_LAST,
     SNAPSHOT_MORE,
     FieldRecord,
     packing,
 )
-from fastpaxos_live.spec.limits import (
-    SNAPSHOT_CHUNK_BYTES,
-    SNAPSHOT_COPIED_BYTES_MAX,
-    SNAPSHOT_KEPT_BYTES_MAX,
-    SNAPSHOT_KEPT_ENTRY,
-    STORES_MAX,
-)
+from fastpaxos_live.spec.limits import ENTRY_LARGE, SNAPSHOT_CHUNK_BYTES, STORES_MAX
 from fastpaxos_live.spec.operations import (
     FIELD_ALONE,
     FIELD_SET,
@@ -41,6 +35,8 @@ from fastpaxos_live.spec.operations import (
     OP_EXPIRE,
     OP_FLUSH,
     OP_MOVE,
+    OP_PERSIST,
+    OP_RENAME,
     OP_SET,
     OP_SWAPDB,
 )
@@ -236,58 +232,60 @@ def test_without_keys_there_is_only_the_state(core: str) -> None:
     assert probe.step_snapshot() == (SNAPSHOT_LAST, SECTION_STATE, 0, 0, state_encode(1, []))
 
 
-def filled(core: str, count: int, size: int) -> Any:
-    """Return databases with that many keys, and values of that size, while a snapshot is under way."""
-    probe = new(core)
-    for i in range(count):
-        probe.run(op_encode(OP_SET, 0, 0, [(b"%d" % i, bytes(size))]), T)
-    assert probe.begin_snapshot()
-    return probe
+def changes_of(key: bytes, size: int) -> list[bytes]:
+    """Return each way in which an entry can change, or be written without a change."""
+    item = [(key, b"")]
+    return [
+        op_encode(OP_EXPIRE, FLAG_ABSOLUTE, 3 * T, item), op_encode(OP_PERSIST, 0, 0, item),
+        op_encode(OP_EXPIRE, FLAG_ABSOLUTE, T, item), op_encode(OP_BITFIELD, FIELD_ALONE, 0, [(key, CLEAR_FIRST_BIT)]),
+        op_encode(OP_APPEND, 0, 0, [(key, b"more" * 10)]), op_encode(OP_SET, 0, 0, [(key, b"n" * size)]),
+        op_encode(OP_RENAME, 0, 0, [*item, (key + b" renamed", b"")]), op_encode(OP_DEL, 0, 0, item),
+    ]
 
 
 @pytest.mark.parametrize("core", CORES)
-@pytest.mark.parametrize("size", [16 << 20, 20])
-def test_a_snapshot_is_given_up_when_one_value_changes_too_much(core: str, size: int) -> None:
-    count = SNAPSHOT_COPIED_BYTES_MAX // (size + SNAPSHOT_KEPT_ENTRY) + 2
-    probe = filled(core, count, size)
-    for i in range(count):
-        probe.run(op_encode(OP_DEL, 0, 0, [(b"%d" % i, b"")]), T)
-    assert probe.step_snapshot() == (SNAPSHOT_GIVEN_UP, 0, 0, 0, b"")
+@pytest.mark.parametrize("size", [ENTRY_LARGE - 20, 5 * ENTRY_LARGE])
+@pytest.mark.parametrize("ending", ["at once", "in steps", "cleared", "given up"])
+def test_an_entry_is_kept_whatever_happens_to_it(core: str, size: int, ending: str) -> None:
+    """Each key meets another sequence of three changes. The snapshot may borrow, copy or take over its entry."""
+    probe, calm = new(core), new(core)
+    ways = {b"%d" % key: way for key, way in enumerate(product(range(len(changes_of(b"", 0))), repeat=3))}
+    for number, key in enumerate(ways):
+        for each in (probe, calm):
+            each.run(op_encode(OP_SET, FLAG_ABSOLUTE * (number % 3 > 0), 2 * T, [(key, key.ljust(size))]), T)
+    want = snapshot(calm)
+    assert probe.begin_snapshot()
+    chunks = []
+    for turn in range(3):
+        for key, way in ways.items():
+            for each in (probe, calm):
+                each.run(changes_of(key, size)[way[turn]], T)
+        if ending != "at once":
+            chunks += [tuple(probe.step_snapshot()[1:]) for _ in range(3)]
+    for each in (probe, calm) if ending == "cleared" else ():
+        each.run(op_encode(OP_FLUSH, 0, 0, []), T)
+    if ending != "given up":
+        assert [*filter(lambda chunk: chunk[-1], chunks), *rest(probe)] == want
     probe.end_snapshot()
     while probe.tidy():
         pass
-    assert [section for section, *_ in snapshot(probe)] == [SECTION_STATE]
+    probe.check()
+    assert snapshot(probe) == snapshot(calm)
 
 
 @pytest.mark.parametrize("core", CORES)
-def test_long_values_may_change_one_by_one(core: str) -> None:
-    """Otherwise a log in which they change all the time would never end."""
-    probe = filled(core, 4, SNAPSHOT_COPIED_BYTES_MAX)
-    for i in range(4):
-        probe.expire(T)  # another value begins
-        probe.run(op_encode(OP_DEL, 0, 0, [(b"%d" % i, b"")]), T)
-    assert sum(count for *_, count, _ in rest(probe)) == 4
-
-
-@pytest.mark.parametrize("core", CORES)
-def test_a_write_that_changes_nothing_needs_no_copy(core: str) -> None:
-    probe = filled(core, 3, SNAPSHOT_COPIED_BYTES_MAX // 2)
-    for i in range(2):  # there is no room for a third copy
-        probe.run(op_encode(OP_DEL, 0, 0, [(b"%d" % i, b"")]), T)
-    probe.run(op_encode(OP_BITFIELD, FIELD_ALONE, 0, [(b"2", CLEAR_FIRST_BIT)]), T)
-    assert sum(count for *_, count, _ in rest(probe)) == 3
-
-
-@pytest.mark.parametrize("core", CORES)
-@pytest.mark.parametrize("size, given_up", [(16 << 20, True), (1 << 20, False)])
-def test_a_snapshot_does_not_hold_a_large_store_that_is_cleared(core: str, size: int, given_up: bool) -> None:
-    count = SNAPSHOT_KEPT_BYTES_MAX // (16 << 20) + 1
-    probe = filled(core, count, size)
-    probe.run(op_encode(OP_FLUSH, 0, 0, []), T)
-    if given_up:
-        assert probe.step_snapshot()[0] == SNAPSHOT_GIVEN_UP
-    else:
+def test_one_value_may_change_any_number_of_large_entries(core: str) -> None:
+    probe, count, size = new(core), 4, 4 << 20
+    for way in (0, 4, 7):
+        for key in range(count):
+            probe.run(op_encode(OP_SET, 0, 0, [(b"%d" % key, bytes(size))]), T)
+        assert probe.begin_snapshot()
+        for key in range(count):
+            probe.run(changes_of(b"%d" % key, 0)[way], T)
         assert sum(entries for *_, entries, _ in rest(probe)) == count
+        probe.end_snapshot()
+        while probe.tidy():
+            pass
 
 
 @pytest.mark.parametrize("core", CORES)

@@ -2,7 +2,14 @@
 # changing. db_databases.pyx joins the parts.
 #
 # Each entry has the stamp of the write that changed it last. An entry with a stamp from before the snapshot is still as
-# it was then. Before it changes, a copy is kept.
+# it was then. Before it changes, the snapshot keeps it, in the cheapest way:
+#
+# * It takes over the block of an entry that is replaced or removed (db_hand_over).
+# * It borrows a large entry whose deadline changes, and notes only the old head (db_keep_head). A later change of the
+#   value, or the end of the entry, turns that loan into one of the other two.
+# * It copies an entry that changes in place (db_keep).
+#
+# So it holds each entry at most once. The driver watches how much that is (server/pace.py).
 #
 # The order is that of the hashes with their bits reversed, and that of the keys if these are equal. So it doesn't
 # depend on the size of the table, and equal states give equal chunks. All keys whose hashes have the same low bits are
@@ -10,17 +17,22 @@
 
 cdef enum:
     LOADED_AHEAD = 16  # entries whose slots are fetched while earlier ones are added
+    FREED_BYTES = 1 << 10  # of a kept entry take about as long to free as another small one
 
 # An entry as it was when the snapshot began.
 cdef struct Kept:
-    Kept *next         # of the same part
+    Kept *next         # of the same list
     uint64_t reversed  # bits of its hash
-    Entry entry        # its other bytes follow
+    Entry *block       # has the entry; NULL: only the loan has its value
+    Entry *loan        # the entry in the store, while that has the same value; NULL: it may not
+    uint64_t check     # without a block: the head that the entry had, ...
+    uint64_t facts     # "
+    uint64_t deadline  # ... and its deadline
 
 cdef struct Found:
     uint64_t reversed   # bits of its hash
     const Entry *entry  # as it was
-    bint kept           # it is a copy
+    Kept *head          # has the head that the entry had; NULL: it still has that
 
 cdef struct Snapshot:
     size_t parts          # a power of two; each has the entries whose hashes have the same low bits
@@ -31,7 +43,7 @@ cdef struct Snapshot:
     Buf last_key          # ... and its key
     bint begun            # there is one
     bint over             # only the memory is still to be freed
-    Kept **kept           # by the low bits
+    Kept **kept           # lists of entries still to be written, see snapshot_list
     Slot *slots           # the tables as they were when the store was cleared, NULL: it was not
     size_t mask           # this and the next four: as in Store
     Slot *old             # "
@@ -85,69 +97,154 @@ cdef void snapshot_begin(Store *s) noexcept nogil:
     while snapshot.parts * SNAPSHOT_PART_SLOTS <= s.mask:
         snapshot.parts *= 2
         snapshot.shift -= 1
-    snapshot.kept = <Kept **>db_allocate(NULL, snapshot.parts * sizeof(Kept *))
-    memset(snapshot.kept, 0, snapshot.parts * sizeof(Kept *))
+    snapshot.kept = <Kept **>db_allocate(NULL, 2 * snapshot.parts * sizeof(Kept *))
+    memset(snapshot.kept, 0, 2 * snapshot.parts * sizeof(Kept *))
     s.snapshot = snapshot
 
 
-cdef inline bint snapshot_is_overloaded(const Shared *shared) noexcept nogil:
-    # Whether it can't have another copy: they take too much memory, or too much time at once.
-    return shared.kept_bytes > shared.kept_max or shared.copied > SNAPSHOT_COPIED_BYTES_MAX
+cdef inline Kept **snapshot_list(const Snapshot *snapshot, uint64_t hash, bint loans) noexcept nogil:
+    # Each part has two lists, so that the search for a loan passes no other entries.
+    return &snapshot.kept[2 * (hash & (snapshot.parts - 1)) + loans]
 
 
-cdef bint snapshot_keep(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
-    # Keep a copy of an entry that changes for the first time. Return False if it has changed before, or is written, or
-    # if the snapshot must be given up.
+cdef inline Entry *kept_entry(const Kept *kept) noexcept nogil:
+    return kept.block if kept.block != NULL else kept.loan
+
+
+cdef inline uint64_t kept_size(const Kept *kept) noexcept nogil:
+    # Return the bytes that count for a kept entry.
+    return SNAPSHOT_KEPT_ENTRY + (db_key_size(kept.block) + kept.block.value_size if kept.block != NULL else 0)
+
+
+cdef void kept_swap_head(Kept *kept, Entry *entry) noexcept nogil:
+    # Exchange the head of a large entry for the one that was noted.
+    cdef uint64_t check = entry.check, facts = entry.facts, deadline = db_deadline_of(entry)
+    entry.check, entry.facts = kept.check, kept.facts
+    entry_set_deadline(entry, kept.deadline)
+    kept.check, kept.facts, kept.deadline = check, facts, deadline
+
+
+cdef void kept_link(Store *s, Kept *kept, Entry *loan, uint64_t hash) noexcept nogil:
+    cdef Kept **first = snapshot_list(s.snapshot, hash, loan != NULL)
+    kept.loan, kept.next = loan, first[0]
+    first[0] = kept
+    s.shared.kept_bytes += kept_size(kept)
+
+
+cdef Kept *kept_unlink(Store *s, Kept **link) noexcept nogil:
+    cdef Kept *kept = link[0]
+    link[0] = kept.next
+    s.shared.kept_bytes -= kept_size(kept)
+    return kept
+
+
+cdef size_t kept_free(Store *s, Kept *kept) noexcept nogil:
+    # Return the bytes of its block. Its loan may be gone once the snapshot is over.
+    cdef size_t room = entry_room(kept.block) if kept.block != NULL else 0
+    if room:
+        blocks_free(&s.shared.blocks, kept.block, room)
+    free(kept)
+    return room
+
+
+cdef inline bint entry_is_large(const Entry *entry) noexcept nogil:
+    # Whether it has a field for the deadline in any case, so that no change of that moves it.
+    return db_key_size(entry) + entry.value_size >= ENTRY_LARGE
+
+
+cdef Kept *snapshot_claim(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+    # If the snapshot depends on this entry, return a record for it that is in no list: its loan, or a new one.
     cdef Snapshot *snapshot = s.snapshot
-    cdef size_t size = db_key_size(entry) + entry.value_size
-    cdef size_t part = hash & (snapshot.parts - 1)
     cdef uint64_t reversed = bits_reversed(hash)
+    cdef Kept **link
     cdef Kept *kept
-    if (
-        snapshot.over or s.shared.missed or entry_changed(entry) > snapshot.stamp
-        or not snapshot_lacks(snapshot, reversed, entry)
-    ):
+    if snapshot.over or not snapshot_lacks(snapshot, reversed, entry):
+        return NULL
+    if entry_is_large(entry):
+        link = snapshot_list(snapshot, hash, True)
+        while link[0] != NULL:
+            if link[0].loan == entry:
+                return kept_unlink(s, link)
+            link = &link[0].next
+    if entry_changed(entry) > snapshot.stamp:
+        return NULL
+    kept = <Kept *>db_allocate(NULL, sizeof(Kept))
+    kept.reversed, kept.block, kept.loan = reversed, NULL, NULL
+    return kept
+
+
+cdef inline void kept_own(Kept *kept, Entry *block) noexcept nogil:
+    # Give a record its block, which has the entry as it is now.
+    kept.block = block
+    if kept.loan != NULL:
+        kept_swap_head(kept, block)
+
+
+cdef bint snapshot_copy(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+    cdef Kept *kept = snapshot_claim(s, entry, hash)
+    if kept == NULL:
         return False
-    if snapshot_is_overloaded(s.shared):
-        s.shared.missed = True
-        return False
-    kept = <Kept *>db_allocate(NULL, sizeof(Kept) + entry_size(entry))
-    kept.reversed = reversed
-    memcpy(&kept.entry, entry, entry_size(entry))
-    kept.next = snapshot.kept[part]
-    snapshot.kept[part] = kept
-    s.shared.kept_bytes += size + SNAPSHOT_KEPT_ENTRY
-    s.shared.copied += size + SNAPSHOT_KEPT_ENTRY
+    if kept.block == NULL:
+        kept_own(kept, <Entry *>memcpy(blocks_allocate(&s.shared.blocks, entry_room(entry)), entry, entry_size(entry)))
+    kept_link(s, kept, NULL, hash)
     return True
 
 
-cdef void snapshot_drop(Store *s, uint64_t hash) noexcept nogil:
-    # Drop the newest copy again: its entry has not changed.
-    cdef Kept **kept = &s.snapshot.kept[hash & (s.snapshot.parts - 1)]
-    cdef Kept *first = kept[0]
-    cdef size_t size = db_key_size(&first.entry) + first.entry.value_size
-    kept[0] = first.next
-    free(first)
-    s.shared.kept_bytes -= size + SNAPSHOT_KEPT_ENTRY
-    s.shared.copied -= size + SNAPSHOT_KEPT_ENTRY
+cdef bint snapshot_take_over(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
+    cdef Kept *kept = snapshot_claim(s, entry, hash)
+    if kept == NULL:
+        return False
+    if kept.block == NULL:
+        db_weigh(s, 0, entry_memory(entry))
+        kept_own(kept, entry)
+    kept_link(s, kept, NULL, hash)
+    return kept.block == entry
+
+
+cdef void snapshot_borrow(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
+    cdef Kept *kept = snapshot_claim(s, entry, hash) if entry_changed(entry) <= s.snapshot.stamp else NULL
+    if kept != NULL:
+        kept.check, kept.facts, kept.deadline = entry.check, entry.facts, db_deadline_of(entry)
+        kept_link(s, kept, entry, hash)
+
+
+cdef void snapshot_unkeep(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
+    # The entry for which db_keep has just returned True has not changed. The copy of a large one stays, or each further
+    # write without an effect would make another one.
+    cdef Kept *kept = kept_unlink(s, snapshot_list(s.snapshot, hash, False))
+    if entry_is_large(entry):
+        kept_link(s, kept, entry, hash)
+    else:
+        kept_free(s, kept)
 
 
 cdef inline bint db_keep(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
-    # Run this before an entry changes. Return whether the snapshot under way has got a copy.
-    return s.snapshot != NULL and snapshot_keep(s, entry, hash)
+    # Run this before a value changes in place. Return whether snapshot_unkeep must follow if the entry stays as it is.
+    return s.snapshot != NULL and snapshot_copy(s, entry, hash)
+
+
+cdef inline void db_keep_head(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
+    # Run this before the deadline and the version of an entry change, and nothing else.
+    if s.snapshot == NULL:
+        return
+    if entry_is_large(entry):
+        snapshot_borrow(s, entry, hash)
+    else:
+        snapshot_copy(s, entry, hash)
+
+
+cdef inline bint db_hand_over(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
+    # Run this last when an entry is replaced or removed. Return whether its block has left the store for the snapshot.
+    return s.snapshot != NULL and snapshot_take_over(s, entry, hash)
 
 
 cdef bint snapshot_holds_tables(Store *s) noexcept nogil:
     # The store is being cleared: hold its tables until the snapshot has all entries. Return False if none are needed.
-    # If they take too much memory, the snapshot must be given up.
     cdef Snapshot *snapshot = s.snapshot
     if snapshot == NULL or snapshot.over or snapshot.slots != NULL:   # all entries are newer than the snapshot
         return False
     if snapshot.sum:   # some are still to be written
         s.shared.kept_bytes += s.memory
-        s.shared.missed |= s.shared.kept_bytes > s.shared.kept_max
-    if s.shared.missed:
-        return False
     snapshot.slots, snapshot.mask, snapshot.dues = s.slots, s.mask, s.dues
     snapshot.old, snapshot.old_mask, snapshot.old_left = s.old, s.old_mask, s.old_left
     return True
@@ -163,9 +260,20 @@ cdef void snapshot_find(Store *s, const Entry *entry, size_t part) noexcept nogi
         return
     found.reversed = bits_reversed(found.reversed)
     found.entry = entry
-    found.kept = False
+    found.head = NULL
     if snapshot_lacks(s.snapshot, found.reversed, entry):
         buf_add(&s.snapshot.found, &found, sizeof(Found))
+
+
+cdef void snapshot_find_kept(Snapshot *snapshot, Kept *kept) noexcept nogil:
+    # Note the entries of a list, except for those that snapshot_find sees in the table.
+    cdef Found found
+    while kept != NULL:
+        if kept.loan == NULL or entry_changed(kept.loan) > snapshot.stamp:
+            found.reversed, found.entry = kept.reversed, kept_entry(kept)
+            found.head = kept if kept.block == NULL else NULL
+            buf_add(&snapshot.found, &found, sizeof(Found))
+        kept = kept.next
 
 
 cdef inline void snapshot_prefetch(const Slot *slots, size_t mask, size_t home, size_t step) noexcept nogil:
@@ -186,8 +294,6 @@ cdef void snapshot_gather(Store *s, size_t part) noexcept nogil:
     cdef size_t old_mask = snapshot.old_mask if cleared else s.old_mask
     cdef size_t old_left = snapshot.old_left if cleared else s.old_left
     cdef size_t home, at, _
-    cdef Kept *kept
-    cdef Found found
     buf_clear(&snapshot.found)
     home = part & mask
     while home <= mask:
@@ -210,27 +316,23 @@ cdef void snapshot_gather(Store *s, size_t part) noexcept nogil:
                 snapshot_find(s, slot_entry(old[at]), part)
             at += 1
         home += snapshot.parts
-    kept = snapshot.kept[part]
-    while kept != NULL:
-        found.reversed, found.entry, found.kept = kept.reversed, &kept.entry, True
-        if snapshot_lacks(snapshot, found.reversed, found.entry):
-            buf_add(&snapshot.found, &found, sizeof(Found))
-        kept = kept.next
+    snapshot_find_kept(snapshot, snapshot_list(snapshot, part, False)[0])
+    snapshot_find_kept(snapshot, snapshot_list(snapshot, part, True)[0])
     if buf_size(&snapshot.found):
         qsort(snapshot.found.data + snapshot.found.start, buf_size(&snapshot.found) // sizeof(Found), sizeof(Found),
               found_compare)
 
 
-cdef size_t snapshot_free_kept(Snapshot *snapshot, size_t part, size_t count) noexcept nogil:
-    # Free up to `count` copies of a part; return how many.
+cdef void snapshot_free_written(Store *s, Kept **link) noexcept nogil:
+    # Free the entries of a list that are written. A part may have gigabytes, so this can't wait for its end.
     cdef size_t freed = 0
-    cdef Kept *kept
-    while snapshot.kept[part] != NULL and freed < count:
-        kept = snapshot.kept[part]
-        snapshot.kept[part] = kept.next
-        free(kept)
-        freed += 1
-    return freed
+    while link[0] != NULL:
+        if snapshot_lacks(s.snapshot, link[0].reversed, kept_entry(link[0])):
+            link = &link[0].next
+        else:
+            freed += kept_free(s, kept_unlink(s, link))
+    if freed >= LARGE_BYTES:   # many steps may follow before the next turn
+        blocks_bury(&s.shared.blocks, freed)
 
 
 cdef inline void snapshot_check(Store *s, const Entry *entry) noexcept nogil:
@@ -251,6 +353,8 @@ cdef bint snapshot_write(Store *s) noexcept nogil:
             db_prefetch(found[FDB_AHEAD_SLOTS].entry)
             db_prefetch(<const char *>found[FDB_AHEAD_SLOTS].entry + 64)
         entry = found.entry
+        if found.head != NULL:
+            kept_swap_head(found.head, found.head.loan)
         snapshot_check(s, entry)
         record.key_size = <uint32_t>db_key_size(entry)
         record.value_size = entry.value_size
@@ -260,8 +364,8 @@ cdef bint snapshot_write(Store *s) noexcept nogil:
         buf_add(&snapshot.chunk, db_key(entry), <size_t>record.key_size + record.value_size)
         snapshot.count += 1
         snapshot.last = found.reversed
-        if found.kept:
-            s.shared.kept_bytes -= <uint64_t>SNAPSHOT_KEPT_ENTRY + record.key_size + record.value_size
+        if found.head != NULL:
+            kept_swap_head(found.head, found.head.loan)
         found += 1
     if entry != NULL:
         snapshot.begun = True
@@ -275,14 +379,17 @@ cdef int snapshot_step(Store *s, Buf *chunk, uint32_t *count) noexcept nogil:
     # with the store's last chunk, which may be empty.
     cdef Snapshot *snapshot = s.snapshot
     cdef size_t part, work = 0
+    cdef bint whole
     cdef size_t slots = 1 + (s.mask if snapshot.slots == NULL else snapshot.mask) // snapshot.parts
     while snapshot.part < snapshot.parts and work < SNAPSHOT_WORK:
         part = bits_reversed(snapshot.part) >> snapshot.shift if snapshot.part else 0
         snapshot_gather(s, part)
         work += slots + SNAPSHOT_ENTRY_WORK * (buf_size(&snapshot.found) // sizeof(Found))
-        if not snapshot_write(s):
+        whole = snapshot_write(s)
+        snapshot_free_written(s, snapshot_list(snapshot, part, False))
+        snapshot_free_written(s, snapshot_list(snapshot, part, True))
+        if not whole:
             break
-        snapshot_free_kept(snapshot, part, <size_t>-1)
         snapshot.part += 1
     if snapshot.part < snapshot.parts and buf_size(&snapshot.chunk) < SNAPSHOT_CHUNK_BYTES:
         return SNAPSHOT_MORE
@@ -306,7 +413,7 @@ cdef void db_abandon_tables(
 
 
 cdef void snapshot_end(Store *s) noexcept nogil:
-    # End the store's part of the snapshot, complete or not. Its copies are freed step by step.
+    # End the store's part of the snapshot, complete or not. The entries that it has kept are freed step by step.
     cdef Snapshot *snapshot = s.snapshot
     if snapshot == NULL or snapshot.over:
         return
@@ -321,18 +428,22 @@ cdef void snapshot_end(Store *s) noexcept nogil:
 
 
 cdef size_t snapshot_free(Store *s, size_t count) noexcept nogil:
-    # Free up to `count` copies of a snapshot, if it is over. Return how many more may be freed.
+    # Free up to `count` small entries of a snapshot, or fewer large ones, if it is over. Return how many more may be
+    # freed. `part` counts the lists meanwhile.
     cdef Snapshot *snapshot = s.snapshot
+    cdef Kept *kept
     if not snapshot_is_over(s):
         return count
-    while snapshot.part < snapshot.parts:
-        count -= snapshot_free_kept(snapshot, snapshot.part, count)
+    while snapshot.part < 2 * snapshot.parts:
         if not count:
             return 0
-        snapshot.part += 1
         count -= 1
-        if not count:
-            return 0
+        kept = snapshot.kept[snapshot.part]
+        if kept == NULL:
+            snapshot.part += 1
+        else:
+            snapshot.kept[snapshot.part] = kept.next
+            count -= u64_min(count, u64_min(kept_free(s, kept), LARGE_BYTES) // FREED_BYTES)
     free(snapshot.kept)
     free(snapshot)
     s.snapshot = NULL

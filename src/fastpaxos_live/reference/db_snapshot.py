@@ -1,9 +1,9 @@
 """A snapshot of all databases: their entries as they were when it began, in chunks (PML 5.5).
 
 The databases come by their numbers, and the entries of each in the order of their hashes with the bits reversed, which
-does not depend on the size of a table. The compiled core visits its tables step by step, and keeps copies of entries
-that change meanwhile; here there is a copy of everything. An entry that did not change is read from the store, though:
-the snapshot must find what its memory has become.
+does not depend on the size of a table. The compiled core visits its tables step by step, and keeps entries that
+change meanwhile; here there is a copy of everything, and that memory is only counted. An entry that did not change is
+read from the store, though: the snapshot must find what its memory has become.
 """
 
 from collections import deque
@@ -17,7 +17,6 @@ from ..spec.formats import (
     ENTRY_FORM_AT,
     SECTION_ENTRIES,
     SECTION_STATE,
-    SNAPSHOT_GIVEN_UP,
     SNAPSHOT_LAST,
     SNAPSHOT_MORE,
     EntryRecord,
@@ -26,8 +25,8 @@ from ..spec.formats import (
 )
 from ..spec.limits import (
     DATABASES_MAX,
+    ENTRY_LARGE,
     SNAPSHOT_CHUNK_BYTES,
-    SNAPSHOT_COPIED_BYTES_MAX,
     SNAPSHOT_KEPT_BYTES_MAX,
     SNAPSHOT_KEPT_ENTRY,
     SNAPSHOT_KEPT_PART,
@@ -86,44 +85,35 @@ class Snapshot:
         self._state = state
         self._rest = deque(sorted(entries))
         self._old = {place for place, *_ in self._rest}  # entries that have not changed since
-        self._kept: dict[Place, int] = {}  # bytes of entries that have changed and are still to be written
-        self._kept_bytes = 0  # the same, with SNAPSHOT_KEPT_ENTRY for each, and the memory of cleared stores
+        self._borrowed: set[Place] = set()  # large entries whose values have not, unlike their deadlines
+        self._kept: dict[Place, int] = {}  # bytes that count for entries that have changed and are still to be written
+        self._kept_bytes = 0  # their sum, and the memory of cleared stores
         self._kept_max = max(SNAPSHOT_KEPT_BYTES_MAX, memory // SNAPSHOT_KEPT_PART)
-        self._copied = 0  # the same, without those stores, since the present value began
-        self._missed = False  # there was no room for the copy of an entry, so the snapshot must be given up
 
-    def touch(self, place: Place, size: int) -> None:
-        """Note that an entry changes that had that many bytes."""
-        if place not in self._old:
+    def touch(self, place: Place, size: int, *, value_stays: bool = False) -> None:
+        """Note that an entry changes that had that many bytes. A large value that stays needs no memory."""
+        if place not in self._old and place not in self._borrowed:
             return
-        self._missed = self._missed or self._is_overloaded()
-        if not self._missed:
-            self._old.discard(place)
-            self._kept[place] = size + SNAPSHOT_KEPT_ENTRY
-            self._kept_bytes += self._kept[place]
-            self._copied += self._kept[place]
+        self._old.discard(place)
+        if value_stays and size >= ENTRY_LARGE:
+            self._borrowed.add(place)
+            size = 0
+        else:
+            self._borrowed.discard(place)
+        self._kept_bytes += size + SNAPSHOT_KEPT_ENTRY - self._kept.get(place, 0)
+        self._kept[place] = size + SNAPSHOT_KEPT_ENTRY
 
     def hold(self, part: Part, memory: int) -> None:
         """Note that a store is cleared. Its memory stays until all of its entries are written."""
         if part.left:
             self._kept_bytes += memory
-            self._missed = self._missed or self._kept_bytes > self._kept_max
-
-    def begin_value(self) -> None:
-        """Begin to count what the next value copies."""
-        self._copied = 0
 
     def kept_percent(self) -> int:
         """Return the memory that it holds, in percent of the most that it may."""
         return 100 * self._kept_bytes // self._kept_max
 
-    def _is_overloaded(self) -> bool:
-        return self._kept_bytes > self._kept_max or self._copied > SNAPSHOT_COPIED_BYTES_MAX
-
     def step(self) -> tuple[int, int, int, int, bytes]:
         """Return what the step reports, and the next chunk: section, database, number of entries, and bytes."""
-        if self._missed:
-            return SNAPSHOT_GIVEN_UP, 0, 0, 0, b""
         if self._state:
             chunk, self._state = (SECTION_STATE, 0, 0, self._state), b""
         else:
@@ -143,6 +133,7 @@ class Snapshot:
             chunk += _RECORD.pack(len(key), len(entry.value), entry.deadline, changed) + key + entry.value
             count += 1
             self._old.discard(place)
+            self._borrowed.discard(place)
             self._kept_bytes -= self._kept.pop(place, 0)
         return SECTION_ENTRIES, database, count, bytes(chunk)
 
