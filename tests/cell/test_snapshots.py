@@ -115,7 +115,7 @@ def test_a_snapshot_that_is_cancelled_leaves_nothing(tmp_path: Path) -> None:
             wait_until(lambda: disks.struck(one), "a snapshot that hangs")
             assert other.ask(b"BGSAVE", b"CANCEL") == b"+Background saving cancelled"
             disks.release()
-            assert waiting.reply() == b"-ERR no snapshot was taken; the log says why"
+            assert waiting.reply() == b"-ERR no snapshot was taken: a client has cancelled it"
             assert "a client has cancelled it" in cell.log(one).read_text()
             wait_until(lambda: not list(cell.data(one).glob("snapshot.*")), "the removal of its file")
             assert cell.info(one)["rdb_last_bgsave_status"] == "ok"

@@ -7,12 +7,12 @@ from collections import defaultdict, deque
 from collections.abc import Callable
 from pathlib import Path
 from random import Random
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from tests.hand import BEAT_US, LEASE_US, STEP_US, Cell
 from tests.unit.test_datadir import open_dir
+from tests.unit.test_snapshots_pace import Taker
 
 from fastpaxos_live import _probe
 from fastpaxos_live.disk.evidence import KEPT, Fault, blame_memory, is_open, keep_evidence, text_of
@@ -20,8 +20,6 @@ from fastpaxos_live.reference import probe as reference_probe
 from fastpaxos_live.reference.db_databases import Databases
 from fastpaxos_live.reference.db_ops import op_encode
 from fastpaxos_live.server import snapshots
-from fastpaxos_live.server.saving import Saving
-from fastpaxos_live.server.turns import Turns
 from fastpaxos_live.spec.formats import (
     COMPARE,
     FAULT_DEADLINE,
@@ -487,40 +485,20 @@ def test_a_snapshot_of_a_wrong_sum_is_given_up(core: str) -> None:
     assert SNAPSHOT_LAST not in (SNAPSHOT_MORE, SNAPSHOT_GIVEN_UP)
 
 
-@pytest.mark.parametrize("same_us, taken", [(0, False), (1 << 62, True)])
+@pytest.mark.parametrize("same_us, full, doubted, taken", [
+    (0, False, 0, False), (1 << 62, False, 0, True), (0, True, 0, True), (0, True, 9, False),
+])  # fmt: skip
 def test_a_snapshot_waits_until_another_replica_has_the_same_state(
-    monkeypatch: pytest.MonkeyPatch, same_us: int, taken: bool
+    monkeypatch: pytest.MonkeyPatch, same_us: int, full: bool, doubted: int, taken: bool
 ) -> None:
+    """Only a replica whose disk is full does without that, unless it knows of another state."""
     monkeypatch.setattr(snapshots, "SAME_S", 0.0)
-    replica = SimpleNamespace(
-        begin_snapshot=lambda: (9, *[1] * 6), step_snapshot=lambda: (SNAPSHOT_LAST, 0, 0, 0, b""),
-        end_snapshot=lambda: None, checks=lambda: {"same_us": same_us}, members=lambda: b"", needs_from=lambda _: 0,
-        status=Cell("python", 1).start().replicas[1].status, counts=lambda: {"changes": 0}, delivered=lambda: 9)
-    complete = []
-
-    class Files:
-        size = 0
-
-        async def save(self, handle: Any, copy: Callable[[Any], Any]) -> None:
-            await copy(SimpleNamespace(size=0))
-            complete.append(handle.instance)
-
-        def haste(self) -> int:
-            return 1
-
-        async def work(self, haste: int, work: Callable[[], None]) -> None: ...
-
-        async def shorten(self) -> None: ...
-
-    async def take() -> None:
-        data_dir = SimpleNamespace(
-            alone=False, directory=SimpleNamespace(names=list), meta=SimpleNamespace(replica_id=1))
-        loop = asyncio.get_running_loop()
-        args: Any = loop, replica, data_dir, Files(), 1, Turns(loop, replica, (), list), Saving()
-        await snapshots.Snapshots(*args)._try()
-
-    asyncio.run(take())
-    assert complete == [9] * taken
+    taker = Taker(monkeypatch)
+    status = taker.replica.status() | {"quorum": 2, "disk_full": full}
+    monkeypatch.setattr(taker.replica, "status", lambda: status)
+    monkeypatch.setattr(taker.replica, "checks", lambda: {"same_us": same_us, "doubted": doubted})
+    asyncio.run(taker.take(list))
+    assert (taker.saving.taken, len(taker.disk_snapshots())) == (taken, taken)
 
 
 # --- evidence

@@ -13,7 +13,7 @@ from .bar import progress
 from .failure import CommandFailed
 
 POLL_S = 0.1
-ATTEMPTS = 4  # a busy replica gives a snapshot up, and takes the next one with less consideration for clients
+ATTEMPTS = 4  # the cause of a failure may pass, and a busy replica of an earlier release gives snapshots up
 AGAIN_S = 1.0  # between two attempts: there may be room by then, and the log says that `NotTaken.instance` is chosen
 PATIENCE_S = 10.0  # for a replica that lags the master or is overloaded, and for an election
 
@@ -32,7 +32,7 @@ class NotTaken(CommandFailed):
     """A replica that has all values up to `instance` could not write a snapshot."""
 
     def __init__(self, info: Info, instance: int) -> None:
-        why = "its disk is full" if info["disk_full"] else "its log says why, such as no room on its disk"
+        why = info.get("snapshot_error") or ("its disk is full" if info["disk_full"] else "its log says why")
         super().__init__(f"{info['replica']} could not take a snapshot: {why}")
         self.instance = instance
 

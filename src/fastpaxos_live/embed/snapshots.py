@@ -19,7 +19,8 @@ import structlog
 
 from ..disk.datadir import DataDir
 from ..disk.files import Directory
-from ..disk.snapshots import KEPT, SYNC_BYTES, BadSnapshot, SnapshotWriter, data_in, read_handle, snapshots
+from ..disk.snapshots import KEPT, SnapshotWriter, data_in, read_handle, snapshots
+from ..server.pace import URGENT
 from ..server.snapshot_files import SnapshotFiles
 from ..spec.limits import SNAPSHOT_CHUNK_BYTES
 from .progress import Moment
@@ -152,10 +153,10 @@ class Saver:
         self._woken.set()
 
     def limit(self, full: bool) -> None:
-        """Note whether the log lacks room. If so, give up the snapshot under way, and keep only the newest one."""
+        """Note whether the log lacks room. If so, keep only the newest snapshot; a newer one may still make room."""
         self._full = full
+        self._files.urged = URGENT if full else 0.0
         if full:
-            self._files.abandon()
             self.wake()
 
     async def stop(self) -> None:
@@ -184,6 +185,8 @@ class Saver:
                         done.set_exception(error)
                 if error is None:
                     await self._files.shorten()
+                    if self._full:
+                        self.wake()
 
     async def _save(self, report: Report) -> Exception | None:
         # Returns why there is no snapshot.
@@ -191,8 +194,6 @@ class Saver:
         try:
             if not await self._files.run(self._is_wanted, instance):
                 return None
-            if self._full:
-                raise BadSnapshot("the log needs the room")
             await self._files.save(report.moment.handle, partial(self._copy, report))
         except Exception as error:  # the file may be missing, or no file at all; the program decides what to do
             logger.warning("no snapshot was taken", reason=getattr(error, "strerror", None) or str(error))
@@ -212,12 +213,12 @@ class Saver:
         source: BinaryIO = BytesIO(data) if isinstance(data, bytes) else await self._files.run(open, data, "rb")
 
         def step() -> bool:
-            for _ in range(SYNC_BYTES // SNAPSHOT_CHUNK_BYTES):
+            for _ in range(writer.sync_bytes // SNAPSHOT_CHUNK_BYTES):
                 if not (part := source.read(SNAPSHOT_CHUNK_BYTES)):
                     return False
                 writer.add_data(part)
             return True
 
         with source:
-            while await self._files.work(self._files.haste(), step):
+            while await self._files.work(step):
                 pass

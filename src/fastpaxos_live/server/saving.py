@@ -4,6 +4,8 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+CANCELLED = "a client has cancelled it"
+
 
 @dataclass(slots=True)
 class Saving:
@@ -15,11 +17,12 @@ class Saving:
     begun: int = 0  # the same, with those that failed and the one under way
     covers: int = 0  # changes of the data before the last one, as `_api.Counts` counts them
     failed: bool = False  # the last one
+    error: str = ""  # why it did, in one line
     seconds: int = -1  # that the last one took; -1: there was none
     covering: int = 0  # the same for the one under way
     began: float | None = None  # by the monotonic clock; None: none is under way
     asked: bool = False  # a client waits for the next one
-    waiting: list[Callable[[bool], None]] = field(default_factory=list)  # called at its end: has it failed?
+    waiting: list[Callable[[str], None]] = field(default_factory=list)  # called at its end: why it failed, or ""
     cancelled: bool = False  # a client wants the one under way given up
     notify: Callable[[], None] = lambda: None  # called after `ask` and `cancel`
 
@@ -37,7 +40,7 @@ class Saving:
         """Have the snapshot under way given up, and forget that one was asked for."""
         self.asked, self.cancelled = False, self.began is not None
         if not self.cancelled:
-            self._answer(failed=True)
+            self._answer(CANCELLED)
         self.notify()
 
     def begin(self, changes: int) -> None:
@@ -45,20 +48,20 @@ class Saving:
         self.asked, self.began, self.covering = False, time.monotonic(), changes
         self.begun += 1
 
-    def end(self, instance: int) -> None:
-        """Note its end, with its last instance, or 0 if it failed. One that was cancelled is not the last one."""
+    def end(self, instance: int, error: str = "") -> None:
+        """Note its end, with its last instance, or 0 and the reason. One that was cancelled is not the last one."""
         if instance or not self.cancelled:
-            self.seconds, self.failed = self.elapsed(), not instance
+            self.seconds, self.failed, self.error = self.elapsed(), not instance, error
         self.began, self.cancelled = None, False
         if instance:
             self.last, self.instance, self.taken = int(time.time()), instance, self.taken + 1
             self.covers = self.covering
-        self._answer(failed=not instance)
+        self._answer(error)
 
-    def _answer(self, *, failed: bool) -> None:
+    def _answer(self, error: str) -> None:
         waiting, self.waiting = self.waiting, []  # they asked before it began
         for end in waiting:
-            end(failed)
+            end(error)
 
     def elapsed(self) -> int:
         """Return how long the one under way has taken (s); -1: there is no such snapshot."""

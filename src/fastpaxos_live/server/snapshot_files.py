@@ -7,7 +7,7 @@ store or of a program.
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Collection
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from typing import TypeVar
 
@@ -17,18 +17,35 @@ from .._api import Face
 from ..disk.beginning import TIME_MAX, beginning_after, log_end, next_begin
 from ..disk.datadir import DataDir
 from ..disk.retention import NOTHING, Mark, Retention, past_begins, readable, retained
-from ..disk.snapshots import KEPT, BadSnapshot, Handle, SnapshotWriter, drop_snapshots
+from ..disk.snapshots import (
+    KEPT,
+    SYNC_BYTES,
+    BadSnapshot,
+    Handle,
+    SnapshotWriter,
+    drop_snapshots,
+    snapshot_name,
+    snapshots,
+)
 from ..disk.storage import Storage
-from .pace import Pace, haste_for_log
+from .pace import URGENT, Pace, hold_s, log_pressure
 from .removals import free_all, free_gently, retire
 
 WAIT_S = 0.05  # until the log on the disk leads to the snapshot
 SLOW_S = 10.0  # a step that takes so long is reported
 ROOM_S = 1.5  # until the log has noticed that there is room again
+URGENT_SYNC_BYTES = 4 << 20  # in place of SYNC_BYTES: the log may write as much with each of its syncs
+OUTDATED = 4  # files that take this many times the size of the data, ...
+OUTDATED_BYTES = 32 << 20  # ... and this much more, mostly have data that is gone
 
 T = TypeVar("T")
 
 log = structlog.get_logger()
+
+
+def is_outdated(size: int, data_bytes: int) -> bool:
+    """Return whether files of that size are far larger than a snapshot of the present data."""
+    return size > OUTDATED * data_bytes + OUTDATED_BYTES
 
 
 class SnapshotFiles:
@@ -52,28 +69,60 @@ class SnapshotFiles:
         self._at_once = False  # its file must go at once
         self._began_at = 0  # where the log ended when it began
         self._pace = Pace()
+        self._turn_at = 0.0  # when the loop was last free for others
+        self.urged = 0.0  # the pressure on the snapshot under way, as far as its taker knows it
         self._freeing: asyncio.Task[None] | None = None
         self.size = 0  # of the last snapshot, complete or not
 
     async def run(self, work: Callable[..., T], *args: object) -> T:
         """Work in the thread."""
+        return await self._result(self._thread.submit(work, *args))
+
+    async def _result(self, future: "Future[T]") -> T:
         warning = self._loop.call_later(SLOW_S, log.warning, "the disk holds up snapshots, and the log grows meanwhile")
         try:
-            return await self._loop.run_in_executor(self._thread, lambda: work(*args))
+            return await asyncio.wrap_future(future, loop=self._loop)
         finally:
             warning.cancel()
 
-    async def work(self, haste: int, work: Callable[..., T], *args: object) -> T:
-        """Work in the thread, then leave the disk to the log for a while: `haste` times less than usual."""
-        began = time.monotonic()
-        result = await self.run(work, *args)
-        await asyncio.sleep(self._pace.rest_s(time.monotonic() - began, self._face.delivered(), haste))
+    async def work(self, work: Callable[..., T], *args: object) -> T:
+        """Do a step of the snapshot under way in the thread, at the pace that its pressure allows."""
+        assert self._writer is not None
+        self._writer.sync_bytes = self.step_bytes()
+        began, future = time.monotonic(), self._thread.submit(work, *args)
+        while self._hold_s() and time.monotonic() < began + SLOW_S and wait([future], self._hold_left_s()).not_done:
+            await self.rest(0)
+        result = future.result() if future.done() else await self._result(future)
+        await self.rest(self._pace.rest_s(time.monotonic() - began, self._face.delivered(), self.pressure()))
         return result
 
-    def haste(self) -> int:
-        """Return the least haste of the snapshot under way, by the growth of the log."""
-        assert self._writer is not None
-        return haste_for_log(log_end(self._face) - self._began_at, self._writer.size)
+    async def rest(self, seconds: float) -> None:
+        """Leave the loop to others for that long, or for one turn, unless the snapshot under way may still hold it."""
+        if not self._hold_left_s():
+            await asyncio.sleep(seconds)
+            self._turn_at = time.monotonic()
+
+    def _hold_s(self) -> float:
+        return hold_s(self.pressure(), self._data_dir.meta.lease_us / 1e6)
+
+    def _hold_left_s(self) -> float:
+        return max(0.0, self._turn_at + self._hold_s() - time.monotonic())
+
+    def pressure(self) -> float:
+        """Return the pressure on the snapshot under way (pace.py)."""
+        return max(self.urged, log_pressure(self.grown(), self.written()))
+
+    def step_bytes(self) -> int:
+        """Return how many bytes a step should write and sync."""
+        return SYNC_BYTES if self.pressure() < URGENT else URGENT_SYNC_BYTES
+
+    def written(self) -> int:
+        """Return the bytes of the snapshot under way; 0: there is no such snapshot."""
+        return 0 if self._writer is None else self._writer.size
+
+    def grown(self) -> int:
+        """Return by how many bytes the log has grown during it."""
+        return 0 if self._writer is None else max(0, log_end(self._face) - self._began_at)
 
     def abandon(self, *, at_once: bool = True) -> None:
         """Give up the snapshot under way, if there is one. Its file goes `at_once`, or in steps."""
@@ -103,7 +152,7 @@ class SnapshotFiles:
             await copy(writer)
             while not self._leads_to(handle.instance) and not writer.abandoned:
                 await asyncio.sleep(WAIT_S)
-            while await self.work(self.haste(), writer.read_back):  # the log still grows meanwhile
+            while await self.work(writer.read_back):  # the log still grows meanwhile
                 pass
             pinned = {*self._pinned()}
             await self.run(writer.finish, pinned | await self._retained(handle), self._retire)
@@ -164,13 +213,29 @@ class SnapshotFiles:
             if await self.run(free_all, self._data_dir.directory):
                 await asyncio.sleep(ROOM_S)
         if is_full():
+            await self.shorten(1, at_once=True)
+
+    async def drop_outdated(self) -> None:
+        """Keep only the newest snapshot, which was just read back, if the files before it are outdated. Raises OSError.
+
+        A second snapshot of the same instance has the same name, so it can't replace them in the usual way.
+        """
+        directory = self._data_dir.directory
+        sizes = await self.run(lambda: {at: directory.size(snapshot_name(at)) for at in snapshots(directory)})
+        log_bytes = self._face.needs_from(max(sizes)) - self._data_dir.meta.begins.position
+        newest = sizes.pop(max(sizes))
+        if not self._retention.time_ms and is_outdated(log_bytes + sum(sizes.values()), newest):
+            await self.run(drop_snapshots, directory, 1, {*self._pinned()}, self._retire)
             await self.shorten(1)
 
-    async def shorten(self, keep: int = KEPT) -> None:
-        """Let the log begin after the oldest snapshot. Without room for the log, `keep` only the newest one."""
+    async def shorten(self, keep: int = KEPT, *, at_once: bool = False) -> None:
+        """Let the log begin after the oldest snapshot, if there are `keep` of them.
+
+        `at_once`: the log lacks room, so all other snapshots go first, whatever needs them, and nothing goes in steps.
+        """
         data_dir, face, meta = self._data_dir, self._face, self._data_dir.meta
         try:
-            if keep < KEPT and not await self.run(data_dir.keep_newest):
+            if at_once and not await self.run(data_dir.keep_newest):
                 return
             since = self._since if keep == KEPT else TIME_MAX
             handle = await self.run(next_begin, data_dir.directory, meta.cell_id, meta.begins, keep, since)
@@ -178,7 +243,7 @@ class SnapshotFiles:
                 begins = beginning_after(face, handle)
                 if await self.run(data_dir.cut, begins):
                     face.forget_log(begins.instance, begins.position)
-                    await self.run(self._storage.drop_before, begins.position, self._retire if keep == KEPT else None)
+                    await self.run(self._storage.drop_before, begins.position, None if at_once else self._retire)
         except (OSError, RuntimeError, BadSnapshot) as error:
             log.warning("the log was not shortened", reason=getattr(error, "strerror", None) or str(error))
         self._free()
