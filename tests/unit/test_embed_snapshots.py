@@ -2,6 +2,8 @@
 
 import json
 import os
+import subprocess
+import sys
 from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager
@@ -235,18 +237,52 @@ def test_a_program_s_snapshot_is_no_backup(tmp_path: Path, capsys: pytest.Captur
     assert not (tmp_path / "cell" / "cell.toml").exists()
 
 
-def test_a_log_without_room_keeps_one_snapshot_and_takes_no_other(tmp_path: Path, core: str) -> None:
+def test_a_log_without_room_keeps_only_the_newest_snapshot(tmp_path: Path, core: str) -> None:
+    """It takes further ones, since nothing else can make room."""
     with Program(addresses("a"), "a", tmp_path, core, new=True).running() as program:
         program.snapshot()
-        newest = program.snapshot()
         log = program.log
         log._wake(lambda: log._on_room("No space left on device"))
-        wait_until(lambda: [path.name for path in program.folder.glob("snapshot.*")] == [snapshot_name(newest)], "one")
-        program.submit(MARK)
-        snapshot, data = program.begun.pop()
-        assert str(snapshot.taken(data).exception(WAIT_S)) == "the log needs the room"
-        log._wake(lambda: log._on_room(""))
-        assert snapshot.taken(data).result(WAIT_S) is None
+        for _ in range(2):
+            program.submit(*FILLER)
+            newest = [snapshot_name(program.snapshot())]
+            wait_until(lambda want=newest: [path.name for path in program.folder.glob("snapshot.*")] == want, "one")
+        wait_until(lambda: not (program.folder / file_name(4)).exists(), "a shorter log")
+
+
+@contextmanager
+def forked() -> Iterator[None]:
+    """Keep a process with all descriptors of this one, like one that takes a snapshot."""
+    command = [sys.executable, "-S", "-c", "import os; os.read(0, 1)"]
+    files = [int(name) for name in os.listdir("/proc/self/fd") if os.path.lexists(f"/proc/self/fd/{name}")]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, pass_fds=files):
+        yield
+
+
+def test_a_forked_process_holds_neither_directory_nor_address_nor_peers(tmp_path: Path) -> None:
+    """The member begins again with a snapshot while the process lives, and then once more in another Log."""
+    members = addresses("a", "b", "c")
+    with ExitStack() as running:
+        a, b = (running.enter_context(Program(members, name, tmp_path, "cython", new=True).running()) for name in "ab")
+        with Program(members, "c", tmp_path, "cython", new=True).running() as c:
+            c.submit("one")
+            c.submit("two")
+        for _ in range(2):
+            a.submit(*FILLER)
+            a.snapshot()
+            wait_until(lambda: b.begun, "b to get there")
+            snapshot, data = b.begun.pop()
+            snapshot.taken(data).result(WAIT_S)
+        wait_until(lambda: not any((each.folder / file_name(0)).exists() for each in (a, b)), "the first files to go")
+        c = Program(members, "c", tmp_path, "cython")
+        fail = c.log._fail
+        c.log._fail = lambda error: (running.enter_context(forked()), fail(error))  # its first life is about to end
+        with c.running():
+            c.submit("after the snapshot")
+            assert len(c.loaded) == 1
+            running.enter_context(forked())
+        with Program(members, "c", tmp_path, "cython").running() as c:
+            c.submit("after a stop")
 
 
 def test_no_backup_is_advised_for_a_smaller_log(tmp_path: Path) -> None:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import Future
 from functools import partial
 from pathlib import Path
+from socket import socket
 from threading import Lock, RLock, get_ident
 from typing import Any, BinaryIO, cast
 
@@ -34,7 +35,7 @@ from ..server.config import (
 )
 from ..server.edge.interface import EdgeFailed, Hooks, boot_us, wall_ms
 from ..server.edge.plain import Edge
-from ..server.files import OsDirectory, kernel_boot_id
+from ..server.files import kernel_boot_id
 from ..server.histories import TwoHistories
 from ..server.links import Links
 from ..server.noting import Noting, notes_of
@@ -44,6 +45,7 @@ from ..server.snapshot_files import SnapshotFiles
 from ..server.transfers import Installed, Transfers
 from ..spec.limits import GROUP_ALIGN, REPLICAS_MAX
 from .driven import Driven
+from .forks import Connections, KeptDirectory
 from .progress import Moment, Progress
 from .snapshots import Report, Reports, Saver, Snapshot, open_data, read_moment
 from .submissions import LIFE_BITS, WAITING_BYTES_MAX, Busy, Submissions, cost
@@ -133,6 +135,7 @@ class Log:
         self._open: set[Future[int]] = set()  # of values submitted, and not out of the log yet
         self._submissions: Submissions | None = None
         self._reports = Reports()
+        self._connections = Connections()
         self._thread = 0  # of `run`
         self._loop: asyncio.AbstractEventLoop | None = None
         self._ended: asyncio.Future[None] | None = None
@@ -230,22 +233,27 @@ class Log:
             return True
 
     async def _run(self) -> None:
+        directory = KeptDirectory(self._me.data)
+        try:
+            await self._live(directory)
+        finally:
+            directory.release()
+
+    async def _live(self, directory: KeptDirectory) -> None:
         me, config, new = self._me, self._config, self._new
-        again = True
-        while again:
+        while True:
             data_dir = open_data_dir(
-                OsDirectory(me.data), Identity(config.id, config.name, me.id, me.name), new=new,
+                directory, Identity(config.id, config.name, me.id, me.name), new=new,
                 replicas=len(config.replicas), fsync=str(config.fsync), disk_id=secrets.randbits(64),
                 segment_bytes=SEGMENT_BYTES, saving=Lock(),
             )
-            again = new = False
+            new = False
             try:
-                await self._serve(data_dir)
+                return await self._serve(data_dir)
             except Installed as installed:  # the next life begins with that snapshot
                 logger.info(str(installed))
-                again = True
             finally:
-                data_dir.close()
+                self._connections.end_all()
 
     def _make(self, data_dir: DataDir, incarnation: int) -> Driven:
         config, meta = self._config, data_dir.meta
@@ -284,8 +292,7 @@ class Log:
         self._ended = loop.create_future()
         links = Links(
             loop, greeter, self._me.id, [member.peer for member in config.replicas], (meta.boots + 1) << COUNTER_SHIFT,
-            driven.member.meet_peer, lambda sock, peer, channel: self._edge.adopt_peer(sock, peer, channel),
-            lambda lost: self._forgotten(data_dir, lost),
+            driven.member.meet_peer, self._adopt, lambda lost: self._forgotten(data_dir, lost),
         )  # fmt: skip
         others = [member.id for member in config.replicas if member.id != self._me.id]
         transfers = self._transfers = Transfers(
@@ -293,8 +300,8 @@ class Log:
         files = SnapshotFiles(loop, face, data_dir, storage, transfers.pinned)
         self._saver = Saver(loop, files, data_dir, self._reports)
         hooks = Hooks(
-            handle_call=lambda *_: (b"",), on_open=_ignore, on_close=_ignore, on_peer_lost=links.lost,
-            on_failed=self._fail,
+            handle_call=lambda *_: (b"",), on_open=_ignore, on_close=_ignore,
+            on_peer_lost=partial(self._lost, links), on_failed=self._fail,
             on_other_history=lambda master, instance: self._fail(TwoHistories(config, self._me, master, instance)),
             on_fault=_ignore, on_room=self._on_room, on_complaint=_ignore, on_parts=transfers.hear,
             keep_span=data_dir.keep_span, read_at=ReadPace(config.lease.beat_ms / 1000).begins_at,
@@ -330,6 +337,14 @@ class Log:
             storage.close()
             if not failed:  # all is synced, also after Ctrl-C or the program's error
                 data_dir.end()
+
+    def _adopt(self, sock: socket, peer: int, channel: int) -> None:
+        self._connections.add(sock, peer, channel)
+        self._edge.adopt_peer(sock, peer, channel)
+
+    def _lost(self, links: Links, peer: int, channel: int, refused: bool) -> None:
+        self._connections.end(peer, channel)
+        links.lost(peer, channel, refused)
 
     def _tell(self, instance: int, value: bytes) -> None:
         # If the log turns out to be damaged, the member learns everything again, also values that `on_value` got.

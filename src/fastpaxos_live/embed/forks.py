@@ -1,0 +1,59 @@
+"""Keeps a forked process of the program from holding on to a member's directory and connections.
+
+A child shares each descriptor that was open at the fork. Closing ours then neither releases a lock nor ends a
+connection, so both are ended explicitly.
+"""
+
+import fcntl
+from contextlib import suppress
+from socket import SHUT_RDWR, socket
+
+from ..server.files import OsDirectory
+
+
+class KeptDirectory(OsDirectory):
+    """A directory that stays open and locked from one life of a member to the next, until `release`."""
+
+    def enter(self, *, make: bool) -> None:
+        """Open the directory, unless it is open."""
+        if self._directory < 0:
+            super().enter(make=make)
+
+    def lock(self, name: str) -> None:
+        """Take the lock, unless it is held."""
+        if self._lock < 0:
+            super().lock(name)
+
+    def close(self) -> None:
+        """Keep it for the next life."""
+
+    def release(self) -> None:
+        """Unlock and close the directory."""
+        if self._lock >= 0:
+            with suppress(OSError):
+                fcntl.flock(self._lock, fcntl.LOCK_UN)
+        super().close()
+
+
+class Connections:
+    """The connections to peers. The edge owns their sockets; these are duplicates."""
+
+    def __init__(self) -> None:
+        self._sockets: dict[tuple[int, int], socket] = {}
+
+    def add(self, sock: socket, peer: int, channel: int) -> None:
+        """Note a new connection, and end the one that it replaces."""
+        self.end(peer, channel)
+        with suppress(OSError):  # without a descriptor to spare, the peer notices the end by a time-out
+            self._sockets[peer, channel] = sock.dup()
+
+    def end(self, peer: int, channel: int) -> None:
+        """End a connection for all processes, so that the peer dials again."""
+        if (sock := self._sockets.pop((peer, channel), None)) is not None:
+            with sock, suppress(OSError):  # it may have been reset
+                sock.shutdown(SHUT_RDWR)
+
+    def end_all(self) -> None:
+        """End all connections."""
+        for peer, channel in list(self._sockets):
+            self.end(peer, channel)
