@@ -88,7 +88,7 @@ class Status(TypedDict):
     clients: int
     log_position: int
     log_begins: int  # the values up to this instance are only in snapshots
-    snapshot_kept_percent: int  # of the memory that the snapshot under way may hold; above 100 it is given up
+    snapshot_kept_percent: int  # of the memory that the snapshot under way should hold at most; the driver sees to that
     disk_full: bool  # writes are refused, or will be soon
     time_ms: int  # the time in force
     promised: int
@@ -522,7 +522,7 @@ class Replica(Face, Protocol):
     def step_snapshot(self) -> tuple[int, int, int, int, bytes]:
         """Go on with the snapshot, for a fraction of a millisecond unless a value is large.
 
-        Return SNAPSHOT_MORE, SNAPSHOT_LAST with the last chunk, or SNAPSHOT_GIVEN_UP if too much has changed meanwhile;
+        Return SNAPSHOT_MORE, SNAPSHOT_LAST with the last chunk, or SNAPSHOT_GIVEN_UP after a fault of the memory;
         then the next chunk: its section, the database and the number of its entries, and its bytes. The compiled core
         may need several steps for a chunk, and returns no bytes before. Equal states give equal chunks.
         """

@@ -117,7 +117,6 @@ cdef uint64_t db_expire(Databases *all, uint64_t time_ms) noexcept nogil:
     cdef Store *s
     removal.keys, removal.bytes = REMOVED_KEYS, REMOVED_BYTES
     all.shared.time_ms = u64_max(before, time_ms)
-    all.shared.copied = 0
     while left:
         s = db_next(all, &left)
         if db_has_due(s):
@@ -244,8 +243,7 @@ cdef bint db_begin_snapshot(Databases *all) noexcept nogil:
             all.taken[i] = all.of[i]
     created_write(&all.shared.created, &all.state)
     all.taking = True
-    all.shared.kept_bytes = all.shared.copied = 0
-    all.shared.missed = False
+    all.shared.kept_bytes = 0
     all.shared.kept_max = u64_max(SNAPSHOT_KEPT_BYTES_MAX, all.shared.memory // SNAPSHOT_KEPT_PART)
     return True
 
@@ -275,8 +273,6 @@ cdef uint32_t db_taken(Databases *all) noexcept nogil:
 cdef int db_step_snapshot(Databases *all, Chunk *chunk) noexcept nogil:
     # Go on with the snapshot, and fill `chunk`, which is empty, once the next one is complete.
     cdef uint32_t number = db_taken(all)
-    if all.shared.missed:
-        return SNAPSHOT_GIVEN_UP
     if buf_size(&all.state):
         chunk.section = SECTION_STATE
         chunk.data = all.state

@@ -69,7 +69,7 @@ cdef void scan_entry(Store *s, Scan *scan, Slot slot, size_t home, uint64_t firs
         db_compare_slot(s, slot)
     found.reversed = bits_reversed(hash)
     found.entry = entry
-    found.kept = False
+    found.head = NULL
     if hash & s.mask == home and found.reversed >= first and not db_hides(s, entry, hash):
         buf_add(&scan.found, &found, sizeof(Found))
 

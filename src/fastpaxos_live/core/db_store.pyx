@@ -9,8 +9,8 @@
 # 5. `check` is right, unless the memory has changed by itself. Then `fault` says so as soon as the entry is used, and
 #    no reply leaves any more. `dues` stays as it is from then on: it may not have the mark of the entry.
 # 6. `memory` is the sum of entry_memory over all entries, and what the tables and the deadlines take.
-# 7. db_keep runs before an entry changes or is removed. The entry then gets `stamp`, which differs for each write: so a
-#    snapshot knows entries that have changed since it began.
+# 7. db_keep, db_keep_head or db_hand_over runs before an entry changes or goes. The entry then gets `stamp`, which
+#    differs for each write: so a snapshot knows entries that have changed since it began.
 
 cdef extern from *:
     """
@@ -132,6 +132,7 @@ cdef Entry *db_put_hashed(
     cdef size_t room = blocks_room(entry_bytes(facts, key_size, value_size)), old_room
     cdef Slot *slot = db_slot_of(s, key, key_size, hash)
     cdef Entry *entry = slot_entry(slot[0])
+    cdef bint handed
     if (entry == NULL or db_hidden(s, entry)) and db_stamp(s.shared):
         created_place(&s.shared.created, key, key_size, s.number)[0] = db_stamp(s.shared)
     if entry == NULL:
@@ -142,12 +143,13 @@ cdef Entry *db_put_hashed(
     else:
         db_compare_short(s, entry, hash)
         db_forget_edit(s.shared, entry)
-        db_keep(s, entry, hash)
         s.state_sum -= db_sum(entry)
         before = db_deadline_of(entry)
         old_room = blocks_room(entry_bytes(entry.facts, key_size, entry.value_size))
-        if room != old_room or (entry.facts ^ facts) & ENTRY_TIMED:
-            db_free_block(s, entry, old_room, old_room + BLOCK_HEAD)
+        handed = db_hand_over(s, entry, hash)
+        if handed or room != old_room or (entry.facts ^ facts) & ENTRY_TIMED:
+            if not handed:
+                db_free_block(s, entry, old_room, old_room + BLOCK_HEAD)
             entry = <Entry *>db_take_block(s, room, room + BLOCK_HEAD)
             entry_begin(entry, facts, key, key_size, hash)
             slot_set(slot, entry)
@@ -180,7 +182,7 @@ cdef void db_set_deadline(Store *s, const Item *item, uint64_t deadline) noexcep
     cdef Entry *entry = slot_entry(slot[0])
     cdef uint64_t before = db_deadline_of(entry)
     db_compare_deadline(s, entry, hash)
-    db_keep(s, entry, hash)
+    db_keep_head(s, entry, hash)
     s.state_sum -= db_sum(entry)
     entry = db_resize(s, slot, entry.value_size, deadline)
     entry_change(entry, s.shared.stamp, db_form(entry))
@@ -195,7 +197,6 @@ cdef struct Opened:
     uint64_t hash          # of its key
     uint32_t value_before  # bytes of the value before
     bint kept              # the snapshot under way has got a copy
-    bint missed            # it lacked another one before
 
 
 cdef void db_open(Store *s, const Item *item, size_t size, Opened *opened) noexcept nogil:
@@ -215,7 +216,6 @@ cdef void db_open(Store *s, const Item *item, size_t size, Opened *opened) noexc
         edit = db_begin_edit(s, entry, hash)
     opened.hash = hash
     opened.value_before = entry.value_size
-    opened.missed = s.shared.missed
     opened.kept = db_keep(s, entry, hash)
     s.state_sum -= db_sum(entry)
     if size > entry.value_size:
@@ -243,9 +243,7 @@ cdef void db_close(Store *s, const Opened *opened, bint counts) noexcept nogil:
     if changed:
         entry_change(entry, s.shared.stamp, FORM_RAW)
     elif opened.kept:
-        snapshot_drop(s, opened.hash)
-    else:
-        s.shared.missed = opened.missed
+        snapshot_unkeep(s, entry, opened.hash)
     if changed and opened.edit == NULL:
         entry_seal(entry, xxh64(db_value(entry), entry.value_size, opened.hash))
     s.state_sum += db_sum(entry)
@@ -268,9 +266,9 @@ cdef void db_remove(Store *s, Slot *slot, uint64_t hash) noexcept nogil:
     # Remove the slot's entry.
     cdef Entry *entry = slot_entry(slot[0])
     db_forget_edit(s.shared, entry)
-    db_keep(s, entry, hash)
     db_unlink(s, slot, hash)
-    db_free_block(s, entry, entry_room(entry), entry_memory(entry))
+    if not db_hand_over(s, entry, hash):
+        db_free_block(s, entry, entry_room(entry), entry_memory(entry))
     db_make_less(s)
 
 

@@ -53,10 +53,8 @@ cdef struct Shared:
     uint64_t stamp       # writes so far
     uint64_t uncounted   # those of them before versions were counted; the largest number: they are not counted yet
     uint64_t memory      # bytes that all stores need: the sum over theirs
-    uint64_t kept_bytes  # of copies for the snapshot, with SNAPSHOT_KEPT_ENTRY for each, and of cleared stores
-    uint64_t kept_max    # above that there is no room for another copy
-    uint64_t copied      # bytes of copies, counted in the same way, that the present value has made
-    bint missed          # there was none for an entry that the snapshot lacks: it must be given up
+    uint64_t kept_bytes  # of entries that the snapshot keeps, with SNAPSHOT_KEPT_ENTRY for each, and of cleared stores
+    uint64_t kept_max    # its budget for them
     Created created      # when keys were created
     Junk *junk           # cleared tables; NULL: none
     Blocks blocks        # memory to be returned

@@ -168,6 +168,7 @@ class SnapshotWriter:
 
     def __init__(self, directory: Directory, cell_id: int, handle: Handle) -> None:
         self.abandoned = False
+        self.sync_bytes = SYNC_BYTES
         self.instance = handle.instance
         self._directory = directory
         self._cell_id = cell_id
@@ -199,7 +200,7 @@ class SnapshotWriter:
         self._file.pwrite(data, self.size)
         self.size += len(data)
         self._unsynced += len(data)
-        if self._unsynced >= SYNC_BYTES:
+        if self._unsynced >= self.sync_bytes:
             self._sync(self._file)
 
     def _sync(self, file: File) -> None:

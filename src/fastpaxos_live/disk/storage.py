@@ -15,8 +15,9 @@ Appending (`write`, `sync`) and reading (`read`) may run in two threads, but eac
 
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
-from errno import EAGAIN, ENOMEM
+from errno import EAGAIN, ENOMEM, ENOSPC
 from math import inf
+from os import strerror
 
 from .files import LACKS, PASSES, UNFINISHED, Directory, File, LostState
 from .recovery import Recovery
@@ -69,6 +70,7 @@ class Storage:
         self.directory = directory
         self.header = header
         self.segment_bytes = header.segment_bytes
+        self.headroom = 0  # bytes of the disk that a new file must leave free
         self._preparing = preparing or nullcontext()
         self._begun: tuple[File, int] | None = None  # the file under preparation, and how many bytes of it are done
         self._made: dict[int, File] = {}  # open files that `write` has not used yet, by number
@@ -219,6 +221,7 @@ class Storage:
 
     def _make(self, number: int) -> File:
         name = file_name(number)
+        self._leave_headroom(name + UNFINISHED)
         if self._begun is None:
             self._begun = self.directory.create(name + UNFINISHED), 0
         file, done = self._begun
@@ -238,6 +241,15 @@ class Storage:
         self.directory.sync()
         self._begun = None
         return file
+
+    def _leave_headroom(self, name: str) -> None:
+        begun = self._begun
+        if self.headroom and self.directory.free() + (begun[1] if begun else 0) < self.headroom + self.segment_bytes:
+            if begun is not None:
+                self._begun = None
+                begun[0].close()
+                self.directory.unlink(name)
+            raise OSError(ENOSPC, strerror(ENOSPC))
 
     def settle(self, found: Recovery, doubtful: int) -> None:
         """Make the part that recovery accepted durable, and zero the part that it rejected.

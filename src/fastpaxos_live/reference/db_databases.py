@@ -146,8 +146,6 @@ class Databases:
         stores = [store for _, store in self._used() if 0 < store.next_deadline <= time_ms]
         hidden = sum(store.due(time_ms) for store in stores)
         self.shared.time_ms = time_ms
-        if self.shared.snapshot is not None:
-            self.shared.snapshot.begin_value()
         left = REMOVED_KEYS, REMOVED_BYTES
         for store in stores:
             left = store.remove_due(*left)

@@ -199,7 +199,7 @@ class Store(Tables):
         """Change the deadline of an existing key; 0 removes the deadline."""
         old = self._entries[key]
         self._compare_deadline(key, old)
-        self._remove(key, old)
+        self._remove(key, old, value_stays=True)
         self._add(key, sealed(old.value, entry_digest(old), deadline_ms, old.form, self._shared.stamp))
 
     def delete(self, key: bytes) -> bool:
@@ -232,9 +232,10 @@ class Store(Tables):
             self.clear()
         self._make_less(len(self._entries))
 
-    def _remove(self, key: bytes, entry: Entry) -> None:
+    def _remove(self, key: bytes, entry: Entry, *, value_stays: bool = False) -> None:
         if self._shared.snapshot is not None:
-            self._shared.snapshot.touch((self._taken, *self.rank(key)), len(key) + len(entry.value))
+            place = self._taken, *self.rank(key)
+            self._shared.snapshot.touch(place, len(key) + len(entry.value), value_stays=value_stays)
         del self._entries[key]
         self._weigh(-entry_memory(key, entry))
         self.state_sum = (self.state_sum - entry_sum(entry)) & _MASK

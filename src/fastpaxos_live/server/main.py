@@ -37,6 +37,7 @@ from .edge.interface import EdgeFailed, Hooks, boot_us, load_edge, wall_ms
 from .faults import Faults
 from .files import OsDirectory, kernel_boot_id
 from .full_memory import FullMemory
+from .headroom import Headroom
 from .histories import TwoHistories
 from .lines import one_line
 from .links import Links
@@ -275,9 +276,10 @@ class Process:
         retention = Retention(config.limits.past_s * 1000, config.limits.past_log_bytes)
         files = SnapshotFiles(self.loop, replica, data_dir, storage, self.transfers.pinned, retention)
         self.turns = Turns(self.loop, replica, others, lambda: self.edge.touch())
+        headroom = Headroom(replica, storage, files.written, lambda size: self.edge.keep_free(size))
         self.snapshots = Snapshots(
             self.loop, replica, data_dir, files, config.limits.snapshot_log_bytes, self.turns,
-            self.commands.context.saving, config.limits.snapshot_s)
+            self.commands.context.saving, headroom, config.limits.snapshot_s)
         notes = notes_of(data_dir, replica)
         self.noting = Noting(self.loop, data_dir, notes)
         greeter = Greeter(cell_terms(config, secret), me.id, data_dir.meta.incarnation, notes)

@@ -6,7 +6,7 @@ import os
 import resource
 import socket
 from collections.abc import Callable
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from ipaddress import ip_address
 
 import structlog
@@ -133,10 +133,11 @@ class Listener:
             self._loop.remove_reader(listening.fileno())
 
     def close(self) -> None:
-        """Stop accepting."""
+        """Stop accepting, and free the address, also if a forked process still has the sockets."""
         self._stop()
         while self._sockets:
-            self._sockets.pop().close()
+            with self._sockets.pop() as listening, suppress(OSError):
+                listening.shutdown(socket.SHUT_RDWR)
 
 
 def _listen_on_all(address: tuple[str, int]) -> list[socket.socket]:

@@ -204,6 +204,7 @@ def persistence_section(view: View) -> Fields:
         "rdb_last_bgsave_time_sec": view.saving.seconds,
         "rdb_current_bgsave_time_sec": view.saving.elapsed(),
         "rdb_saves": view.saving.taken,
+        "snapshot_error": view.saving.error.replace(",", ";").replace("=", " "),  # clients would see a list of fields
         "snapshot_instance": view.saving.instance,
         "snapshot_kept_percent": view.status["snapshot_kept_percent"],
         "aof_enabled": 1,

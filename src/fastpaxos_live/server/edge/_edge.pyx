@@ -197,6 +197,12 @@ cdef class Edge:
         self.loop.add_reader(self.epoll, self._on_ready)
         self._schedule()
 
+    def keep_free(self, uint64_t size):
+        """Prepare no file of the log that would leave less free space."""
+        pthread_mutex_lock(&self.writer.lock)
+        self.writer.headroom = size
+        pthread_mutex_unlock(&self.writer.lock)
+
     def adopt_client(self, sock, address):
         """Serve this connection; the edge owns the socket from now on."""
         cdef uint32_t conn

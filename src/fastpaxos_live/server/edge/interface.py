@@ -63,6 +63,9 @@ class Edge(Protocol):
     def start(self) -> None:
         """Take the first turn. The replica must have been started."""
 
+    def keep_free(self, size: int) -> None:
+        """Prepare no file of the log that would leave less free space, in bytes: the disk then counts as full."""
+
     def adopt_client(self, sock: socket, address: str) -> None:
         """Serve this connection; the edge owns the socket from now on."""
 

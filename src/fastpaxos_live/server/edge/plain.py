@@ -61,6 +61,7 @@ class Edge:
         self.hooks = hooks
         self.clients = 0
         self.halted = False
+        self._storage = storage
         self.disk = Disk(self, storage, fsync)
         self.watch = Watch(loop)
         self.spans = SpanKeeper(loop, replica, hooks, self.touch, self.fail)
@@ -74,6 +75,10 @@ class Edge:
     def start(self) -> None:
         """Take the first turn."""
         self.touch()
+
+    def keep_free(self, size: int) -> None:
+        """Prepare no file of the log that would leave less free space."""
+        self._storage.headroom = size
 
     def adopt_client(self, sock: socket, address: str) -> None:
         """Serve this connection; the edge owns the socket from now on."""

@@ -27,6 +27,7 @@ cdef extern from *:
     #include <string.h>
     #include <sys/eventfd.h>
     #include <sys/stat.h>
+    #include <sys/statvfs.h>
     #include <time.h>
     #include <unistd.h>
 
@@ -55,6 +56,10 @@ cdef extern from *:
         until.tv_sec = until_us / 1000000;
         until.tv_nsec = until_us % 1000000 * 1000;
         pthread_cond_timedwait(cond, lock, &until);
+    }
+    static uint64_t writer_free_bytes(int directory) {
+        struct statvfs disk;
+        return fstatvfs(directory, &disk) ? INT64_MAX : (uint64_t)disk.f_bavail * disk.f_frsize;
     }
     static uint64_t writer_clock_us(void) {
         struct timespec now;
@@ -108,6 +113,7 @@ cdef extern from *:
     int writer_create_thread(pthread_t *, void *(*)(void *) noexcept nogil, void *) nogil
     void writer_init_cond(pthread_cond_t *) nogil
     void writer_wait(pthread_cond_t *, pthread_mutex_t *, uint64_t) nogil
+    uint64_t writer_free_bytes(int) nogil
     uint64_t writer_clock_us() nogil
     int writer_open(int, const char *, int) nogil
     int writer_pwrite(int, const char *, size_t, uint64_t) nogil
@@ -116,6 +122,7 @@ cdef extern from *:
     int fdatasync(int) nogil
     int fsync(int) nogil
     int close(int) nogil
+    int unlinkat(int, const char *, int) nogil
     int renameat(int, const char *, int, const char *) nogil
     int eventfd(unsigned int, int) nogil
     int eventfd_write(int, uint64_t) nogil
@@ -160,6 +167,7 @@ cdef struct Writer:
     uint64_t group_bytes
     uint64_t wait_us       # time that groups waited for the thread
     uint64_t service_us    # time to write and sync them
+    uint64_t headroom      # bytes of the disk that a new file must leave free
     int lack               # errno that prevents the preparation of the next file; 0: none
     uint64_t limit         # with a lack: where the log should end; else 0
     # Constants while the thread runs.
@@ -207,7 +215,7 @@ cdef int writer_get(Writer *w, const char *name, int flags) noexcept nogil:
     return file
 
 
-cdef int writer_prepare_slice(Writer *w) noexcept nogil:
+cdef int writer_prepare_slice(Writer *w, uint64_t headroom) noexcept nogil:
     # Do one step of preparing file `ready`. Return an errno. After a lack (writer_lacks) the step may be retried.
     cdef char name[24]
     cdef char unfinished[32]
@@ -215,6 +223,9 @@ cdef int writer_prepare_slice(Writer *w) noexcept nogil:
     cdef int error
     snprintf(name, sizeof(name), b"log.%08llx", <unsigned long long>w.ready)
     snprintf(unfinished, sizeof(unfinished), b"%s.new", <char *>name)
+    if headroom and writer_free_bytes(w.directory) + w.prepared < headroom + w.segment_bytes:
+        unlinkat(w.directory, unfinished, 0)
+        return writer_begin_again(w, b"write of a new log file", ENOSPC)
     if w.preparing < 0:
         w.preparing = writer_get(w, unfinished, w.open_flags | O_CREAT | O_TRUNC)
         if w.preparing < 0:
@@ -253,7 +264,8 @@ cdef int writer_prepare_slice(Writer *w) noexcept nogil:
 
 cdef int writer_begin_again(Writer *w, const char *what, int error) noexcept nogil:
     # The content of the new file can't be trusted, so the next step begins with an empty one.
-    close(w.preparing)
+    if w.preparing >= 0:
+        close(w.preparing)
     w.preparing = -1
     w.prepared = 0
     return writer_fail(w, what, error)
@@ -279,9 +291,9 @@ cdef bint writer_slice_due(Writer *w) noexcept nogil:
 cdef int writer_prepare(Writer *w) noexcept nogil:
     # Do a step, or retry one. The caller holds the lock, which is free during the step. Return an errno.
     cdef int error, lack
-    cdef uint64_t limit, ready = w.ready
+    cdef uint64_t limit, ready = w.ready, headroom = w.headroom
     pthread_mutex_unlock(&w.lock)
-    error = writer_prepare_slice(w)
+    error = writer_prepare_slice(w, headroom)
     pthread_mutex_lock(&w.lock)
     lack = error if writer_lacks(error) else 0
     w.retry_at_us = writer_clock_us() + RETRY_US if lack else 0
