@@ -23,7 +23,7 @@ from fastpaxos_live.cli.failure import CommandFailed
 from fastpaxos_live.client import AsyncClient, Client
 from fastpaxos_live.server.config import data_bytes, load_config
 from fastpaxos_live.server.memory import SHARE
-from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, free_ports, request, wait_until
+from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, connect, free_ports, request, wait_until
 from fastpaxos_live.text import Address
 
 CLIENTS_MAX = 12
@@ -69,6 +69,28 @@ def test_a_late_reader_gets_the_last_line(tmp_path: Path) -> None:
         assert all(client.incr("n") for _ in range(200))
         process.terminate()
         assert "event='stopped'" in process.communicate(timeout=WAIT_S)[1].decode().splitlines()[-1]
+
+
+@pytest.mark.long
+def test_up_restarts_replicas_although_its_output_is_not_read(tmp_path: Path) -> None:
+    [port] = free_ports(1, (0, 1000, 2000))
+    reader, writer = os.pipe()
+    size = fcntl.fcntl(writer, fcntl.F_SETPIPE_SZ, 4096)
+    command = [sys.executable, "-m", "fastpaxos_live", "up", "--replicas=1", f"--port={port}", f"--data={tmp_path}"]
+    with subprocess.Popen(command, stdout=writer) as up, open(reader, "rb") as output, connect(port) as client:
+        try:
+            while not output.readline().startswith(b"master: "):
+                pass
+            os.write(writer, bytes(size))
+            for _ in range(3):  # each end is a change to print
+                pid = client.info()["process_id"]
+                os.kill(pid, signal.SIGKILL)
+                wait_until(lambda: client.info()["process_id"] != pid, "a restart")  # noqa: B023
+            up.terminate()
+            assert up.wait(WAIT_S) == 0
+        finally:
+            up.kill()
+            os.close(writer)
 
 
 @pytest.mark.parametrize("number", [signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2], ids=lambda number: number.name)

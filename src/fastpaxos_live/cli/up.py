@@ -1,6 +1,7 @@
 """`fastpaxos-live up`: a local cell with a process for each replica."""
 
 import math
+import select
 import sys
 import time
 from collections.abc import Iterator
@@ -63,6 +64,15 @@ def up(
         supervisor.close()
 
 
+def takes_output() -> bool:
+    """Return whether a few lines can be printed without waiting.
+
+    A pipe that is not read, or a suspended terminal, must not keep `up` from restarting replicas. Changes are printed
+    later instead.
+    """
+    return bool(select.select([], [sys.stdout], [], 0)[1])
+
+
 class Supervisor:
     """Starts, watches, shows and stops the replicas."""
 
@@ -115,7 +125,7 @@ class Supervisor:
                 enough_at = min(enough_at, now + PATIENCE_S)
                 if now >= enough_at or len(answering) == len(self.children):
                     break
-            if now > patient_until:
+            if now > patient_until and takes_output():
                 self.say_changes(result)
         self.ready = True
         clients = ",".join(str(replica.client) for replica in self.cell.replicas)
@@ -123,6 +133,8 @@ class Supervisor:
         with self.screen() as screen:
             while not self.signals.wait(self.pause(REFRESH_S)):
                 result = self.look()
+                if not takes_output():
+                    continue
                 if screen:
                     screen.update(cell_table(result, self.rates.of(result)), refresh=True)
                 else:
