@@ -7,32 +7,62 @@ BIN := $(VENV)/bin
 SOURCES := $(shell find src -name '*.pyx' -o -name '*.pxd' -o -name '*.pxi' ! -path '*/generated/*') \
 	$(wildcard src/fastpaxos_live/spec/*.py src/fastpaxos_live/smc/*.py src/fastpaxos_live/_generate.py \
 	src/fastpaxos_live/mutants/*.py)
-# All dependencies in pyproject.toml, without the project itself.
-REQUIREMENTS := import tomllib; p = tomllib.load(open("pyproject.toml", "rb")); j = p["project"]; \
-	print(*p["build-system"]["requires"], *j["dependencies"], \
-	*sum(j["optional-dependencies"].values(), []), sep="\n")
+PIP := $(BIN)/pip install --quiet --disable-pip-version-check
+# $(call install,EXPRESSION): install a list of requirements from pyproject.toml (p), without the project itself.
+install = $(PYTHON) -c 'import tomllib; p = tomllib.load(open("pyproject.toml", "rb")); print(*$(1), sep="\n")' > $@.txt \
+	&& $(PIP) -r $@.txt
+# The variables of setup.py that change the libraries.
+VARIANT := $(strip $(foreach name,FPL_SYMBOLS FPL_NATIVE FPL_DEBUG,$(if $(filter-out 0,$($(name))),$(name))))
+# pip waits for the network and the disk while the compiler works.
+TOGETHER = --no-print-directory --jobs=2
 
 .PHONY: build run test test-long soak pauses memory masterships manners fuzz asan lint bench annotate trace clean
 
-build: $(VENV)/built
+build:
+	@$(MAKE) $(TOGETHER) $(VENV)/built
 
-$(VENV)/installed: pyproject.toml
-	$(PYTHON) -m venv $(VENV)
-	$(PYTHON) -c '$(REQUIREMENTS)' > $(VENV)/requirements.txt
-	$(BIN)/pip install --quiet --disable-pip-version-check -r $(VENV)/requirements.txt
-	rm -f $(VENV)/built
-	touch $@
-
-# The first build installs the project in place; later builds compile only changed files. The environment may forbid
-# Python to write bytecode. Then each process would compile all modules again, which takes longer than their import.
-$(VENV)/built: $(SOURCES) setup.py $(VENV)/installed
-	if [ -e $@ ]; then $(BIN)/python setup.py --quiet build_ext --inplace; else \
-	$(BIN)/pip install --quiet --disable-pip-version-check --no-build-isolation --no-deps -e .; fi
-	$(BIN)/python -m compileall -q -x tests/data src bench tests
-	touch $@
-
-run: build
+# Only what a replica needs: no packages for tests and benchmarks, and two of the five extensions.
+run:
+	@$(MAKE) $(TOGETHER) $(VENV)/serving
 	$(BIN)/fastpaxos-live up $(ARGS)
+
+$(VENV)/compiler: pyproject.toml
+	$(PYTHON) -m venv $(VENV)
+	$(call install,p["build-system"]["requires"])
+	touch $@
+
+$(VENV)/dependencies: $(VENV)/compiler
+	$(call install,p["project"]["dependencies"])
+	FPL_EXTENSIONS=none $(PIP) --no-build-isolation --no-deps -e .
+	touch $@
+
+$(VENV)/installed: $(VENV)/dependencies
+	$(call install,sum(p["project"]["optional-dependencies"].values(), []))
+	touch $@
+
+$(VENV)/variant: $(VENV)/compiler FORCE
+	@echo '$(VARIANT)' | cmp -s - $@ || echo '$(VARIANT)' > $@
+
+FORCE:
+
+# setup.py compiles only the extensions whose files have changed.
+$(VENV)/server-extensions: $(SOURCES) setup.py $(VENV)/variant
+	FPL_EXTENSIONS=core,edge $(BIN)/python setup.py --quiet build_ext --inplace
+	touch $@
+
+$(VENV)/extensions: $(SOURCES) setup.py $(VENV)/variant
+	$(BIN)/python setup.py --quiet build_ext --inplace
+	touch $(VENV)/server-extensions $@
+
+# The environment may forbid Python to write bytecode. Then each process would compile all modules again, which takes
+# longer than their import.
+$(VENV)/serving: $(VENV)/server-extensions $(VENV)/dependencies
+	$(BIN)/python -m compileall -q src
+	touch $@
+
+$(VENV)/built: $(VENV)/extensions $(VENV)/installed
+	$(BIN)/python -m compileall -q -j0 -x tests/data src bench tests
+	touch $@
 
 test: build
 ifdef ARGS
@@ -45,8 +75,8 @@ endif
 # thousand connections, real pauses.
 test-long: build
 	$(BIN)/python -m pytest --durations=10 -m long --numprocesses $$(nproc) --dist worksteal \
-		tests/unit tests/differential tests/sim
-	$(BIN)/python -m pytest --durations=10 -m long tests/bench tests/cell
+		tests/unit tests/differential tests/fuzz tests/sim
+	$(BIN)/python -m pytest --durations=10 -m long tests/bench tests/compat tests/cell tests/clients
 	$(BIN)/python -m pytest --durations=10 tests/long
 	$(BIN)/fastpaxos-live check
 	$(BIN)/fastpaxos-live check --mutants
@@ -121,7 +151,7 @@ bench: build
 		--benchmark-group-by=group $(ARGS)
 
 # Write Cython's pages, which show the lines that call into Python: build/cython/**/*.html
-annotate: $(VENV)/installed
+annotate: $(VENV)/compiler
 	FPL_ANNOTATE=1 $(BIN)/python setup.py --quiet build_ext --inplace --force
 
 # Build the package with line tracing in build/trace; the usual build does not change.

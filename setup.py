@@ -2,6 +2,8 @@
 
 Environment variables:
 
+* FPL_EXTENSIONS=NAME,... builds only these of EXTENSIONS, or `none`: then nothing is generated, either.
+* FPL_SYMBOLS=1 adds debug information to the usual build, so that profilers show lines and inlined functions.
 * FPL_NATIVE=1 compiles for the processor of this machine.
 * FPL_DEBUG=1 compiles for a debugger, with the expensive assertions (macro FPL_DEBUG).
 * FPL_ANNOTATE=1 writes Cython's HTML pages next to the C files.
@@ -10,15 +12,23 @@ Environment variables:
 """
 
 import os
+import subprocess
 import sys
 from pathlib import Path
 
-from Cython.Build import cythonize
 from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 from setuptools.command.build_py import build_py
+from setuptools.errors import CompileError
 
-PACKAGE = Path("src/fastpaxos_live")
+# The slowest first: they are compiled in parallel, in this order. A replica needs `core` and `edge`.
+EXTENSIONS = {
+    "core": "fastpaxos_live._core",
+    "probe": "fastpaxos_live._probe",
+    "check": "fastpaxos_live.check._explore",
+    "mutants": "fastpaxos_live.mutants._explore",
+    "edge": "fastpaxos_live.server.edge._edge",
+}
 
 # Modules for work on the project itself: single steps of the core, planted bugs, the code generator. Builds in place
 # and those in separate directories (FPL_TRACE, FPL_SANITIZE) include them; wheels do not.
@@ -51,15 +61,55 @@ class BuildModules(build_py):
 
 
 class BuildExtensions(build_ext):
-    """The build_ext command, without the WORKSHOP extensions in wheels."""
+    """The build_ext command: on all processors, and without the WORKSHOP extensions in wheels."""
+
+    def finalize_options(self) -> None:
+        super().finalize_options()
+        self.parallel = self.parallel or len(os.sched_getaffinity(0))
 
     def run(self) -> None:
         if not is_workshop(self):
             self.extensions = [one for one in self.extensions if not WORKSHOP & {one.name, one.name.rpartition(".")[0]}]
         super().run()
 
+    def build_extension(self, ext: Extension) -> None:
+        translated = self._translate(Path(ext.sources[0]))
+        # Other flags make another library, which setuptools does not notice.
+        flags, text = translated.with_suffix(".flags"), " ".join(ext.extra_compile_args)
+        if not flags.exists() or flags.read_text() != text:
+            flags.write_text(text)
+        ext.sources, ext.depends = [str(translated)], [str(flags)]
+        super().build_extension(ext)
 
-def extension(name: str, source: str, depends: list[Path]) -> Extension:
+    def _translate(self, source: Path) -> Path:
+        """Return the C file of a source; Cython runs if a file that it read the last time has changed."""
+        variant = "trace/" if is_set("FPL_TRACE") else "asan/" if is_set("FPL_SANITIZE") else ""
+        target = Path(f"build/{variant}cython") / source.with_suffix(".c")
+        if self.force or is_stale(target):
+            target.parent.mkdir(parents=True, exist_ok=True)
+            # Cython holds the GIL, so the threads of a parallel build each need a process.
+            command = [sys.executable, "-m", "cython", "-3", "--depfile", "-Isrc", "-o", str(target), str(source)]
+            command += ["-Xlinetrace=True"] * is_set("FPL_TRACE") + ["--annotate"] * is_set("FPL_ANNOTATE")
+            depfile(target).unlink(missing_ok=True)  # written last: an interrupted run leaves none
+            if subprocess.run(command).returncode:
+                raise CompileError(f"{source} does not compile")
+        return target
+
+
+def depfile(target: Path) -> Path:
+    return target.with_suffix(".c.dep")
+
+
+def is_stale(target: Path) -> bool:
+    try:
+        lines = depfile(target).read_text().splitlines()[1:]  # a rule for make, with a file on each line
+        read = [Path(line.strip(" \\").replace("\\ ", " ")) for line in lines]
+        return not read or max(path.stat().st_mtime_ns for path in read) > target.stat().st_mtime_ns
+    except OSError:
+        return True
+
+
+def extension(name: str) -> Extension:
     # Frames are read through pointers into byte buffers: no strict aliasing.
     flags = ["-std=gnu11", "-fno-strict-aliasing", "-Wall", "-fstack-protector-strong"]
     # In `for i in range(CONSTANT)` Cython compares an unsigned variable with the constant, which is an int; the warning
@@ -69,23 +119,27 @@ def extension(name: str, source: str, depends: list[Path]) -> Extension:
     sanitizers = ["-fsanitize=address,undefined"] if is_set("FPL_SANITIZE") else []
     if sanitizers:
         flags += [*sanitizers, "-O1", "-g", "-fno-omit-frame-pointer", "-DFPL_DEBUG"]
+    elif is_set("FPL_DEBUG"):
+        flags += ["-O0", "-g3", "-DFPL_DEBUG"]
     else:
-        flags += ["-O0", "-g3", "-DFPL_DEBUG"] if is_set("FPL_DEBUG") else ["-O3"]
+        flags += ["-O3", "-g" if is_set("FPL_SYMBOLS") else "-g0"]
     if is_set("FPL_NATIVE"):
         flags.append("-march=native")
     return Extension(
         name,
-        [str(PACKAGE / source)],
-        depends=[str(path) for path in depends],
+        [f"src/{name.replace('.', '/')}.pyx"],
         define_macros=[("CYTHON_TRACE_NOGIL", "1")] if is_set("FPL_TRACE") else [],
         extra_compile_args=flags,
         extra_link_args=sanitizers,
     )
 
 
-def included(folder: str) -> list[Path]:
-    """Return the files of a folder that an extension may include."""
-    return sorted((PACKAGE / folder).glob("*.p[xy][xdi]"))
+def wanted() -> list[str]:
+    """Return the keys of the extensions to build."""
+    names = os.environ.get("FPL_EXTENSIONS", "").replace(",", " ").split()
+    if unknown := set(names) - {*EXTENSIONS, "none"}:
+        sys.exit(f"FPL_EXTENSIONS: there is no extension {min(unknown)}; there are: {', '.join(EXTENSIONS)}")
+    return [name for name in EXTENSIONS if not names or name in names]
 
 
 if sys.byteorder != "little":
@@ -97,30 +151,12 @@ from fastpaxos_live.smc.ir import SpecError  # noqa: E402
 try:
     from fastpaxos_live._generate import generate
 
-    generate()
+    if wanted():
+        generate(mutants="mutants" in wanted())
 except (SpecError, ValueError) as error:
     sys.exit(str(error))
 
-explored = [*included("check"), *included("generated"), PACKAGE / "core/u64.pyx", PACKAGE / "core/xxh64.pyx"]
-
 setup(
     cmdclass={"build_py": BuildModules, "build_ext": BuildExtensions},
-    ext_modules=cythonize(
-        [
-            extension("fastpaxos_live._core", "_core.pyx", included("core") + included("generated")),
-            extension("fastpaxos_live._probe", "_probe.pyx", included("core") + included("generated")),
-            extension("fastpaxos_live.check._explore", "check/_explore.pyx", explored),
-            extension("fastpaxos_live.mutants._explore", "mutants/_explore.pyx", explored),
-            extension(
-                "fastpaxos_live.server.edge._edge",
-                "server/edge/_edge.pyx",
-                [PACKAGE / "_core.pxd", PACKAGE / "core/xxh64.pyx", *included("generated"), *included("server/edge")],
-            ),
-        ],
-        build_dir="build/trace/cython" if is_set("FPL_TRACE") else "build/cython",
-        compiler_directives={"linetrace": is_set("FPL_TRACE")},
-        include_path=["src"],
-        language_level=3,
-        annotate=is_set("FPL_ANNOTATE"),
-    )
+    ext_modules=[extension(EXTENSIONS[name]) for name in wanted()],
 )

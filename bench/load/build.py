@@ -20,7 +20,8 @@ SETUP = """
 import sys
 from Cython.Build import cythonize
 from setuptools import Extension, setup
-extension = Extension("{name}", [{source!r}], extra_compile_args=["-std=gnu11", "-O3", "-Wno-unused-function"])
+flags = ["-std=gnu11", "-O3", "-g0", "-Wno-unused-function"]
+extension = Extension("{name}", [{source!r}], extra_compile_args=flags)
 setup(
     name="{name}",
     ext_modules=cythonize([extension], build_dir="c", quiet=True),

@@ -41,7 +41,8 @@ def echo(int descriptor):
 def round_trips(int descriptor, int count, int size):
     """Return the nanoseconds of each of `count` round trips of `size` bytes, as an array. Raises OSError."""
     cdef uint8_t data[BYTES_MAX]
-    cdef int64_t[::1] taken = np.zeros(count, dtype=np.int64)
+    cdef bytearray times = bytearray(count * sizeof(int64_t))  # a memoryview would triple the time to compile
+    cdef int64_t *taken = <int64_t *> <char *> times
     cdef int64_t since
     cdef int i
     cdef bint good = True
@@ -59,7 +60,7 @@ def round_trips(int descriptor, int count, int size):
             taken[i] = now_ns() - since
     if not good:
         raise OSError("the echo ended")
-    return np.asarray(taken)
+    return np.frombuffer(times, dtype=np.int64)
 
 
 def stalled_ns(int64_t during_ns, int64_t least_ns):

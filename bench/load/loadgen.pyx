@@ -577,7 +577,7 @@ def run(list descriptors, *, list requests, double read_share, uint32_t depth, u
     The run lasts for `seconds` and the time to drain, unless all connections are lost. Signals interrupt it.
     """
     cdef Run r
-    cdef uint64_t[:, ::1] counts = np.zeros((KINDS, BUCKETS), dtype=np.uint64)
+    cdef bytearray counts = bytearray(KINDS * BUCKETS * sizeof(uint64_t))  # a memoryview is slow to compile
     cdef int64_t cpu_ns
     cdef int kind
     memset(&r, 0, sizeof(r))
@@ -586,7 +586,7 @@ def run(list descriptors, *, list requests, double read_share, uint32_t depth, u
         data, r.key_at[kind] = requests[kind]
         r.request[kind] = <const uint8_t *> <char *> <bytes> data
         r.request_bytes[kind] = len(data)
-        r.counts[kind] = &counts[kind, 0]
+        r.counts[kind] = <uint64_t *> <char *> counts + kind * BUCKETS
         if r.key_at[kind] + KEY_DIGITS > r.request_bytes[kind]:
             raise ValueError("no key in the request")
     if not descriptors or depth < 1 or keys < 1 or not seconds > 0 or not rate >= 0:
@@ -608,7 +608,8 @@ def run(list descriptors, *, list requests, double read_share, uint32_t depth, u
     finally:
         release(&r)
     return {
-        "counts": np.asarray(counts), "max_ns": [r.max_ns[0], r.max_ns[1]], "sum_ns": [r.sum_ns[0], r.sum_ns[1]],
+        "counts": np.frombuffer(counts, dtype=np.uint64).reshape(KINDS, BUCKETS),
+        "max_ns": [r.max_ns[0], r.max_ns[1]], "sum_ns": [r.sum_ns[0], r.sum_ns[1]],
         "errors": r.errors, "misses": r.misses, "late": r.late, "lost": r.lost, "cpu_ns": cpu_ns,
         "elapsed_ns": r.last_ns - r.start_ns, "first_error": (<bytes> r.first_error).decode(errors="replace").strip(),
     }  # fmt: skip

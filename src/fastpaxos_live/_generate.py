@@ -66,8 +66,8 @@ def _drop_names() -> str:
     return f"# Made by the build from spec/drops.py.\nDROP_NAMES = {tuple(DROPS)}\n"
 
 
-def generate() -> None:
-    """Write the generated files, except for those that did not change.
+def generate(mutants: bool = True) -> None:
+    """Write the generated files, except for those that did not change. The mutated machines take most of the time.
 
     Raises SpecError if the specifications have mistakes.
     """
@@ -75,14 +75,14 @@ def generate() -> None:
         raise SpecError("\n".join(found))
     unit = compile_files(SPECS)
     connection = compile_files(CONNECTION)
-    variants = [_variant(known.mutant, unit) for known in MUTANTS]
+    mutated = [("mutants.pxi", emit_cython(unit, [_variant(one.mutant, unit) for one in MUTANTS]))] if mutants else []
     tables = [Table(file) for file in TABLES]
     GENERATED.mkdir(exist_ok=True)
     for name, text in (
         ("__init__.py", '"""Made by the build from spec/."""\n'),
         ("machines.py", emit_python(unit)),
         ("machines.pxi", emit_cython(unit)),
-        ("mutants.pxi", emit_cython(unit, variants)),
+        *mutated,
         ("machines.md", emit_docs(unit)),
         ("connection.py", emit_steps(connection)),
         ("connection.pxi", emit_steps(connection, "Client")),

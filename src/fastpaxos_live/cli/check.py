@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import asdict
+from importlib.util import find_spec
 from typing import Annotated
 
 import typer
@@ -25,6 +26,8 @@ def check(
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
     """Explore the protocol's state machines in small worlds: completely, except for bounded scopes."""
+    if not find_spec("..check._explore", __package__):
+        raise CommandFailed("the model checker is not compiled: run `make build`")
     if mutants:
         _mutants(jobs, charts, as_json)
         return
