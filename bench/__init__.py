@@ -1,1 +1,38 @@
 """Benchmarks. Run them from the checkout: `python -m bench --help`."""
+
+from fastpaxos_live import _aliases
+
+# A module of a release, and the one that has its names today.
+MOVED = {
+    "build": "load.build",
+    "choice": "report.choice",
+    "contestants": "systems.contestants",
+    "etcd": "systems.etcd",
+    "failover": "runs.failover",
+    "figures": "report.figures",
+    "floor": "runs.floor",
+    "generator": "load.generator",
+    "hotpath": "runs.hotpath",
+    "kinds": "report.kinds",
+    "latency": "runs.latency",
+    "load": "load.redis_benchmark",
+    "loading": "runs.load",
+    "machine": "report.machine",
+    "measuring": "load.measuring",
+    "paper": "report.paper",
+    "peer": "systems.peer",
+    "peers": "runs.peers",
+    "pysyncobj_node": "systems.pysyncobj_node",
+    "pysyncobj_peer": "systems.pysyncobj_peer",
+    "quick": "runs.quick",
+    "recovery": "runs.recovery",
+    "report": "report.report",
+    "results": "report.results",
+    "sweep": "runs.sweep",
+    "table1": "runs.table1",
+    "tables": "report.tables",
+    "writes": "load.writes",
+    "zookeeper": "systems.zookeeper",
+}
+
+_aliases.install(__name__, MOVED, {})

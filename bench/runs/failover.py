@@ -156,7 +156,8 @@ def run(fault: Fault, times: int, replicas: int, loaded: bool, console: Console)
                 with pressure(cell) if loaded else nullcontext():
                     for n in range(times):
                         step(f"{fault} {n + 1}")
-                        rows.append({"fault": n + 1, **_strike(faulty, writers)})
+                        row = _strike(faulty, writers)
+                        rows.append({"fault": n + 1, **row, "kill": n + 1, "killed": row["victim"]})  # former keys
             cell.wait_equal()
             acknowledged = acknowledged_by(writers.all)
             missing = lost(acknowledged, lambda keys: _values(cell, keys))

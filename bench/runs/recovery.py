@@ -56,7 +56,7 @@ def run(keys: int, rounds: int, console: Console) -> dict[str, Any]:
             row["targets"] = {"rss_per_key": RSS_TARGET * redis["rss_per_key"]}
             if keys in START_TARGETS:
                 row["targets"]["of_redis"] = START_TARGETS[keys]
-    rows = [*compiled, *reference, redis]
+    rows = [{**row, "note": ""} for row in (*compiled, *reference, redis)]
     told = {
         "replicas": REPLICAS,
         "fsync": "always",

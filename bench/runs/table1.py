@@ -212,6 +212,7 @@ def _row(line: paper.Line, replicas: int, core: str, keys: int, requests: int, r
         "keys": keys,
         "requests": requests,
         "rps_of_rounds": [run["rps"] for run in runs],
+        "note": "",
     }
 
 

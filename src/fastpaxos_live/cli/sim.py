@@ -99,7 +99,7 @@ def _seeds(text: str) -> range:
 
 
 def _case(case: Case, only: str | None, without: str | None, settings: list[str]) -> Case:
-    if case.mutant and case.mutant not in [mutant.name for mutant in _planted()]:
+    if case.mutant and case.mutant not in from_source_tree("mutants.bugs").BY_NAME:
         raise typer.BadParameter(f"there is no {case.mutant!r}; --mutants names them", param_hint="--mutant")
     case = replace(case, only=_names("--only", only), without=_names("--without", without) or ())
     try:

@@ -587,6 +587,20 @@ AROUND = (
     ),
 )
 
+# Names that bugs had in a release: `sim --mutant` takes them, too.
+FORMER_NAMES = {
+    "promise not durable before it is told": "promise sent before it is durable",
+    "own promise told before it is durable": "own promise sent before it is durable",
+    "send held reads when the mastership ends": "replies without a lease leave at the end",
+    "take another's batch for the own one": "take another replica's batch for its own",
+    "tell of a failed batch before what is in flight": "report a failed batch before the requests in flight",
+    "answer a read behind a write at once": "a read overtakes those that batches owe",
+    "count what was accepted below an entry as chosen on replay":
+        "count entries accepted below an entry as chosen on replay",
+    "forward while own replies are outstanding": "a request is passed on while batches owe replies",
+    "expire keys by the own clock": "expire keys by each replica's clock",
+}  # fmt: skip
+
 PLANTED = (
     *(
         Mutant(
@@ -601,3 +615,6 @@ PLANTED = (
     ),
     *AROUND,
 )
+
+BY_NAME = {mutant.name: mutant for mutant in PLANTED}
+BY_NAME |= {former: BY_NAME[name] for former, name in FORMER_NAMES.items()}

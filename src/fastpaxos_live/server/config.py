@@ -155,11 +155,11 @@ class CellConfig:
     fsync: FsyncPolicy
     core: str | None  # "cython", "python", or None: FASTPAXOS_CORE decides
     redirect: str  # "auto", "moved" or "forward"
-    reads: str  # "lease" or "quorum"
-    align: int  # write groups of the log begin at multiples of this
-    secret: Path | None  # file with the secret, absolute
     limits: Limits
     lease: Lease
+    reads: str = "lease"  # or "quorum"
+    align: int = GROUP_ALIGN  # write groups of the log begin at multiples of this
+    secret: Path | None = None  # file with the secret, absolute
 
     @property
     def quorum(self) -> int:

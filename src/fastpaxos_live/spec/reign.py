@@ -1,5 +1,6 @@
 """The reign of a master: it proposes and commits values, and keeps its lease and epoch.  PML 4.2, 5.2, 5.3."""
 from .words import *
+from .membership import Membership  # noqa: F401 -- compiled with this file, even if no argument names it
 
 @machine("idle", "opening", "serving")     # opening: until its epoch is applied
 class Reign:

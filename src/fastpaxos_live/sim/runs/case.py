@@ -134,6 +134,6 @@ def _fits(value: Any, own: Any) -> bool:
 
 @cache
 def _mutant(name: str) -> ModuleType:
-    from ...mutants.bugs import PLANTED  # only in the source tree
+    from ...mutants.bugs import BY_NAME  # only in the source tree
 
-    return next(mutant for mutant in PLANTED if mutant.name == name).load()
+    return BY_NAME[name].load()
