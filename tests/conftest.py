@@ -6,6 +6,7 @@ Some seeds are new each time. To repeat them, set FPL_SIM_SEED to the value in t
 import os
 import signal
 import time
+from collections import defaultdict
 from collections.abc import Generator
 
 import pytest
@@ -21,6 +22,21 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # as in a shell's backgro
 
 def pytest_report_header() -> str:
     return f"simulated seeds from FPL_SIM_SEED={FRESH_SEED} on"
+
+
+@pytest.hookimpl(tryfirst=True)  # before `-m` selects
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Mark the cases of a test with `sample(n)` as long, except for n of them, from the first to the last."""
+    cases = defaultdict(list)
+    for item in items:
+        if item.get_closest_marker("sample") and not item.get_closest_marker("long"):
+            cases[item.nodeid.partition("[")[0]].append(item)
+    for found in cases.values():
+        (count,) = found[0].get_closest_marker("sample").args
+        kept = {round(i * (len(found) - 1) / max(1, count - 1)) for i in range(count)}
+        for at, item in enumerate(found):
+            if at not in kept:
+                item.add_marker(pytest.mark.long)
 
 
 @pytest.fixture(scope="session")

@@ -39,6 +39,7 @@ def test_another_program_is_noticed(tmp_path: Path) -> None:
         pass
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("arguments", "code", "said"),
     [

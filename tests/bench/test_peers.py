@@ -130,12 +130,14 @@ def test_failover(tmp_path: Path, fault: str) -> None:
     assert summary["acknowledged"] > 100 and summary["lost"] == []
 
 
+@pytest.mark.long
 def test_failover_under_load(tmp_path: Path) -> None:
     result = result_of(tmp_path, "failover", "failover", "--times", "1", "--replicas", "5", "--loaded")
     assert (result["settings"]["replicas"], result["settings"]["load"]) == (5, "full")
     assert result["summary"]["lost"] == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("replicas", duels.SIZES)
 def test_duels_end(replicas: int) -> None:
     """The time is simulated: each seed has the same elections on each machine."""
@@ -144,6 +146,7 @@ def test_duels_end(replicas: int) -> None:
     assert 1 < gaps[len(gaps) // 2] <= 1.5 and gaps[99 * len(gaps) // 100] <= 2.5 and gaps[-1] <= 5
 
 
+@pytest.mark.long
 def test_churn(tmp_path: Path) -> None:
     result = result_of(tmp_path, "churn", "churn", "--hours", "0.2", "--minutes", "0.1")
     simulated, real = result["rows"]
@@ -230,6 +233,7 @@ def test_load_of_a_server(tmp_path: Path) -> None:
     assert everything["max_ms"] == max(writes["max_ms"], reads["max_ms"]) >= everything["p99_ms"] > 0
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("arguments", "code", "said"),
     [

@@ -103,6 +103,7 @@ def test_recovery(tmp_path: Path) -> None:
     assert rows["reference: the cell, from snapshots"]["seconds"] > 0
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [
@@ -127,6 +128,7 @@ def children(pid: int) -> list[int]:
     return [int(word) for word in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("how", [signal.SIGINT, signal.SIGTERM])
 def test_a_signal_ends_all_children(tmp_path: Path, how: signal.Signals) -> None:
     process = subprocess.Popen(

@@ -102,6 +102,7 @@ HOSTILE = [
 ]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("where", ["master", "follower"])
 def test_each_hostile_request_gets_one_answer(cell: Cell, port: int, where: str) -> None:
     follower = next(i for i in cell.ids if cell.ports[i] != port)
@@ -193,6 +194,7 @@ def pipeline_without_reading(connection: Connection, requests: bytes) -> int:
     return taken
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("where", ["master", "follower"])
 def test_a_client_that_never_reads_its_replies(cell: Cell, port: int, where: str) -> None:
     follower = next(i for i in cell.ids if cell.ports[i] != port)
@@ -249,6 +251,7 @@ def test_a_connection_closed_in_the_middle_of_a_pipeline(cell: Cell, port: int) 
                 connection.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
 
 
+@pytest.mark.long
 def test_a_pipeline_of_64_megabytes(cell: Cell, port: int) -> None:
     value = b"x" * 65536
     requests = b"".join(request(b"SET", b"bulk%d" % (n % 16), value) for n in range(1024))

@@ -28,6 +28,7 @@ def me(request: pytest.FixtureRequest, cell: Cell) -> int:
     return master if request.param == "master" else next(i for i in cell.ids if i != master)
 
 
+@pytest.mark.sample(1)
 def test_a_pipeline_that_is_written_whole_before_its_replies_are_read(cell: Cell, me: int) -> None:
     """redis-py's pipeline(transaction=False) does this; each direction exceeds the buffers of the system."""
     size, count = 100_000, 160
@@ -86,6 +87,7 @@ def test_memory_of_many_requests_goes_back(cell: Cell, me: int) -> None:
     wait_until(lambda: cell.memory(me) < before + 20 * MIB, "their memory is back")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("cell", ["cython"], indirect=True)  # as above
 def test_memory_of_large_requests_goes_back(cell: Cell, me: int) -> None:
     for before, after in grown(cell, me, 24, 4 * MIB):

@@ -187,7 +187,7 @@ def run_rounds(
 @pytest.mark.parametrize(
     ("core", "kinds"),
     [
-        ("cython", {"master": 2, "all": 2, "follower": 1}),
+        ("cython", {"master": 1, "all": 1}),
         pytest.param("cython", {"master": 10, "all": 10, "follower": 4}, marks=pytest.mark.long),
         pytest.param("python", {"master": 2, "all": 1, "follower": 1}, marks=pytest.mark.long),
     ],

@@ -50,6 +50,7 @@ def write_and_restart(cell: Cell, check: Callable[[], None]) -> None:
     cell.wait_equal()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(("fsync", "direct"), [("always", True), ("never", False)])
 def test_only_synced_groups_go_past_the_page_cache(tmp_path: Path, fsync: str, direct: bool) -> None:
     with Cell(tmp_path, fsync=fsync, limits={"segment_bytes": SEGMENT_BYTES}) as cell:
@@ -64,6 +65,7 @@ def test_only_synced_groups_go_past_the_page_cache(tmp_path: Path, fsync: str, d
         write_and_restart(cell, check)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "calls", [Call.OPEN, pytest.param(Call.READ | Call.WRITE, marks=pytest.mark.long)], ids=["open", "use"])
 def test_a_file_system_that_refuses_gets_ordinary_writes(tmp_path: Path, calls: Call) -> None:

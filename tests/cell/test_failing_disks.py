@@ -69,6 +69,7 @@ def save(cell: Cell, i: int) -> str:
         return str(client.info()["rdb_last_bgsave_status"])
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("error", "calls"),
     [(errno.EIO, [Call.WRITE, Call.SYNC, Call.READ]), (errno.ENOSPC, [Call.WRITE, Call.SYNC])],
@@ -97,6 +98,7 @@ def test_a_snapshot_whose_syncs_are_lost_replaces_nothing(cell: Cell, disks: Dis
     assert sorted(cell.data(1).glob(SNAPSHOTS)) == before
 
 
+@pytest.mark.long
 def test_a_replica_whose_syncs_were_lost_learns_everything_again(tmp_path: Path) -> None:
     disks = Disks(tmp_path)
     with Cell(tmp_path / "cell", env=disks.env) as cell:
@@ -172,6 +174,7 @@ def test_a_log_that_can_not_be_shortened_is_kept(cell: Cell, disks: Disks) -> No
     wait_until(lambda: save_after_writes() > begins, "a log that begins later")
 
 
+@pytest.mark.long
 def test_a_snapshot_that_hangs_stops_nothing(cell: Cell, disks: Disks) -> None:
     """Not even the replica's clean end."""
     master = cell.master()
@@ -213,6 +216,7 @@ def test_a_log_that_fails_ends_its_replica_only(cell: Cell, disks: Disks) -> Non
     check(cell, said)
 
 
+@pytest.mark.long
 def test_short_writes_are_completed(cell: Cell, disks: Disks) -> None:
     disks.strike(Fault("*", Call.WRITE, bytes_max=1000))
     said = write(cell)

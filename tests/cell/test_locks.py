@@ -9,6 +9,8 @@ from pathlib import Path
 from random import Random
 from subprocess import PIPE, Popen
 
+import pytest
+
 from fastpaxos_live.disk.segments import file_name
 from fastpaxos_live.testing import free_ports, wait_until
 
@@ -95,6 +97,7 @@ def test_three_processes_agree(tmp_path: Path) -> None:
         wait_until(lambda: members["a"].holders() == held, "a to know all of it again")
 
 
+@pytest.mark.long
 def test_the_log_ends_and_a_member_that_was_away_gets_a_snapshot(tmp_path: Path) -> None:
     long = "n" * 250_000
     with running(tmp_path) as members:
@@ -117,6 +120,7 @@ def test_the_log_ends_and_a_member_that_was_away_gets_a_snapshot(tmp_path: Path)
         assert len(members["b"].shown()) < 80
 
 
+@pytest.mark.long
 def test_kills_lose_nothing(tmp_path: Path) -> None:
     """The members take snapshots all the time, and are killed at any moment."""
     random = Random(3)

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from tests.some import some
 
 from fastpaxos_live.disk.segments import file_name
 from fastpaxos_live.testing import LONG_LEASE, Cell
@@ -30,7 +29,8 @@ SPOILED = {
 }
 
 
-@pytest.mark.parametrize(("core", "spoil"), some([("cython", remove), ("cython", zero), ("python", zero)]))
+@pytest.mark.sample(1)
+@pytest.mark.parametrize(("core", "spoil"), [("cython", remove), ("cython", zero), ("python", zero)])
 def test_a_replica_whose_log_is_spoiled_ends(tmp_path: Path, core: str, spoil: Callable[[Path], None]) -> None:
     with Cell(tmp_path, core=core, limits={"segment_bytes": SEGMENT}, lease=LONG_LEASE) as cell:
         master = cell.wait_ready()

@@ -6,6 +6,8 @@ import sys
 import threading
 from pathlib import Path
 
+import pytest
+
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, connect, free_ports
 
 
@@ -78,6 +80,7 @@ def assert_batches(found: dict, operations: int) -> None:
     assert 0 < waits[0]["mean"] <= waits[1]["mean"]
 
 
+@pytest.mark.long
 def test_started_cell_and_plot(tmp_path: Path) -> None:
     done = run("--start", "--seconds", 0.2, "--clients", 2, "--depth", 2, "--out", tmp_path / "stages.png")
     assert done.returncode == 0, done.stderr

@@ -40,6 +40,7 @@ def wait_whole(cell: Cell) -> None:
     cell.wait_equal()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_each_replica_may_lose_its_disk(tmp_path: Path, core: str) -> None:
     """One after the other, so that in the end no disk of the first day is left."""
@@ -139,6 +140,7 @@ def yesterday(path: Path) -> Path:
     return path.with_name(f"yesterday-{path.name}")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("damages", [3, pytest.param(200, marks=pytest.mark.long)])
 def test_the_cell_is_whole_again_after_any_damage(tmp_path: Path, damages: int) -> None:
     """Whatever happens to one directory, all replicas vote again by themselves, and have the same data."""
@@ -215,6 +217,7 @@ def test_a_crash_of_the_machine_under_a_relaxed_policy(tmp_path: Path) -> None:
         up.close()
 
 
+@pytest.mark.long
 def test_a_crash_that_left_no_entry(tmp_path: Path) -> None:
     """All replicas would begin anew, and none would have anything to learn."""
     port = ports_of_up()
@@ -242,6 +245,7 @@ def test_a_crash_that_left_no_entry(tmp_path: Path) -> None:
         up.close()
 
 
+@pytest.mark.long
 def test_up_goes_on_after_a_recovery(tmp_path: Path) -> None:
     port = ports_of_up()
     up = Up("--data", tmp_path, "--port", port, "--plain")
@@ -290,6 +294,7 @@ class Writer(threading.Thread):
                 time.sleep(0.01)  # as any client would
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("rounds", [1, pytest.param(30, marks=pytest.mark.long)])
 def test_no_acknowledged_write_is_lost_whatever_happens_to_one_disk(tmp_path: Path, rounds: int) -> None:
     """In each round a directory is damaged, emptied or put back, and later each of the other replicas is killed."""
@@ -359,6 +364,7 @@ def test_recover_goes_on_with_what_is_left(tmp_path: Path) -> None:
             assert client.get("k") == b"v"
 
 
+@pytest.mark.long
 def test_who_returns_after_a_recovery_begins_anew(tmp_path: Path) -> None:
     """Its log may say something else than what the others went on with."""
     with Cell(tmp_path) as cell:

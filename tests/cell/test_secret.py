@@ -66,6 +66,7 @@ def test_one_with_another_secret_is_kept_out_and_both_sides_say_why(tmp_path: Pa
         cell.wait_equal()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("old", "new", "said"),
     [
@@ -112,6 +113,7 @@ def test_the_secret_is_seen_nowhere(tmp_path: Path) -> None:
             assert secret not in text.lower() and repr(raw)[2:-1] not in text
 
 
+@pytest.mark.long
 def test_a_cell_without_a_secret_works_and_says_so_and_may_be_given_one(tmp_path: Path) -> None:
     with Cell(tmp_path, secret=False) as cell:
         assert "[cell] secret is not set" in cell.log(1).read_text()
@@ -137,6 +139,7 @@ def test_a_cell_without_a_secret_works_and_says_so_and_may_be_given_one(tmp_path
             assert {int(client.get(f"key {number}")) for number in range(100)} == set(range(100))
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("trouble", ["missing", "mode", "size"])
 def test_a_replica_does_not_start_without_its_secret(tmp_path: Path, trouble: str) -> None:
     with Cell(tmp_path, replicas=1) as cell:

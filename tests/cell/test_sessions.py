@@ -75,6 +75,7 @@ def kill_all(cell: Cell) -> Callable[[], None]:
     return lambda: None
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("rounds", [2, pytest.param(20, marks=pytest.mark.long)])
 def test_counters_that_are_incremented_through_all_faults(tmp_path: Path, rounds: int) -> None:
     stop = threading.Event()

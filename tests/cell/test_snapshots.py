@@ -85,6 +85,7 @@ def test_a_stop_does_not_wait_for_a_snapshot(cell: Cell) -> None:
 SMALL = {"segment_bytes": 1 << 16, "snapshot_log_bytes": 1 << 16}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_replicas_take_turns(tmp_path: Path, core: str) -> None:
     """A replica whose snapshot hangs holds up the others, but only until their logs have grown twice as much."""
@@ -127,6 +128,7 @@ def log_files(cell: Cell, i: int) -> list[int]:
     return sorted(number for number in numbers if number is not None)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_a_replica_that_was_away_for_long_gets_a_snapshot(tmp_path: Path, core: str) -> None:
     """It asks again if its disk has no room at first."""
@@ -156,6 +158,7 @@ def test_a_replica_that_was_away_for_long_gets_a_snapshot(tmp_path: Path, core: 
         cell.client(cell.master()).set("last", 1)
 
 
+@pytest.mark.long
 def test_the_log_does_not_grow_for_ever(tmp_path: Path) -> None:
     with Cell(tmp_path, limits=SMALL) as cell:
         for _ in range(3):  # a restart does not put off the next snapshot
@@ -173,6 +176,7 @@ def test_the_log_does_not_grow_for_ever(tmp_path: Path) -> None:
         cell.wait_equal()
 
 
+@pytest.mark.long
 def test_the_past_stays_as_long_as_wanted(tmp_path: Path) -> None:
     limits = {"segment_bytes": 1 << 16, "snapshot_log_bytes": 1 << 16, "past_s": 3600}
     with Cell(tmp_path, 1, limits=limits) as cell:

@@ -108,6 +108,7 @@ def test_a_look_into_the_log(left: tuple[Cell, Path], capsys: Capture) -> None:
     assert json.loads(asked(capsys, "inspect", "meta", data / "meta.json", "--json"))["replica"] == "r1"
 
 
+@pytest.mark.long
 def test_a_restored_cell_replaces_a_lost_disk(left: tuple[Cell, Path], capsys: Capture, tmp_path: Path) -> None:
     """The new disk gets the snapshot of the backup, which names more members than the cell has."""
     backup, data, first = tmp_path / "backup", tmp_path / "new", free_ports(3, (0, 1000, 2000))[0]
@@ -173,6 +174,7 @@ STEPS = ["write", "restore_replica", "restore_replica", "restore_replica", "writ
 EFFECT = 5  # the first step after the change of cell.toml
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("passes", range(len(STEPS)))
 @pytest.mark.parametrize("kill", [False, True], ids=["signal", "kill"])
 def test_an_interrupted_restore(
@@ -272,6 +274,7 @@ def test_a_backup_of_another_history(left: tuple[Cell, Path], capsys: Capture, t
     assert asked(capsys, "replay", places(data)[0], "--get", "key 1") == "later\n"
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("step", ["link", "fsync", "rename"])
 @pytest.mark.parametrize("passes", [0, 1, 4])
 def test_an_interrupted_restore_of_a_new_cell(

@@ -244,6 +244,7 @@ def test_a_redis_server_with_more_than_a_cell_takes(target: Cell, capsys: Captur
             assert "secret" not in asked(capsys, "import", url, f"{HOST}:{target.ports[1]}", code=1)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("redirect", ["auto", "moved"])
 def test_an_import_goes_on_with_the_next_master(
     tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch, redirect: str
@@ -311,6 +312,7 @@ def test_a_command_under_nohup_outlives_its_terminal() -> None:
         signal.signal(signal.SIGHUP, before)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("command", ["strlen", "get", "pttl"])
 def test_a_redis_server_that_refuses_to_show_a_key(target: Cell, capsys: Capture, tmp_path: Path, command: str) -> None:
     """That is no key that has gone meanwhile."""
@@ -332,6 +334,7 @@ def test_the_latest_deadline_of_a_redis_server(
     assert target.client(1).pexpiretime("key") == (1 << 63) - 1
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("field", ["client", "admin"])
 def test_no_backup_of_another_cell(
     target: Cell, capsys: Capture, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, field: str
@@ -358,6 +361,7 @@ def test_no_backup_of_another_cell(
     assert not (tmp_path / "backup").exists()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("lacking", ["log", "snapshot"])
 def test_a_backup_of_a_full_disk(tmp_path: Path, capsys: Capture, lacking: str) -> None:
     """The error names another way, which leads to each acknowledged write."""

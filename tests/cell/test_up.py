@@ -148,6 +148,7 @@ def test_up_serves_stops_and_continues(start: Any, core: str, how: signal.Signal
     assert again.finish(how) == 0, again.lines
 
 
+@pytest.mark.long
 def test_the_other_core_continues_with_the_data(start: Any) -> None:
     port = ports_of_up()
     for core, other in (("cython", "python"), ("python", "cython")):
@@ -160,6 +161,7 @@ def test_the_other_core_continues_with_the_data(start: Any) -> None:
         assert up.finish(signal.SIGTERM) == 0
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("replicas", [1, 5])
 def test_other_sizes(start: Any, replicas: int) -> None:
     port = ports_of_up(replicas)
@@ -171,6 +173,7 @@ def test_other_sizes(start: Any, replicas: int) -> None:
     assert len(status(port)["replicas"]) == replicas
 
 
+@pytest.mark.long
 def test_up_is_ready_when_each_replica_answers(start: Any, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Also the one whose process needs two seconds to begin; the others have a master by then."""
     late = 'if b"serve" in (own := open("/proc/self/cmdline", "rb").read()) and b"\\0r3\\0" in own: time.sleep(2)'
@@ -231,6 +234,7 @@ def test_the_live_table_on_a_terminal(tmp_path: Path) -> None:
         assert "Traceback" not in terminal.screen
 
 
+@pytest.mark.long
 def test_no_restart(start: Any) -> None:
     port = ports_of_up()
     start(port, "--no-restart").wait_ready()
@@ -241,6 +245,7 @@ def test_no_restart(start: Any) -> None:
     assert status(port)["problems"]
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
@@ -267,6 +272,7 @@ def test_status_of_nobody() -> None:
     assert_one_line(run("status", f"{HOST}:{port}"), 1, str(port))
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("broken", "words"),
     [
@@ -312,6 +318,7 @@ def test_two_processes_on_one_directory(tmp_path: Path) -> None:
         cell.wait_ready()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("core", CORES)
 @pytest.mark.parametrize("fsync", ["interval:50", pytest.param("never", marks=pytest.mark.long)])
 def test_relaxed_policies_survive_kill_of_all(tmp_path: Path, core: str, fsync: str) -> None:

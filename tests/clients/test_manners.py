@@ -34,6 +34,7 @@ print("ok")
 """
 
 
+@pytest.mark.long
 def test_reads_spread_over_the_replicas(cell: Cell, redis_py: Path) -> None:
     done = run(redis_py, ["-c", READS, HOST, str(cell.ports[cell.master()])])
     assert (done.returncode, done.stdout) == (0, "ok\n"), done.stderr
@@ -142,6 +143,7 @@ def test_what_is_not_here_ends_with_its_reason(cell: Cell, arguments: list[str],
     wait_until(lambda: "no replica sends a dump" in cell.log(cell.master()).read_text(), "the sentence in the log")
 
 
+@pytest.mark.long
 def test_a_replica_that_hangs_is_told(tmp_path: Path) -> None:
     with Cell(tmp_path) as cell:
         master = cell.master()
@@ -166,6 +168,7 @@ def test_no_difference_over_sockets(cell: Cell) -> None:
     assert comparison.undocumented == []
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_idle_clients_are_disconnected(tmp_path: Path, core: str) -> None:
     with Cell(tmp_path, replicas=1, core=core) as cell, Connection(cell.ports[1]) as idle:

@@ -94,6 +94,7 @@ def test_long_streams(seed: int) -> None:
     )
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", range(4))
 def test_bytes_gone_wrong(seed: int) -> None:
     random = Random(seed)
@@ -133,6 +134,7 @@ def test_operations(name: bytes, args: list[bytes], resp: int) -> None:
         assert compiled.slot(operation) == reference.slot(operation)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", range(4))
 def test_multiops(seed: int) -> None:
     """Each one can be applied, and its bounds hold for everything that it consists of."""
@@ -166,6 +168,7 @@ def test_multiops(seed: int) -> None:
     assert written > 1000
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", range(4))
 def test_sessions(seed: int) -> None:
     """Both cores do the same, and so does a replica that has no client for the replies."""

@@ -320,9 +320,9 @@ def every_event(values: dict[str, Any]) -> Iterator[Event]:
         yield from events(name, values)
 
 
-@pytest.mark.parametrize("every", [8, pytest.param(1, marks=pytest.mark.long)])
+@pytest.mark.parametrize("every", [64, pytest.param(1, marks=pytest.mark.long)])
 def test_every_event_in_states_for_every_row(every: int) -> None:
-    """Run every event in each eighth state, or in all."""
+    """Run every event in each 64th state, or in all."""
     pair = Pair(STANDARD, LOG)
     taken = set()
     steps = 0
@@ -367,6 +367,7 @@ def differs(module: ModuleType) -> bool:
     return False
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("mutant", MUTANTS_BY_NAME.values(), ids=lambda mutant: mutant.name)
 def test_a_mutant_changes_the_same_functions_in_both(mutant: SpecMutant) -> None:
     unit = mutant.unit(SPECS)
@@ -375,6 +376,7 @@ def test_a_mutant_changes_the_same_functions_in_both(mutant: SpecMutant) -> None
     assert names == changed(functions(emit_cython(UNIT), CYTHON_HEAD), functions(emit_cython(unit), CYTHON_HEAD))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("name", "function"),
     [

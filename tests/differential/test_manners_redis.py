@@ -15,6 +15,7 @@ def ports() -> Iterator[Witnesses]:
         yield found
 
 
+@pytest.mark.sample(1)
 @CORES
 def test_no_difference_but_those_that_are_documented(core: str, requests: int, ports: Witnesses) -> None:
     comparison = Comparison(InProcess(core), SEED, ports)

@@ -131,6 +131,7 @@ def test_nothing_to_shrink(capsys: pytest.CaptureFixture[str]) -> None:
     assert "nothing to shrink" in err and err.count("\n") == 1
 
 
+@pytest.mark.long
 def test_a_soak_ends_with_its_sum(tmp_path: Path) -> None:
     result, _ = soaked(tmp_path, 0, "sim", "--seconds", "1", until="until Ctrl-C")
     assert result["seeds"] > 0
@@ -195,6 +196,7 @@ def test_a_bug_that_is_not_found(capsys: pytest.CaptureFixture[str], monkeypatch
     assert said == [f"fastpaxos-live: not found: {MUTANT.name}"]
 
 
+@pytest.mark.long
 def test_what_is_planted_wrong_does_not_take_the_others_along(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -213,6 +215,7 @@ def test_what_is_planted_wrong_does_not_take_the_others_along(
     assert capsys.readouterr().out.count("PLANTED WRONG") == 2
 
 
+@pytest.mark.long
 def test_catches_come_in_order() -> None:
     mutants = [MUTANT, next(mutant for mutant in PLANTED if mutant.plan == "restart")]
     catches = list(catch_all(mutants, 2))

@@ -36,6 +36,7 @@ def test_the_outcomes_are_the_same_and_in_the_same_order(cluster: str) -> None:
     assert [outcome.trace_hash for outcome in there] == [outcome.trace_hash for outcome in here]
 
 
+@pytest.mark.long
 def test_the_command(cluster: str, capsys: pytest.CaptureFixture[str]) -> None:
     hashes = []
     for where in (["--dask", cluster], ["--jobs", "2"]):

@@ -203,11 +203,12 @@ def test_a_flipped_bit_stays_whatever_a_failed_sync_or_a_loss_of_power_takes_bac
         assert disk.open("a").pread(4, SECTOR) in (b"\1\1\1\5", b"\2\2\2\6")
 
 
-def test_every_flipped_bit_of_meta_json_is_noticed() -> None:
+@pytest.mark.parametrize("step", [37, pytest.param(1, marks=pytest.mark.long)])
+def test_every_flipped_bit_of_meta_json_is_noticed(step: int) -> None:
     disk = Disk("here")
     open_data_dir(disk, ME, new=True, fsync="always", disk_id=5, segment_bytes=SEGMENT).close()
     size = disk.size("meta.json")
-    for at in range(size * 8):
+    for at in range(0, size * 8, step):
         disk.files["meta.json"].data[at // 8] ^= 1 << at % 8
         with pytest.raises(Exception, match="damaged|format version"):
             open_data_dir(disk, ME, new=False, fsync="always", disk_id=5)

@@ -57,6 +57,7 @@ def test_a_replica_that_is_half_cut_off_reaches_somebody() -> None:
     assert pairs in ([(1, 2), (2, 1)], [(2, 3), (3, 2)])
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("replica", [1, 2, 3])
 def test_the_others_go_on_without_one(monkeypatch: pytest.MonkeyPatch, kind: str, replica: int) -> None:
@@ -68,6 +69,7 @@ def test_the_others_go_on_without_one(monkeypatch: pytest.MonkeyPatch, kind: str
     assert (world.nodes[replica].replica is None) == (kind == "down")
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("kind", ["down", "cut_off", "deaf", "mute"])
 def test_a_majority_that_stays_broken_is_noticed(monkeypatch: pytest.MonkeyPatch, kind: str) -> None:
     stay_broken(monkeypatch, {1: kind, 2: kind})
@@ -102,6 +104,7 @@ def test_a_snapshot_that_another_replica_gets_is_kept() -> None:
     assert begun[0] not in last
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_what_an_older_master_left_open_ends_no_mastership(core: str) -> None:
     # Only replica 4 accepted instances 71 and 72 from an older master. The next master boosts in an idle cell.

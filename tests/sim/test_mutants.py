@@ -5,12 +5,12 @@ from pathlib import Path
 from types import ModuleType
 
 import pytest
-from tests.some import some
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.mutants import specification
 from fastpaxos_live.mutants.bugs import AROUND, CONNECTION_PLAN_OF, PLAN_OF, PLANTED, RAISES, UNSIMULATED
 from fastpaxos_live.mutants.core_mutant import Mutant
+from fastpaxos_live.mutants.host_mutant import PACKAGE
 from fastpaxos_live.mutants.scopes import MUTANTS, NOTHING_FORGOTTEN, SCOPE_OF, UNEXPLORED
 from fastpaxos_live.mutants.score import SECONDS, SEEDS, catch
 from fastpaxos_live.sim.runs.plans import PLANS
@@ -28,7 +28,8 @@ def violation(core: ModuleType, seed: int, mutant: Mutant) -> str | None:
     return Simulation(seed, core, SECONDS, draw=PLANS[mutant.plan]).run().violation
 
 
-@pytest.mark.parametrize("mutant", some(PLANTED), ids=lambda mutant: mutant.name.replace(" ", "-"))
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("mutant", PLANTED, ids=lambda mutant: mutant.name.replace(" ", "-"))
 def test_a_planted_bug_is_found(mutant: Mutant) -> None:
     caught = catch(mutant, SEEDS[FOUND_AFTER[mutant.name] - 1 :])
     assert caught.slip is None
@@ -39,9 +40,10 @@ def test_a_planted_bug_is_found(mutant: Mutant) -> None:
 
 def test_every_bug_can_be_planted() -> None:
     """Also those that only the long tests look for: their texts follow the code."""
-    for mutant in PLANTED:
-        if not mutant.module.startswith("spec/"):
-            mutant.load()
+    for mutant in AROUND:
+        source = (PACKAGE / ("" if "/" in mutant.module else "reference") / f"{mutant.module}.py").read_text()
+        assert source.count(mutant.old) == 1, mutant.name
+        compile(source.replace(mutant.old, mutant.new), mutant.name, "exec")
 
 
 def test_both_checks_look_for_every_mistake_of_the_specification() -> None:
@@ -61,6 +63,7 @@ def test_a_text_that_is_not_there_once_is_refused() -> None:
         Mutant("nothing", "spec/acceptor", "no such line", "").load()
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("text, raised", [
     ("covered = covered", "UnboundLocalError"), ("covered = no_such_name", "NameError"),
     ("from os import no_such_name", "ImportError"), ("raise RuntimeError", "RuntimeError"),

@@ -84,6 +84,7 @@ def test_requests_keep_their_order_if_their_database_stays_unknown(selection: Se
     assert check_answers(list(possible(history)), log, Clocks()) is None
 
 
+@pytest.mark.long
 def test_transactions_end_in_other_databases_in_every_way() -> None:
     ends: Counter[str] = Counter()
     for seed in range(12):

@@ -5,7 +5,6 @@ from dataclasses import replace
 from random import Random
 
 import pytest
-from tests.some import some
 
 from fastpaxos_live.sim.runs.case import TROUBLES, Case, parse_names, parse_setting, troubles
 from fastpaxos_live.sim.runs.plans import PLANS, draw_plan
@@ -34,7 +33,8 @@ def test_nothing_that_is_left_can_be_left_out(seed: int) -> None:
     assert not any(violates([*left[:at], *left[at + 1 :]]) for at in range(len(left)))
 
 
-@pytest.mark.parametrize("seed", some(range(0, 8)))
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("seed", range(0, 8))
 @pytest.mark.parametrize("plan", ["swarm", "restart", "disk", "drift"])
 def test_what_did_not_happen_can_be_left_out(seed: int, plan: str) -> None:
     """The events of a run identify it: leaving out the others changes nothing."""
@@ -99,6 +99,7 @@ def test_unknown_settings_are_refused(text: str) -> None:
         parse_setting(text)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("name", "plan"),
     [

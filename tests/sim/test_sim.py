@@ -25,7 +25,8 @@ REFERENCE = range(1000, 1012)
 BOTH = range(0, 5)
 PLANNED = range(0, 2)
 MORE = 30  # the long tests run this many times as many seeds
-FRESH = 20  # seeds
+FRESH, MANY_FRESH = 10, 600  # seeds
+MEGABYTES = {"bulk", "choke", "large"}  # plans that only the long tests run
 SPECIAL = [plan for plan in PLANS if plan != "swarm"]
 JOBS = 2
 
@@ -89,23 +90,36 @@ def run_campaign(seeds: range, core: str, plan: str) -> Campaign:
     return total
 
 
+@pytest.mark.long
 def test_seeds_of_the_compiled_core(campaign: Run) -> None:
     campaign(COMPILED, "cython")
 
 
-@pytest.mark.parametrize("times", [1, pytest.param(MORE, marks=pytest.mark.long)])
-def test_seeds_that_are_new_each_time(campaign: Run, fresh_seed: int, times: int) -> None:
-    campaign(range(fresh_seed, fresh_seed + times * FRESH), "cython")
+def test_seeds_that_are_new_each_time(fresh_seed: int) -> None:
+    for outcome in run_seeds(range(fresh_seed, fresh_seed + FRESH), "cython", 1):
+        assert not outcome.violation, f"{Case(outcome.seed).command()}: {outcome.violation}\n{outcome.details}"
+        assert outcome.operations >= OPERATIONS_PER_SEED
 
 
-@pytest.mark.parametrize("times", [1, pytest.param(MORE, marks=pytest.mark.long)])
-@pytest.mark.parametrize(
-    "plan", [pytest.param(plan, marks=pytest.mark.long) if plan == "choke" else plan for plan in SPECIAL])
-def test_seeds_of_a_plan_made_for_one_kind_of_trouble(campaign: Run, plan: str, times: int) -> None:
-    seeds = SEEDS_OF.get(plan, PLANNED)
-    campaign(range(seeds.start, seeds.start + times * len(seeds)), "cython", plan)
+@pytest.mark.long
+def test_many_seeds_that_are_new_each_time(campaign: Run, fresh_seed: int) -> None:
+    campaign(range(fresh_seed + FRESH, fresh_seed + MANY_FRESH), "cython")
 
 
+@pytest.mark.parametrize("plan", [plan for plan in SPECIAL if plan not in MEGABYTES])
+def test_a_seed_of_each_plan(plan: str) -> None:
+    outcome = run_seed(0, "cython", 5.0, plan)
+    assert not outcome.violation, f"{Case(0, 'cython', plan, 5.0).command()}: {outcome.violation}"
+    assert outcome.operations >= SPARSE.get(plan, [OPERATIONS_PER_SEED])[0]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("plan", SPECIAL)
+def test_seeds_of_a_plan_made_for_one_kind_of_trouble(campaign: Run, plan: str) -> None:
+    campaign(range(MORE * len(SEEDS_OF.get(plan, PLANNED))), "cython", plan)
+
+
+@pytest.mark.long
 def test_disks_are_damaged_in_every_way(campaign: Run) -> None:
     counts: Counter[str] = Counter()
     for plan in ("disk", "doomed"):
@@ -113,10 +127,12 @@ def test_disks_are_damaged_in_every_way(campaign: Run) -> None:
     assert DISK_KINDS <= set(counts)
 
 
+@pytest.mark.long
 def test_seeds_of_the_reference_core(campaign: Run) -> None:
     campaign(REFERENCE, "python")
 
 
+@pytest.mark.long
 def test_every_fault_happens(campaign: Run) -> None:
     """Damaged disks have a test of their own: there are more of them in other plans."""
     faults = campaign(COMPILED, "cython").faults + campaign(REFERENCE, "python").faults
@@ -129,15 +145,16 @@ def test_every_fault_happens(campaign: Run) -> None:
     assert not missing
 
 
-@pytest.mark.parametrize("first", BOTH[::5])
-def test_both_cores_have_the_same_trace(first: int) -> None:
-    for seed in range(first, first + 5):
-        compiled, reference = run_seed(seed, "cython"), run_seed(seed, "python")
-        assert compiled.trace_hash == reference.trace_hash, f"seed {seed}"
-        assert compiled.operations == reference.operations > 0
-        assert compiled.rows == reference.rows
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("seed", BOTH)
+def test_both_cores_have_the_same_trace(seed: int) -> None:
+    compiled, reference = run_seed(seed, "cython"), run_seed(seed, "python")
+    assert compiled.trace_hash == reference.trace_hash
+    assert compiled.operations == reference.operations > 0
+    assert compiled.rows == reference.rows
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", range(0, 3))
 def test_both_cores_have_the_same_trace_under_clients_that_never_wait(seed: int) -> None:
     compiled, reference = (run_seed(seed, core, 5.0, "eager") for core in ("cython", "python"))
@@ -145,6 +162,7 @@ def test_both_cores_have_the_same_trace_under_clients_that_never_wait(seed: int)
     assert compiled.operations == reference.operations > 500
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("plan", ["swarm", "restart", "boost", "disk"])
 def test_both_cores_take_the_same_rows_and_change_the_same(plan: str) -> None:
     compiled, reference = rows_taken(3, "cython", plan), rows_taken(3, "python", plan)
@@ -168,10 +186,11 @@ def rows_taken(seed: int, core: str, plan: str) -> list[str]:
 
 
 def test_the_same_seed_is_the_same_run() -> None:
-    assert run_seed(7, "cython").trace_hash == run_seed(7, "cython").trace_hash
-    assert run_seed(7, "cython").trace_hash != run_seed(8, "cython").trace_hash
+    first, again, other = (run_seed(seed, "cython", 3.0).trace_hash for seed in (7, 7, 8))
+    assert first == again != other
 
 
+@pytest.mark.long
 def test_every_row_is_taken(campaign: Run) -> None:
     """All simulations together take them; `fastpaxos-live sim --coverage` shows the rows of some."""
     taken = campaign(COMPILED, "cython").rows + campaign(REFERENCE, "python").rows

@@ -6,7 +6,6 @@ from itertools import combinations, count, permutations
 from random import Random
 
 import pytest
-from tests.some import some
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.mutants.core_mutant import load_mutant
@@ -435,7 +434,8 @@ WRONG_TOGETHER = {
 FINDING = range(0, 24)  # the seeds; the first that finds it ends the search
 
 
-@pytest.mark.parametrize("name", some(WRONG_TOGETHER))
+@pytest.mark.long
+@pytest.mark.parametrize("name", WRONG_TOGETHER)
 def test_what_all_replicas_do_wrong_together_is_found(name):
     module, old, new = WRONG_TOGETHER[name]
     core = load_mutant(old, new, module)

@@ -36,6 +36,7 @@ def test_parts_on_both_cores(tmp_path: Path) -> None:
         assert row["compiled_to_reference"] == ns[row["part"], "reference"] / ns[row["part"], "compiled"]
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("select", ["nosuchbenchmark", "a and"])
 def test_a_bad_choice_is_one_line(tmp_path: Path, select: str) -> None:
     done = bench("-k", select, "--out", str(tmp_path))

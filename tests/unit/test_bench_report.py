@@ -167,6 +167,7 @@ def test_runs_are_compared_oldest_first_and_once(tmp_path: Path) -> None:
     assert "compiled4,3218,642 (+100%)" in text
 
 
+@pytest.mark.long
 def test_a_run_with_gaps_is_shown(tmp_path: Path) -> None:
     for kind, rows in rows_of(1).items():
         keys = sorted({key for row in rows for key in row})
@@ -207,6 +208,7 @@ def test_a_broken_file_is_one_line(tmp_path: Path, text: str) -> None:
     assert "\n" not in str(error.value)
 
 
+@pytest.mark.long
 def test_errors_of_the_command_are_one_line(tmp_path: Path) -> None:
     (tmp_path / "broken.json").write_text("{")
     (tmp_path / "empty").mkdir()

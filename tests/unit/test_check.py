@@ -30,6 +30,7 @@ def scope(name: str) -> Scope:
     return next(one for one in SCOPES if one.name == name)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("arguments", [["check"], ["check", "--mutants"], ["sim", "--mutants", "--jobs", "2"]])
 def test_an_interrupt_ends_an_exploration(arguments: list[str]) -> None:
     command = [sys.executable, "-m", "fastpaxos_live", *arguments]
@@ -50,6 +51,7 @@ def test_an_interrupt_ends_an_exploration(arguments: list[str]) -> None:
             os.killpg(process.pid, signal.SIGKILL)
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize(
     ("one", "states"),
     [
@@ -83,6 +85,7 @@ def test_a_mutant_is_caught_among_interchangeable_replicas() -> None:
     assert run.explore(Scope("five", "", limits), mutant=number).violation == "two values are chosen at one instance"
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("one", "violation"),
     [(BEYOND, "a stale read"), (PAPER, "two values are chosen"),
@@ -109,6 +112,7 @@ def test_a_limit_ends_an_exploration() -> None:
 SLOW = {"lease and reads", "lease and reads, other settings"}  # scopes that take long
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     "known", [known for known in catching.KNOWN[::4] if known.scope not in SLOW],
     ids=lambda known: known.mutant.name.replace(" ", "-"),
@@ -120,6 +124,7 @@ def test_a_mutant_is_caught(known: Known) -> None:
     assert caught.what
 
 
+@pytest.mark.long
 def test_a_connection_is_explored_by_every_rule() -> None:
     found = run.explore(ONE_CONNECTION)
     assert found.violation == "" and found.complete

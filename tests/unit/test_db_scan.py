@@ -65,6 +65,7 @@ def change(random: Random, probe: Any, keys: int) -> None:
         probe.tidy()
 
 
+@pytest.mark.sample(3)
 @PROBES
 @pytest.mark.parametrize("count", [b"1", b"7", b"100"])
 @pytest.mark.parametrize("seed", range(3))
@@ -275,6 +276,7 @@ def test_a_pattern_has_a_limit(make: Any) -> None:
             assert b"x" * PATTERN_BYTES_MAX in probe.feed(request(*kind, pattern), T)
 
 
+@pytest.mark.long
 def test_a_pattern_that_takes_too_long() -> None:
     """Both cores refuse the same ones."""
     probes = [new(make) for make in CORES]

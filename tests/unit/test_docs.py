@@ -24,6 +24,7 @@ from fastpaxos_live.sim.runs.plans import FAULTS
 from fastpaxos_live.smc.__main__ import main as smc
 from fastpaxos_live.smc.compile import compile_files
 from fastpaxos_live.smc.emit_docs import diagram
+from fastpaxos_live.smc.parse import parse
 from fastpaxos_live.smc.tables import Table
 from fastpaxos_live.spec import CONNECTION, MACHINES, SPECS, formats
 from fastpaxos_live.spec.commands import COMMANDS, Command
@@ -290,7 +291,7 @@ def test_rows_that_documents_name_exist() -> None:
 
 
 def test_states_of_the_machines_are_documented() -> None:
-    for machine in compile_files(SPECS).machines.values():
+    for machine in parse(SPECS).machines.values():
         assert re.search(rf"^\| {machine.key} \|.*\| {', '.join(machine.states)} \|$", PROTOCOL, re.M), machine.name
 
 

@@ -103,6 +103,7 @@ def without_a_master(cell: Cell, stack: ExitStack, client: Connection, me: int) 
 STATES = [idle, mid_request, full, lingering, in_flight, forwarded, without_a_master]
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("how", ["FIN", pytest.param("RST", marks=pytest.mark.long)])
 @pytest.mark.parametrize("state", STATES, ids=lambda state: state.__name__)
 def test_a_client_that_is_gone(cell: Cell, state, how: str) -> None:
@@ -137,6 +138,7 @@ def test_all_replies_after_a_half_close(cell: Cell) -> None:
     assert cell.master() == master
 
 
+@pytest.mark.long
 def test_a_steady_reader_after_a_half_close(cell: Cell) -> None:
     """The system's buffers last the client for seconds; in the meantime the replica has nothing to send."""
     with Connection(cell.ports[cell.wait_ready()]) as client:
@@ -160,6 +162,7 @@ def test_a_slow_reader_after_a_half_close(cell: Cell) -> None:
         assert client.is_closed()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("how", [b"OFF", b"SKIP"])
 def test_all_writes_of_a_client_that_wants_no_replies(cell: Cell, how: bytes) -> None:
     """It closes long before its last request is executed, and takes nothing meanwhile."""

@@ -8,7 +8,6 @@ from types import ModuleType
 from typing import Any
 
 import pytest
-from tests.some import some
 
 from fastpaxos_live.smc.explore import Frozen, Participant, Result, Scope, World, explore, load
 from fastpaxos_live.smc.parse import parse
@@ -313,7 +312,8 @@ def example() -> ModuleType:
     return module
 
 
-@pytest.mark.parametrize("name", some(STATES))
+@pytest.mark.long
+@pytest.mark.parametrize("name", STATES)
 def test_the_example_is_right(example: ModuleType, name: str) -> None:
     worlds = example.worlds(example.code_of())
     assert worlds.keys() == STATES.keys()
@@ -330,6 +330,7 @@ def test_two_runs_are_equal(example: ModuleType) -> None:
     assert first.states > 1000
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("mutant, error", [
     ("hasty", "a crash now would lose the commit of transaction 1, which was reported"),
     ("eager", "transaction 1 was committed, and 2 has no yes to it on its disk"),

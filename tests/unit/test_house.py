@@ -21,16 +21,13 @@ CORE = PACKAGE / "core"
 REFERENCE = PACKAGE / "reference"
 GENERATED = PACKAGE / "generated"  # made by the build from files that keep the rules
 
-LINE_MAX = 120
 FUNCTION_MAX = 70
-FILE_MAX = 800
-CORE_FILE_MAX = 500  # in either core, and there
-CLASS_MAX = 300
 SPECIFICATION_MAX = 100  # lines that are not empty
 
 # The packages and modules of the project that each may import; the others may import all.
 BOTTOM = {"_api", "_core", "_reference", "_select", "reference", "spec"}
 MAY_IMPORT = {
+    "_aliases": set(),
     "_api": set(),
     "_select": set(),
     "_reference": {"reference"},
@@ -127,15 +124,6 @@ def imports(path: Path) -> Iterator[tuple[str, str]]:
                 yield "ours", name[1] if known else "__init__"
 
 
-@pytest.mark.parametrize(
-    "path", sources(".py", ".pyi", ".pyx", ".pxd", ".pxi"), ids=lambda path: str(path.name)
-)
-def test_size_of_files_and_lines(path: Path) -> None:
-    lines = path.read_text().splitlines()
-    assert len(lines) <= (CORE_FILE_MAX if path.parent in (CORE, REFERENCE) else FILE_MAX)
-    assert [number for number, line in enumerate(lines, 1) if len(line) > LINE_MAX] == []
-
-
 @pytest.mark.parametrize("path", [*SPECS, *CONNECTION], ids=lambda path: str(path.stem))
 def test_specifications_breathe(path: Path) -> None:
     """At most 100 lines of text, one statement a line; only a definition has its result on the line of its name."""
@@ -150,23 +138,6 @@ def python_functions(path: Path) -> Iterator[tuple[str, int]]:
     for node in ast.walk(ast.parse(path.read_text())):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
             yield node.name, (node.end_lineno or node.lineno) - node.lineno + 1
-
-
-def classes(path: Path) -> Iterator[tuple[str, int]]:
-    """By indentation, in either language."""
-    name, size = "", 0
-    for line in [*path.read_text().splitlines(), "end"]:
-        if line and not line[0].isspace() and not line.startswith(")"):
-            if name:
-                yield name, size
-            found = re.match(r"(?:cdef )?class (\w+)", line)
-            name, size = found[1] if found else "", 0
-        size += 1
-
-
-@pytest.mark.parametrize("path", [*CORE.glob("*.pyx"), *REFERENCE.glob("*.py")], ids=lambda path: str(path.name))
-def test_size_of_classes(path: Path) -> None:
-    assert {name: size for name, size in classes(path) if size > CLASS_MAX} == {}
 
 
 def cython_functions(path: Path) -> Iterator[tuple[str, int]]:

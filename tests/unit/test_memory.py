@@ -347,6 +347,7 @@ def test_equal_states_stay_equal(core: str) -> None:
         cell.settle()
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("replicas", [3, 5])
 @pytest.mark.parametrize("is_master", [False, True])
 def test_who_differs_from_a_majority_ends(core: str, replicas: int, is_master: bool) -> None:
@@ -386,6 +387,7 @@ def test_two_alone_do_not_decide(core: str) -> None:
     assert found(cell) == {odd: FAULT_STATE}
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("is_master", [False, True])
 def test_no_other_replica_confirms_a_wrong_state(core: str, is_master: bool) -> None:
     """So it gets into no snapshot, from which a third one might start, and outvote the right one."""
@@ -405,6 +407,7 @@ def test_no_other_replica_confirms_a_wrong_state(core: str, is_master: bool) -> 
     assert all(replica.checks()["same_us"] < began for replica in cell.replicas.values())
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("quorum_reads", [False, True])
 @pytest.mark.parametrize("away_us", [5_000, 25_000, 60_000])
 def test_the_third_one_decides_from_far_away(core: str, away_us: int, quorum_reads: bool) -> None:

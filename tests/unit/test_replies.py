@@ -141,6 +141,7 @@ def test_what_found_no_room_in_the_channel_was_not_done(core: str) -> None:
         assert b"connection to the master broke" in reply
 
 
+@pytest.mark.sample(1)
 def test_long_replies_of_one_client_do_not_harm_the_others(core: str) -> None:
     cell, _, first, _ = started(core)
     cell[first].open_client(1)

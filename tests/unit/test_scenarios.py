@@ -6,13 +6,14 @@ from pathlib import Path
 
 import pytest
 from tests.scenario import play, scenarios
+from tests.some import CORES
 
 FILES = sorted((Path(__file__).parents[1] / "data/cell").glob("*.txt"))
 REWRITE = os.environ.get("FPL_REWRITE", "0") not in ("", "0")
 SCENARIOS = [(path, title) for path in FILES for title, _ in scenarios(path.read_text())]
 
 
-@pytest.mark.parametrize("core", ["cython", "python"])
+@pytest.mark.parametrize("core", CORES)
 @pytest.mark.parametrize(("path", "title"), SCENARIOS, ids=lambda one: one if isinstance(one, str) else one.stem)
 def test_scenario(path: Path, title: str, core: str) -> None:
     """Play a scenario; FPL_REWRITE=1 writes its lines anew, as the compiled core shows them."""

@@ -342,6 +342,7 @@ def test_no_container_is_queued(cell: Cell, me: int, line: str) -> None:
     assert talk(cell, me, "MULTI", line, "EXEC", "EXISTS k") == ["OK", "-ERR", "-EXECABORT", "0"]
 
 
+@pytest.mark.sample(1)
 def test_long_transactions(cell: Cell, me: int) -> None:
     """One may be longer than any request. Beyond the bound nothing is done, and nothing is kept."""
     value = bytes(7 * MIB)
@@ -387,6 +388,7 @@ KEYS = {  # requests, where `*number` is that many keys, and their replies
 }  # fmt: skip
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("case", KEYS)
 def test_the_number_of_keys_has_a_bound(cell: Cell, me: int, case: str) -> None:
     """Nothing else runs at any replica while a request or a transaction is applied."""
