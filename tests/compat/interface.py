@@ -1,0 +1,208 @@
+"""What the importable version of the package offers to programs, as lines of text: a kind, then an item.
+
+`record.py` runs this with a release, and the tests with the checkout; so it uses only what all releases have.
+"""
+
+import ast
+import inspect
+import json
+import pkgutil
+import subprocess
+import sys
+import tomllib
+import urllib.request
+from enum import EnumType
+from importlib import import_module
+from pathlib import Path
+from typing import get_args
+
+import typer
+
+import fastpaxos_live
+from fastpaxos_live.testing import Cell
+
+# Of these modules, constants, methods and parameters count, too. Of all others: functions and classes.
+LIBRARY = (
+    "_api", "client", "embed", "embed.log", "multiop", "testing", "server.config", "smc.compile", "smc.explore",
+    "smc.language", "smc.parse", "smc.ir",
+)  # fmt: skip
+BY_DATA = {"databases", "faults", "followers", "parts", "rows"}  # objects whose keys are data
+
+
+def modules():
+    bench = import_module("bench")
+    for package in (fastpaxos_live, bench):
+        root = Path(package.__file__).parent
+        for path in sorted([*root.rglob("*.py"), *root.rglob("_*.pyx")]):
+            parts = path.relative_to(root.parent).with_suffix("").parts
+            if "generated" not in parts and not parts[-1].startswith(("test_", "conftest")):
+                yield ".".join(parts).removesuffix(".__init__"), path
+
+
+def names():
+    """Yield the modules, their functions and classes, and the signatures of the library."""
+    for module, path in modules():
+        if module.endswith("__main__") or _is_for_the_compiler(path):
+            continue
+        yield f"module {module}"
+        if path.suffix != ".py":
+            continue
+        is_library = module.removeprefix("fastpaxos_live.") in LIBRARY
+        for node in ast.parse(path.read_text()).body:
+            if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef) and node.name[0] != "_":
+                yield f"name {module}:{node.name}"
+                if is_library:
+                    yield from _signatures(f"{module}:{node.name}", getattr(import_module(module), node.name))
+            elif is_library and isinstance(node, ast.Assign):
+                for target in node.targets:
+                    if isinstance(target, ast.Name) and target.id[0] != "_" and len(target.id) > 1:
+                        yield f"name {module}:{target.id}"
+
+
+def _is_for_the_compiler(path):
+    """Return whether the file is part of a state machine: Python can't import these."""
+    return path.parent.name == "spec" and (path.stem.endswith("words") or "words import *" in path.read_text())
+
+
+def _signatures(name, thing):
+    if not inspect.isclass(thing):
+        yield f"call {name} {parameters(thing)}"
+        return
+    for key, member in vars(thing).items():
+        if inspect.isfunction(member) and (key == "__init__" or key[0] != "_"):
+            yield f"call {name}.{key} {parameters(member)}"
+
+
+def parameters(function):
+    """Return the parameters as words: `=` marks one with a default, `*` one that has no position."""
+    words = []
+    for one in inspect.signature(function).parameters.values():
+        if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD):
+            words.append("*" * (one.kind == one.KEYWORD_ONLY) + one.name + "=" * (one.default is not one.empty))
+    return " ".join(words)
+
+
+def flags():
+    """Yield the commands of the program and of the benchmarks, with their options and the choices of these."""
+    try:
+        program = import_module("fastpaxos_live.cli.application").application([])
+    except ModuleNotFoundError:
+        program = import_module("fastpaxos_live.cli").app
+    for prefix, app in (("fastpaxos-live", program), ("bench", import_module("bench.__main__").app)):
+        for name, command in typer.main.get_command(app).commands.items():
+            yield f"flag {prefix} {name}"
+            for parameter in command.params:
+                for option in (one for one in (*parameter.opts, *parameter.secondary_opts) if one.startswith("-")):
+                    yield f"flag {prefix} {name} {option}"
+                    for choice in _choices(parameter.type_descriptor.annotation):
+                        yield f"flag {prefix} {name} {option} {choice}"
+    for scope in import_module("fastpaxos_live.check.scopes").SCOPES:
+        yield f"flag fastpaxos-live check --scope {scope.name}"
+    for fault in _first("sim.runs.plans", "sim.plan").FAULTS:
+        yield f"flag fastpaxos-live sim --only {fault}"
+    bugs = _first("mutants.bugs", "sim.planted")
+    for name in getattr(bugs, "BY_NAME", None) or [one.name for one in bugs.PLANTED]:
+        yield f"flag fastpaxos-live sim --mutant {name}"
+
+
+def _choices(annotation):
+    if isinstance(annotation, EnumType):
+        return [one.value for one in annotation]
+    return [choice for part in get_args(annotation) for choice in _choices(part)]
+
+
+def _first(*candidates):
+    for name in candidates:
+        try:
+            return import_module(f"fastpaxos_live.{name}")
+        except ModuleNotFoundError:
+            pass
+    raise ModuleNotFoundError(candidates[0])
+
+
+def settings():
+    config = import_module("fastpaxos_live.server.config")
+    tables = {"cell": config._Cell, "replica": config._Replica, "limits": config.Limits, "lease": config.Lease}
+    for table, kind in tables.items():
+        yield from (f"setting {table}.{key}" for key in kind.__struct_fields__)
+
+
+def keys(value, path=""):
+    """Yield the path of each key in a JSON value."""
+    if isinstance(value, list):
+        for one in value:
+            yield from keys(one, f"{path}[]")
+    elif isinstance(value, dict) and path.rpartition(".")[2] not in BY_DATA:
+        for key, one in value.items():
+            yield f"{path}.{key}"
+            yield from keys(one, f"{path}.{key}")
+
+
+def program(*words):
+    done = subprocess.run([sys.executable, "-m", "fastpaxos_live", *map(str, words)], capture_output=True, text=True)
+    assert done.returncode == 0, (words, done.stdout, done.stderr)
+    return done.stdout
+
+
+def _printed(name, *words):
+    """Yield the keys of what a command prints with `--json`: one value, or one on each line."""
+    if words[0] not in _COMMANDS:
+        return
+    text = program(*words, "--json")
+    try:
+        values = [json.loads(text)]
+    except ValueError:
+        values = [json.loads(line) for line in text.splitlines()]
+    for value in values:
+        yield from (f"json {name} {key}" for key in keys(value))
+
+
+_COMMANDS = {one.name.rstrip("_") for one in pkgutil.iter_modules(import_module("fastpaxos_live.cli").__path__)}
+
+
+def answers(directory):
+    """Yield the commands, INFO fields and JSON keys of a running cell and of the tools."""
+    with Cell(directory / "cell", 3, limits={"segment_bytes": 1 << 16}) as cell:
+        master = cell.master()
+        address = f"127.0.0.1:{cell.ports[master]}"
+        with cell.client(master, decode_responses=True) as client:
+            client.set("key", "value", ex=100_000)
+            yield from (f"command {name}" for name in client.execute_command("COMMAND LIST"))
+            yield from (f"config {name}" for name in client.config_get("*"))
+        cell.wait_equal()
+        for i in (master, master % 3 + 1):
+            with cell.client(i) as client:
+                fields = client.info("everything")
+            yield from (f"info {name}" for name in fields if not name.startswith(("cmdstat_", "errorstat_")))
+        admin = tomllib.loads(cell.config.read_text())["replica"][master - 1]["admin"]
+        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        for route in ("/status", "/profile", "/healthz"):
+            with direct.open(f"http://{admin}{route}") as reply:
+                yield f"route {route}"
+                if route != "/healthz":
+                    yield from (f"json {route} {key}" for key in keys(json.load(reply)))
+        yield from _printed("status", "status", address)
+        yield from _printed("profile", "profile", address, "--seconds", "0.1")
+        yield from _printed("snapshot", "snapshot", address)
+        yield from _printed("backup", "backup", address, directory / "backup")
+        yield from _printed("export", "export", directory / "backup")
+        (directory / "keys").write_text('{"key": "other", "value": "1"}\n')
+        yield from _printed("import", "import", directory / "keys", address)
+        for i in cell.ids:
+            cell.stop(i)
+    data = cell.data(master)
+    yield from _printed("restore", "restore", directory / "backup", "--data", directory / "restored")
+    yield from _printed("verify", "verify", data)
+    yield from _printed("replay", "replay", data)
+    yield from _printed("recover", "recover", data)
+    yield from _printed("inspect-meta", "inspect", "meta", data / "meta.json")
+    yield from _printed("inspect-log", "inspect", "log", data / "log.00000000")
+    yield from _printed("inspect-snapshot", "inspect", "snapshot", directory / "backup")
+    yield from _printed("sim", "sim", "--seeds", "0:1", "--seconds", "1", "--coverage")
+    yield from _printed("check", "check", "--scope", "held reads", "--jobs", "1")
+
+
+def result(bench_result):
+    """Yield the keys of a result of `python -m bench`."""
+    for key in keys({**bench_result, "machine": {}}):  # what is known about the machine depends on the machine
+        yield f"bench {bench_result['kind']} {key}"

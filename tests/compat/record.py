@@ -1,0 +1,140 @@
+"""Record what a release offers and stores, in `releases/NAME`. Run it once for each release, with a built checkout:
+
+    PYTHONPATH=RELEASE/src:RELEASE .venv/bin/python tests/compat/record.py NAME [RESULT.json ...]
+
+The results are those of the release's `python -m bench` commands; their keys are recorded, too.
+"""  # noqa: D400
+
+import json
+import pkgutil
+import sys
+import tarfile
+import tempfile
+import threading
+from pathlib import Path
+
+import interface
+
+import fastpaxos_live
+from fastpaxos_live.testing import Cell, free_ports
+
+LIMITS = {"segment_bytes": 1 << 16}  # the smallest, so that a short log has several files
+DEADLINE_MS = 7_000_000_000_000  # in 2191
+PARTS = {one.name for one in pkgutil.iter_modules(fastpaxos_live.__path__)}
+IS_FIRST = "embed" not in PARTS  # the first release has one database, and neither snapshots nor sessions
+
+
+def write(client, round):
+    """Use each kind of write, with keys and values of all bytes."""
+    for i in range(40):
+        client.set(f"key:{round}:{i}", f"value {i} " * (20 * i % 300))
+    client.set(bytes(range(256)), bytes(range(255, -1, -1)) * (round + 1))
+    client.set("", "")
+    client.set(f"due:{round}", "never", pxat=DEADLINE_MS + round)
+    client.mset({f"many:{i}": i + round for i in range(5)})
+    client.incrby("counter", 7)
+    client.append("text", f"round {round};")
+    client.delete(f"key:{round}:3", f"key:{round - 1}:4")
+    client.pexpireat(f"key:{round}:5", DEADLINE_MS)
+    client.persist(f"key:{round - 1}:5")
+    if IS_FIRST:
+        return
+    client.setbit("bits", 70_000 + round, 1)
+    client.setrange("range", 10 * round, "range")
+    client.incrbyfloat("float", 0.1)
+    client.copy("text", f"text:{round}", destination_db=3)
+    client.rename(f"key:{round}:6", f"renamed:{round}")
+    client.move(f"key:{round}:7", 15)
+    client.pipeline().incr("counter").bitop("NOT", "not", "range").execute()
+
+
+def contents(cell):
+    """Return all keys with their values and deadlines, as the release shows them."""
+    found = {}
+    for database in range(1 if IS_FIRST else 16):
+        with cell.client(cell.master(), db=database) as client:
+            if IS_FIRST:  # it can't list keys
+                tried = [f"{kind}:{a}" for kind in ("due", "many") for a in range(5)] + ["", "counter", "text"]
+                tried += [f"key:{round}:{i}" for round in range(3) for i in range(40)]
+                keys = [key for key in (*(key.encode() for key in tried), bytes(range(256))) if client.exists(key)]
+            else:
+                keys = client.keys()
+            assert len(keys) == client.dbsize()
+            if keys:
+                found[database] = {key.hex(): [client.get(key).hex(), client.pexpiretime(key)] for key in sorted(keys)}
+    return found
+
+
+def store_cell(directory, replicas, killed):
+    with Cell(directory, replicas, limits=LIMITS) as cell:
+        for round in range(3):
+            with cell.client(cell.master()) as client:
+                write(client, round)
+            if not IS_FIRST and round < 2:
+                from fastpaxos_live.client import Client
+
+                with Client(f"127.0.0.1:{cell.ports[1]}") as client:  # it opens a session
+                    client.incr("counter")
+                cell.wait_equal()
+                for i in cell.ids:
+                    with cell.client(i) as client:
+                        client.save()
+        found = contents(cell)
+        cell.wait_equal()
+        if not IS_FIRST and not killed:
+            interface.program("backup", f"127.0.0.1:{cell.ports[1]}", directory.with_suffix(".backup"))
+        for i in () if killed else cell.ids:
+            assert cell.stop(i) == 0
+    for path in (cell.config, *map(cell.log, cell.ids)):  # they have paths of the machine
+        path.unlink()
+    directory.with_suffix(".json").write_text(json.dumps(found))
+
+
+def store_embedded(directory):
+    """Store the values 0 to 29, with snapshots of their list after 9 and 19."""
+    from fastpaxos_live.embed import Log
+
+    values, taken = [], []
+
+    def apply(instance, value):
+        values.append(value.decode())
+        if len(values) in (10, 20):
+            taken.append(log.snapshot().taken(json.dumps(values).encode()))
+
+    log = Log({"a": f"127.0.0.1:{free_ports(1)[0]}"}, "a", directory, apply, on_snapshot=print, cell=77, new=True)
+    thread = threading.Thread(target=log.run)
+    thread.start()
+    for i in range(30):
+        log.submit(str(i).encode()).result(60)
+        for future in taken:
+            future.result(60)
+    log.stop()
+    thread.join()
+
+
+def anonymous(member):
+    member.uid = member.gid = 0
+    member.uname = member.gname = ""
+    return member
+
+
+def main(name, *results):
+    out = Path(__file__).parent / "releases" / name
+    out.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory() as temporary:
+        stored = Path(temporary) / "stored"
+        store_cell(stored / "one", 1, killed=False)
+        store_cell(stored / "three", 3, killed=True)
+        if not IS_FIRST:
+            store_embedded(stored / "embedded")
+        with tarfile.open(out / "stored.tar.xz", "w:xz") as archive:
+            for path in sorted(stored.iterdir()):
+                archive.add(path, path.name, filter=anonymous)
+        lines = {*interface.names(), *interface.flags(), *interface.settings(), *interface.answers(Path(temporary))}
+    for path in results:
+        lines.update(interface.result(json.loads(Path(path).read_text())))
+    (out / "interface.txt").write_text("".join(f"{line}\n" for line in sorted(lines)))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])
