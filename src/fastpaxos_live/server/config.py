@@ -158,7 +158,7 @@ class CellConfig:
     limits: Limits
     lease: Lease
     reads: str = "lease"  # or "quorum"
-    align: int = GROUP_ALIGN  # write groups of the log begin at multiples of this
+    align: int = 64  # write groups of the log begin at multiples of this
     secret: Path | None = None  # file with the secret, absolute
 
     @property
