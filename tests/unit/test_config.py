@@ -72,7 +72,9 @@ def test_defaults(tmp_path: Path) -> None:
     assert cell.lease.boost_ms == 300_000
 
 
-DECIDED_BY_OTHERS = {"disk_id", "segment_bytes", "silence_us", "work_max"}  # the data directory, and tests
+DECIDED_BY_OTHERS = {  # the data directory, and tests
+    "disk_id", "segment_bytes", "silence_us", "work_max", "apply_work_max", "fetch_bytes", "replay_work_max",
+}  # fmt: skip
 
 
 def test_settings_of_a_replica(tmp_path: Path) -> None:

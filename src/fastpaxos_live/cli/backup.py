@@ -18,6 +18,7 @@ from ..disk.snapshots import BadSnapshot, Handle, cell_of, check_snapshot, keys_
 from ..server.files import OsDirectory
 from ..text import STANDARD, Address, InputError, escape, parse_size
 from .bar import progress
+from .choices import number_or
 from .failure import CommandFailed
 from .files import placed, read, unwinding
 from .reach import ADDRESS_HELP, answering
@@ -31,10 +32,10 @@ TIMEOUT_S = 30.0
 def megabytes(text: str) -> float:
     """Return the MB/s of `--limit`. Raises typer.BadParameter."""
     try:
-        limit = parse_size(text.removesuffix("/s"), "m") / 1e6
+        limit = number_or(lambda size: parse_size(size.removesuffix("/s"), "m") / 1e6, text)
     except InputError as error:
         raise typer.BadParameter(str(error)) from None
-    if limit < 0.1:
+    if not limit >= 0.1:
         raise typer.BadParameter("the least is 0.1 megabytes in a second")
     return limit
 

@@ -1,6 +1,36 @@
-"""Options with a few fixed values."""
+"""Options that several commands have: durations, and those with a few fixed values."""
 
+import math
+from collections.abc import Callable
 from enum import StrEnum
+from typing import Any
+
+import typer
+
+from ..text import InputError, parse_duration
+
+
+def number_or(parse: Callable[[str], float], text: str | float) -> float:
+    """Return a number in any form that Python reads, or else the result of `parse`."""
+    try:
+        return float(text)
+    except ValueError:
+        return parse(str(text))
+
+
+def seconds_option(help: str, least: float, most: float = math.inf) -> Any:
+    """Return an option for a float of seconds within these bounds, which may be typed with a unit."""
+    def parse(text: str | float) -> float:
+        try:
+            seconds = number_or(parse_duration, text)
+        except InputError as error:
+            raise typer.BadParameter(str(error)) from None
+        if not least <= seconds <= most:
+            bounds = f"at least {least:g}" if math.isinf(most) else f"{least:g} to {most:g}"
+            raise typer.BadParameter(f"{text} is not in the range: {bounds} seconds")
+        return seconds
+
+    return typer.Option(parser=parse, metavar="DURATION", help=f"{help} Seconds, or as in 500ms or 2m.")
 
 
 class Core(StrEnum):

@@ -193,10 +193,15 @@ def parse_fsync(text: str) -> FsyncPolicy:
     return FsyncPolicy("interval", int(interval_ms))
 
 
+def config_file_text(path: Path) -> str:
+    """Return the text of a configuration, whatever its encoding, with LF as line end. Raises ConfigError."""
+    return re.sub("\r\n?", "\n", read_text(path, FILE_BYTES_MAX))
+
+
 def load_config(path: str | Path) -> CellConfig:
     """Read and validate the file. Raises ConfigError."""
     path = Path(path)
-    text = read_text(path, FILE_BYTES_MAX)
+    text = config_file_text(path)
     try:
         return parse_config(text, path)
     except tomllib.TOMLDecodeError as error:
