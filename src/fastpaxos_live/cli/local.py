@@ -19,7 +19,7 @@ from ..disk.names import is_of_volume
 from ..disk.removal import remove_restored
 from ..disk.salvage import forgive
 from ..server.access.secret import make_secret
-from ..server.config import CellConfig, ConfigError, FsyncPolicy, load_config
+from ..server.config import CellConfig, ConfigError, FsyncPolicy, config_file_text, load_config
 from ..server.files import OsDirectory, kernel_boot_id
 from ..text import escape
 from .failure import CommandFailed
@@ -250,7 +250,7 @@ def add_secret(cell: CellConfig) -> CellConfig:
 
     A file without a line "[cell]" stays as it is. Raises CommandFailed, or ConfigError.
     """
-    text = cell.path.read_text(encoding="utf-8")
+    text = config_file_text(cell.path)
     changed = re.sub(r"^\[cell\][ \t]*(#.*)?$", rf'\g<0>\nsecret = "{SECRET}"', text, count=1, flags=re.M)
     if changed == text:
         return cell

@@ -16,6 +16,7 @@ from rich.table import Table
 from ..server.admin.profile import difference
 from ..text import Address, escape, parse_address
 from .asking import Asker, fetch, members_of, report
+from .choices import seconds_option
 from .failure import CommandFailed
 from .flame import check_process, find_py_spy, record
 from .status import DEFAULT
@@ -37,7 +38,7 @@ def profile(
         str, typer.Argument(metavar="[HOST:PORT]", help="A replica's client address, or several with commas.")
     ] = DEFAULT,
     start: Annotated[bool, typer.Option("--start", help="Start a cell of three under load instead.")] = False,
-    seconds: Annotated[float, typer.Option(min=0.1, max=3600, help="Between the two readings.")] = 5.0,
+    seconds: Annotated[float, seconds_option("Between the two readings.", 0.1, 3600)] = 5.0,
     clients: Annotated[int, typer.Option(min=1, max=10_000, help="With --start.")] = 50,
     depth: Annotated[int, typer.Option(min=1, max=10_000, help="Requests under way of each client.")] = 16,
     command: Annotated[str, typer.Option(help="A test of redis-benchmark: set, get, incr, ...")] = "set",

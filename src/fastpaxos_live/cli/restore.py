@@ -30,7 +30,15 @@ from ..disk.salvage import EPOCHS, Left, survey_all
 from ..disk.snapshots import OF_DATABASES, Handle, cell_of, check_snapshot, keys_in
 from ..peers.notes import RANDOM_BITS, is_restored
 from ..server.access.secret import make_secret, read_secret
-from ..server.config import CellConfig, ConfigError, FsyncPolicy, ReplicaConfig, load_config, parse_config
+from ..server.config import (
+    CellConfig,
+    ConfigError,
+    FsyncPolicy,
+    ReplicaConfig,
+    config_file_text,
+    load_config,
+    parse_config,
+)
 from ..server.files import OsDirectory
 from ..text import escape
 from .bar import progress
@@ -145,7 +153,7 @@ def restore_cell(backup: Backup, data: Path, replicas: int | None, port: int | N
                     "--data")
             logs = weigh(cell, backup, locks)
             remove_unused(data)
-            before = path.read_text(encoding="utf-8")
+            before = config_file_text(path)
             text = moved(cell, before)
         else:
             remove_unused(data)
@@ -186,7 +194,7 @@ def moved(cell: CellConfig, text: str) -> str:
         for start in (home, home.resolve()):
             if path.is_relative_to(start):
                 path = path.relative_to(start)  # the cell's directory can be moved
-        value = json.dumps(str(path), ensure_ascii=False).replace("\\", "\\\\")
+        value = json.dumps(str(path).replace("$", "$$"), ensure_ascii=False).replace("\\", "\\\\")
         tables[number] = DATA.sub(rf"\g<1>{value}", tables[number], count=1)
     text = "".join((head, *tables))
     try:

@@ -11,6 +11,7 @@ from ..server.config import Address, parse_address
 from .asking import Asker, Info, members_of
 from .bar import progress
 from .failure import CommandFailed
+from .reach import ADDRESS_HELP, answering
 
 POLL_S = 0.1
 ATTEMPTS = 4  # the cause of a failure may pass, and a busy replica of an earlier release gives snapshots up
@@ -38,11 +39,11 @@ class NotTaken(CommandFailed):
 
 
 def snapshot(
-    address: Annotated[str, typer.Argument(metavar="HOST:PORT", help="A replica's client address.")],
+    address: Annotated[str, typer.Argument(metavar="HOST:PORT", help=ADDRESS_HELP)],
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
     """Have a replica write all its keys to its disk now, and wait until it has."""
-    taken = take(parse_address(address))
+    taken = take(answering(address))
     if as_json:
         print(json.dumps({"replica": taken.replica, "instance": taken.instance, "seconds": taken.seconds}, indent=2))
     else:

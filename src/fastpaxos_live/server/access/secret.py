@@ -3,7 +3,7 @@
 The secret itself never appears in a setting, argument, log line or reply; only values derived from it do.
 """
 
-import codecs
+import io
 import os
 import secrets
 import stat
@@ -13,6 +13,7 @@ from tempfile import mkstemp
 import structlog
 
 from ...peers.handshake import SECRET_BYTES
+from ...text import InputError, Stream
 from ..config import CellConfig, ConfigError
 
 log = structlog.get_logger()
@@ -65,7 +66,10 @@ def read_secret(path: Path) -> bytes:
         raise ConfigError(f"[cell] secret: {path}: {error.strerror}") from None
     finally:
         os.close(file)
-    digits = text.removeprefix(codecs.BOM_UTF8).strip()
+    try:
+        digits = "".join(Stream(io.BytesIO(text), str(path)).pieces()).strip().encode()
+    except InputError:
+        digits = b""
     if len(text) > FILE_BYTES_MAX or len(digits) != TEXT_BYTES or digits.strip(b"0123456789abcdefABCDEF"):
         raise ConfigError(f"[cell] secret: {path} must hold {TEXT_BYTES} hexadecimal digits and nothing else")
     return bytes.fromhex(digits.decode())
