@@ -9,7 +9,10 @@ from pathlib import Path
 from tests.long.test_package import clean, run
 
 ROOT = Path(__file__).parents[2]
-TESTS = ("tests/unit/test_client.py", "tests/unit/test_config.py", "tests/unit/test_admin.py", "tests/compat")
+TESTS = (
+    "tests/unit/test_client.py", "tests/unit/test_config.py", "tests/unit/test_admin.py", "tests/compat",
+    "tests/cell/test_surroundings.py",
+)  # fmt: skip
 
 
 def test_the_oldest_dependencies(tmp_path):
