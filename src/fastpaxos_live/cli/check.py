@@ -13,13 +13,14 @@ from rich.table import Table
 from ..check import run
 from ..check.run import Found
 from ..check.scopes import SCOPES
+from .choices import seconds_option
 from .failure import CommandFailed, from_source_tree
 
 
 def check(
     scope: Annotated[list[str] | None, typer.Option(metavar="NAME", help="Explore this scope only.")] = None,
     mutants: Annotated[bool, typer.Option("--mutants", help="Put known mistakes in: is each noticed?")] = False,
-    seconds: Annotated[float, typer.Option(min=0.1, help="For each bounded scope.")] = 30.0,
+    seconds: Annotated[float, seconds_option("For each bounded scope.", 0.1)] = 30.0,
     jobs: Annotated[int, typer.Option(min=1, help="Worker processes.")] = 2,
     rows: Annotated[bool, typer.Option("--rows", help="Print how often each row was taken.")] = False,
     charts: Annotated[bool, typer.Option("--charts", help="Print how each mutant goes wrong.")] = False,

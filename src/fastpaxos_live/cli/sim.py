@@ -15,7 +15,7 @@ from ..sim.runs.campaign import Campaign
 from ..sim.runs.case import Case, check_settings, parse_names, parse_setting
 from ..sim.runs.shrink import ShrinkFailed, shrink
 from ..sim.runs.workers import SpreadFailed, spread
-from .choices import Core, Plan
+from .choices import Core, Plan, seconds_option
 from .failure import CommandFailed, from_source_tree
 from .sim_report import counting, print_campaign, print_catches, print_shrunk, story
 
@@ -35,7 +35,7 @@ def sim(
     plan: Annotated[Plan, typer.Option(help="What the runs are made of.")] = Plan.SWARM,
     core: Annotated[Core, typer.Option(help="Which core to run.")] = Core.CYTHON,
     mutant: Annotated[str, typer.Option(metavar="NAME", help="Run the core with this planted bug.")] = "",
-    seconds: Annotated[float, typer.Option(min=1.0, max=SECONDS_MAX, help="Virtual seconds of each run.")] = 10.0,
+    seconds: Annotated[float, seconds_option("Virtual time of each run.", 1.0, SECONDS_MAX)] = 10.0,
     only: Annotated[str | None, typer.Option(metavar="NAMES", help="No other faults than these, or 'none'.")] = None,
     without: Annotated[str | None, typer.Option(metavar="NAMES", help="All faults but these.")] = None,
     settings: Annotated[
