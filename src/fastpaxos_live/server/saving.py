@@ -22,7 +22,8 @@ class Saving:
     covering: int = 0  # the same for the one under way
     began: float | None = None  # by the monotonic clock; None: none is under way
     asked: bool = False  # a client waits for the next one
-    waiting: list[Callable[[str], None]] = field(default_factory=list)  # called at its end: why it failed, or ""
+    waiting: list[Callable[[bool], None]] = field(default_factory=list)  # called at its end: has it failed?
+    refusal: str = ""  # why those that were called last got no snapshot
     cancelled: bool = False  # a client wants the one under way given up
     notify: Callable[[], None] = lambda: None  # called after `ask` and `cancel`
 
@@ -52,16 +53,17 @@ class Saving:
         """Note its end, with its last instance, or 0 and the reason. One that was cancelled is not the last one."""
         if instance or not self.cancelled:
             self.seconds, self.failed, self.error = self.elapsed(), not instance, error
-        self.began, self.cancelled = None, False
+        self.began, self.cancelled, was_cancelled = None, False, self.cancelled
         if instance:
             self.last, self.instance, self.taken = int(time.time()), instance, self.taken + 1
             self.covers = self.covering
-        self._answer(error)
+        self._answer(CANCELLED if was_cancelled and not instance else error)
 
     def _answer(self, error: str) -> None:
         waiting, self.waiting = self.waiting, []  # they asked before it began
+        self.refusal = error
         for end in waiting:
-            end(error)
+            end(bool(error))
 
     def elapsed(self) -> int:
         """Return how long the one under way has taken (s); -1: there is no such snapshot."""

@@ -179,8 +179,8 @@ def save(context: Context, client: Client, args: Args) -> object:
     if context.saving.busy:
         raise CommandError("ERR Background save already in progress")
 
-    def end(error: str) -> None:
-        context.answer(client, CommandError(f"ERR no snapshot was taken: {error}") if error else OK)
+    def end(failed: bool) -> None:
+        context.answer(client, CommandError(f"ERR no snapshot was taken: {context.saving.refusal}") if failed else OK)
 
     context.saving.waiting.append(end)
     context.saving.ask()
