@@ -112,7 +112,7 @@ def test_each_way_to_ask_for_a_snapshot_says_why_it_failed(tmp_path: Path, capsy
         assert cell.info(1)["snapshot_error"] == ""
 
 
-@pytest.mark.parametrize("way", ["SAVE", "further writes"])
+@pytest.mark.parametrize("way", ["SAVE", pytest.param("further writes", marks=pytest.mark.long)])
 def test_the_room_of_deleted_data_comes_back(tmp_path: Path, way: str) -> None:
     with Cell(tmp_path, 1, limits={"snapshot_log_bytes": 0} if way == "SAVE" else {}) as cell:
         client = cell.client(1)
