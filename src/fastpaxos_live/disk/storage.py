@@ -21,7 +21,7 @@ from os import strerror
 
 from .files import LACKS, PASSES, UNFINISHED, Directory, File, LostState
 from .recovery import Recovery
-from .removal import remove_replaced, remove_unused
+from .removal import remove_replaced, remove_unfinished, remove_unused
 from .segments import (
     SEGMENT_HEADER_BYTES,
     BadSegment,
@@ -248,7 +248,7 @@ class Storage:
             if begun is not None:
                 self._begun = None
                 begun[0].close()
-                self.directory.unlink(name)
+                remove_unfinished(self.directory, name)
             raise OSError(ENOSPC, strerror(ENOSPC))
 
     def settle(self, found: Recovery, doubtful: int) -> None:
