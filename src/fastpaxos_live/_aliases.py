@@ -13,6 +13,8 @@ MOVED = {
     "check._mutants": "mutants._explore",
     "check.run": "mutants.noticed",
     "cli": "cli.application cli.all_commands",
+    "cli.asking": "_former",
+    "cli.import_": "_former",
     "db": "",
     "log": "",
     "log.datadir": "disk.datadir",
@@ -34,6 +36,7 @@ MOVED = {
     "server.command_table": "spec.commands",
     "server.commands": "server.commands.dispatch server.commands.context server.commands.arguments "
     "server.commands.connection server.commands.introspection",
+    "server.config": "_former",
     "server.edges": "server.edge.interface",
     "server.info": "server.commands.info",
     "server.plain": "server.edge.plain",

@@ -11,12 +11,24 @@ from tests.compat import interface
 from tests.compat.recorded import RELEASES, recorded
 
 import fastpaxos_live
+from fastpaxos_live.server.config import CellConfig, Lease, Limits, parse_fsync
 from fastpaxos_live.smc.__main__ import main as smc
 
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
 
-# Private parts of a replica whose job does not exist today, so that no alias could do it.
-GONE = set()
+# Inner steps of the program whose job does not exist today, so that no alias could do it.
+GONE = {
+    # a handshake without proofs, and the parts of a core that read its frames and values
+    "log.handshake:decode_hello", "log.handshake:encode_hello", "log.handshake:hello_length", "sim.handshake:is_whole",
+    "reference.log_paxos:AtHand", "reference.replica_client:operations",
+    # patterns as regular expressions
+    "server.commands:glob", "server.commands:glob_class",
+    # steps of `up` and of `import`
+    "cli.local:write_draft", "cli.import_:is_string", "cli.import_:refusal", "cli.import_:short_strings",
+    "cli.import_:strings",
+    # separate rules for the speed of a snapshot
+    "server.pace:haste_for_log", "server.pace:haste_for_memory",
+}  # fmt: skip
 
 
 def look_up(name):
@@ -64,11 +76,21 @@ def test_a_changed_signature_is_seen(new, fits):
 def test_the_library_takes_the_same_arguments(release):
     calls = [line.split()[1:] for line in recorded(release, "call")]
     assert len(calls) > 50
-    assert [
-        name for name, *old in calls
-        if name.removeprefix("fastpaxos_live.") not in GONE
-        and not (exists(name) and accepts(old, interface.parameters(look_up(name)).split()))
-    ] == []  # fmt: skip
+    refused = [name for name, *old in calls if not accepts(old, interface.parameters(look_up(name)).split())]
+    assert refused == ["fastpaxos_live.server.config:CellConfig.__init__"] * (release.name == "d43b661")  # see below
+
+
+def test_a_configuration_takes_the_positions_of_either_release():
+    first = Path("cell.toml"), "name", 1, (), parse_fsync("always"), None, "auto"
+    limits, lease = Limits(window=2), Lease(beat_ms=7)
+    assert CellConfig(*first, limits, lease) == CellConfig(*first, "lease", 64, None, limits, lease)
+    assert CellConfig(*first, limits, lease) == CellConfig(*first, limits=limits, lease=lease)
+
+
+def test_a_function_that_the_program_does_not_use_works(tmp_path):
+    (tmp_path / "keys").write_text('{"key": "k", "value": "v"}\n')
+    (entry,) = look_up("fastpaxos_live.cli.import_:from_lines")(str(tmp_path / "keys"))
+    assert (entry.key, entry.value) == (b"k", b"v")
 
 
 @each_release

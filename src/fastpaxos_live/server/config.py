@@ -155,11 +155,16 @@ class CellConfig:
     fsync: FsyncPolicy
     core: str | None  # "cython", "python", or None: FASTPAXOS_CORE decides
     redirect: str  # "auto", "moved" or "forward"
-    limits: Limits
-    lease: Lease
     reads: str = "lease"  # or "quorum"
     align: int = 64  # write groups of the log begin at multiples of this
     secret: Path | None = None  # file with the secret, absolute
+    limits: Limits = Limits()
+    lease: Lease = Lease()
+
+    def __post_init__(self) -> None:
+        if isinstance(self.reads, Limits):  # the first release has `limits` and `lease` in these two places
+            for name, value in {"limits": self.reads, "lease": self.align, "reads": "lease", "align": 64}.items():
+                object.__setattr__(self, name, value)
 
     @property
     def quorum(self) -> int:
