@@ -167,7 +167,9 @@ def test_replies_of_a_deaf_client_are_not_made(cell: Cell, me: int) -> None:
 
 def test_who_never_takes_a_reply_is_told_and_closed(cell: Cell, me: int) -> None:
     cell.deaf.add(me)
-    data = request(b"GET", b"k") * 20 + request(b"ECHO", b"y" * KIB) * 5000
+    send(cell, me, request(b"GET", b"k") * 20)
+    cell.run(20_000)  # no error can follow a forwarded reply of which only a part has come
+    data = request(b"ECHO", b"y" * KIB) * 5000
     assert send(cell, me, data) < len(data)
     assert cell.replicas[me].is_closing(CLIENT)
     assert cell.replicas[me].drain_complaints() == [(CLIENT, UNTAKEN)]

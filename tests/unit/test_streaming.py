@@ -13,8 +13,10 @@ from fastpaxos_live.server.commands.info import failures_tolerated
 from fastpaxos_live.spec.formats import FETCH, FETCHED, LEARN
 from fastpaxos_live.spec.limits import (
     BULK_WAITING_BYTES,
+    DISK_BYTES_HIGH,
     FETCH_AHEAD_MAX,
     LAG_LEASES,
+    PENDING_BYTES_MAX,
     REPLIES_BYTES_MAX,
     SNAPSHOT_PART_BYTES,
 )
@@ -79,6 +81,22 @@ def test_a_follower_that_lags_is_no_reserve(core: str) -> None:
     assert (status["lagging"], failures_tolerated(status)) == ([FAR], 0)
     cell.until(lambda: failures_tolerated(cell.status(cell.leader)) == 1)
     assert cell.lag() <= 1
+
+
+@pytest.mark.long
+@cores
+def test_learned_entries_wait_for_a_slow_disk_and_none_comes_twice(core: str) -> None:
+    cell = DistantCell(core, 10_000, 1000 * MB).start()
+    cell.stop(FAR)
+    cell.write(110 * 10_000, MB, 10_000)
+    cell.boot(FAR)
+    cell.held.add(FAR)
+    cell.run(SECOND)
+    assert cell.lag() and cell.replicas[FAR].wakeup() > cell.now_us
+    assert cell.received[1] < DISK_BYTES_HIGH + PENDING_BYTES_MAX
+    cell.held.clear()
+    cell.until(lambda: not cell.lag())
+    assert not cell.replicas[FAR].drops()["disk_late"] and cell.received[1] < 115 * MB
 
 
 class Source:

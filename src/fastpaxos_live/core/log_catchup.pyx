@@ -17,6 +17,7 @@ cdef void paxos_maybe_fetch(Log *log, uint32_t peer, const Head *h) noexcept nog
     # copy might come as fast as the log grows.
     cdef Acceptor *a = &log.machines.acceptor
     cdef uint64_t known = u64_max(a.last, a.chosen) if h.number == a.reign else a.chosen
+    debug_expect(h.type == ACCEPT or h.type == HEARTBEAT, b"a frame of no master shows a lag")
     if log.pending_accepts:   # they may be all that it lacks
         return
     if h.type == ACCEPT and h.number >= a.promised and a.state != ACCEPTOR_MUTE and h.instance <= known:
@@ -115,6 +116,7 @@ cdef bint paxos_is_answered(Log *log, Stream *stream, uint64_t first) noexcept n
 
 cdef void paxos_read(Log *log, uint32_t peer, uint64_t first, const Place *place) noexcept nogil:
     cdef Wanted want
+    debug_expect(buf_size(&log.serving) < SERVED_MAX * sizeof(Wanted), b"too many reads wait for the disk")
     want.peer = peer
     want.instance = first
     buf_add(&log.reads, place, sizeof(Place))
@@ -149,6 +151,7 @@ cdef void paxos_read_ahead(Log *log) noexcept nogil:
         if not paxos_may_read_ahead(log, peer):
             continue
         stream = &log.streams[peer]
+        debug_expect(stream.asked <= stream.next, b"entries are sent ahead that the peer has")
         if log.begins < stream.next <= log.applied and buf_size(&log.serving) < SERVED_MAX * sizeof(Wanted):
             place = paxos_place(log, stream.next)[0]
             place.length = <uint32_t>u64_max(place.length, log.settings.fetch_bytes)
@@ -259,6 +262,7 @@ cdef bint paxos_ends_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogi
     # may have the next parts on their way. An answer to a repetition of an earlier request does not.
     cdef uint32_t bit = <uint32_t>1 << peer
     cdef bint sent = log.fetch_sending & bit != 0, helped = log.fetch_helping & bit != 0
+    debug_expect(sent or not helped, b"an entry was learned from a peer that sent none")
     log.fetch_sending &= ~bit
     log.fetch_helping &= ~bit
     if helped and h.instance == log.machines.acceptor.chosen + 1 > log.fetch_first > 0:

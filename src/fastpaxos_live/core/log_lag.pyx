@@ -10,6 +10,7 @@ cdef enum:
 
 cdef inline void lag_note(Log *log, uint32_t peer, const Head *h) noexcept nogil:
     # Note what a frame says about the progress of its sender.
+    debug_expect(h.sender == peer, b"a frame shows the progress of another replica than its sender")
     if h.type == ACK:
         log.followers[peer].spared_until = 0
         log.streams[peer].until = 0   # it takes ACCEPTs, which bring the same entries

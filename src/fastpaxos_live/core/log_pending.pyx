@@ -28,6 +28,7 @@ cdef bint pending_keeps(Log *log, uint32_t peer, const Head *h, const char *data
     # Whether a frame has to wait. If so, keep it; without room it is lost.
     if not pending_waits(log, h):
         return False
+    debug_expect(not log.pending_accepts or buf_size(&log.pending), b"ACCEPTs are counted that do not wait")
     if buf_size(&log.pending) >= PENDING_BYTES_MAX:
         paxos_drop(log, DROP_DISK_LATE)
         return True
@@ -56,6 +57,7 @@ cdef void pending_go_on(Log *log) noexcept nogil:
         data = log.pending.data + log.pending.start
         memcpy(&part, data, sizeof(Part))
         memcpy(&h, data + sizeof(Part), HEADER_BYTES)
+        expect(h.length == part.size, b"a frame has changed while it waited")
         buf_take(&log.pending, sizeof(Part) + part.size)   # its bytes stay until the next frame arrives
         log.pending_accepts -= h.type == ACCEPT
         taken += part.size

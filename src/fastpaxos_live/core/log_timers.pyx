@@ -3,6 +3,7 @@
 cdef void log_tick(Log *log, bint nudge) noexcept nogil:
     # Feed ticks at the time `now` until no machine has anything more to do. `nudge` asks for a heartbeat.
     cdef Message m
+    debug_expect(log.work_before <= log.work, b"the count of work goes back")
     if not nudge:   # that may come in the middle of a turn
         pending_go_on(log)
         paxos_read_ahead(log)

@@ -117,6 +117,7 @@ cdef bint log_send(
 cdef bint log_takes_bulk(Log *log, uint32_t peer) noexcept nogil:
     # Whether a long frame on channel 1 would hardly delay short ones; if not, wake up when it would. Frames after the
     # last bulk do not count. So bulk has its turn, however many others there are.
+    debug_expect(log.links[peer][1].bulk <= buf_size(&log.links[peer][1].output), b"bulk waits that has left")
     if log.links[peer][1].bulk < BULK_WAITING_BYTES:
         return True
     log.awaited |= <uint32_t>1 << peer
