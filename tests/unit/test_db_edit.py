@@ -103,6 +103,7 @@ SMALL = {
     "RENAME": lambda n: [("RENAME", "a", "b"), ("RENAME", "b", "a")],
     "MOVE": lambda n: [("MOVE", "a", 1), ("SWAPDB", 0, 1)],
     "a version": lambda n: [("SETBIT", "a", n, 1), ("FPL.VERSION", "a")],
+    "a test": lambda n: [("FPL.MULTIOP", "IF", "PRESENT", "a", "THEN", 4, "SETBIT", "a", n, 1)],
     "a new bitmap": lambda n: [("DEL", "a"), ("SETBIT", "a", 8 * MIB - 1, 1)],
 }
 
@@ -172,6 +173,7 @@ USES = {
     "GET": lambda probe: run(probe, "GET", "a"),
     "COPY": lambda probe: run(probe, "COPY", "a", "b"),
     "BITOP": lambda probe: run(probe, "BITOP", "NOT", "b", "a"),
+    "a test": lambda probe: run(probe, "FPL.MULTIOP", "IF", "VALUE", "a", "=", bytes(SIZE)),
     "SETBIT": lambda probe: run(probe, "SETBIT", "a", 8 * SIZE - 20, 1),
     "APPEND": lambda probe: run(probe, "APPEND", "a", "x"),
     "SETRANGE": lambda probe: run(probe, "SETRANGE", "a", SIZE - 50, "x"),

@@ -149,7 +149,7 @@ cdef void *blocks_allocate_zeroed(Blocks *b, size_t size) noexcept nogil:
     return memory_zeroed(size)
 
 
-cdef inline size_t blocks_spared(size_t size) noexcept nogil:
+cdef size_t blocks_spared(size_t size) noexcept nogil:
     # Return the size to ask for when a block grows. It stays the same for many small steps, so these move nothing.
     cdef size_t step = 1
     if size < paged_bytes:

@@ -47,7 +47,7 @@ cdef uint64_t ZERO_PIECE_HASH = xxh64(ZERO_PIECE, PIECE_BYTES, 0)
 
 
 # Finding an Edit.
-cdef inline Edit **edits_place(const Edits *edits, const Entry *entry) noexcept nogil:
+cdef Edit **edits_place(const Edits *edits, const Entry *entry) noexcept nogil:
     # Return the place that points to the entry's Edit, or the NULL at the end of its chain.
     cdef Edit **place = &edits.chains[<uint64_t><size_t>entry * XXP1 >> (64 - EDITS_BITS)]
     while place[0] != NULL and place[0].entry != entry:
@@ -59,12 +59,12 @@ cdef inline Edit *edit_of(const Edits *edits, const Entry *entry) noexcept nogil
     return edits_place(edits, entry)[0] if entry.value_size > EDITED_BYTES and edits.chains != NULL else NULL
 
 
-cdef inline void edit_attach(Edits *edits, Edit *edit, Entry *entry) noexcept nogil:
+cdef void edit_attach(Edits *edits, Edit *edit, Entry *entry) noexcept nogil:
     edit.entry, edit.next = entry, NULL
     edits_place(edits, entry)[0] = edit
 
 
-cdef inline void edit_detach(Edits *edits, const Edit *edit) noexcept nogil:
+cdef void edit_detach(Edits *edits, const Edit *edit) noexcept nogil:
     # Run this before the entry moves.
     edits_place(edits, edit.entry)[0] = edit.next
 
@@ -79,7 +79,7 @@ cdef inline size_t pieces_room(size_t size) noexcept nogil:
     return blocks_room(pieces_in(size) * sizeof(uint64_t))
 
 
-cdef inline uint64_t piece_checksum(Edits *edits, const Edit *edit, size_t piece) noexcept nogil:
+cdef uint64_t piece_checksum(Edits *edits, const Edit *edit, size_t piece) noexcept nogil:
     # A whole piece of zeros has 0, so a new bitmap needs no hashing.
     cdef size_t at = piece * PIECE_BYTES, size = u64_min(PIECE_BYTES, edit.size - at)
     edits.hashed += size
@@ -90,7 +90,7 @@ cdef inline bint piece_is_intact(Edits *edits, const Edit *edit, size_t piece) n
     return piece_checksum(edits, edit, piece) == edit.pieces[piece]
 
 
-cdef inline void piece_open(Edits *edits, Edit *edit, size_t piece) noexcept nogil:
+cdef void piece_open(Edits *edits, Edit *edit, size_t piece) noexcept nogil:
     if edit.pieces[piece] != PIECE_OPEN:
         edit.pieces[piece] = PIECE_OPEN
         buf_add(&edits.open, &piece, sizeof(piece))
@@ -107,7 +107,7 @@ cdef size_t pieces_close(Edits *edits, Edit *edit) noexcept nogil:
     return first
 
 
-cdef inline bint edit_fits(const Edit *edit, uint64_t hash) noexcept nogil:
+cdef bint edit_fits(const Edit *edit, uint64_t hash) noexcept nogil:
     # Whether all of the entry but its value is as it was written. Its key has this hash.
     return entry_digest(edit.entry) == edit.digest and edit.entry.value_size == edit.size and hash == edit.hashing.seed
 
@@ -123,7 +123,7 @@ cdef bint edit_is_intact(Edits *edits, const Edit *edit, uint64_t hash) noexcept
     return True
 
 
-cdef inline uint64_t edit_hash_piece(Edits *edits, Edit *edit, size_t piece) noexcept nogil:
+cdef uint64_t edit_hash_piece(Edits *edits, Edit *edit, size_t piece) noexcept nogil:
     # Hash the piece that follows those of `hashing`. If it is the last one, return the digest. That piece stays out of
     # `hashing`, since an APPEND changes it.
     cdef const uint8_t *value = <const uint8_t *>db_value(edit.entry)
@@ -258,7 +258,7 @@ cdef void edit_postpone(Edits *edits, Edit *edit, size_t first) noexcept nogil:
         edit_settle(edits, edits.oldest)
 
 
-cdef inline void db_settle(Shared *shared) noexcept nogil:
+cdef void db_settle(Shared *shared) noexcept nogil:
     # Run this before the sum of any store is used.
     while shared.edits.oldest != NULL:
         edit_settle(&shared.edits, shared.edits.oldest)

@@ -100,7 +100,7 @@ cdef inline void db_compare_deadline(Store *s, const Entry *entry, uint64_t hash
         db_blame(s.shared, FAULT_DEADLINE, s, entry, -1)
 
 
-cdef inline bint db_is_intact(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+cdef bint db_is_intact(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
     # Whether all of the entry, whose key has this hash, is as it was written.
     cdef const Edit *edit = edit_of(&s.shared.edits, entry)
     if edit != NULL and edit.owed:
@@ -111,8 +111,8 @@ cdef inline bint db_is_intact(Store *s, const Entry *entry, uint64_t hash) noexc
 
 
 cdef inline void db_compare(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
-    # Note a fault if it is not.
-    if db_seldom(not db_is_intact(s, entry, hash)):
+    # Note a fault if anything of an entry that is too short for an Edit is not as it was written.
+    if db_seldom(xxh64(db_value(entry), entry.value_size, hash) != entry_digest(entry)):
         db_blame_entry(s, entry)
 
 
@@ -124,9 +124,10 @@ cdef inline void db_compare_short(Store *s, const Entry *entry, uint64_t hash) n
         db_compare_deadline(s, entry, hash)
 
 
-cdef inline void db_compare_whole(Store *s, const Entry *entry) noexcept nogil:
+cdef void db_compare_whole(Store *s, const Entry *entry) noexcept nogil:
     # The same for any entry, with all of its key.
-    db_compare(s, entry, db_hash(s, db_key(entry), db_key_size(entry)))
+    if db_seldom(not db_is_intact(s, entry, db_hash(s, db_key(entry), db_key_size(entry)))):
+        db_blame_entry(s, entry)
 
 
 cdef inline void db_compare_long(Store *s, const Entry *entry) noexcept nogil:
@@ -135,10 +136,17 @@ cdef inline void db_compare_long(Store *s, const Entry *entry) noexcept nogil:
         db_compare_whole(s, entry)
 
 
-cdef inline void db_compare_facts(Store *s, const Entry *entry) noexcept nogil:
-    # The same if the version of a long value is about to be used. Only an Edit can check that without the value.
-    if entry.value_size > CHECKED_BYTES and db_checked_edit(s, entry, db_hash_of(s, entry)) == NULL:
-        db_compare_whole(s, entry)
+cdef void db_compare_beginning(Store *s, const Entry *entry, size_t size) noexcept nogil:
+    # The same if only the version, the length and that many bytes of a long value are about to be used. Only an Edit
+    # can check these without the rest.
+    cdef const Edit *edit = db_checked_edit(s, entry, db_hash_of(s, entry)) if entry.value_size > EDITED_BYTES else NULL
+    cdef size_t piece
+    if edit == NULL:
+        db_compare_long(s, entry)
+        return
+    for piece in range(pieces_in(u64_min(size, edit.size))):
+        if not piece_is_intact(&s.shared.edits, edit, piece):
+            db_blame_entry(s, entry)
 
 
 cdef void db_compare_slot(Store *s, Slot slot) noexcept nogil:

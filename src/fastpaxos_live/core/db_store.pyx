@@ -70,7 +70,7 @@ cdef inline uint64_t db_version(Store *s, const char *key, size_t size) noexcept
     cdef Entry *entry = db_entry(s, key, size)
     if entry == NULL:
         return 0
-    db_compare_facts(s, entry)
+    db_compare_beginning(s, entry, 0)
     return u64_max(db_counted(s.shared, entry_changed(entry)), 1)
 
 

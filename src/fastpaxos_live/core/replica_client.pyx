@@ -140,6 +140,7 @@ cdef Client *client_new(
     Counts *counts
 ) noexcept nogil:
     cdef Client *c = <Client *>memory_zeroed(sizeof(Client))
+    debug_expect(peer <= REPLICAS_MAX, b"a client comes from no replica")
     c.refs = 1
     c.counts = counts
     c.id = id
