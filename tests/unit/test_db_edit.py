@@ -57,7 +57,8 @@ def anything(random: Random) -> tuple[object, ...]:
     return random.choice((
         ("SET", key, random.randbytes(place(random))), ("GET", key), ("DEL", key), ("PEXPIRE", key, 5),
         ("RENAME", key, other), ("RENAME", key, other), ("RENAMENX", key, other), ("MOVE", key, random.randrange(2)),
-        ("COPY", key, other, "REPLACE"), ("BITOP", "XOR", key, key, other), ("SELECT", random.randrange(2)),
+        ("COPY", key, other, "REPLACE"), ("BITOP", "XOR", key, random.choice(KEYS), other),
+        ("SELECT", random.randrange(2)),
         ("FPL.VERSION", key), ("MEMORY", "USAGE", key), ("GETEX", key, "PERSIST"),
         random.choice((("FLUSHDB",), ("SWAPDB", 0, 1))),
     ))  # fmt: skip

@@ -124,17 +124,51 @@ cdef void bits_combine(char *to, size_t size, const Entry *entry, int kind) noex
             to[i] ^= value[i]
 
 
+cdef void bits_combine_all(DbCall *call, const char *at, char *result, size_t size) noexcept nogil:
+    # Combine the values of the operation's sources; `at` is the first one.
+    cdef Item item
+    cdef Entry *entry
+    cdef uint32_t i
+    memset(result, 0xFF if call.flags == BITOP_AND or call.flags == BITOP_NOT else 0, size)
+    for i in range(1, call.count):
+        at = db_item(at, &item)
+        entry = db_entry(call.store, item.key, item.key_size)
+        if entry != NULL:
+            db_compare_long(call.store, entry)
+        if call.flags != BITOP_NOT or i == 1:
+            bits_combine(result, size, entry, call.flags)
+
+
+cdef void bits_store(DbCall *call, const Item *to, const char *sources, size_t size, bint is_source) noexcept nogil:
+    # Make the result where it stays, unless the old value there is still needed: the pages of a new large block take
+    # longer to get than all the rest.
+    cdef Store *s = call.store
+    cdef uint64_t hash = db_hash(s, to.key, to.key_size)
+    cdef Entry *entry
+    cdef char *result
+    if is_source:
+        result = <char *>blocks_allocate(&s.shared.blocks, size)
+        bits_combine_all(call, sources, result, size)
+        db_put_hashed(s, to.key, to.key_size, hash, result, size, 0, FORM_RAW)
+        blocks_free(&s.shared.blocks, result, size)
+    else:
+        entry = db_put_hashed(s, to.key, to.key_size, hash, NULL, size, 0, FORM_RAW)
+        bits_combine_all(call, sources, db_value(entry), size)
+        db_seal_put(s, entry, xxh64(db_value(entry), size, hash))
+
+
 cdef void db_run_bitop(DbCall *call) noexcept nogil:
     cdef Item to, item
     cdef Entry *entry
-    cdef char *result
     cdef uint64_t total = 0, size = 0
     cdef int64_t present = 0
+    cdef bint is_source = False
     cdef const char *sources = db_item(call.items, &to)
     cdef const char *at = sources
-    cdef uint32_t i, _
+    cdef uint32_t _
     for _ in range(1, call.count):
         at = db_item(at, &item)
+        is_source |= not keys_compare(item.key, item.key_size, to.key, to.key_size)
         entry = db_entry(call.store, item.key, item.key_size)
         if entry != NULL:
             present += 1
@@ -144,21 +178,9 @@ cdef void db_run_bitop(DbCall *call) noexcept nogil:
     if total > BITOP_BYTES_MAX:
         reply_text(call.out, REPLY_ERR_BITOP)
         return
-    if not size:
+    if size:
+        bits_store(call, &to, sources, size, is_source)
+        db_changed(call, 1)
+    else:
         db_changed(call, db_delete(call.store, to.key, to.key_size))
-        reply_integer(call.out, 0)
-        return
-    result = <char *>blocks_allocate(&call.all.shared.blocks, size)
-    memset(result, 0xFF if call.flags == BITOP_AND or call.flags == BITOP_NOT else 0, size)
-    at = sources
-    for i in range(1, call.count):
-        at = db_item(at, &item)
-        entry = db_entry(call.store, item.key, item.key_size)
-        if entry != NULL:
-            db_compare_long(call.store, entry)
-        if call.flags != BITOP_NOT or i == 1:
-            bits_combine(result, size, entry, call.flags)
-    db_put(call.store, to.key, to.key_size, result, size, 0, FORM_RAW)
-    db_changed(call, 1)
-    blocks_free(&call.all.shared.blocks, result, size)
     reply_integer(call.out, <int64_t>size)

@@ -123,11 +123,16 @@ cdef inline void db_put(
     db_put_hashed(s, key, key_size, db_hash(s, key, key_size), value, value_size, deadline, form)
 
 
+cdef inline void db_seal_put(Store *s, Entry *entry, uint64_t digest) noexcept nogil:
+    entry_seal(entry, digest)
+    s.state_sum += db_sum(entry) if entry.facts & ENTRY_TIMED else digest
+
+
 cdef Entry *db_put_hashed(
     Store *s, const char *key, size_t key_size, uint64_t hash, const char *value, size_t value_size, uint64_t deadline,
     int form
 ) noexcept nogil:
-    # The same, if the hash is known. Return the entry.
+    # The same, if the hash is known. Return the entry. If `value` is NULL, the caller writes it, and runs db_seal_put.
     cdef uint64_t facts = entry_facts(key_size, value_size, deadline), before = 0
     cdef size_t room = blocks_room(entry_bytes(facts, key_size, value_size)), old_room
     cdef Slot *slot = db_slot_of(s, key, key_size, hash)
@@ -157,9 +162,9 @@ cdef Entry *db_put_hashed(
         entry_set_deadline(entry, deadline)
     entry.facts = facts | s.shared.stamp << ENTRY_VERSION_AT | form
     entry.value_size = <uint32_t>value_size
-    memcpy(<char *>entry + entry_bytes(facts, key_size, 0), value, value_size)
-    entry_seal(entry, xxh64(value, value_size, hash))
-    s.state_sum += db_sum(entry)
+    if value != NULL:
+        memcpy(<char *>entry + entry_bytes(facts, key_size, 0), value, value_size)
+        db_seal_put(s, entry, xxh64(value, value_size, hash))
     if deadline != before:
         db_mark(s, hash, before, deadline)
     return entry
