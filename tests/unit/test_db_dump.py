@@ -24,6 +24,11 @@ WRONG = "-ERR DUMP payload version or checksum are wrong"
 BAD = "-ERR Bad data format"
 
 
+def with_version(version: int) -> bytes:
+    body = VALUE[:-10] + version.to_bytes(2, "little")
+    return body + crc64(body).to_bytes(8, "little")
+
+
 @pytest.fixture
 def payloads() -> dict[str, bytes]:
     """Payloads that a line of a test names."""
@@ -31,8 +36,8 @@ def payloads() -> dict[str, bytes]:
         "VALUE": VALUE,
         "NOTHING": b"",
         "CUT": VALUE[:-1],
-        "NEWER": VALUE[:-10] + b"\x0b\0" + crc64(VALUE[:-10] + b"\x0b\0").to_bytes(8, "little"),
-        "OLDER": VALUE[:-10] + b"\x06\0" + crc64(VALUE[:-10] + b"\x06\0").to_bytes(8, "little"),
+        "NEWER": with_version(15),
+        "OLDER": with_version(6),
         "LIST": seal(b"\x01\x01\x01a"),
         "LONGER": seal(b"\0\xc3\x05\x43\xe9\0a\xe0\xff\0"),  # 1001 bytes, it says
         "HUGE": seal(b"\0\xc3\x05\x80\xff\xff\xff\xff\0a\xe0\xff\0"),
@@ -93,6 +98,30 @@ def test_encodings_of_text(make: Any, size: int, encoding: bytes) -> None:
     probe = make(1, LIMIT, 3)
     probe.feed(request(b"SET", b"k", b"x" * size), T)
     assert Reader(probe.feed(request(b"OBJECT", b"ENCODING", b"k"), T)).next() == encoding
+
+
+@PROBES
+@pytest.mark.parametrize("version", [11, 12, 13, 14, 80])
+def test_strings_of_later_servers(make: Any, version: int) -> None:
+    """Redis 7.2 to 8.8, and Valkey 9."""
+    probe, payloads = make(1, LIMIT, 2), {"PAYLOAD": with_version(version)}
+    assert [ask(probe, line, payloads) for line in ("RESTORE k 0 PAYLOAD", "GET k")] == ["+OK", "$5\r\nvalue"]
+
+
+@PROBES
+@pytest.mark.parametrize("limit", [LIMIT, 20_000])
+def test_the_dump_of_the_longest_value_can_be_restored(make: Any, limit: int) -> None:
+    """No other argument may be that long, and no longer value comes in this way."""
+    probe, value = make(1, limit, 2), b"v" * limit
+    probe.feed(request(b"SET", b"k", value), T)
+    payloads = {"DUMP": Reader(probe.feed(request(b"DUMP", b"k"), T)).next(), "MORE": pack(value + b"v")}
+    session = ask(probe, "FPL.SESSION OPEN", {}).split()[1]
+    for line in ("restore a", f"FPL.SESSION {session} 1 RESTORE b", "FPL.MULTIOP THEN 4 RESTORE c"):
+        assert ask(probe, f"{line} 0 DUMP", payloads).endswith("+OK")
+    assert Reader(probe.feed(request(b"MGET", b"a", b"b", b"c"), T)).next() == [value] * 3
+    for line in ("RESTORE d 0 MORE", "SET d DUMP", "MSET d RESTORE e 0 DUMP x", "RESTORE DUMP 0 x"):
+        assert ask(probe, line, payloads).startswith(("-TOO_LARGE", "-ERR string exceeds"))
+    assert ask(probe, "DBSIZE", {}) == ":4"
 
 
 def test_the_checksum() -> None:

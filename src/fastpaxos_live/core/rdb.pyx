@@ -2,7 +2,10 @@
 # a checksum.
 
 cdef enum:
-    RDB_VERSION = 10
+    RDB_VERSION = 10        # that DUMP writes: Redis 7.0
+    RDB_VERSION_MAX = 14    # that RESTORE takes: Redis 8.8. Strings are the same in all versions, ...
+    RDB_VALKEY = 80         # ... also in that of Valkey 9
+    RDB_MORE_BYTES = 16     # by which a payload may be longer than its value
     RDB_STRING = 0          # the type of a value
     RDB_END_BYTES = 10      # after the value
     RDB_NUMBER_BYTES = 11   # of the longest text that is stored as a number: of 8, 16 or 32 bits
@@ -168,7 +171,7 @@ cdef int64_t rdb_unpack(const char *payload, size_t size, size_t size_max, Buf *
     if size < RDB_END_BYTES:
         return MISTAKE_DUMP
     memcpy(&version, end - RDB_END_BYTES, sizeof(version))
-    if version > RDB_VERSION or crc64(payload, size - 8) != xx_u64(end - 8):
+    if (version > RDB_VERSION_MAX and version != RDB_VALKEY) or crc64(payload, size - 8) != xx_u64(end - 8):
         return MISTAKE_DUMP
     from_.at = payload + 1
     from_.end = end   # as in Redis, the value may extend into the version and the checksum

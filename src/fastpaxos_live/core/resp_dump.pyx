@@ -49,6 +49,8 @@ cdef int resp_restore(const RespRequest *q, const RespCommand *row) noexcept nog
         size_max = q.parser.value_bytes_max
         size_max = u64_min(size_max, size_max + REQUEST_SLACK - resp_size(q, 1))   # as in a request that is not packed
         mistake = rdb_unpack(resp_text(q, 3), resp_size(q, 3), size_max, &value)
+        if buf_size(&value) > q.parser.value_bytes_max:   # the parser allows a payload to be longer
+            mistake = MISTAKE_LENGTH
     if mistake:
         state = resp_single(q, OP_MISTAKE, flags, mistake, b"", 0)
     else:

@@ -211,12 +211,25 @@ cdef int resp_bulk_line(RespParser *p, const char *data, size_t size) noexcept n
     p.at = after
     p.scanned = 0
     p.bulk = bulk
-    if <size_t>bulk > p.value_bytes_max or p.total > p.request_bytes_max:
+    if (<size_t>bulk > p.value_bytes_max and not resp_is_payload(p, data)) or p.total > p.request_bytes_max:
         p.skipping = True
         resp_args_reset(p)
     if p.skipping:
         p.bulk += 2
     return RESP_GO_ON
+
+
+cdef bint resp_is_payload(const RespParser *p, const char *data) noexcept nogil:
+    # Whether the next argument may be the DUMP of the longest value: the payload of a RESTORE, which may be a part of
+    # FPL.SESSION or FPL.MULTIOP.
+    cdef RespName name
+    if p.argc < 3 or <size_t>p.bulk > p.value_bytes_max + RDB_MORE_BYTES:
+        return False
+    resp_name(resp_arg(p, data, 0), u64_min(p.args[0].size, 4), &name)
+    if p.argc > 3 and not resp_is(&name, b"FPL."):
+        return False
+    resp_name(resp_arg(p, data, p.argc - 3), p.args[p.argc - 3].size, &name)
+    return resp_is(&name, b"RESTORE")
 
 
 cdef int resp_expected_bulk(RespParser *p, char got) noexcept nogil:

@@ -10,7 +10,10 @@ from ..spec.operations import MISTAKE_DATA, MISTAKE_DUMP, MISTAKE_LENGTH
 from .crc64 import crc64
 from .integer import parse_integer
 
-RDB_VERSION = 10
+RDB_VERSION = 10  # that DUMP writes: Redis 7.0
+RDB_VERSION_MAX = 14  # that RESTORE takes: Redis 8.8. Strings are the same in all versions, ...
+RDB_VALKEY = 80  # ... also in that of Valkey 9
+RDB_MORE_BYTES = 16  # by which a payload may be longer than its value
 RDB_STRING = 0  # the type of a value
 RDB_END_BYTES = 10  # after the value
 RDB_NUMBER_BYTES = 11  # of the longest text that is stored as a number: of 8, 16 or 32 bits
@@ -59,7 +62,7 @@ def unpack(payload: bytes, size_max: int) -> tuple[int, bytes]:
     if len(payload) < RDB_END_BYTES:
         return MISTAKE_DUMP, b""
     version, checksum = _END.unpack_from(payload, len(payload) - RDB_END_BYTES)
-    if version > RDB_VERSION or crc64(payload[:-8]) != checksum:
+    if (version > RDB_VERSION_MAX and version != RDB_VALKEY) or crc64(payload[:-8]) != checksum:
         return MISTAKE_DUMP, b""
     if payload[0] != RDB_STRING:
         return MISTAKE_DATA, b""

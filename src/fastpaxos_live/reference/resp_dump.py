@@ -6,6 +6,7 @@ from ..spec.operations import (
     FLAG_NX,
     FLAG_RELATIVE,
     MISTAKE_INTEGER,
+    MISTAKE_LENGTH,
     MISTAKE_TTL,
     OP_MISTAKE,
     OP_SET,
@@ -53,6 +54,8 @@ def restore(opcode: int, args: list[bytes], value_bytes_max: int) -> Made:
     else:
         # Key and value have no more bytes than in a request that is not packed.
         mistake, value = unpack(args[3], min(value_bytes_max, value_bytes_max + REQUEST_SLACK - len(args[1])))
+        if len(value) > value_bytes_max:  # the parser allows a payload to be longer
+            mistake = MISTAKE_LENGTH
     if ttl is None or mistake:
         return OP_MISTAKE, 0 if replace else FLAG_NX, mistake, [(args[1], b"")]
     flags = 0 if not ttl else FLAG_ABSOLUTE if absolute else FLAG_RELATIVE

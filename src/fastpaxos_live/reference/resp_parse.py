@@ -7,6 +7,7 @@ input from a connection can know that a request fits.
 
 from ..spec.limits import ARGUMENTS_MAX, BULK_BYTES_MAX, INLINE_BYTES_MAX, REQUEST_SLACK
 from .integer import parse_integer
+from .rdb import RDB_MORE_BYTES
 
 MORE, REQUEST, TOO_LARGE, BROKEN = range(4)
 
@@ -160,12 +161,20 @@ class Parser:
         self._at = after
         self._scanned = 0
         self._bulk = size
-        if size > self.value_bytes_max or self._total > self.request_bytes_max:
+        if (size > self.value_bytes_max and not self._is_payload()) or self._total > self.request_bytes_max:
             self._skipping = True
             self.args = []
         if self._skipping:
             self._bulk += 2
         return None
+
+    def _is_payload(self) -> bool:
+        # Whether the next argument may be the DUMP of the longest value: the payload of a RESTORE, which may be a part
+        # of FPL.SESSION or FPL.MULTIOP.
+        args = self.args
+        if len(args) < 3 or self._bulk > self.value_bytes_max + RDB_MORE_BYTES:
+            return False
+        return (len(args) == 3 or args[0][:4].upper() == b"FPL.") and args[-3].upper() == b"RESTORE"
 
     def _bulk_bytes(self, data: bytearray, start: int) -> int | None:
         # The two bytes after a bulk string are not checked, as in Redis.
