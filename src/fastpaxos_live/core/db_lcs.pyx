@@ -6,24 +6,39 @@ cdef struct Match:
     uint32_t b  # its place in the second one
 
 
-cdef void lcs_compare(
-    const char *a, uint32_t a_size, const char *b, uint32_t b_size, uint32_t *row, char *up
-) noexcept nogil:
-    # Fill `up`: for each pair of bytes, whether the first value without this byte has more in common with the
-    # second one than the other way round. `row` is all zeros.
-    cdef uint32_t i, j, left, above, corner
+cdef void lcs_compare(const char *a, uint32_t a_size, const char *b, uint32_t b_size, char *rows) noexcept nogil:
+    # Fill `rows`, which has 8 spare bytes: a row for each beginning of the first value, with a bit for each byte of the
+    # second one. The bit is 0 if that byte makes the subsequence longer. This is the bit-vector algorithm:
+    # one addition compares 64 bytes.
+    cdef size_t words = (b_size + 63) // 64, stride = (b_size + 7) // 8, i, j
+    cdef uint64_t *places[256]   # for each byte of the first value: where the second one has it
+    cdef uint64_t *row = <uint64_t *>db_allocate(NULL, 8 * words + 1)
+    cdef uint64_t *found
+    cdef uint64_t old, sum, carry
+    memset(places, 0, sizeof(places))
+    memset(row, 0xFF, 8 * words)
     for i in range(a_size):
-        left = corner = 0
-        for j in range(b_size):
-            above = row[j]
-            up[<size_t>i * b_size + j] = above > left
-            left = max(left, above, corner + <uint32_t>(a[i] == b[j]))   # no branch: it would be hard to predict
-            corner = above
-            row[j] = left
+        if places[<uint8_t>a[i]] == NULL:
+            places[<uint8_t>a[i]] = <uint64_t *>memory_zeroed(8 * words)
+    for j in range(b_size):
+        if places[<uint8_t>b[j]] != NULL:
+            places[<uint8_t>b[j]][j >> 6] |= <uint64_t>1 << (j & 63)
+    for i in range(a_size):
+        found = places[<uint8_t>a[i]]
+        carry = 0
+        for j in range(words):
+            old = row[j]
+            sum = old + (old & found[j]) + carry
+            carry = sum < old or (carry and sum == old)
+            row[j] = sum | old & ~found[j]
+            memcpy(rows + i * stride + 8 * j, &row[j], 8)
+    for i in range(256):
+        free(places[i])
+    free(row)
 
 
 cdef uint32_t lcs_find(
-    const char *a, uint32_t a_size, const char *b, uint32_t b_size, const char *up, Match *matches
+    const char *a, uint32_t a_size, const char *b, uint32_t b_size, const char *rows, Match *matches
 ) noexcept nogil:
     # Find the common bytes, the last one first. Return their number.
     cdef uint32_t count = 0, i = a_size, j = b_size
@@ -34,7 +49,7 @@ cdef uint32_t lcs_find(
             matches[count].a = i
             matches[count].b = j
             count += 1
-        elif up[<size_t>(i - 1) * b_size + j - 1]:
+        elif not rows[<size_t>(i - 1) * ((b_size + 7) // 8) + (j - 1) // 8] >> ((j - 1) & 7) & 1:
             i -= 1
         else:
             j -= 1
@@ -101,9 +116,8 @@ cdef void db_run_lcs(DbCall *call) noexcept nogil:
     cdef uint32_t a_size = 0, b_size = 0, count
     cdef const char *a_value = b""
     cdef const char *b_value = b""
-    cdef uint32_t *row
     cdef Match *matches
-    cdef char *up
+    cdef char *rows
     db_last(call, &second)
     b = db_entry(call.store, second.key, second.key_size)
     db_count(call, db_count_present(call))
@@ -121,13 +135,10 @@ cdef void db_run_lcs(DbCall *call) noexcept nogil:
     if a_size:
         db_compare_long(call.store, a)
         db_compare_long(call.store, b)
-    row = <uint32_t *>db_allocate(NULL, (<size_t>b_size + 1) * sizeof(uint32_t))
     matches = <Match *>db_allocate(NULL, (<size_t>min(a_size, b_size) + 1) * sizeof(Match))
-    up = <char *>db_allocate(NULL, <size_t>a_size * b_size + 1)
-    memset(row, 0, (<size_t>b_size + 1) * sizeof(uint32_t))
-    lcs_compare(a_value, a_size, b_value, b_size, row, up)
-    count = lcs_find(a_value, a_size, b_value, b_size, up, matches)
+    rows = <char *>db_allocate(NULL, <size_t>a_size * ((b_size + 7) // 8) + 8)
+    lcs_compare(a_value, a_size, b_value, b_size, rows)
+    count = lcs_find(a_value, a_size, b_value, b_size, rows, matches)
     lcs_reply(call, a_value, matches, count)
-    free(row)
     free(matches)
-    free(up)
+    free(rows)

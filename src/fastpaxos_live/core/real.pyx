@@ -155,7 +155,10 @@ cdef bint real_parse(const char *text, size_t size, Real *x) noexcept nogil:
         return False
     while exponent > 0 and x.size and x.size <= REAL_LIMBS_MAX:
         real_multiply(x, 0, real_power(&exponent, -1), 0)
-    while exponent < 0 and x.size:
+    while exponent <= -9 and x.size:   # the compiler turns a division by a constant into a multiplication
+        more |= real_divide(x, 0, REAL_POWER) != 0
+        exponent += 9
+    if exponent < 0 and x.size:
         more |= real_divide(x, 0, real_power(&exponent, 1)) != 0
     return real_precise(x, more)
 
