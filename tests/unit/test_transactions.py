@@ -369,7 +369,7 @@ def test_many_commands(more: int, where: str) -> None:
     assert talk(cell, me, "MULTI", "PING", "EXEC")[-1] == "[PONG]"
 
 
-MANY = "-ERR too many keys: a request or a transaction has at most 131072"
+MANY = "-ERR too many keys: a request or a transaction has at most 524288"
 HALF = REQUEST_KEYS_MAX // 2
 KEYS = {  # requests, where `*number` is that many keys, and their replies
     "one request": (f"EXISTS k *{REQUEST_KEYS_MAX - 1}; EXISTS k *{REQUEST_KEYS_MAX}", f":1; {MANY}"),
@@ -390,6 +390,11 @@ KEYS = {  # requests, where `*number` is that many keys, and their replies
 
 @pytest.mark.sample(4)
 @pytest.mark.parametrize("case", KEYS)
+@pytest.mark.parametrize(("core", "where"), [
+    ("cython", "master"),
+    pytest.param("cython", "follower", marks=pytest.mark.long),
+    pytest.param("python", "follower", marks=pytest.mark.long),
+])  # fmt: skip
 def test_the_number_of_keys_has_a_bound(cell: Cell, me: int, case: str) -> None:
     """Nothing else runs at any replica while a request or a transaction is applied."""
     asked, wanted = KEYS[case]

@@ -4,6 +4,7 @@
 cdef enum:
     FDB_AHEAD_SLOTS = 8    # how many operations ahead to prefetch the slot
     FDB_AHEAD_ENTRIES = 4  # how many operations ahead to prefetch the entry
+    FDB_AHEAD_ITEMS = 24   # how many items of one operation ahead to prefetch the slot; half as many for the entry
 
 cdef extern from *:
     """
@@ -64,3 +65,36 @@ cdef inline void db_prefetch_step(Databases *all, DbPrefetch *a) noexcept nogil:
     # Call this before each operation.
     db_prefetch_operation(all, a)
     db_prefetch_entry(a)
+
+
+# Walks over the items of an operation, and prefetches for later ones if there are many.
+cdef struct Items:
+    const char *next  # the next item
+    Store *store      # of the keys
+    uint32_t left     # items whose slots are still to be prefetched, from `ahead.next` on
+    DbPrefetch ahead  # of these
+
+
+cdef void db_prefetch_item(Items *items) noexcept nogil:
+    cdef Item item
+    items.ahead.next = db_item(items.ahead.next, &item)
+    items.left -= 1
+    db_prefetch_slot(&items.ahead, items.store, item.key, item.key_size)
+    if items.ahead.slots > FDB_AHEAD_ITEMS // 2:
+        db_prefetch_entry(&items.ahead)
+
+
+cdef inline void db_items(Items *items, Store *s, const char *first, uint32_t count) noexcept nogil:
+    cdef int _
+    items.next = items.ahead.next = first
+    items.store = s
+    items.left = count if count > FDB_AHEAD_ITEMS else 0
+    items.ahead.slots = items.ahead.entries = 0
+    for _ in range(FDB_AHEAD_ITEMS if items.left else 0):
+        db_prefetch_item(items)
+
+
+cdef inline void db_next_item(Items *items, Item *item) noexcept nogil:
+    items.next = db_item(items.next, item)
+    if items.left:
+        db_prefetch_item(items)

@@ -74,14 +74,26 @@ cdef uint64_t db_made_bytes(const char *part) noexcept nogil:
     return u64_min(<uint64_t>db_op_arg(part) + item.value_size, REPLY_BYTES_MAX)
 
 
+cdef inline Entry *db_peek(Store *s, const Item *item, uint64_t hash) noexcept nogil:
+    # Like db_entry, but without the check of the value, which takes longer than the look-up. For bounds only.
+    cdef Entry *entry = slot_entry(db_slot_of(s, item.key, item.key_size, hash)[0]) if s.size else NULL
+    return NULL if entry == NULL or db_hidden(s, entry) else entry
+
+
+cdef inline uint64_t db_length(Store *s, const Item *item, uint64_t hash) noexcept nogil:
+    cdef const Entry *entry = db_peek(s, item, hash)
+    return entry.value_size if entry != NULL else 0
+
+
 cdef uint64_t db_longest(Databases *all, const char *part, const Item *item, const Growths *growths) noexcept nogil:
     # Return an upper bound for the length of the value that this operation finds under a key, if `growths` has all that
     # may be applied before.
-    cdef Entry *entry = db_entry(db_of(all, part), item.key, item.key_size)
-    cdef uint64_t size = entry.value_size if entry != NULL else 0, appended = 0
+    cdef uint64_t hash = db_hash(all.of[0], item.key, item.key_size)
+    cdef uint64_t size = db_length(db_of(all, part), item, hash), appended = 0
+    cdef bint swaps = False
     cdef const Growth *growth
     cdef const Grown *grown
-    cdef uint32_t i, other
+    cdef uint32_t i
     for i in range(growths.count):
         growth = growths.items[i]
         size = u64_max(size, u64_min(growth.largest, GROWN_BYTES))
@@ -89,10 +101,9 @@ cdef uint64_t db_longest(Databases *all, const char *part, const Item *item, con
             grown = &growth.places[db_place(item)]
             size = u64_max(size, grown.made)
             appended += grown.appended
-        if growth.swaps:
-            for other in range(DATABASES_MAX):
-                entry = db_entry(all.of[other], item.key, item.key_size)
-                size = u64_max(size, entry.value_size if entry != NULL else 0)
+        swaps |= growth.swaps
+    for i in range(DATABASES_MAX if swaps else 0):
+        size = u64_max(size, db_length(all.of[i], item, hash))
     return u64_min(size + appended, u64_max(size, REPLY_BYTES_MAX))
 
 

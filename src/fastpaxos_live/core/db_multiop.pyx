@@ -37,13 +37,15 @@ cdef bint db_is_unchanged(
     cdef Created *created = &all.shared.created
     cdef int64_t version = <int64_t>db_version(s, item.key, item.key_size)
     cdef bint swapped = <int64_t>created.swapped[s.number] > since
+    cdef uint64_t hash
     cdef uint32_t i
     if version or flags & TEST_PRESENT:
         return flags & TEST_PRESENT and 0 < version <= since and not swapped
     if swapped and not flags & TEST_NOWHERE:
         return False
+    hash = created_hash(item.key, item.key_size, 0)
     for i in range(DATABASES_MAX):
-        if (swapped or i == s.number) and <int64_t>created_place(created, item.key, item.key_size, i)[0] > since:
+        if (swapped or i == s.number) and <int64_t>created_last(created, hash + i) > since:
             return False
     return True
 
@@ -52,14 +54,30 @@ cdef void db_watch(Databases *all, uint32_t database, const Item *item, Buf *tes
     # Add the test that a key is as it is now.
     cdef size_t before = buf_size(tests)
     cdef uint8_t flags = TEST_UNCHANGED | TEST_NOWHERE
+    cdef uint64_t seed = all.of[0].seed, hash = db_hash(all.of[0], item.key, item.key_size)
+    cdef uint64_t stamp = db_stamp(&all.shared)
     cdef uint32_t i
     for i in range(DATABASES_MAX):
-        if db_entry(all.of[i], item.key, item.key_size) != NULL:
+        if db_peek(all.of[i], item, hash) != NULL:
             flags &= ~TEST_NOWHERE
             if i == database:
                 flags |= TEST_PRESENT
-    db_op_add(tests, OP_TEST, flags, <int64_t>db_stamp(&all.shared), item.key, item.key_size, b"", 0)
+    if not flags & TEST_PRESENT:
+        created_watch(&all.shared.created, created_hash(item.key, item.key_size, database), stamp, seed)
+    db_op_add(tests, OP_TEST, flags, <int64_t>stamp, item.key, item.key_size, b"", 0)
     tests.data[tests.start + before + OPERATION_DATABASE_AT] = <char>database
+
+
+cdef bint db_stayed_missing(Databases *all, const char *test) noexcept nogil:
+    # Whether this is the test of a watched key that has been missing ever since, as far as this replica knows.
+    cdef Created *created = &all.shared.created
+    cdef uint32_t database = db_op_database(test)
+    cdef int64_t since = db_op_arg(test)
+    cdef Item item
+    if db_op_flags(test) & ~TEST_NOWHERE != TEST_UNCHANGED or <int64_t>created.swapped[database] > since:
+        return False
+    db_item(test + OP_BYTES, &item)
+    return 0 < <int64_t>created_watched(created, created_hash(item.key, item.key_size, database)) <= since
 
 
 cdef void db_run_test(DbCall *call) noexcept nogil:

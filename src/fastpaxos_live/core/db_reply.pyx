@@ -15,7 +15,7 @@ cdef uint64_t db_handled(
     # Return an upper bound for the bytes of values that this returns or makes of others, and one in `read` for those
     # that it only reads.
     cdef Item item
-    cdef const char *at = part + OP_BYTES
+    cdef Items items
     cdef uint8_t opcode = db_op_code(part)
     cdef bint returns = GIVES_VALUE[opcode] or COPIES[opcode] or db_gives_value(part)
     cdef uint64_t size, sum = 0, product = 1, made
@@ -26,8 +26,9 @@ cdef uint64_t db_handled(
         return REAL_BYTES_MAX
     if (not returns and not TAKES_LONG[opcode]) or (opcode == OP_TEST and db_op_flags(part) & TEST_EPOCH):
         return 0
+    db_items(&items, db_of(all, part), part + OP_BYTES, db_op_count(part))
     for _ in range(db_op_count(part)):
-        at = db_item(at, &item)
+        db_next_item(&items, &item)
         size = db_longest(all, part, &item, growths)
         sum += size
         product *= size

@@ -178,14 +178,19 @@ cdef bint scan_match(Scan *scan, Glob *glob, const Item *pattern) noexcept nogil
     return glob.work >= 0
 
 
-cdef void scan_reply(DbCall *call, const Scan *scan) noexcept nogil:
+cdef void scan_write(Buf *out, const Scan *scan) noexcept nogil:
+    # Write the keys as elements of an array.
     cdef const Found *found = scan_found(scan)
     cdef size_t i
-    reply_number(call.out, c'*', <int64_t>scan.count)
     for i in range(scan.count):
         if i + FDB_AHEAD_SLOTS < scan.count:
             db_prefetch(found[i + FDB_AHEAD_SLOTS].entry)
-        reply_bulk(call.out, db_key(found[i].entry), db_key_size(found[i].entry))
+        reply_bulk(out, db_key(found[i].entry), db_key_size(found[i].entry))
+
+
+cdef void scan_reply(DbCall *call, const Scan *scan) noexcept nogil:
+    reply_number(call.out, c'*', <int64_t>scan.count)
+    scan_write(call.out, scan)
 
 
 cdef void db_run_scan(DbCall *call) noexcept nogil:
@@ -216,7 +221,44 @@ cdef void db_run_scan(DbCall *call) noexcept nogil:
     glob_free(&glob)
 
 
+cdef inline bint db_lists_at_once(const Store *s) noexcept nogil:
+    return db_visited(s) * (s.mask + 1) <= KEYS_SLOTS_MAX
+
+
+cdef const char *db_list(
+    Store *s, const char *op, uint64_t *next, uint64_t *count, Buf *keys, uint64_t *work
+) noexcept nogil:
+    # Take a step of KEYS from the place `next` on, which is 0 after the last step. A small table needs only one. Add
+    # the matching keys to `keys` and to `count`, and set `work`. Return an error, or NULL. `op` may lie in `keys`.
+    cdef const char *error = NULL
+    cdef Item pattern
+    cdef Glob glob
+    cdef Scan scan
+    cdef uint64_t slots = SCAN_SLOTS_MAX // db_visited(s)
+    db_item(op + OP_BYTES, &pattern)
+    if not glob_read(&glob, pattern.key, pattern.key_size):
+        return REPLY_ERR_PATTERN
+    memset(&scan, 0, sizeof(Scan))
+    if db_lists_at_once(s):
+        slots = s.mask + 1
+        db_scan(s, &scan, next[0], <uint64_t>-1, KEYS_BYTES_MAX, slots)
+    else:
+        db_scan(s, &scan, next[0], SCAN_KEYS_MAX, SCAN_BYTES_MAX, slots)
+    work[0] = VISITED_SLOT * slots * db_visited(s) + LOOKUP_BYTES * scan.count + scan.bytes
+    work[0] += <uint64_t>WORK_ARGUMENT * pattern.key_size
+    if scan_match(&scan, &glob, &pattern):
+        scan_write(keys, &scan)
+        count[0] += scan.count
+        next[0] = scan.next
+    else:
+        error = REPLY_ERR_WORK
+    buf_free(&scan.found)
+    glob_free(&glob)
+    return error
+
+
 cdef void db_run_keys(DbCall *call) noexcept nogil:
+    # This is KEYS as a part of a transaction, which must list all keys at one moment.
     cdef Item item
     cdef Glob glob
     cdef Scan scan
@@ -227,7 +269,7 @@ cdef void db_run_keys(DbCall *call) noexcept nogil:
         reply_text(call.out, REPLY_ERR_PATTERN)
         return
     memset(&scan, 0, sizeof(Scan))
-    if db_visited(call.store) * (call.store.mask + 1) <= KEYS_SLOTS_MAX:
+    if db_lists_at_once(call.store):
         db_scan(call.store, &scan, 0, <uint64_t>-1, KEYS_BYTES_MAX, KEYS_SLOTS_MAX)
     else:
         scan.next = 1

@@ -11,17 +11,23 @@ cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
     what = connection_read(c)
     if not what:
         return False
+    if db_op_code(c.data.data) == OP_KEYS:
+        return what == DO_RUN and replica_keys(replica, c)
     if what == DO_HOOK:
         if c.batch == replica.open:
             return replica_hook_read(replica, c, c.batch, READ_HOOK)
         if db_asks_time(c.data.data):
             return replica_read_behind_time(replica, c)
         return replica_hook_read(replica, c, c.batch, LATE_READ_HOOK)
+    if replica_is_too_costly(replica, c):
+        return replica_refuse(replica, c, ERR_COST)
     if db_is_due(&replica.dbs, c.data.data, replica_clock_ms(replica)) or replica_is_ahead(replica, c.data.data):
         return replica_read_behind_time(replica, c)
     output = client_say(c)
     expect(output != NULL, b"a read is executed for a client that takes nothing more")
     before = buf_size(output)
+    if client_is_exec(c):
+        watch_renew(replica, c.data.data, 0, True)
     db_run(&replica.dbs, c.data.data, replica_shown_ms(replica), c.resp, output)
     replica_count(replica, c, c.command, c.data.data, buf_size(&c.data), output, before)
     replica.reads += 1

@@ -144,6 +144,8 @@ cdef bint replica_hook_read(ReplicaState *replica, Client *c, Batch *b, int kind
     c.hooked_bytes += bound
     batch_open_at(b, replica.now)
     batch_hook(b, kind, c, c.command, c.data.data, buf_size(&c.data))
+    if client_is_exec(c):
+        watch_renew(replica, b.extra.data + b.extra.end - buf_size(&c.data), buf_size(&replica.open.body), False)
     return True
 
 

@@ -1,6 +1,10 @@
 # Executes the requests of each connection in order. If an earlier one is outstanding, the reply becomes a hook in its
 # batch.
 
+cdef const char *ERR_COST = (
+    b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n")
+
+
 cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
     # Execute a client's requests until all are done, one has to wait, or it is the turn of others.
     cdef DbPrefetch ahead
@@ -100,7 +104,7 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
             connection_garbage(c)
             replica_end(replica, c)
             return False
-        if c.parser.argc > REQUEST_KEYS_MAX and client_has_many_keys(c):   # each key is an argument
+        if client_has_many_keys(c):
             client_answer(c, RESP_REPLY, ERR_MANY_KEYS)
             transaction_spoil(c)
         elif c.kind > RESP_ALIEN or c.transaction != TRANSACTION_OUTSIDE:
@@ -225,6 +229,12 @@ cdef bint replica_reply(ReplicaState *replica, Client *c, const char *reply, siz
     return what != 0
 
 
+cdef inline bint replica_is_too_costly(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Whether the client's read or write would hold up the cell for too long. A repetition gets its first reply.
+    return not db_is_cheap(c.data.data) and db_cost(&replica.dbs, c.data.data) > COST_MAX and not (
+        db_is_settled(&replica.dbs, c.data.data))
+
+
 cdef bint replica_write(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Batch *b = replica.open
     cdef size_t size = db_op_size(c.data.data)
@@ -241,9 +251,11 @@ cdef bint replica_write(ReplicaState *replica, Client *c) noexcept nogil:
     full = full or log_is_late(&replica.log) or replica_may_fill(replica)
     if c.wanted and (full or batch_refuses(b, c.wanted, c.waiting_since)):
         return replica_wait_for_room(replica, c)   # to find the bound again may take long
+    if replica_is_too_costly(replica, c):
+        return not c.pending and replica_refuse(replica, c, ERR_COST)   # its own writes may make values shorter
     if db_gives_value(c.data.data):
         bound = given = replica_reply_bound(replica, c)
-    elif db_takes_long(c.data.data):
+    elif db_takes_long(c.data.data) or db_op_count(c.data.data) > COST_FREE_KEYS:
         bound = replica_reply_bound(replica, c)
         if db_op_code(c.data.data) == OP_BITFIELD and not db_op_flags(c.data.data) & FIELD_ALONE:
             given = buf_size(&c.data)   # each step is longer than its result
@@ -256,6 +268,8 @@ cdef bint replica_write(ReplicaState *replica, Client *c) noexcept nogil:
     batch_open_at(b, replica.now)
     c.hooked_bytes += given
     batch_add(b, &c.data)
+    if client_is_exec(c):
+        watch_renew(replica, b.body.data + b.body.end - size, buf_size(&b.body) - size, False)
     replica_note_growth(replica, c)
     batch_hook(b, WRITE_HOOK, c, c.command, c.data.data + size, buf_size(&c.data) - size)
     return True

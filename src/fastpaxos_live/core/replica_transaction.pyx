@@ -21,7 +21,7 @@ cdef const char *ERR_EXEC_ARITY = (
 cdef const char *ERR_DISCARD = b"-ERR DISCARD without MULTI\r\n"
 cdef const char *ERR_LONG = (
     b"-ERR a transaction has at most 65536 commands and watched keys, of 33554432 bytes in all\r\n")
-cdef const char *ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most 131072\r\n"
+cdef const char *ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most 524288\r\n"
 
 
 cdef bint transaction_frees(const Client *c) noexcept nogil:
@@ -56,7 +56,8 @@ cdef inline const char *transaction_refusal(uint64_t count, size_t size, uint64_
 
 
 cdef inline bint client_has_many_keys(const Client *c) noexcept nogil:
-    return c.kind <= RESP_WRITE and db_op_keys(c.data.data + c.data.start) > REQUEST_KEYS_MAX
+    return buf_size(&c.data) > ITEM_BYTES * REQUEST_KEYS_MAX and c.kind <= RESP_WRITE and (
+        db_op_keys(c.data.data + c.data.start) > REQUEST_KEYS_MAX)
 
 
 # Requests, as they come.
@@ -355,7 +356,7 @@ cdef bint transaction_watch(ReplicaState *replica, Client *c) noexcept nogil:
     cdef uint32_t count = db_op_count(op), before = q.watching, _
     cdef size_t end = buf_size(&q.watched)
     cdef uint64_t compared = <uint64_t>before * count
-    cdef bint compares = compared <= PARTS_MAX
+    cdef bint compares = compared <= PARTS_MAX and <uint64_t>before * buf_size(&c.data) <= PARTS_BYTES_MAX
     cdef const char *error
     cdef Item item
     expect(q.watched.start == 0, b"a part of the tests is gone")

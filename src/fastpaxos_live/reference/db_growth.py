@@ -31,6 +31,7 @@ from ..spec.operations import (
 from .db_databases import Databases
 from .db_fields import fields_end
 from .db_ops import gives_value, is_read, op_code, op_count, op_database, op_decode, op_inner, op_parts
+from .db_store import Store
 from .real import REAL_BYTES_MAX
 
 
@@ -106,6 +107,12 @@ def made_bytes(part: bytes) -> int:
     return min(fields_end(items[0][1]), REPLY_BYTES_MAX) if opcode == OP_BITFIELD else 0
 
 
+def length(store: Store, key: bytes) -> int:
+    """Return the length of a value, or 0, without its check, which takes longer than the look-up. For bounds only."""
+    entry = store.peek(key)
+    return 0 if entry is None else len(entry.value)
+
+
 def longest(all: Databases, part: bytes, key: bytes, growths: Sequence[Growth]) -> int:
     """Return an upper bound for the length of the value that this operation finds under a key.
 
@@ -113,7 +120,7 @@ def longest(all: Databases, part: bytes, key: bytes, growths: Sequence[Growth]) 
     """
     number = op_database(part, 0)
     numbers = range(DATABASES_MAX) if any(growth.swaps for growth in growths) else [number]
-    size, appended = max(len(all.of(number).get(key) or b"") for number in numbers), 0
+    size, appended = max(length(all.of(number), key) for number in numbers), 0
     for growth in growths:
         made, more = growth.places.get(_place(key), (0, 0)) if growth.places else (0, 0)
         size = max(size, made, min(growth.largest, GROWN_BYTES))

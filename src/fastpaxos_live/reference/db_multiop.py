@@ -3,8 +3,9 @@
 from ..spec.limits import DATABASES_MAX
 from ..spec.operations import OP_TEST, TEST_EPOCH, TEST_NOWHERE, TEST_PRESENT, TEST_UNCHANGED, TEST_VERSION
 from .db_call import Call
+from .db_created import created_hash
 from .db_databases import Databases
-from .db_ops import op_encode
+from .db_ops import op_database, op_decode, op_encode
 from .reply import integer
 
 
@@ -41,7 +42,18 @@ def watch(all: Databases, database: int, key: bytes) -> bytes:
     """Return the test that a key is as it is now."""
     having = all.having(key)
     flags = TEST_PRESENT if database in having else 0 if having else TEST_NOWHERE
+    if database not in having:
+        all.shared.created.watch(created_hash(key, database), all.shared.stamp)
     return op_encode(OP_TEST, TEST_UNCHANGED | flags, all.shared.stamp, [(key, b"")], database)
+
+
+def stayed_missing(all: Databases, test: bytes) -> bool:
+    """Return whether this is the test of a watched key that has been missing ever since, as far as is known here."""
+    _, flags, since, [(key, _)] = op_decode(test, 0)
+    created, database = all.shared.created, op_database(test, 0)
+    if flags & ~TEST_NOWHERE != TEST_UNCHANGED or created.swapped(database) > since:
+        return False
+    return 0 < created.watched(created_hash(key, database)) <= since
 
 
 def _order(number: int, other: int) -> int:

@@ -8,6 +8,7 @@ homes that it visits limits the part of the order that one operation sees.
 
 from bisect import bisect_left
 from math import inf
+from typing import NamedTuple
 
 from xxhash import xxh64_intdigest
 
@@ -21,6 +22,7 @@ from ..spec.limits import (
     SCAN_SLOTS_MAX,
     SCAN_SLOTS_MIN,
     VISITED_SLOT,
+    WORK_ARGUMENT,
 )
 from ..spec.operations import OP_KEYS, OP_SCAN, REPLY_BYTES_MAX, SCAN_COUNT_BITS, SCAN_OTHERS
 from .db_call import Call
@@ -111,11 +113,17 @@ def _listed(store: Store, arg: int) -> tuple[int, list[bytes]]:
     return scan(store, first, _count(arg), SCAN_BYTES_MAX, _slots(store, _count(arg), SCAN_SLOTS_MAX))
 
 
-def _matching(glob: Glob, pattern: bytes, keys: list[bytes]) -> bytes | None:
-    """Return the keys that match as a reply, or None if that would take too long."""
+def _matches(glob: Glob, pattern: bytes, keys: list[bytes]) -> list[bytes] | None:
+    """Return the keys that match as elements of an array, or None if that would take too long."""
     glob.work = pattern_work(len(pattern), sum(map(len, keys)))
     found = [bulk(key) for key in keys if glob.matches(key)]
-    return None if glob.work < 0 else array(found)
+    return None if glob.work < 0 else found
+
+
+def _matching(glob: Glob, pattern: bytes, keys: list[bytes]) -> bytes | None:
+    """Return the same as a reply."""
+    found = _matches(glob, pattern, keys)
+    return None if found is None else array(found)
 
 
 def run_scan(call: Call) -> bytes:
@@ -134,13 +142,44 @@ def run_scan(call: Call) -> bytes:
     return ERR_WORK if matching is None else array([bulk(b"%d" % cursor), matching])
 
 
+def _lists_at_once(store: Store) -> bool:
+    return store.visited * store.slots <= KEYS_SLOTS_MAX
+
+
+class Step(NamedTuple):
+    """The result of a step of KEYS."""
+
+    error: bytes  # empty: the step succeeded
+    work: int
+    next: int  # the place where the next step begins, 0: this was the last one
+    keys: list[bytes]  # that match, as elements of an array
+
+
+def list_step(store: Store, pattern: bytes, first: int) -> Step:
+    """Take a step of KEYS from a place on. A small table needs only one."""
+    try:
+        glob = Glob(pattern)
+    except PatternTooLong:
+        return Step(ERR_PATTERN, 0, 0, [])
+    if _lists_at_once(store):
+        slots = store.slots
+        next_, keys = scan(store, first, PLACES, KEYS_BYTES_MAX, slots)
+    else:
+        slots = SCAN_SLOTS_MAX // store.visited
+        next_, keys = scan(store, first, SCAN_KEYS_MAX, SCAN_BYTES_MAX, slots)
+    work = VISITED_SLOT * slots * store.visited + LOOKUP_BYTES * len(keys) + sum(map(len, keys))
+    found = _matches(glob, pattern, keys)
+    return Step(ERR_WORK if found is None else b"", work + WORK_ARGUMENT * len(pattern), next_, found or [])
+
+
 def run_keys(call: Call) -> bytes:
+    # This is KEYS as a part of a transaction, which must list all keys at one moment.
     pattern = call.items[0][0]
     try:
         glob = Glob(pattern)
     except PatternTooLong:
         return ERR_PATTERN
-    if call.store.visited * call.store.slots > KEYS_SLOTS_MAX:
+    if not _lists_at_once(call.store):
         return ERR_KEYS
     next_, keys = scan(call.store, 0, PLACES, KEYS_BYTES_MAX, KEYS_SLOTS_MAX)
     return ERR_KEYS if next_ else _matching(glob, pattern, keys) or ERR_WORK

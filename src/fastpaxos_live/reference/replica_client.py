@@ -1,5 +1,7 @@
 """The clients of a replica, and the batch that collects their operations. PML 4.2 (batching)."""
 
+from dataclasses import dataclass, field
+
 from ..spec.formats import ITEM_BYTES, OP_BYTES
 from ..spec.limits import ARGUMENT_BYTES, BATCH_REPLIES_MAX
 from . import replica_connection as machine
@@ -17,6 +19,8 @@ IN_READY, IN_TOUCHED, IN_POSTS = 1, 2, 4
 # Why a connection was ended, as in `_api.COMPLAINTS`, and the id for a stream, which has no connection here.
 UNTAKEN, CROWDED, HTTP, TLS = range(4)
 FORWARDED = 0xFFFFFFFF
+
+LISTING_BYTES = 40  # of a `Listing` in the compiled core, without its keys
 
 
 class Queue:
@@ -52,6 +56,18 @@ class Queue:
         self.drop()
 
 
+@dataclass(slots=True)
+class Listing:
+    """A KEYS that runs in steps; `replica_keys` fills it."""
+
+    epoch: int  # in which it began
+    clock_ms: int  # when it began: keys that were due by then are not listed
+    said_us: int  # when the replica that forwards it last heard of it
+    next: int = 0  # the place in the order of SCAN where it goes on
+    count: int = 0  # keys found so far ...
+    keys: bytearray = field(default_factory=bytearray)  # ... as in the reply
+
+
 class Client:
     """A connection, or the stream of one that another replica forwards (`peer` is that replica, else 0)."""
 
@@ -61,7 +77,7 @@ class Client:
         "consumed", "output", "replies", "audible", "omitted", "pending", "hooked_reads", "hooked_bytes", "counted",
         "batch", "held_since", "last_word", "reason", "waiting_since", "wanted", "late_at", "outbox", "outbox_count",
         "forward_peer", "forward_seq", "forwarded", "forward_bytes", "forward_at", "received", "reported", "expected",
-        "answered", "shipped", "taken", "queue",
+        "answered", "shipped", "taken", "queue", "listing",
     )
 
     def __init__(
@@ -89,6 +105,7 @@ class Client:
         self.parser = Parser(value_bytes_max, request_bytes_max)
         self.kind = NOTHING  # of the parsed request, from `encode`, until it is executed
         self.data = b""  # it is followed by the numbers of its commands if it is a transaction
+        self.listing: Listing | None = None  # of that request, if it is a KEYS that has begun
         self.consumed = 0  # bytes of input that the parsed request took
         self.output = bytearray()
         self.replies = 0  # requests answered in `output`
@@ -186,7 +203,7 @@ class Client:
         if self.kind != NOTHING or calling:
             size += self.consumed  # the arguments are part of these
         if self.kind != NOTHING:
-            size += len(self.data)
+            size += len(self.data) + (0 if self.listing is None else LISTING_BYTES + len(self.listing.keys))
         return size
 
     def empty(self) -> None:
@@ -196,6 +213,7 @@ class Client:
         self.outbox.clear()
         self.outbox_count = 0
         self.queue.empty()
+        self.listing = None
         self.kind = NOTHING
 
     def waiting_bytes(self) -> int:
@@ -207,7 +225,8 @@ class Batch:
     """Operations that are one value, or will be, and the clients that wait for them."""
 
     __slots__ = (
-        "body", "count", "hooks", "opened_us", "expected", "growth", "force", "checksum", "sealed_us",
+        "body", "count", "hooks", "opened_us", "expected", "growth", "force", "checksum", "sealed_us", "written",
+        "indexed",
     )  # fmt: skip
 
     def __init__(self) -> None:
@@ -218,6 +237,8 @@ class Batch:
         self.opened_us = 0  # when the first client began to wait
         self.expected = 0  # upper bound of the replies with values, in bytes
         self.growth = Growth()  # what its operations may do
+        self.written: set[int] = set()  # the keys that its writes name, once a transaction has asked: `replica_watch`
+        self.indexed = 0  # bytes of the operations whose keys are in `written`
         self.force = False  # seal even without operations, for a value that carries the time
         self.checksum = 0  # of the value, once sealed
         self.sealed_us = 0

@@ -65,7 +65,7 @@ class Keeping:
         # For a connection that ends.
         client.input.clear()
         client.outbox.clear()
-        client.data = b""
+        client.data, client.listing = b"", None
         client.parser.forget()
         client.queue.empty()
         client.outbox_count = 0

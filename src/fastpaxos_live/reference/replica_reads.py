@@ -3,13 +3,15 @@
 from typing import TYPE_CHECKING
 
 from ..spec.limits import SHOWN_AHEAD_MS
-from ..spec.operations import DUE_TAKES_LONG
+from ..spec.operations import DUE_TAKES_LONG, OP_KEYS
 from . import replica_connection as machine
 from .db_apply import asks_time, is_due, is_left_time
 from .db_ops import op_code
 from .db_reply import reply_bound
 from .replica_client import LATE_READ_HOOK, READ_HOOK, Client
+from .replica_keys import list_keys
 from .replica_replies import ERR_DISK_FULL
+from .replica_requests import ERR_COST
 
 if TYPE_CHECKING:
     from .replica import ReplicaState
@@ -30,6 +32,8 @@ class Reading:
         what = machine.connection_read(client)
         if not what:
             return False
+        if op_code(client.data, 0) == OP_KEYS:
+            return what == machine.DO_RUN and list_keys(replica, client)
         if what == machine.DO_HOOK:
             assert client.batch is not None
             if client.batch is replica.open:
@@ -37,6 +41,8 @@ class Reading:
             if asks_time(client.data, 0):
                 return self._read_behind_time(client)
             return replica.replies.hook_read(client, client.batch, LATE_READ_HOOK)
+        if replica.requests.is_too_costly(client):
+            return replica.requests.refuse(client, ERR_COST)
         if is_due(replica.dbs, client.data, 0, replica.clock_ms()) or self._is_ahead(client.data):
             return self._read_behind_time(client)
         replica.replies.read(client, replica.shown_ms())

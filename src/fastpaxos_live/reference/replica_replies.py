@@ -12,6 +12,8 @@ from . import replica_connection as machine
 from .db_apply import is_due, run
 from .db_ops import op_size
 from .replica_client import LATE_READ_HOOK, LITERAL_HOOK, READ_HOOK, WRITE_HOOK, Batch, Client
+from .replica_transaction import is_exec
+from .replica_watch import renew
 
 if TYPE_CHECKING:
     from .replica import ReplicaState
@@ -67,7 +69,8 @@ class Replies:
         client.hooked_reads += 1
         client.hooked_bytes += bound
         batch.open_at(self.replica.now)
-        batch.hook(kind, client, client.command, client.data)
+        data = renew(self.replica, client.data, False) if is_exec(client) else client.data
+        batch.hook(kind, client, client.command, data)
         return True
 
     def _read(self, client: Client, command: str, data: bytes, time_ms: int) -> bool:
@@ -88,7 +91,8 @@ class Replies:
 
     def read(self, client: Client, time_ms: int) -> None:
         """Write the reply to a read that waits for nothing."""
-        self._read(client, client.command, client.data, time_ms)
+        data = renew(self.replica, client.data, True) if is_exec(client) else client.data
+        self._read(client, client.command, data, time_ms)
         self.replica.reads += 1
 
     def fail(self, batch: Batch) -> None:

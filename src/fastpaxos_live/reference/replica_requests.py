@@ -6,6 +6,7 @@ outstanding ones, which runs when that batch is applied.
 
 from typing import TYPE_CHECKING
 
+from ..spec.formats import ITEM_BYTES
 from ..spec.limits import (
     HOOKED_BYTES_MAX,
     OUTPUT_BYTES_MAX,
@@ -14,14 +15,17 @@ from ..spec.limits import (
     WORK_REQUEST,
     WORK_TRY,
 )
-from ..spec.operations import FIELD_ALONE, OP_BITFIELD
+from ..spec.operations import COST_FREE_KEYS, COST_MAX, FIELD_ALONE, OP_BITFIELD
 from . import replica_connection as machine
-from .db_ops import gives_value, op_code, op_keys, op_size
+from .db_cost import cost, is_cheap
+from .db_ops import gives_value, op_code, op_count, op_keys, op_size
 from .db_reply import reply_bound, takes_long
+from .db_session import is_settled
 from .replica_client import HTTP, LITERAL_HOOK, TLS, WRITE_HOOK, Client
 from .replica_memory import ERR_EXEC_MEMORY, ERR_MEMORY
 from .replica_replies import CHANGED, ERR_DISK_FULL, ERR_NOT_DONE, LATE
 from .replica_transaction import ERR_MANY_KEYS, fits, frees, is_exec
+from .replica_watch import renew
 from .reply import OK
 from .resp_fast import ALIEN, CALL, COMMANDS, DEPART, NOTHING, READ, REPLY, SELECT, UNWATCH, WATCH, WRITE, encode
 from .resp_parse import BROKEN, MORE, TOO_LARGE
@@ -37,6 +41,7 @@ AUTO, MOVED, ALWAYS_FORWARD = range(3)  # values of `redirect`
 
 ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
 ERR_TOO_LARGE = b"-ERR request too large: at most %d bytes an argument and %d in all\r\n"
+ERR_COST = b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n"
 ERR_NOT_HERE = b"-ERR this command is not forwarded\r\n"
 
 
@@ -109,7 +114,7 @@ class Requests:
             if client.connection == machine.CONNECTION_ENDING:
                 self._end(client, b"")
             return False
-        client.consumed = parser.consumed
+        client.consumed, client.listing = parser.consumed, None
         refused = False
         if status == TOO_LARGE:
             client.command = ""
@@ -137,8 +142,7 @@ class Requests:
         return True
 
     def _has_many_keys(self, client: Client) -> bool:
-        # Each key is an argument.
-        few = len(client.parser.args) <= REQUEST_KEYS_MAX
+        few = len(client.data) <= ITEM_BYTES * REQUEST_KEYS_MAX
         return not few and client.kind in (READ, WRITE) and op_keys(client.data) > REQUEST_KEYS_MAX
 
     def _refuse(self, client: Client, error: bytes) -> None:
@@ -234,6 +238,11 @@ class Requests:
             self.replica.mark_ready(client)
         return what != 0
 
+    def is_too_costly(self, client: Client) -> bool:
+        """Return whether a read or write would hold up the cell for too long. A repetition gets its first reply."""
+        dbs = self.replica.dbs
+        return not is_cheap(client.data) and cost(dbs, client.data) > COST_MAX and not is_settled(dbs, client.data)
+
     def _write(self, client: Client) -> bool:
         if not machine.connection_write(client):
             return False
@@ -252,10 +261,12 @@ class Requests:
         full = full or replica.log.is_late() or replica.memory_limit.may_be_exceeded()
         if client.wanted and (full or batch.refuses(client.wanted, client.waiting_since)):
             return self.wait_for_room(client)  # to find the bound again may take long
+        if self.is_too_costly(client):
+            return not client.pending and self.refuse(client, ERR_COST)  # its own writes may make values shorter
         bound = given = 0
         if gives_value(client.data):
             bound = given = replica.keeping.reply_bound(client)
-        elif takes_long(client.data):
+        elif takes_long(client.data) or op_count(client.data) > COST_FREE_KEYS:
             bound = replica.keeping.reply_bound(client)
             if op_code(client.data, 0) == OP_BITFIELD and not client.data[17] & FIELD_ALONE:
                 given = len(client.data)  # each step is longer than its result
@@ -268,7 +279,7 @@ class Requests:
         batch.open_at(replica.now)
         client.hooked_bytes += given
         size = op_size(client.data, 0)
-        batch.add(client.data[:size])
+        batch.add((renew(replica, client.data, False) if is_exec(client) else client.data)[:size])
         batch.growth.note(replica.dbs, client.data, replica.keeping.growths())
         batch.hook(WRITE_HOOK, client, client.command, client.data[size:])
         return True

@@ -281,7 +281,7 @@ class Transactions:
             replica.mark_ready(client)
             return True
         compared = queue.watching * len(keys)
-        compares = compared <= PARTS_MAX
+        compares = compared <= PARTS_MAX and queue.watching * len(client.data) <= PARTS_BYTES_MAX
         replica.turns.work(compared * compares)
         found = set(self._watched(bytes(queue.watched))) if compares else set()
         tests = [watch(replica.dbs, database, key) for key in keys if (database, key) not in found]

@@ -232,7 +232,7 @@ GROUPS["generic"] = [
         "expiretime", "key", READ, "7.0.0", "Returns when a key expires, as Unix seconds.",
         core=("keys", OP_TTL, FLAG_ABSOLUTE, 1000), key_flags="RO access"),
     Command(
-        "keys", "pattern", "readonly", "1.0.0", "Returns all keys that match a pattern, unless there are too many.",
+        "keys", "pattern", "readonly", "1.0.0", "Returns all keys that match a pattern.",
         core=("keys", OP_KEYS), acl="@keyspace @dangerous", tips=f"request_policy:all_shards {UNORDERED}"),
     Command(
         "move", "key db:integer", DELETE, "1.0.0", "Moves a key to another database.", core=("move", OP_MOVE, FLAG_NX),

@@ -91,6 +91,12 @@ TAKES_LONG = {
 }  # fmt: skip
 # It gives a key the value of others.
 COPIES = {OP_BITOP, OP_COPY, OP_RENAME, OP_MOVE}
+# These fill a value with zeros up to the place that they change.
+FILLS = {OP_SETRANGE, OP_BITFIELD}
+# These read only a range of the value, which their item names.
+ON_RANGE = {OP_GETRANGE, OP_BITCOUNT, OP_BITPOS}
+# These writes leave no value shorter than it was. Neither does an EXPIRE, unless its deadline has passed.
+KEEPS_LENGTH = FILLS | {OP_APPEND, OP_PERSIST}
 # A key may have a longer value after it, although the operation is short.
 LENGTHENS = COPIES | {OP_APPEND, OP_SETRANGE, OP_BITFIELD, OP_SWAPDB}
 # The store may grow by it, so it is refused when the memory is full. As in Redis, others are not that need a little: a
@@ -183,11 +189,33 @@ OVERFLOW_FAIL = 2
 REPLY_BYTES_MAX = 64 << 20  # of values in one reply: it is built in one go, and nothing else runs meanwhile
 BITOP_BYTES_MAX = 64 << 20  # of values in one BITOP, for the same reason. All replicas must agree on it
 PARTS_MAX = 1 << 16  # of a MULTIOP: as many look-ups as one batch may do
+WATCHED_KEYS = PARTS_MAX  # missing keys whose creation the master notes exactly, at least: 4 MiB for twice as many
 PARTS_BYTES_MAX = 32 << 20  # of a MULTIOP: with a full batch before it, it must fit into a frame
-# A MULTIOP does nothing if its parts would return and copy more bytes of values: nothing else runs meanwhile, for about
-# a tenth of a second. All replicas must agree on this, and on what counts.
+# A MULTIOP does nothing if its parts would return and copy more bytes of values: nothing else runs meanwhile.
+# All replicas must agree on this, and on what counts.
 HANDLED_BYTES_MAX = 64 << 20
 HANDLED_SHARE = 16  # bytes that count as one if they are only read, if only for a checksum
 HANDLED_KEYS = 16 << 20  # KEYS, ...
 HANDLED_SCAN = 1 << 20  # ... SCAN, ...
 HANDLED_RANDOMKEY = 64 << 10  # ... and RANDOMKEY always count the same, since the replicas' tables differ
+
+# The cost of a request: about the nanoseconds for which it holds up each replica, on the machine of
+# docs/performance.md. Only the master adds it up, before the log, so replicas need not agree on these numbers.
+# tests/cell/test_costs.py compares them with the clock.
+COST_MAX = 200_000_000  # below the master's lease, and a third of the time after which other replicas run for election
+COST_BYTE = 3  # for each byte of the operation: it is copied into the batch, the log and the frames
+COST_PART = 100  # for each part, ...
+COST_READ_KEY = 200  # ... each key that it reads, in a store that fits no cache, ...
+COST_WRITTEN_KEY = 400  # ... each key that it writes, ...
+COST_SWAPPED_KEY = 50  # ... and after SWAPDB for each key in each database that has keys
+COST_READ_KIB = 140  # for each KiB of a value that is read or changed in place, ...
+COST_COPIED_KIB = 2000  # ... that is returned or copied, ...
+COST_FILLED_KIB = 400  # ... or that SETRANGE or BITFIELD fills with zeros
+COST_REAL = 1000  # for INCRBYFLOAT, ...
+COST_DIGIT = 10  # ... and for each digit of its numbers
+COST_STEP = 100  # for each step of BITFIELD
+COST_LCS_BYTE = 10  # for each byte of the values of LCS, ...
+COST_LCS_PAIRS = 16  # ... and one for that many pairs of their bytes
+COST_PATTERN_BYTE = 64  # for each byte of a pattern
+COST_FREE_KEYS = 32 << 10  # no cost is computed for a command with at most that many keys, ...
+COST_FREE_BYTES = 256  # ... or for a MultiOp of at most that many bytes: the other limits keep it low

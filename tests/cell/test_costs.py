@@ -1,0 +1,45 @@
+"""The estimates of db_cost against the clock: no request, accepted or refused, costs the mastership.
+
+With `-s` this prints the largest request of each kind that is accepted, and its time.
+"""
+
+from pathlib import Path
+
+import pytest
+from tests.costs import Alone, Case, cases
+
+from fastpaxos_live.server.config import Lease
+from fastpaxos_live.spec.limits import REQUEST_KEYS_MAX
+from fastpaxos_live.testing import Cell, Connection, request
+
+pytestmark = pytest.mark.long
+
+PATIENCE_S = Lease().patience_ms / 1000  # of silence, after which another replica runs for election
+
+
+@pytest.mark.parametrize("case", list(cases()), ids=Case.name)
+def test_what_is_just_accepted(case: Case) -> None:
+    cell, repetitions, refusal = Alone(), list(case.repetitions()), 0.0
+    cell.fill(case.store)
+    while True:
+        reply, seconds = cell.timed(case, repetitions)
+        if not reply.startswith(b"-"):
+            break
+        assert len(repetitions) > 1, reply
+        refusal = max(refusal, seconds)
+        del repetitions[len(repetitions) * 7 // 8 :]
+    print(f"\n{seconds:.3f} s, refused in {refusal:.3f} s: {len(repetitions):6} of {case.name()}")
+    assert max(seconds, refusal) < PATIENCE_S * 2 / 3
+
+
+def test_the_master_stays(tmp_path: Path) -> None:
+    keys = [b"%d" % number for number in range(REQUEST_KEYS_MAX)]
+    with Cell(tmp_path, 3) as cell:
+        master = cell.wait_ready()
+        with Connection(cell.ports[next(i for i in cell.ids if i != master)]) as connection:
+            epoch = connection.ask(b"FPL.EPOCH")
+            assert connection.ask(b"MSET", *(word for key in keys[:300_000] for word in (key, b"v"))) == b"+OK"
+            assert connection.ask(b"EXISTS", *keys) == b":300000"
+            connection.send(request(b"DEL", *keys[:300_000]))
+            assert connection.reply() == b":300000"
+            assert connection.ask(b"FPL.EPOCH") == epoch
