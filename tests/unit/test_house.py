@@ -64,6 +64,7 @@ C_ONLY = {
     "expect",  # assert,
     "replica_check",  # of debugging builds; the compiled core is what runs with the sanitizers,
     "u64",  # max and min,
+    "hashes",  # dict,
     "xxh64",  # the xxhash package,
     "db_block",  # its own memory,
     "db_entry",  # a tuple of bytes and numbers,

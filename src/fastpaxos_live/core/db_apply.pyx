@@ -172,16 +172,17 @@ cdef inline bint db_is_due(Databases *all, const char *op, uint64_t clock_ms) no
 cdef bint db_part_is_due(Databases *all, const char *op, uint64_t clock_ms) noexcept nogil:
     cdef Store *s = db_of(all, op)
     cdef Item item
-    cdef Entry *entry
-    cdef const char *at = op + OP_BYTES
+    cdef const Entry *entry
+    cdef Items items
     cdef uint32_t _
     if not s.expiring or s.next_deadline > clock_ms:
         return False
     if ON_ALL_KEYS[db_op_code(op)]:
         return db_due_count(s, clock_ms) > db_due_count(s, s.shared.time_ms)
+    db_items(&items, s, op + OP_BYTES, db_op_count(op))
     for _ in range(db_op_count(op)):
-        at = db_item(at, &item)
-        entry = db_entry(s, item.key, item.key_size)
+        db_next_item(&items, &item)
+        entry = db_peek(s, &item, db_hash(s, item.key, item.key_size))
         if entry != NULL and 0 < db_deadline_of(entry) <= clock_ms:
             return True
     return False

@@ -98,11 +98,12 @@ cdef void db_last(DbCall *call, Item *item) noexcept nogil:
 
 cdef int64_t db_count_present(DbCall *call) noexcept nogil:
     cdef Item item
-    cdef const char *at = call.items
+    cdef Items items
     cdef int64_t present = 0
     cdef uint32_t _
+    db_items(&items, call.store, call.items, call.count)
     for _ in range(call.count):
-        at = db_item(at, &item)
+        db_next_item(&items, &item)
         present += db_entry(call.store, item.key, item.key_size) != NULL
     return present
 

@@ -65,6 +65,7 @@ cdef void db_free(Databases *all) noexcept nogil:
     db_sweep(&all.shared, <size_t>-1, <size_t>-1)
     db_free_edits(&all.shared)
     db_free_fault(&all.shared)
+    created_free(&all.shared.created)
     buf_free(&all.shared.failures)
     all.shared.blocks.loose = 0
     db_give_back(&all.shared)

@@ -31,11 +31,12 @@ cdef void db_run_ttl(DbCall *call) noexcept nogil:
 
 cdef void db_run_del(DbCall *call) noexcept nogil:
     cdef Item item
-    cdef const char *at = call.items
+    cdef Items items
     cdef int64_t removed = 0
     cdef uint32_t _
+    db_items(&items, call.store, call.items, call.count)
     for _ in range(call.count):
-        at = db_item(at, &item)
+        db_next_item(&items, &item)
         removed += db_delete(call.store, item.key, item.key_size)
     db_changed(call, removed)
     reply_integer(call.out, removed)

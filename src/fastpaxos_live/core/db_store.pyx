@@ -139,7 +139,7 @@ cdef Entry *db_put_hashed(
     cdef Entry *entry = slot_entry(slot[0])
     cdef bint handed
     if (entry == NULL or db_hidden(s, entry)) and db_stamp(s.shared):
-        created_place(&s.shared.created, key, key_size, s.number)[0] = db_stamp(s.shared)
+        created_note(&s.shared.created, key, key_size, s.number, db_stamp(s.shared))
     if entry == NULL:
         slot = db_add_slot(s, slot, key, key_size, hash)
         entry = <Entry *>db_take_block(s, room, room + BLOCK_HEAD)

@@ -24,12 +24,13 @@ cdef bint db_fits(DbCall *call, int64_t *present) noexcept nogil:
     # Count the keys that exist. Reply with an error and return False if one reply can't be as long as their values.
     cdef Item item
     cdef Entry *entry
-    cdef const char *at = call.items
+    cdef Items items
     cdef uint64_t total = 0
     cdef uint32_t _
     present[0] = 0
+    db_items(&items, call.store, call.items, call.count)
     for _ in range(call.count):
-        at = db_item(at, &item)
+        db_next_item(&items, &item)
         entry = db_entry(call.store, item.key, item.key_size)
         if entry != NULL:
             present[0] += 1
@@ -43,13 +44,14 @@ cdef bint db_fits(DbCall *call, int64_t *present) noexcept nogil:
 
 cdef void db_run_mget(DbCall *call) noexcept nogil:
     cdef Item item
-    cdef const char *at = call.items
+    cdef Items items
     cdef int64_t present
     cdef bint fits = db_fits(call, &present)
     cdef uint32_t _
     db_count(call, present)
+    db_items(&items, call.store, call.items, call.count)
     for _ in range(call.count if fits else 0):
-        at = db_item(at, &item)
+        db_next_item(&items, &item)
         db_reply_value(call, db_entry(call.store, item.key, item.key_size))
 
 
@@ -110,10 +112,11 @@ cdef void db_run_set(DbCall *call) noexcept nogil:
 
 cdef void db_put_all(DbCall *call) noexcept nogil:
     cdef Item item
-    cdef const char *at = call.items
+    cdef Items items
     cdef uint32_t _
+    db_items(&items, call.store, call.items, call.count)
     for _ in range(call.count):
-        at = db_item(at, &item)
+        db_next_item(&items, &item)
         if not call.flags & FLAG_NX or db_entry(call.store, item.key, item.key_size) == NULL:
             db_put(call.store, item.key, item.key_size, item.value, item.value_size, 0, FORM_SET)
             db_changed(call, 1)

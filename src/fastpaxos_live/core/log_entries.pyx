@@ -67,6 +67,11 @@ cdef uint32_t log_in_flight(Log *log, uint64_t *size) noexcept nogil:
     return count
 
 
+cdef inline const Buf *log_value(Log *log, uint64_t instance) noexcept nogil:
+    # Return a value that this master has proposed and not applied yet.
+    return &paxos_entry(log, instance).value
+
+
 cdef inline uint64_t log_memory(const Log *log) noexcept nogil:
     # Return the bytes of memory for values, and for the places of the others.
     return log.bytes + buf_size(&log.pending) + buf_size(&log.index)

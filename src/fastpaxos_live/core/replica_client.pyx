@@ -22,6 +22,8 @@ cdef struct Batch:
     uint64_t opened_us  # when the first hook came
     uint64_t expected   # upper bound for the bytes of its replies with values
     Growth growth       # what its operations may do
+    Hashes written      # the keys that its writes name, once a transaction has asked: see replica_watch.pyx
+    size_t indexed      # bytes of the operations whose keys are in `written`
     bint force          # seal even without operations: the value carries the time
     uint64_t checksum   # of the value, once sealed
     uint64_t sealed_us  # 0: not sealed
@@ -296,6 +298,7 @@ cdef void batch_free(Batch *b) noexcept nogil:
     buf_free(&b.hooks)
     buf_free(&b.extra)
     db_growth_free(&b.growth)
+    hashes_free(&b.written)
     free(b)
 
 

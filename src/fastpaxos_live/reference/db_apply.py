@@ -150,4 +150,5 @@ def _is_due(all: Databases, part: bytes, clock_ms: int) -> bool:
         return False
     if op_code(part, 0) in ON_ALL_KEYS:
         return store.due(clock_ms) > 0
-    return any(0 < store.deadline(key) <= clock_ms for key, _ in op_decode(part, 0)[3])
+    entries = (store.peek(key) for key, _ in op_decode(part, 0)[3])
+    return any(entry is not None and 0 < entry.deadline <= clock_ms for entry in entries)

@@ -232,6 +232,10 @@ class PaxosLog(HasHistory, HasBeginning, HasParts, HasStall):
         """Return the number of instances proposed and not known as chosen, and the bytes of their values."""
         return self.entries.in_flight()
 
+    def value(self, instance: int) -> bytes:
+        """Return a value that this master has proposed and not applied yet."""
+        return self.entries.get(instance).value
+
     def full(self, size: int = 0) -> bool:
         """Return whether this replica, or too many peers, lack room for a value with `size` bytes of operations."""
         return self.rooms.full(size)
