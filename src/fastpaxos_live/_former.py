@@ -1,4 +1,4 @@
-"""Functions and constants of releases that the program itself does not use; `_aliases.py` gives them their old paths."""
+"""Functions and constants of releases that the program does not use; `_aliases.py` gives them their old paths."""
 
 from collections import Counter
 from collections.abc import Iterator
