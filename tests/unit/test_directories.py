@@ -260,6 +260,15 @@ def test_recover_shows_each_log_with_the_rank_that_it_uses(tmp_path, capsys):
     assert [other["instances"] for other in shown["others"]] == [first["instances"]]
 
 
+def test_a_restored_log_outranks_those_that_it_replaces(tmp_path, backup, capsys):
+    data = put(configure(tmp_path).parent / "r1", own())
+    for _ in range(2):
+        asked(capsys, "recover", data, "--yes")
+    asked(capsys, "restore", backup, "--config", tmp_path / "cell.toml", "--name", "r1", "--discard-newer")
+    shown = json.loads(asked(capsys, "recover", data, "--json"))
+    assert shown["log"] == "current" and [other["log"] for other in shown["others"]] == ["lost"]
+
+
 def test_each_machine_restores_the_same_generation(tmp_path, backup, capsys, monkeypatch):
     def restored(machine, *more, code=0):
         config = configure(tmp_path / machine, 3)

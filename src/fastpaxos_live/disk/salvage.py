@@ -15,6 +15,8 @@ from typing import NamedTuple
 import msgspec
 
 from .._api import Config, Replica
+from ..reference.log_frame import value_encode
+from ..spec.formats import NOOP
 from .aside import log_sets, move, set_aside, set_single_aside, single_name
 from .datadir import DataDirError, Identity, Meta, read_meta, write_meta
 from .files import UNFINISHED, Directory, LostState
@@ -100,10 +102,14 @@ def _left(directory: Directory, files: LogFiles, make: MakeReplica) -> Left:
             raise foreign_log(directory, position)
     if proof.missing and not replica.highest():
         raise LostState(proof.missing)
+    newest, highest, life = replica.newest(), replica.highest(), replica.life()
+    # A recovery makes all values chosen, and the last one may make the epoch jump, as that of a restore does.
+    nothing = value_encode(meta.cell_id, 0, 0, 0, NOOP, b"")
+    replica.feed_log(learned_group(meta, 1, position, 0, [(highest + 1, nothing)]))
     _, _, promised, epoch, *_ = replica.glance()
     return Left(
-        msgspec.structs.replace(meta, begins=proof.begins), files.names, position, proof.found.last, replica.newest(),
-        replica.highest(), replica.status()["time_ms"], max(promised, replica.newest()), epoch, replica.life(),
+        msgspec.structs.replace(meta, begins=proof.begins), files.names, position, proof.found.last, newest, highest,
+        replica.status()["time_ms"], max(promised, newest), epoch, max(life, replica.life()),
         known[snapshot] + snapshot_name(snapshot) if snapshot else "", proof.missing, files.prefix,
         () if proof.missing else tuple(proof.damages))
 
