@@ -22,7 +22,7 @@ from fastpaxos_live.disk.files import ARRIVING, LostState
 from fastpaxos_live.disk.names import is_aside, snapshot_name, snapshots
 from fastpaxos_live.disk.offline import records
 from fastpaxos_live.disk.past import Moment, replay_until
-from fastpaxos_live.disk.salvage import salvage, survey, survey_all
+from fastpaxos_live.disk.salvage import forgive, salvage, survey, survey_all
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES, file_name, file_number, pieces
 from fastpaxos_live.disk.snapshots import Handle, SnapshotWriter, load_snapshot, read_handle
 from fastpaxos_live.disk.startup import REFUSALS, start_up
@@ -305,6 +305,17 @@ def test_a_recovery_of_a_damaged_log_may_be_interrupted(instance, replicas):
         assert state_of(start(disk)[1].replica) == life.states[wanted], passes
         assert_kept(life, flipped(life, instance), disk)
     assert 10 < passes < 999
+
+
+def test_a_torn_first_group_after_a_crash_that_was_forgiven():
+    disk, (_, group, _) = Disk("r1"), next(group for group in lived(()).groups if len(group[1]) > 700)
+    data_dir = opened(disk, new=True)
+    Storage(disk, data_dir.segment_header(), fresh=True).write(512, group[512:])
+    data_dir.begin("never", "before the crash", 1, 0)
+    assert survey(disk, _core.Replica) is None
+    forgive(disk, 99, "boot")
+    data_dir, started = start(disk, 3)
+    assert not data_dir.lost and started.found.tail == "torn"
 
 
 def test_an_interrupted_installation_proves_no_loss():

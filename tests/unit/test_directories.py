@@ -191,6 +191,10 @@ def test_the_files_of_a_volume_do_not_count(tmp_path, backup, writer):
     assert {name: data for name, data in seen(volume).items() if is_of_volume(name)} == before
 
 
+def test_up_after_an_interrupted_first_write(tmp_path):
+    assert open_cell(put(tmp_path, {"cell.toml.new.part": b"[cell"}), 1, None, None).replicas[0].data.exists()
+
+
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can become another user")
 def test_a_volume_of_another_owner(tmp_path):
     """As with `fsGroup` in Kubernetes: it belongs to root, a group may write to it, and its parent can't be listed."""

@@ -50,9 +50,9 @@ def lock_directory(directory: Path) -> int:
     return descriptor
 
 
-def is_empty(directory: Path) -> bool:
-    """Return whether a directory has nothing but the files of its volume."""
-    return all(map(is_of_volume, os.listdir(directory)))
+def is_empty(directory: Path, *ignored: str) -> bool:
+    """Return whether a directory has nothing but the files of its volume, and those that are `ignored`."""
+    return all(is_of_volume(name) or name in ignored for name in os.listdir(directory))
 
 
 def open_cell(
@@ -127,7 +127,7 @@ def mend_directories(cell: CellConfig) -> None:
                 raise CommandFailed(f"{lost}; no other replica has any entry")
             generation = later_generation()
             for directory in directories:
-                forgive(directory, generation)
+                forgive(directory, generation, kernel_boot_id())
             print(f"the machine went down while fsync was {cell.fsync}, and no log has an entry that can be read: "
                   "the cell begins empty", flush=True)
             return
@@ -165,7 +165,7 @@ def create_cell(directory: Path, replicas: int, port: int, fsync: FsyncPolicy) -
         if not draft.exists():
             if (directory / RESTORED).exists():
                 raise CommandFailed(f"a `restore` of {directory} was interrupted: repeat it")
-            if not is_empty(directory):
+            if not is_empty(directory, f"{DRAFT}.part"):
                 raise CommandFailed(f"{directory} is neither empty nor the directory of a cell")
             write(draft, config_text(replicas, port, fsync))
         cell = load_config(draft)

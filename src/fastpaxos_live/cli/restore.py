@@ -227,7 +227,7 @@ def check_options(cell: CellConfig, replicas: int | None, port: int | None) -> N
 
 def weigh(cell: CellConfig, backup: Backup, locks: ExitStack) -> list[Left]:
     """Lock the replicas' directories, and return their logs. Raises CommandFailed unless they may be replaced."""
-    logs, unknown = [], ""
+    logs, unknown = list[Left](), ""
     for replica in cell.replicas:
         if not replica.data.exists() or is_empty(replica.data):
             unknown = f"{replica.data} is empty or missing, so what {replica.name} had is unknown"

@@ -200,9 +200,11 @@ def _write(directory: Directory, name: str, data: bytes, target: str) -> None:
     directory.sync()
 
 
-def forgive(directory: Directory, generation: int) -> None:
+def forgive(directory: Directory, generation: int, boot_id: str = "") -> None:
     """Let the replica of a locked directory go on after a crash of its machine, in a new generation of the cell.
 
-    This is right only if no log of the cell has any entries: promises are synced under each policy.
+    This is right only if no log of the cell has any entries: promises are synced under each policy. With the kernel's
+    `boot_id` the crash stays on record, and excuses a torn group.
     """
-    write_meta(directory, msgspec.structs.replace(read_meta(directory), generation=generation, clean=True, lives=()))
+    write_meta(directory, msgspec.structs.replace(
+        read_meta(directory), generation=generation, clean=not boot_id, boot_id=boot_id, lives=()))

@@ -168,7 +168,7 @@ class Notes:
             which = "its" if past.generation > self._generation else "this replica's"
             return (
                 f"{which} disk was restored from a backup without the other one: the disks that a majority of the cell "
-                "shares will count, so restore all replicas from one backup, with the same --generation")
+                "shares will count; restore all replicas with the same --generation, or empty the odd directory")
         if 0 < past.generation < self._generation:
             return "the cell went on without its disk"
         note = self.known().get(replica) if past.generation == self._generation else None
