@@ -20,7 +20,7 @@ from ..text import STANDARD, Address, InputError, escape, parse_size
 from .bar import progress
 from .choices import number_or
 from .failure import CommandFailed
-from .files import placed, read, unwinding
+from .files import file_name, placed, read, unwinding
 from .reach import ADDRESS_HELP, answering
 from .replay import time_text
 from .snapshot import NotTaken, Taken, take
@@ -43,7 +43,8 @@ def megabytes(text: str) -> float:
 def backup(
     address: Annotated[str, typer.Argument(metavar="HOST:PORT", help=ADDRESS_HELP)],
     file: Annotated[
-        Path, typer.Argument(metavar="FILE", help="Where to write it; there must be no such file. -: standard output.")
+        Path, typer.Argument(
+            metavar="FILE", parser=file_name, help="Where to write it; there must be no such file. -: standard output.")
     ],
     limit: Annotated[
         float | None,

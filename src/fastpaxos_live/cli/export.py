@@ -12,7 +12,7 @@ from ..text import STANDARD, InputError, escape
 from .backup import fetched
 from .entries import Format, lines_of
 from .failure import CommandFailed
-from .files import read
+from .files import file_name, read
 from .reach import answering
 
 
@@ -31,7 +31,7 @@ def export(
     if as_json and format != Format.JSON:
         raise typer.BadParameter(f"choose one of --json and --format {format}")
     if source == STANDARD or os.path.exists(source):
-        write(Path(source), format)
+        write(file_name(source), format)
         return
     try:
         address = answering(source)

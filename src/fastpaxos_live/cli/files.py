@@ -60,6 +60,12 @@ def unwinding() -> Iterator[None]:
             signal.signal(each, handler)
 
 
+def file_name(text: str) -> Path:
+    """Return the path for an argument that may be "-". Path alone would make "-" of "./-", which names a file."""
+    path = Path(text)
+    return path.absolute() if str(path) == STANDARD and text != STANDARD else path
+
+
 @contextmanager
 def read(path: Path) -> Iterator[ReadFile]:
     """Open a snapshot or a backup. It may be compressed, a pipe, or standard input ("-"); those can be read once.
@@ -85,7 +91,8 @@ def read(path: Path) -> Iterator[ReadFile]:
 
 def is_ours(stream: Stream) -> bool:
     """Return whether a file begins as a snapshot or a log file."""
-    return int.from_bytes(stream.head[8:12], "little") in (SNAPSHOT_MAGIC, SEGMENT_MAGIC)
+    is_binary = b"\0" in stream.head  # the magic numbers are letters, which a text may have in that place
+    return is_binary and int.from_bytes(stream.head[8:12], "little") in (SNAPSHOT_MAGIC, SEGMENT_MAGIC)
 
 
 def of_redis(label: str, what: str) -> CommandFailed:

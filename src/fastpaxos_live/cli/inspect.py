@@ -16,7 +16,7 @@ from ..disk.segments import BadSegment
 from ..server.files import ReadOnlyDirectory
 from ..text import escape
 from .failure import CommandFailed
-from .files import read
+from .files import file_name, read
 from .replay import time_text
 from .table import number_text
 
@@ -31,7 +31,8 @@ class Kind(StrEnum):
 
 def inspect(
     kind: Annotated[Kind, typer.Argument(help="What the file is.")],
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="log.*, snapshot.* or a backup, or meta.json.")],
+    file: Annotated[Path, typer.Argument(
+        metavar="FILE", parser=file_name, help="log.*, snapshot.* or a backup, or meta.json.")],
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON; for a log, an object a line.")] = False,
 ) -> None:
     """Show what one file of a replica contains; the replica may run."""

@@ -118,7 +118,7 @@ def summarize(past: Past, save: Path | None, as_json: bool) -> None:
     if save is not None:
         with placed(save) as files:
             write_snapshot(past, files)
-        with read(save) as file:
+        with read(save.absolute()) as file:  # "-" is a file here
             keys = sum(not 0 < entry.deadline <= past.time_ms for entry in entries_in(file, past.meta.cell_id))
     else:
         keys = sum(1 for _ in entries(past.replica, past.time_ms))

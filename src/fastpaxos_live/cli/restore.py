@@ -43,7 +43,7 @@ from ..server.files import OsDirectory
 from ..text import escape
 from .bar import progress
 from .failure import CommandFailed
-from .files import ReadFile, of_redis, read, unwinding
+from .files import ReadFile, file_name, of_redis, read, unwinding
 from .local import CONFIG, RESTORED, SECRET, config_text, is_empty, lock_directory, remove_unused, write
 from .recover import DAY_S, identity_of, opened
 from .replay import time_text
@@ -66,7 +66,7 @@ class Backup(NamedTuple):
 
 def restore(
     file: Annotated[Path, typer.Argument(
-        metavar="FILE", readable=False, help="A backup, or a snapshot of a replica; - reads standard input.")],
+        metavar="FILE", parser=file_name, help="A backup, or a snapshot of a replica; - reads standard input.")],
     data: Annotated[Path | None, typer.Option(help="The cell's directory, for `up`; made if it is missing.")] = None,
     replicas: Annotated[int | None, typer.Option(min=1, max=9, help="How many; 3 for a new cell.")] = None,
     port: Annotated[

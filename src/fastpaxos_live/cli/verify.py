@@ -15,13 +15,14 @@ from ..disk.verification import verify as verify_directory
 from ..text import STANDARD, escape
 from .bar import progress
 from .failure import CommandFailed
-from .files import read
+from .files import file_name, read
 from .recover import opened
 
 
 def verify(
     directory: Annotated[Path, typer.Argument(
-        metavar="DIR|FILE", help="The data directory of one replica, or a backup; - reads standard input.")],
+        metavar="DIR|FILE", parser=file_name,
+        help="The data directory of one replica, or a backup; - reads standard input.")],
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
     """Check every byte of a stopped replica or of a backup, and change nothing.

@@ -229,7 +229,11 @@ def parse_config(text: str, path: Path) -> CellConfig:
     if not isinstance(rows, list) or not 1 <= len(rows) <= REPLICAS_MAX:
         raise ConfigError(f"a cell has 1 to {REPLICAS_MAX} [[replica]] tables")
     base = path.absolute().parent
-    replicas = tuple(parse_replica(row, number, base) for number, row in enumerate(rows, 1))
+    # If a directory has a $ in its name here, those of other machines have one, too: they need no variable.
+    paths = [str(row.get("data")) for row in rows if isinstance(row, dict)]
+    lenient = any("$" in each and "\0" not in each and os.path.lexists(base / os.path.expanduser(each))
+                  for each in paths)
+    replicas = tuple(parse_replica(row, number, base, lenient) for number, row in enumerate(rows, 1))
     check_distinct(replicas)
     check_reachable(replicas, cell.insecure)
     lease = parse_lease(data.get("lease", {}))
@@ -259,7 +263,8 @@ def parse_cell_id(value: int | str) -> int:
     return number
 
 
-def parse_path(text: str, what: str, where: str, base: Path) -> Path:
+def parse_path(text: str, what: str, where: str, base: Path, lenient: bool = False) -> Path:
+    """Return an absolute path. `lenient`: one with a variable that is not set stays as it is. Raises ConfigError."""
     if not text:
         raise ConfigError(f"{where}: the name of a {what} is missing")
     if "\0" in text:
@@ -270,6 +275,10 @@ def parse_path(text: str, what: str, where: str, base: Path) -> Path:
         if "$" not in text or os.path.lexists(literal):
             return literal
         return base / Path(expand_variables(text, where)).expanduser()
+    except ConfigError:
+        if lenient:
+            return literal
+        raise
     except RuntimeError:
         raise ConfigError(f"{where}: there is no home directory for {text!r}") from None
 
@@ -297,7 +306,7 @@ def parse_secret(text: str, base: Path) -> Path:
     return parse_path(text, "file", "[cell] secret", base)
 
 
-def parse_replica(row: Any, number: int, base: Path) -> ReplicaConfig:
+def parse_replica(row: Any, number: int, base: Path, lenient: bool = False) -> ReplicaConfig:
     where = f"[[replica]] {number}"
     entry = convert(row, _Replica, where, HOMES)
     addresses = {}
@@ -306,7 +315,7 @@ def parse_replica(row: Any, number: int, base: Path) -> ReplicaConfig:
             addresses[key] = parse_address(getattr(entry, key))
         except ConfigError as error:
             raise ConfigError(f"{where} {key}: {error}") from None
-    data = parse_path(entry.data, "directory", f"{where} data", base)
+    data = parse_path(entry.data, "directory", f"{where} data", base, lenient)
     return ReplicaConfig(id=number, name=entry.name, data=data, **addresses)
 
 

@@ -43,6 +43,8 @@ def parse_size(text: str, unit: str = "b") -> int:
 
 def parse_duration(text: str, unit: str = "s") -> float:
     """Return a duration such as "250ms", "1.5 h" or "1h30m" in `unit`, as is a number alone. Raises InputError."""
+    if re.fullmatch(rf"\s*{_NUMBER}\s*M\s*", text):  # systemd means months
+        raise InputError(f"{quoted(text)} may be minutes or months: expected a form such as 6m or 180d")
     whole = _with_unit(text, unit)
     amounts = re.findall(_AMOUNT, whole) if re.fullmatch(f"(?:{_AMOUNT}){{1,7}}", whole) else []
     if not amounts or any(name not in MICROSECONDS for _, name in amounts):

@@ -255,7 +255,7 @@ class Keyspace:
                 deadline = self._deadline(option, options.pop(0))
             elif option == b"keepttl":
                 deadline = None
-            elif option in (b"ifeq", b"ifne", b"ifdeq", b"ifdne"):  # only Redis writes them, when they held
+            elif option in (b"ifeq", b"ifne", b"ifdeq", b"ifdne") and self._is_logged:  # so the condition held
                 options.pop(0)
             elif option not in (b"nx", b"xx", b"get"):
                 raise ValueError(f"unknown option {shown(option)}")

@@ -51,11 +51,11 @@ def entries(url: Url, tally: Tally, one_node: bool = False) -> Iterator[Entry]:
     try:
         url = _reachable(url)
         masters = None if one_node else _masters(url)
-        for master in masters or [None]:
+        for master in masters or (None,):
             place = url._replace(addresses=(master.address,)) if master and master.address else url
             if place != url and url.scheme == "unix":
                 place = place._replace(scheme="redis", path="")
-            yield from _of_server(place, tally, master is not None)
+            yield from _of_server(place, tally, master)
         place = url
         if masters:
             if _masters(url) != masters:
@@ -147,30 +147,33 @@ def _identity(info: dict[str, Any]) -> object:
     return info.get("run_id"), info.get("master_replid")
 
 
-def _of_server(url: Url, tally: Tally, is_node: bool) -> Iterator[Entry]:
+def _of_server(url: Url, tally: Tally, master: Master | None) -> Iterator[Entry]:
     with closing(_connect(url)) as server:
         info: Any = server.info()
         identity = _identity(info)
         counts = {int(name[2:]): found["keys"] for name, found in info.items() if re.fullmatch("db[0-9]+", name)}
         if _is_replica_of_cell(info):
             counts = dict.fromkeys(range(DATABASES_MAX), 0) | counts
-        if is_node:
-            _check_no_migration(server)
+        if master:
+            _check_node(server, master)
         for database, count in counts.items():
             if url.database in (None, database) and database < DATABASES_MAX:
                 yield from _of_database(url, database, identity, tally)
             elif count:
                 tally.left[f"in db{database}"] += count
         _check_identity(server, identity)
-        if is_node:
-            _check_no_migration(server)
+        if master:
+            _check_node(server, master)
     if url.database:  # a wrong number must not pass for an empty database
         with closing(_connect(url, url.database)) as server:
             server.dbsize()
 
 
-def _check_no_migration(server: redis.Redis) -> None:
-    if any(word.startswith("[") for node in _nodes(server) for word in node[8:]):
+def _check_node(server: redis.Redis, master: Master) -> None:
+    nodes = _nodes(server)
+    if not any(id == master.id and "myself" in flags for id, _, flags, *_ in nodes):  # as through a tunnel to one node
+        raise Incomplete(f"another server answers here, not the cluster's master {master.id}; see --one-node")
+    if any(word.startswith("[") for node in nodes for word in node[8:]):
         raise Incomplete(f"the cluster is moving a slot, {AGAIN} afterwards")
 
 
