@@ -176,16 +176,16 @@ class Following:
     def _follow(self, kind: Any, replicas: list[Address], patience: float, options: dict[str, Any]) -> None:
         self._kind, self._addresses, self._patience, self._options = kind, tuple(map(str, replicas)), patience, options
         self._address = self._addresses[0]  # of the master, as far as known
-        self._places: dict[int, Any] = {}  # by process: a child has none of its parent's requests
+        self._places: dict[Any, Any] = {}  # see `_places_of`
         self._replicas: dict[tuple[str, bool], Any] = {}
         self._unreached: dict[str, float] = {}  # when an attempt at an address failed last
         self._sessions: deque[Session] = deque()  # those that no request uses
         self.response_callbacks["FPL.SESSION"] = self._parsed
 
-    def _places_here(self, kind: type) -> Any:
-        # Returns the semaphore for requests under way. One without a connection would only hold a session.
-        pid = os.getpid()
-        return self._places.get(pid) or self._places.setdefault(pid, kind(self._options["max_connections"]))
+    def _places_of(self, user: object, kind: type) -> Any:
+        # Returns the semaphore for requests under way. One without a connection would only hold a session. The user is
+        # a process, since a child has none of its parent's requests, or an event loop, which its semaphore is bound to.
+        return self._places.get(user) or self._places.setdefault(user, kind(self._options["max_connections"]))
 
     def _parsed(self, reply: Any, inner: str | bytes = "", **options: Any) -> Any:
         # Returns the reply to a command within another one as redis-py does.
@@ -364,7 +364,7 @@ class Client(Following, redis.Redis):
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute a command, and return its parsed reply."""
-        deadline, places = time.monotonic() + self._patience, self._places_here(Places)
+        deadline, places = time.monotonic() + self._patience, self._places_of(os.getpid(), Places)
         if not places.acquire(self._patience):
             raise redis.ConnectionError(POOL_FULL)
         try:
@@ -480,7 +480,8 @@ class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redi
 
     async def execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute a command, and return its parsed reply."""
-        deadline, places = time.monotonic() + self._patience, self._places_here(asyncio.Semaphore)
+        deadline = time.monotonic() + self._patience
+        places = self._places_of(asyncio.get_running_loop(), asyncio.Semaphore)
         try:
             async with asyncio.timeout(self._patience if places.locked() else None):
                 await places.acquire()
@@ -517,6 +518,7 @@ class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redi
             await self._ending().execute(raise_on_error=False)
         for replica in self._replicas.values():
             await replica.aclose()
+        self._places.clear()  # or it would keep each loop that has used it
         await redis.asyncio.Redis.aclose(self, close_connection_pool)
 
 

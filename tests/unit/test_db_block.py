@@ -95,7 +95,7 @@ def callers(function: str) -> set[str]:
 def test_only_one_file_asks_for_memory() -> None:
     """So each refusal leaves a line."""
     assert callers("malloc|calloc|realloc|madvise") == {"memory"}
-    assert callers("abort") == {"memory", "expect"}
+    assert callers("abort") == {"expect"}
 
 
 def test_entries_and_tables_get_their_memory_as_blocks() -> None:

@@ -72,9 +72,14 @@ class Asker:
         places = parse_addresses(addresses)
         if found := next(filter(None, map(self.ask, places)), None):
             return found
-        troubles = dict.fromkeys(self._troubles[place] for place in places)
-        hint = "; its admin address, as http://HOST:PORT, works without a place" if CLIENTS_FULL in troubles else ""
-        raise CommandFailed(f"no replica answers at {','.join(map(str, places))}: {', '.join(troubles)}{hint}")
+        is_full = any(self._troubles[place] == CLIENTS_FULL for place in places)
+        hint = "; its admin address, as http://HOST:PORT, works without a place" if is_full else ""
+        raise CommandFailed(self.no_answer(*places) + hint)
+
+    def no_answer(self, *addresses: Address) -> str:
+        """Return the message for addresses at which `ask` has failed, with the causes."""
+        troubles = dict.fromkeys(self._troubles[address] for address in addresses)
+        return f"no replica answers at {','.join(map(str, addresses))}: {', '.join(troubles)}"
 
     def ask_member(self, member: Member) -> Info | None:
         """Do the same as `ask`. If the replica takes no more clients, return the fields that its admin HTTP has."""

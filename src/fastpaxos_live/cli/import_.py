@@ -47,7 +47,7 @@ class Target:
         with closing(Asker()) as asker:
             info = asker.ask(address)
         if info is None:
-            raise CommandFailed(f"no replica answers at {address}")
+            raise CommandFailed(asker.no_answer(address))
         self._info = info
         self._connect(address)
 

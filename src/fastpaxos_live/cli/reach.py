@@ -21,4 +21,4 @@ def answering(text: str) -> Address:
         for address in addresses:
             if asker.ask(address) is not None:
                 return address
-    raise CommandFailed(f"no replica answers at {', '.join(map(str, addresses))}")
+    raise CommandFailed(asker.no_answer(*addresses))

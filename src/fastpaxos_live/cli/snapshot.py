@@ -103,6 +103,6 @@ def _ask(asker: Asker, address: Address, patience_s: float = 0.0) -> Info:
     patient_until = time.monotonic() + patience_s
     while (info := asker.ask(address)) is None:
         if time.monotonic() >= patient_until:
-            raise CommandFailed(f"no replica answers at {address}")
+            raise CommandFailed(asker.no_answer(address))
         time.sleep(POLL_S)
     return info

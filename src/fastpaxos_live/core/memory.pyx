@@ -8,10 +8,11 @@ cdef size_t page_bytes = <size_t>sysconf(_SC_PAGESIZE)
 
 cdef void memory_lacking(size_t size) noexcept nogil:
     # End the process: no answer of a replica without memory would be reliable.
-    fprintf(
-        stderr, "FATAL fastpaxos_live: out of memory: the system refused %zu bytes. Give the process more memory, "
-        "or lower [limits] memory_bytes_max\n", size)
-    abort()
+    cdef char[160] text
+    snprintf(
+        text, sizeof(text), "out of memory: the system refused %zu bytes. Give the process more memory, "
+        "or lower [limits] memory_bytes_max", size)
+    fatal(text)
 
 
 cdef inline void *memory_try(void *old, size_t size) noexcept nogil:

@@ -51,7 +51,11 @@ class Resolver:
 
     def _begin(self) -> None:
         # Not in the loop's executor: look-ups would take the threads that the disk needs, and hold up the exit.
-        Thread(target=self._look_up, name="resolver", daemon=True).start()
+        try:
+            Thread(target=self._look_up, name="resolver", daemon=True).start()
+        except RuntimeError as error:  # a limit on threads, as of a container, must not end the dialling for good
+            self._end([], str(error))
+            return
         self._idle.clear()
         if not self._was_slow:
             self._slow = self._loop.call_later(SLOW_S, self._report_slow)

@@ -18,8 +18,9 @@ BACKLOG = 1024
 FILES_RESERVED = 128  # descriptors kept for peers, the log and administration
 PAUSE_S = 0.5  # how long to accept nothing after the process or the machine has run out of resources
 KEEPALIVE_S = 300  # silence after which the kernel probes whether the other side still exists
-# A name may have addresses of other machines, or of a family that this one lacks, as `localhost` without IPv6.
-NOT_HERE = {errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT}
+# A name may have addresses of other machines, or of a family that this one lacks, as `localhost` without IPv6. A
+# link-local one from /etc/hosts or a name server has no zone, and is invalid.
+NOT_HERE = {errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT, errno.EINVAL}
 
 Endpoint = tuple[int, tuple]
 """A family, and an address for sockets of that family."""
