@@ -179,6 +179,16 @@ def test_a_disk_that_hangs_does_not_let_the_memory_grow(monkeypatch: pytest.Monk
     assert given_up.is_set() and taker.saving.taken == 1
 
 
+def test_a_snapshot_leaves_its_room_to_the_values_that_it_waits_for(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(snapshot_files, "LOG_S", 0.0)
+    taker = Taker(monkeypatch)
+    status = taker.replica.status() | {"disk_full": True}
+    monkeypatch.setattr(taker.replica, "status", lambda: status)
+    monkeypatch.setattr(taker.replica, "keeps", lambda _: False)
+    asyncio.run(taker.take(list))
+    assert (taker.saving.error, taker.disk.names()) == ("the log lacks room for its last values", [])
+
+
 def test_a_snapshot_goes_when_its_pin_ends() -> None:
     """The replica may take no further snapshot for months."""
     disk, pinned = Disk("r1"), {1}

@@ -20,7 +20,6 @@ import structlog
 from ..disk.datadir import DataDir
 from ..disk.files import Directory
 from ..disk.snapshots import KEPT, SnapshotWriter, data_in, read_handle, snapshots
-from ..server.pace import URGENT
 from ..server.snapshot_files import SnapshotFiles
 from ..spec.limits import SNAPSHOT_CHUNK_BYTES
 from .progress import Moment
@@ -154,8 +153,7 @@ class Saver:
 
     def limit(self, full: bool) -> None:
         """Note whether the log lacks room. If so, keep only the newest snapshot; a newer one may still make room."""
-        self._full = full
-        self._files.urged = URGENT if full else 0.0
+        self._full = self._files.is_full = full
         if full:
             self.wake()
 

@@ -9,6 +9,7 @@ import time
 from collections.abc import Awaitable, Callable, Collection
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
+from errno import ENOSPC
 from typing import TypeVar
 
 import structlog
@@ -32,6 +33,7 @@ from .pace import URGENT, Pace, hold_s, log_pressure
 from .removals import free_all, free_gently, retire
 
 WAIT_S = 0.05  # until the log on the disk leads to the snapshot
+LOG_S = 5.0  # the longest such wait while the log lacks room
 SLOW_S = 10.0  # a step that takes so long is reported
 ROOM_S = 1.5  # until the log has noticed that there is room again
 URGENT_SYNC_BYTES = 4 << 20  # in place of SYNC_BYTES: the log may write as much with each of its syncs
@@ -71,6 +73,7 @@ class SnapshotFiles:
         self._pace = Pace()
         self._turn_at = 0.0  # when the loop was last free for others
         self.urged = 0.0  # the pressure on the snapshot under way, as far as its taker knows it
+        self.is_full = False  # the log lacks room; the taker says that, too
         self._freeing: asyncio.Task[None] | None = None
         self.size = 0  # of the last snapshot, complete or not
 
@@ -110,7 +113,7 @@ class SnapshotFiles:
 
     def pressure(self) -> float:
         """Return the pressure on the snapshot under way (pace.py)."""
-        return max(self.urged, log_pressure(self.grown(), self.written()))
+        return max(self.urged, URGENT * self.is_full, log_pressure(self.grown(), self.written()))
 
     def step_bytes(self) -> int:
         """Return how many bytes a step should write and sync."""
@@ -150,8 +153,7 @@ class SnapshotFiles:
         try:
             await self.run(writer.begin)
             await copy(writer)
-            while not self._leads_to(handle.instance) and not writer.abandoned:
-                await asyncio.sleep(WAIT_S)
+            await self._wait_for_log(writer)
             while await self.work(writer.read_back):  # the log still grows meanwhile
                 pass
             pinned = {*self._pinned()}
@@ -176,6 +178,14 @@ class SnapshotFiles:
     def _free(self) -> None:
         self._stop_freeing()  # the task under way may have just found nothing left
         self._freeing = self._loop.create_task(free_gently(self._data_dir.directory, self._face, self.run))
+
+    async def _wait_for_log(self, writer: SnapshotWriter) -> None:
+        # If the last values wait for room, that may be the very room of this snapshot.
+        end = time.monotonic() + LOG_S
+        while not self._leads_to(writer.instance) and not writer.abandoned:
+            if self.is_full and time.monotonic() >= end:
+                raise OSError(ENOSPC, "the log lacks room for its last values")
+            await asyncio.sleep(WAIT_S)
 
     def _leads_to(self, instance: int) -> bool:
         # A log that was lost is learned again, after a program has got its values.

@@ -273,8 +273,9 @@ class Snapshots:
         memory = status["snapshot_kept_percent"] / 100
         replay = log_pressure(_cost(status["log_position"], status["apply_work"]) - self._began_cost, files.written())
         space = files.grown() / max(1, files.grown() + self._headroom.room)
-        self._was_full |= status["disk_full"]
-        files.urged = max(ATTEMPTS[self._attempt], memory, replay, space, URGENT * self._was_full)
+        files.is_full = status["disk_full"]
+        self._was_full |= files.is_full
+        files.urged = max(ATTEMPTS[self._attempt], memory, replay, space)
         if memory > 1 and self._attempt + 1 < len(ATTEMPTS):
             self._is_overloaded = True
             self._replica.end_snapshot()
