@@ -372,10 +372,9 @@ def test_a_backup_of_a_full_disk(tmp_path: Path, capsys: Capture, lacking: str) 
         if lacking == "log":
             disks.strike(no_new_logs(errno.ENOSPC))
             write_until_refused(cell.client(1), keys)
-            assert "its disk is full" in asked(capsys, "export", address, code=1)
-            assert "replay" not in asked(capsys, "snapshot", address, code=1)
-        else:
-            disks.strike(Fault(SNAPSHOTS, Call.WRITE, errno.ENOSPC))
+            assert len(asked(capsys, "export", address).splitlines()) == len(keys)  # a snapshot still has room
+        disks.strike(Fault(SNAPSHOTS, Call.WRITE, errno.ENOSPC))
+        assert "replay" not in asked(capsys, "snapshot", address, code=1)
         said = asked(capsys, "backup", address, backup, code=1)
         assert cell.stop(1) == 0
     (advice,) = re.findall("`fastpaxos-live (.*?)`", said)
