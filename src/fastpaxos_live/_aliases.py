@@ -4,8 +4,8 @@ import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from importlib import import_module
-from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
-from types import ModuleType
+from importlib.machinery import ExtensionFileLoader, ModuleSpec, PathFinder, SourceFileLoader
+from types import CodeType, ModuleType
 
 # A module of a release, and the modules that have its names today. If it still exists, they have those that it lacks.
 MOVED = {
@@ -90,10 +90,12 @@ class Aliases:
         if name not in self._homes:
             return None
         spec = PathFinder.find_spec(name, path)
-        if spec is None or spec.origin is None:  # a folder with nothing but old bytecode has no origin
+        # An earlier build may have left a library there, or a folder with nothing but bytecode, which has no origin.
+        if spec is None or spec.origin is None or isinstance(spec.loader, ExtensionFileLoader):
             is_package = any(old.startswith(f"{name}.") for old in self._homes)
             return ModuleSpec(name, _Gone(name, self), is_package=is_package)
-        spec.loader = _Existing(name, spec.origin, self)
+        if isinstance(spec.loader, SourceFileLoader):
+            spec.loader = _Existing(name, spec.origin, self)
         return spec
 
     def same_module(self, name: str) -> str | None:
@@ -105,6 +107,12 @@ class Aliases:
         """Let the module look up the names that it lacks in their homes."""
 
         def look_up(name: str) -> object:
+            if name == "__all__":  # for `import *`
+                names = {*vars(module), *self._renamed.get(module.__name__, {})}
+                for home in self._homes[module.__name__]:
+                    with suppress(ModuleNotFoundError):
+                        names.update(vars(import_module(home)))
+                return sorted(each for each in names if not each.startswith("_") and hasattr(module, each))
             today = self._renamed.get(module.__name__, {}).get(name, name)
             # `from . import part` asks the package before it imports the part.
             if not name.startswith("_") and not _has_part(module, name):
@@ -140,6 +148,12 @@ class _Gone(SourceFileLoader):
             sys.modules[module.__name__] = import_module(today)  # the import system returns this entry
         else:
             self._aliases.complete(module)
+
+    def get_code(self, fullname: str) -> CodeType:
+        """Return the program for `python -m`."""
+        today = self._aliases.same_module(fullname)
+        text = f"import runpy; runpy.run_module({today!r}, run_name='__main__', alter_sys=True)" if today else ""
+        return compile(text, fullname, "exec")
 
 
 def install(package: str, moved: Mapping[str, str], renamed: Mapping[str, Mapping[str, str]]) -> None:
