@@ -2,6 +2,9 @@
 # `debug_expect` is for checks that cost too much or run too often. Without FPL_DEBUG=1 it compiles to nothing, if its
 # condition has no side effects. Put loops and calls under `if DEBUGGING:`.
 
+from libc.signal cimport SIGALRM, signal as set_signal_handler
+from posix.unistd cimport alarm
+
 cdef extern from *:
     """
     #ifdef FPL_DEBUG
@@ -13,10 +16,22 @@ cdef extern from *:
     const bint DEBUGGING "FPL_DEBUGGING"
 
 
+cdef void fatal_at_alarm(int number) noexcept nogil:
+    abort()
+
+
+cdef void fatal(const char *what) noexcept nogil:
+    # End the process. The line may wait for two seconds: if stderr is not read, nothing would start the replica again.
+    set_signal_handler(SIGALRM, fatal_at_alarm)
+    alarm(2)
+    fprintf(stderr, "FATAL fastpaxos_live: %s\n", what)
+    abort()
+
+
 cdef inline void expect(bint holds, const char *what) noexcept nogil:
     if not holds:
-        fprintf(stderr, "FATAL fastpaxos_live: %s\n", what)
-        abort()
+        fatal(what)
+        abort()   # not reached; so the compiler knows that this branch ends
 
 
 cdef inline void debug_expect(bint holds, const char *what) noexcept nogil:
