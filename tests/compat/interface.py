@@ -204,5 +204,5 @@ def answers(directory):
 
 def result(bench_result):
     """Yield the keys of a result of `python -m bench`."""
-    for key in keys({**bench_result, "machine": {}}):  # what is known about the machine depends on the machine
+    for key in keys({**bench_result, "machine": {}}):  # these keys depend on the machine
         yield f"bench {bench_result['kind']} {key}"
