@@ -351,7 +351,7 @@ def silent_changes(layer: str, code: str) -> list[str]:
         pointers = "|".join(re.findall(rf"\b(?:{STATE[layer]}) \*(\w+)", function))
         statements = [line for line in body.splitlines() if line.strip() and not line.startswith("    cdef ")]
         changes = pointers and re.search(rf"^ +(?:{pointers})\.[^=(]* [-+|&]?= ", body, re.M)
-        new = "calloc(" in function  # nothing held before
+        new = "memory_zeroed(" in function  # nothing held before
         if changes and len(statements) > SETTER_MAX and not new and not re.search("expect\\(|replica_check\\(", body):
             found += re.findall(r"(\w+)\(", head)[:1]
     return found

@@ -85,7 +85,8 @@ def _bytes(name: str, fields: dict[str, Any]) -> bytes:
     if (text is None) == (coded is None):
         raise ValueError(f"expected either {name} or {name}_base64")
     if not isinstance(written := coded if text is None else text, str):
-        kind = {dict: "an object", list: "an array"}.get(type(written)) or json.dumps(written)
+        kinds: dict[type, str] = {dict: "an object", list: "an array"}
+        kind = kinds.get(type(written)) or json.dumps(written)
         raise ValueError(f"the {name} is {kind}: it must be a string, in quotes")
     try:
         return b64decode("".join(written.split()), validate=True) if text is None else text.encode()

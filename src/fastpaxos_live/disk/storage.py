@@ -17,7 +17,6 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from errno import EAGAIN, ENOMEM, ENOSPC
 from math import inf
-from os import strerror
 
 from .files import LACKS, PASSES, UNFINISHED, Directory, File, LostState
 from .recovery import Recovery
@@ -249,7 +248,7 @@ class Storage:
                 self._begun = None
                 begun[0].close()
                 remove_unfinished(self.directory, name)
-            raise OSError(ENOSPC, strerror(ENOSPC))
+            raise OSError(ENOSPC, "No space left on device")
 
     def settle(self, found: Recovery, doubtful: int) -> None:
         """Make the part that recovery accepted durable, and zero the part that it rejected.

@@ -192,7 +192,7 @@ def parse_fsync(text: str) -> FsyncPolicy:
     try:
         interval_ms = parse_duration(interval, "ms")
     except InputError as error:
-        raise ConfigError(f"fsync: {error}") from None
+        raise ConfigError(f"fsync {text!r}: {error}") from None
     if not interval_ms.is_integer() or not 1 <= interval_ms <= 60_000:
         raise ConfigError(f"fsync {text!r}: the interval is 1 to 60000 milliseconds")
     return FsyncPolicy("interval", int(interval_ms))
