@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from tests.differential.resp_requests import request
-from tests.hand import Cell
+from tests.hand import Cell, config
 from tests.unit.allocator import in_use
 from tests.unit.test_db_work import SEED, T, apply
 
@@ -77,14 +77,13 @@ def test_small_values_take_the_place_of_large_ones() -> None:
 @PLAIN_ALLOCATOR
 def test_a_replay_keeps_no_cleared_keys() -> None:
     cell = Cell("cython", 1).start()
-    assert cell.ask(cell.master(), b"DEBUG POPULATE 50000") == b"+OK\r\n"
+    assert cell.ask(cell.master(), b"DEBUG POPULATE 100000") == b"+OK\r\n"
     assert cell.ask(1, b"FLUSHALL") == cell.ask(1, b"SET a 1") == b"+OK\r\n"
-    cell.run(100_000)
+    assert cell.ask(1, b"SET b 1") == b"+OK\r\n"  # now the log says that all others are chosen
+    log, replica = cell.log(1), cell.make(config(1, 1))
     before = in_use()
-    cell.stop(1)
-    cell.boot(1)
-    assert cell.replicas[1].status()["operations"] > 1
-    assert in_use() < before + MIB
+    assert replica.feed_log(log) == len(log) and replica.status()["keys"] == 1
+    assert in_use() - before < replica.memory()["used"] + 2 * MIB
 
 
 def callers(function: str) -> set[str]:

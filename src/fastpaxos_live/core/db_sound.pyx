@@ -53,10 +53,11 @@ cdef void db_check_table(
 
 cdef void db_check(Store *s) noexcept nogil:
     # Check all invariants. This is expensive.
-    cdef uint64_t sum = 0, size = 0
+    cdef uint64_t sum = 0, size = 0, hashed = s.shared.edits.hashed
     cdef Mark *first = due_first(s.dues)
     db_check_table(s, s.slots, s.mask, s.mask + 1, &sum, &size)
     db_check_table(s, s.old, s.old_mask, s.old_left, &sum, &size)
+    s.shared.edits.hashed = hashed   # tests count the same work in all builds
     expect(size == s.size and sum == s.state_sum, b"store: size or sum is wrong")
     expect(db_weighed(s) == s.memory, b"store: its memory is not what its entries take")
     expect(3 * s.size <= 2 * (s.mask + 1), b"store: a table is too full")
