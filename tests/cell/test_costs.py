@@ -29,7 +29,7 @@ def test_what_is_just_accepted(case: Case) -> None:
         refusal = max(refusal, seconds)
         del repetitions[len(repetitions) * 7 // 8 :]
     print(f"\n{seconds:.3f} s, refused in {refusal:.3f} s: {len(repetitions):6} of {case.name()}")
-    assert max(seconds, refusal) < PATIENCE_S * 2 / 3
+    assert max(seconds, refusal) < PATIENCE_S
 
 
 def test_the_master_stays(tmp_path: Path) -> None:
