@@ -123,9 +123,10 @@ SANITIZED = LD_PRELOAD="$$(gcc -print-file-name=libasan.so) $$(gcc -print-file-n
 	ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_stacktrace=1:halt_on_error=1 PYTHONPATH=build/asan/lib
 ASAN_TESTS = tests/differential/test_machines.py tests/differential/test_probe.py tests/differential/test_db_resp.py \
 	$(addprefix tests/unit/test_, arrival.py catchup.py client_bounds.py client_input.py client_turns.py databases.py \
-	db_apply.py db_collisions.py db_dump.py db_ops.py db_scan.py db_snapshot.py db_store.py db_values.py disk_full.py \
-	edge.py full_memory.py glob.py multiop.py protocol.py replay.py replica_check.py replies.py resp_fast.py \
-	resp_parse.py restarts.py sessions.py transactions.py)
+	apply_work.py costs.py db_apply.py db_block.py db_collisions.py db_dump.py db_edit.py db_ops.py db_scan.py \
+	db_snapshot.py db_store.py db_values.py disk_full.py edge.py full_memory.py glob.py keys.py multiop.py protocol.py \
+	replay.py replica_check.py replies.py resp_fast.py resp_parse.py restarts.py sessions.py streaming.py transactions.py \
+	watch.py)
 asan: build
 	FPL_SANITIZE=1 $(BIN)/python setup.py --quiet build --build-base build/asan/base --build-lib build/asan/lib
 	$(SANITIZED) $(BIN)/python -c "import fastpaxos_live._core as core; assert 'build/asan' in core.__file__, core"
