@@ -28,6 +28,7 @@ ACCEPTED = [
     f"{LONG} | 7 GET k",
     f"| 1 DEL k; 50 SETBIT k {FAR} 1",
     f"| 40 DEL k, SETBIT k {FAR} 1",
+    "200 SETRANGE {n} 131071 x | 200 SETBIT {n} 5 1, APPEND {n} x",
     "| 65536 SET {n} value",
     "| 65536 INCRBYFLOAT f 1.5e-05",
     "| 4 KEYS *", "| 64 SCAN 0 MATCH user:*", "| 1024 RANDOMKEY",
@@ -36,6 +37,7 @@ REFUSED = [
     f"| 50 DEL k, SETBIT k {FAR} 1",
     f"| 50 FLUSHDB, SETRANGE k {FAR // 8} x",
     f"| 50 PEXPIRE k 0, SETBIT k {FAR} 1",
+    "22 SETRANGE {n} 8388607 x | 22 SETBIT {n} 5 1",  # a snapshot would copy each of them
     "| 40000 INCRBYFLOAT f 1e-430",
     "1 SET f 1e308 | 50000 INCRBYFLOAT f 1",
     "1 SETRANGE k 4095 x | 4 EXISTS" + " k" * 100_000,

@@ -14,6 +14,7 @@ cdef struct Costing:
     bint fills      # some part is one of FILLS. Only then the next two are noted
     Hashes least    # by hash plus database: 1 + the length that a value has at least, if a part has written it
     bint emptied    # any other value may be gone
+    Hashes changed  # by hash plus database: 1 if a part has changed that long value in place
 
 
 cdef inline bint db_is_cheap(const char *op) noexcept nogil:
@@ -48,6 +49,7 @@ cdef uint64_t cost_of_list(Databases *all, Parts *parts, uint32_t count, uint64_
         return total
     memset(&costing.growth, 0, sizeof(Growth))
     memset(&costing.least, 0, sizeof(Hashes))
+    memset(&costing.changed, 0, sizeof(Hashes))
     costing.before.count = costing.fills = costing.emptied = 0
     db_growths_add(&costing.before, &costing.growth)
     for _ in range(count):
@@ -63,6 +65,7 @@ cdef uint64_t cost_of_list(Databases *all, Parts *parts, uint32_t count, uint64_
             db_growth_note(all, part, &costing.growth, &costing.before)
     db_growth_free(&costing.growth)
     hashes_free(&costing.least)
+    hashes_free(&costing.changed)
     return total
 
 
@@ -107,9 +110,19 @@ cdef uint64_t cost_of_part(Databases *all, const char *part, Costing *costing) n
         sum = db_span_bound(&item, sum)
     if GIVES_VALUE[opcode] or COPIES[opcode] or db_gives_value(part):   # a longer reply is an error
         return cost + (COST_COPIED_KIB * sum >> 10 if sum <= REPLY_BYTES_MAX else 0)
+    if LENGTHENS[opcode] and sum > CHECKED_BYTES and cost_changes_first(db_of(all, part), &item, costing):
+        cost += COST_KEPT_KIB * sum >> 10
     if TAKES_LONG[opcode]:
         return cost + (COST_READ_KIB * sum >> 10)
     return cost
+
+
+cdef bint cost_changes_first(const Store *s, const Item *item, Costing *costing) noexcept nogil:
+    # Note a change in place, and return whether it may be the first one of that value.
+    cdef uint64_t hash = db_hash(s, item.key, item.key_size) + s.number
+    cdef bint is_first = not hashes_get(&costing.changed, hash)
+    hashes_put(&costing.changed, hash, 1, s.seed)
+    return is_first or costing.growth.swaps != 0
 
 
 cdef uint64_t cost_of_filling(Databases *all, const char *part, Costing *costing) noexcept nogil:

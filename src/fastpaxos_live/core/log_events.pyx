@@ -184,6 +184,7 @@ cdef void paxos_apply_chosen(Log *log) noexcept nogil:
             log.host.deliver(log.host.self, log.applied, value, size)
             if v.kind == MEMBERS:
                 paxos_reconfigure(log, value, size)
+            paxos_compare_late(log)
             if size > SLOT_BYTES_LARGE:
                 paxos_forget(log)
         if log.applying != NULL:

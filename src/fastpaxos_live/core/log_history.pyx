@@ -40,6 +40,15 @@ cdef void paxos_compare(Log *log, uint32_t peer, const Head *h, const char *payl
     elif r.state and r.instance == log.applied:
         log.same_number = h.number
         log.same_sent = h.sent if log.host.hear_state(log.host.self, peer, r.state) else 0
+    elif r.state and log.shown.instance <= log.applied < r.instance:
+        log.shown_master, log.shown = peer, r
+
+
+cdef inline void paxos_compare_late(Log *log) noexcept nogil:
+    # Compare the states if a heartbeat has shown the master's after the instance that was just applied. Under a steady
+    # load a distant follower may still lag at each heartbeat, and its snapshots wait for a comparison.
+    if log.shown.instance == log.applied and log.shown.hash == <uint32_t>log.history:
+        log.host.hear_state(log.host.self, log.shown_master, log.shown.state)
 
 
 cdef void paxos_differ(Log *log, uint32_t peer, uint64_t instance) noexcept nogil:

@@ -21,6 +21,7 @@ from ..spec.operations import (
     COST_FILLED_KIB,
     COST_FREE_BYTES,
     COST_FREE_KEYS,
+    COST_KEPT_KIB,
     COST_LCS_BYTE,
     COST_LCS_PAIRS,
     COST_MAX,
@@ -36,6 +37,7 @@ from ..spec.operations import (
     FLAG_RELATIVE,
     GIVES_VALUE,
     KEEPS_LENGTH,
+    LENGTHENS,
     MULTIOPS,
     ON_ALL_KEYS,
     ON_RANGE,
@@ -101,6 +103,7 @@ class _Costing:
         self._fills = any(op_code(part, 0) in FILLS for part in parts)  # only then the next two are noted
         self._least: dict[tuple[int, bytes], int] = {}  # the length that a value has at least, if a part has written it
         self._emptied = False  # any other value may be gone
+        self._changed: set[tuple[int, bytes]] = set()  # long values that a part has changed in place
 
     def total(self, total: int) -> int:
         """Return `total` plus the cost of the parts."""
@@ -142,9 +145,17 @@ class _Costing:
         size = span_bound(items[0][1], sizes[0]) if opcode in ON_RANGE else sum(sizes)
         if opcode in GIVES_VALUE or opcode in COPIES or gives_value(part):  # a longer reply is an error
             return cost + (COST_COPIED_KIB * size >> 10 if size <= REPLY_BYTES_MAX else 0)
+        if opcode in LENGTHENS and size > CHECKED_BYTES and self._changes_first(op_database(part, 0), items[0][0]):
+            cost += COST_KEPT_KIB * size >> 10
         if opcode in TAKES_LONG:
             return cost + (COST_READ_KIB * size >> 10)
         return cost
+
+    def _changes_first(self, database: int, key: bytes) -> bool:
+        # Notes a change in place, and returns whether it may be the first one of that value.
+        is_first = (database, key) not in self._changed
+        self._changed.add((database, key))
+        return is_first or bool(self._growth.swaps)
 
     def _of_filling(self, part: bytes) -> int:
         # Returns the cost of the zeros that a write adds. It may have to add them again after each DEL.

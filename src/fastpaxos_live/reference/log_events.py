@@ -188,6 +188,7 @@ class Events:
                 log.host.deliver(entry.instance, entry.value)
                 if value_header(entry.value).kind == MEMBERS:
                     log.members.change(entry.value)
+                log.history.compare_late()
                 if len(entry.value) > SLOT_BYTES_LARGE:
                     entries.forget()
             if log.opening():  # only a new master waits for this

@@ -31,6 +31,7 @@ class History:
         self.state = 0
         self.same = 0, 0  # number of the master whose last heartbeat had the same state, and when it sent that (us)
         self.other = 0, 0  # the master with another history, and the instance up to which both were compared
+        self.shown = 0, 0, 0, 0  # a master, and the record of a heartbeat that came before its instance was applied
 
     def extend(self, checksum: int) -> int:
         """Add the value applied next; return the hash up to there."""
@@ -56,6 +57,17 @@ class History:
         elif state and instance == entries.applied:
             is_same = self.log.host.hear_state(peer, state)
             self.same = (frame.number, frame.sent) if is_same else (0, 0)
+        elif state and self.shown[1] <= entries.applied < instance:
+            self.shown = peer, instance, hash, state
+
+    def compare_late(self) -> None:
+        """Compare the states if a heartbeat has shown the master's after the instance that was just applied.
+
+        Under a steady load a distant follower may still lag at each heartbeat, and its snapshots wait for a comparison.
+        """
+        peer, instance, hash, state = self.shown
+        if instance == self.log.entries.applied and hash == self.state & 0xFFFFFFFF:
+            self.log.host.hear_state(peer, state)
 
     def same_sent(self, number: int) -> int:
         """Return when the master with this number sent its last heartbeat (us), if that had the same state; else 0."""

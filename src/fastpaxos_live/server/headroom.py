@@ -32,6 +32,7 @@ class Headroom:
         self._written = written
         self._keep_free = keep_free
         self._task: asyncio.Task[None] | None = None
+        self._spare = 0  # with less room than this, the log gets no further file
         self.room = 1 << 62  # bytes that are free besides those for a snapshot; below 0 that may not fit
 
     def start(self) -> None:
@@ -54,8 +55,11 @@ class Headroom:
         return self._replica.memory()["entries"] + STATE_BYTES
 
     def is_short(self) -> bool:
-        """Return whether the log is about to be stopped for the sake of a snapshot."""
-        return 0 <= self.room < SHORT_FILES * self._storage.segment_bytes
+        """Return whether the log is about to be stopped for the sake of a snapshot, or that may not fit.
+
+        Older snapshots must go then. Once the log has taken the rest of the disk, their room may not be enough.
+        """
+        return self.room < self._spare
 
     def is_half_used(self, position: int) -> bool:
         """Return whether the log from `position` on has used up half of its room, and a snapshot would free a file.
@@ -63,7 +67,7 @@ class Headroom:
         The other half is for the writes during that snapshot.
         """
         grown = log_end(self._replica) - position
-        return self._crosses(position) and self.room < grown + SHORT_FILES * self._storage.segment_bytes
+        return self._crosses(position) and self.room < grown + self._spare
 
     def _crosses(self, position: int) -> bool:
         return log_end(self._replica) // self._storage.segment_bytes > position // self._storage.segment_bytes
@@ -83,10 +87,10 @@ class Headroom:
     def _note(self, free: int) -> None:
         replica, storage = self._replica, self._storage
         need = max(0, self.snapshot_bytes() - self._written())
-        self.room = free - need
+        self.room, self._spare = free - need, need // GROWTH_SHARE + SHORT_FILES * storage.segment_bytes
         if self.room < 0 or not self._crosses(storage.first * storage.segment_bytes):
             self._keep_free(0)
         elif replica.keeps(replica.delivered()):
-            self._keep_free(need + need // GROWTH_SHARE + storage.segment_bytes)
+            self._keep_free(need + self._spare - storage.segment_bytes)  # the file that it prepares is a part of that
         else:  # a snapshot needs all of its values in the log, and the last ones may be waiting for that spare file
             self._keep_free(need)
