@@ -50,8 +50,10 @@ def recover(
         if not logs:
             raise CommandFailed(str(useless[0][1]) if useless else f"{directory}: nothing is left of the log")
         left = logs[0] if log is None else named(logs, log)
-        if yes:  # the other replicas may have the generation of any of these logs
-            salvage(files, left, later_generation(max(each.meta.generation for each in logs)), kernel_boot_id())
+        if yes:  # the other replicas may have the generation and the epoch of any of these logs
+            salvage(
+                files, left._replace(epoch=max(each.epoch for each in logs)),
+                later_generation(max(each.meta.generation for each in logs)), kernel_boot_id())
     others = [describe(other) for other in logs if other is not left]
     unusable = [{"log": log_name(prefix), "reason": str(error)} for prefix, error in useless]
     if as_json:

@@ -24,6 +24,7 @@ from .recover import opened
 
 TIME_MS_MAX = 253_402_300_799_000  # the end of the year 9999
 DOUBT = "the last write until then may be missing: the next start finds out whether it was chosen"
+ASSUMED = "if the cell has other replicas, the last write may not have been acknowledged: this log does not name them"
 
 
 def replay(
@@ -71,8 +72,8 @@ def replay(
     for damage in past.damages:
         print(escape(f"{directory / damage.file} is damaged at byte {damage.byte}; this state does not depend on that"),
               file=sys.stderr)
-    if past.undecided:
-        print(DOUBT, file=sys.stderr)
+    if past.undecided or past.is_assumed:
+        print(DOUBT if past.undecided else ASSUMED, file=sys.stderr)
 
 
 def put(data: bytes) -> None:

@@ -258,6 +258,7 @@ def weigh_logs(logs: list[Left], unknown: str, backup: Backup) -> None:
     if backup.discard_newer:
         return
     handle = backup.handle
+    logs = [left for left in logs if not is_only_restored(left, handle)]
     instances = max((left.instances for left in logs), default=0)
     if instances > handle.instance:  # whatever they are: the last one may be a write that was acknowledged
         seconds = max(0, max(left.time_ms for left in logs) - handle.time_ms) / 1000
@@ -270,6 +271,14 @@ def weigh_logs(logs: list[Left], unknown: str, backup: Backup) -> None:
             "lacks: --discard-newer gives them up")
     if unknown:
         raise CommandFailed(f"{unknown}; if there is nothing newer, use --discard-newer")
+
+
+def is_only_restored(left: Left, handle: Handle) -> bool:
+    """Return whether a log has only this backup and the two values of a restore."""
+    begins = left.meta.begins
+    return (
+        is_restored(left.meta.generation) and (begins.instance, begins.history) == (handle.instance, handle.history)
+        and left.instances <= handle.instance + 2)
 
 
 def generation_after(logs: list[Left], backup: Backup) -> int:

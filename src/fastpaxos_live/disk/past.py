@@ -11,8 +11,8 @@ from itertools import zip_longest
 from typing import NamedTuple
 
 from .._api import Config, LogMember, Replica
-from ..reference.log_frame import value_header
-from ..spec.formats import ACCEPT, OPERATIONS, SECTION_ENTRIES, SNAPSHOT_MORE
+from ..reference.log_frame import members_decode, value_header
+from ..spec.formats import ACCEPT, MEMBERS, OPERATIONS, SECTION_ENTRIES, SNAPSHOT_MORE
 from ..spec.limits import INSTANCE_MAX
 from .beginning import TIME_MAX, restore
 from .datadir import Meta, read_meta
@@ -24,6 +24,7 @@ from .recovery import CHUNK_BYTES, Progress, group_header
 from .snapshots import BadSnapshot, Entry, Handle, SnapshotWriter, check_named, living, load_snapshot, read_handle
 
 RECENT = 2  # chunks of the log in which values are looked for that may not have been chosen
+UNNAMED = 1  # the format of a directory whose log does not say how many replicas the cell has
 
 
 class TooEarly(Exception):
@@ -55,6 +56,7 @@ class Past(NamedTuple):
     time_ms: int  # the time in force, or the one that was asked for
     undecided: int  # values that belong there if they were chosen, which the log does not say
     damages: tuple[Damage, ...] = ()  # of the log; none of them affects this state
+    is_assumed: bool = False  # it has the last values of a log that does not say whether they needed another replica
 
 
 def replay_until(
@@ -98,7 +100,8 @@ def replay_until(
     if until.time_ms < TIME_MAX:  # keys may have expired between the last value and then
         time_ms = max(time_ms, until.time_ms)
     undecided = sum(later > instance for later in restored.found)
-    return Past(meta, replica, instance, time_ms, undecided, tuple(proof.damages))
+    is_assumed = meta.format == UNNAMED and 0 < instance == proof.replica.highest()
+    return Past(meta, replica, instance, time_ms, undecided, tuple(proof.damages), is_assumed)
 
 
 class _Feeder:
@@ -121,6 +124,7 @@ class _Feeder:
         self.position, self.end = begins.position, proof.found.position
         self.time_ms = 0
         self.last = proof.snapshot  # the last value that the files say was chosen by then
+        self.chosen, self.named = begins.instance, bytes.fromhex(begins.members)  # by the log; the members after that
         self.recent: deque[bytes] = deque(maxlen=RECENT)  # the groups read last
 
     def run(self, progress: Progress | None) -> set[int]:
@@ -152,18 +156,32 @@ class _Feeder:
         if self.missing and self.last < self.until.instance:  # more values may belong to that moment
             raise LostState(f"{self.missing}. The state before that is the one after instance {self.last}")
         frames = (frame for groups in self.recent for frame in records(groups, self.meta.cell_id))
-        values = ((frame.instance, value_header(frame.payload)) for frame in frames if frame.type == ACCEPT)
+        accepted = {frame.instance: frame.payload for frame in frames if frame.type == ACCEPT}
+        self._end(b"", list(self._there(self._chosen_alone(accepted))))
+        values = ((at, value_header(value)) for at, value in accepted.items())
         return {at for at, value in values if value.kind == OPERATIONS and self.until.has(at, value.time_ms)}
 
     def _feed(self, groups: bytes, position: int) -> None:
         if self.replica.feed_log(groups) != len(groups):
             raise foreign_log(self.directory, position)
 
-    def _there(self, chosen: list[tuple[int, bytes]]) -> Iterator[tuple[int, bytes]]:
+    def _chosen_alone(self, accepted: dict[int, bytes]) -> Iterator[tuple[int, bytes]]:
+        # Yields the values after the last chosen one while this replica is the only member, and so a majority. If that
+        # is unknown they count as well, since they may have been acknowledged. `_there` must see each before the next.
+        meta = self.meta
+        while self.chosen + 1 in accepted:
+            members = [(member.replica, member.disk_id) for member in members_decode(self.named) if not member.out]
+            if members != [(meta.replica_id, meta.disk_id)] and meta.format != UNNAMED:
+                return
+            yield self.chosen + 1, accepted[self.chosen + 1]
+
+    def _there(self, chosen: Iterable[tuple[int, bytes]]) -> Iterator[tuple[int, bytes]]:
         for instance, value in chosen:
-            self.time_ms = max(self.time_ms, value_header(value).time_ms)
+            header = value_header(value)
+            self.time_ms = max(self.time_ms, header.time_ms)
             if not self.until.has(instance, self.time_ms):
                 return
+            self.chosen, self.named = instance, value if header.kind == MEMBERS else self.named
             yield instance, value
 
     def _end(self, data: bytes, there: list[tuple[int, bytes]]) -> None:

@@ -51,11 +51,12 @@ class Left(NamedTuple):
     damage: str = ""  # why there may have been more after `position`
     prefix: str = ""  # of its set (`aside.py`); "": it is the log in use
     harmless: tuple[Damage, ...] = ()  # damages that cost no value
+    is_abandoned: bool = False  # it was set aside, and its replica went on in another generation
 
     @property
     def rank(self) -> tuple[int, int, int]:
         # Recoveries count as far as the log contains them: `meta.generation` is taken over before the first entry.
-        return self.epoch // EPOCHS, self.newest, self.instances
+        return -1 if self.is_abandoned else self.epoch // EPOCHS, self.newest, self.instances
 
 
 def survey(directory: Directory, make: MakeReplica, identity: Identity | None = None) -> Left | None:
@@ -84,7 +85,15 @@ def survey_all(
                 found.append(_left(directory, files, make))
         except (LostState, DataDirError) as error:
             lost.append((prefix, error))
-    return sorted((left for left in found if left.instances), key=lambda left: left.rank, reverse=True), lost
+    found = [left for left in found if left.instances]
+    ranked = [left._replace(is_abandoned=any(_has_replaced(other, left) for other in found)) for left in found]
+    return sorted(ranked, key=lambda left: left.rank, reverse=True), lost
+
+
+def _has_replaced(other: Left, left: Left) -> bool:
+    # A restore or a recovery that the cell has refused would otherwise outrank the log that the cell went on with.
+    is_later = other.time_ms > left.time_ms or not (other.prefix or other.damage)
+    return bool(left.prefix and other.meta.incarnation) and other.meta.generation != left.meta.generation and is_later
 
 
 def _left(directory: Directory, files: LogFiles, make: MakeReplica) -> Left:

@@ -84,7 +84,7 @@ class Hello(NamedTuple):
     cell_id: int
     replica: int
     name: str
-    incarnation: int  # 0 if its replica had another disk before, else 1
+    incarnation: int  # 0 if its disk is new and does not count yet, else 1
     settings: Mapping[str, str]
     channel: int = 0  # only the caller sets this field and the next two
     counter: int = 0  # grows with each connection it dials from this disk, also across restarts
@@ -278,7 +278,9 @@ class Greeter:
         if self._notes is None:
             return hello
         notes = self._notes
-        return hello._replace(disk_id=notes.disk_id, begun=notes.begun(), past=notes.past())
+        return hello._replace(
+            incarnation=self._incarnation or int(notes.counts()), disk_id=notes.disk_id, begun=notes.begun(),
+            past=notes.past())
 
     def accept(self, hello: Hello, dialled: int | None = None) -> None:
         """Accept this connection as the newest of its channel, or raise Refused and remember nothing.

@@ -45,6 +45,7 @@ class Knows(Protocol):
     """The part of `_api.Face` that this module needs."""
 
     def highest(self) -> int: ...
+    def is_back(self) -> bool: ...
     def stored(self) -> list[tuple[int, int]]: ...
     def is_taken(self, peer: int, disk_id: int) -> bool: ...
 
@@ -134,6 +135,10 @@ class Notes:
         Then a majority has promised something, and their logs are not empty.
         """
         return self._log.highest() > 0
+
+    def counts(self) -> bool:
+        """Return whether this disk counts by now, also if it was new at the start."""
+        return self._log.is_back()
 
     def check_majority(self, replica: int, counts: bool, past: Past, replicas: int) -> None:
         """Note the generation of a peer. Raises Forgotten if it is another one, and a majority of `replicas` has it.

@@ -17,6 +17,7 @@ import structlog
 from .._api import Face
 from ..disk.beginning import TIME_MAX, beginning_after, log_end, next_begin
 from ..disk.datadir import DataDir
+from ..disk.names import ASIDE
 from ..disk.retention import NOTHING, Mark, Retention, past_begins, readable, retained
 from ..disk.snapshots import (
     KEPT,
@@ -69,6 +70,7 @@ class SnapshotFiles:
         self._thread = ThreadPoolExecutor(1, "snapshot")  # one: a discard waits for the write under way
         self._writer: SnapshotWriter | None = None
         self._at_once = False  # its file must go at once
+        self._has_told_aside = False
         self._began_at = 0  # where the log ended when it began
         self._pace = Pace()
         self._turn_at = 0.0  # when the loop was last free for others
@@ -224,6 +226,11 @@ class SnapshotFiles:
                 await asyncio.sleep(ROOM_S)
         if is_full():
             await self.shorten(1, at_once=True)
+            if self._data_dir.aside and not self._has_told_aside:
+                self._has_told_aside = True
+                log.warning(
+                    "the disk is short of room, and has files that were set aside: if the cell is healthy and no "
+                    "snapshot fits, move them away", files=f"{self._data_dir.directory.path}/{ASIDE}*")
 
     async def drop_outdated(self) -> None:
         """Keep only the newest snapshot, which was just read back, if the files before it are outdated. Raises OSError.
