@@ -1,6 +1,6 @@
-# Memory of the store. Freeing a large block takes long, because the system unmaps each of its pages. So large blocks
-# are laid aside (buried), and returned step by step, from their ends. The allocator merges many blocks of some pages
-# each before it returns all of them at once, so their pages are returned first, block by block. None of this is
+# Memory of the store. Returning memory takes long, because the system unmaps each page. So blocks of some pages or more
+# are laid aside (buried), and returned step by step, large ones from their ends. The allocator merges many of the
+# others before it returns all of them at once, so their pages are returned first, block by block. None of this is
 # observable, so the reference does not have it.
 #
 # Entries and tables get, resize and free their blocks only here. Each allocation first returns twice its size from the
@@ -44,7 +44,7 @@ cdef void *db_allocate(void *old, size_t size) noexcept nogil:
 cdef void blocks_bury(Blocks *b, size_t bytes) noexcept nogil:
     # Return this many bytes to the system.
     cdef Grave *grave
-    while b.graves != NULL:
+    while b.graves != NULL and bytes:
         grave = b.graves
         if grave.size > LARGE_BYTES and grave.size - LARGE_BYTES > bytes:
             b.bytes -= bytes
@@ -54,27 +54,22 @@ cdef void blocks_bury(Blocks *b, size_t bytes) noexcept nogil:
         b.graves = grave.next
         b.bytes -= grave.size
         bytes -= u64_min(bytes, grave.size)
+        if grave.size < LARGE_BYTES:
+            pages_give_back(grave, grave.size)
         free(grave)
 
 
-cdef inline void blocks_release(Blocks *b, void *block, size_t size) noexcept nogil:
+cdef inline void blocks_free(Blocks *b, void *block, size_t size) noexcept nogil:
+    # Release a block of blocks_allocate.
     cdef Grave *grave = <Grave *>block
-    if size < LARGE_BYTES:
-        if size >= paged_bytes:
-            pages_give_back(block, size)
+    if size < paged_bytes:
+        b.loose += size
         free(block)
         return
     grave.next = b.graves
     grave.size = size
     b.graves = grave
     b.bytes += size
-
-
-cdef inline void blocks_free(Blocks *b, void *block, size_t size) noexcept nogil:
-    # Release a block of blocks_allocate.
-    if size < paged_bytes:
-        b.loose += size
-    blocks_release(b, block, size)
 
 
 # The blocks of a cleared table are many, small, and neighbours. The allocator would keep their pages, or return all of
