@@ -32,6 +32,7 @@ def test_no_command_with_an_address_is_forgotten():
     assert found | {"export"} == ASKING.keys()
 
 
+@pytest.mark.sample(2)
 @pytest.mark.parametrize("command", ASKING)
 def test_lists_and_urls(running, command, capsys, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

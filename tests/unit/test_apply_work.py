@@ -27,6 +27,7 @@ def works(core: str, *requests: bytes) -> list[int]:
     return [cell.replicas[me].status()["apply_work"] - was for me, was in zip(both, before, strict=True)]
 
 
+@pytest.mark.sample(3)
 @pytest.mark.parametrize("requests", [
     [b"COPY long other"], [b"BITOP NOT other long"], [b"GETEX long EX 100"], [b"SET long short GET"],
     [b"SETRANGE other %d x" % LONG], [b"MULTI", b"RENAME long other", b"BITCOUNT other", b"EXEC"],

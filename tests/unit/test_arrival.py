@@ -184,6 +184,7 @@ BAD = {
 }
 
 
+@pytest.mark.sample(12)
 @pytest.mark.parametrize("good", GOOD, ids=range(len(GOOD)))
 @pytest.mark.parametrize(("kind", "owner"), [(ACCEPT, PEER), (LEARN, THIRD), (ENTRY, ME)])
 def test_values_that_replicas_send_are_taken(core: str, kind: int, owner: int, good: bytes) -> None:

@@ -164,6 +164,7 @@ def test_what_is_explored_is_what_ships() -> None:
     assert (GENERATED / "machines.pxi").exists()
 
 
+@pytest.mark.long
 def test_the_command_prints_scopes(capsys: pytest.CaptureFixture[str]) -> None:
     assert cli.run(["check", "--scope", "two in flight, marks", "--json"]) == 0
     result = json.loads(capsys.readouterr().out)

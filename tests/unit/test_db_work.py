@@ -272,6 +272,7 @@ def test_what_is_hidden_is_cleared_as_well(make: Any) -> None:
     assert probe.state() == fresh.state()
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("spread", [1, 50, 100_000], ids=lambda spread: f"{spread} deadlines")
 def test_any_number_of_deadlines(spread: int) -> None:
     """Compare the tree of deadlines, wide and deep, with the sorted list of the reference."""

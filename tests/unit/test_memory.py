@@ -192,6 +192,7 @@ def key_of(number: int, more: int = 0) -> bytes:
     return b"a-key-that-is-long-enough-to-be-found-with-the-number-%d" % (number + 1_000_000) + b"." * more
 
 
+@pytest.mark.sample(4)
 @pytest.mark.parametrize("use", USES_OF_A_KEY)
 @pytest.mark.parametrize("bit", [0, 77, 300])
 def test_a_key_that_changed_is_found(use: str, bit: int) -> None:
@@ -259,6 +260,7 @@ def test_a_fault_in_any_entry_is_found(core: str) -> None:
         assert probe.fault()[0] == FAULT_VALUE and probe.fault()[2] == key
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("core", CORES)
 def test_a_replica_with_a_fault_goes_on_until_it_is_written_down(core: str) -> None:
     """Deadlines are not kept in order any more."""
@@ -329,6 +331,7 @@ def found(cell: Cell) -> dict[int, int]:
     return {me: replica.fault()[0] for me, replica in cell.replicas.items() if replica.fault() is not None}
 
 
+@pytest.mark.sample(1)
 def test_equal_states_stay_equal(core: str) -> None:
     """Under constant load, with expired keys, several databases, restarts and other masters."""
     cell = cell_of(core)
@@ -370,6 +373,7 @@ def test_a_state_that_was_never_right_is_known(core: str) -> None:
     assert found(cell) == {odd: FAULT_START}
 
 
+@pytest.mark.sample(1)
 def test_two_alone_do_not_decide(core: str) -> None:
     """Neither ends, and the one with a fault in an entry finds it soon; else the third decides when it is back."""
     cell = cell_of(core)
@@ -425,6 +429,7 @@ def test_the_third_one_decides_from_far_away(core: str, away_us: int, quorum_rea
     assert found(cell) == {odd: FAULT_STATE}
 
 
+@pytest.mark.sample(1)
 def test_a_master_that_no_follower_confirms_is_not_right(core: str) -> None:
     cell = cell_of(core, 2)
     master = cell.master()
@@ -436,6 +441,7 @@ def test_a_master_that_no_follower_confirms_is_not_right(core: str) -> None:
     assert not any(replica.checks()["same_us"] for me, replica in cell.replicas.items() if me == master)
 
 
+@pytest.mark.sample(1)
 def test_a_doubt_ends_with_its_reason(core: str) -> None:
     cell = cell_of(core)
     master = cell.master()

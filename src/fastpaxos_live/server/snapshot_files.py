@@ -225,7 +225,7 @@ class SnapshotFiles:
             if await self.run(free_all, self._data_dir.directory):
                 await asyncio.sleep(ROOM_S)
         if is_full():
-            await self.shorten(1, at_once=True)
+            await self.shorten(1)
             if self._data_dir.aside and not self._has_told_aside:
                 self._has_told_aside = True
                 log.warning(
@@ -243,14 +243,16 @@ class SnapshotFiles:
         newest = sizes.pop(max(sizes))
         if not self._retention.time_ms and is_outdated(log_bytes + sum(sizes.values()), newest):
             await self.run(drop_snapshots, directory, 1, {*self._pinned()}, self._retire)
-            await self.shorten(1)
+            await self.shorten(1, is_checked=True)
 
-    async def shorten(self, keep: int = KEPT, *, at_once: bool = False) -> None:
-        """Let the log begin after the oldest snapshot, if there are `keep` of them.
+    async def shorten(self, keep: int = KEPT, *, is_checked: bool = False) -> None:
+        """Let the log begin after the oldest snapshot. Without room for the log, `keep` only the newest sound one.
 
-        `at_once`: the log lacks room, so all other snapshots go first, whatever needs them, and nothing goes in steps.
+        Then all others go first, whatever needs them, and nothing goes in steps. `is_checked`: there is room, the only
+        snapshot was just read back, and the others are gone.
         """
         data_dir, face, meta = self._data_dir, self._face, self._data_dir.meta
+        at_once = keep < KEPT and not is_checked
         try:
             if at_once and not await self.run(data_dir.keep_newest):
                 return
