@@ -13,7 +13,7 @@ install = $(PYTHON) -c 'import tomllib; p = tomllib.load(open("pyproject.toml", 
 	&& $(PIP) -r $@.txt
 # The variables of setup.py that change the libraries.
 VARIANT := $(strip $(foreach name,FPL_SYMBOLS FPL_NATIVE FPL_DEBUG,$(if $(filter-out 0,$($(name))),$(name))))
-# pip waits for the network and the disk while the compiler works.
+# For two jobs that need nothing of each other, such as pip and the compiler.
 TOGETHER = --no-print-directory --jobs=2
 
 .PHONY: build run test test-long soak pauses memory masterships manners fuzz asan lint bench annotate trace clean
@@ -64,11 +64,12 @@ $(VENV)/built: $(VENV)/extensions $(VENV)/installed
 	$(BIN)/python -m compileall -q -j0 -x tests/data src bench tests
 	touch $@
 
+# One worker more than there are processors, since tests with real cells often wait.
 test: build
 ifdef ARGS
 	$(BIN)/python -m pytest $(ARGS)
 else
-	$(BIN)/python -m pytest --durations=10 --numprocesses $$(nproc) --dist worksteal
+	$(BIN)/python -m pytest --durations=10 --numprocesses $$(($$(nproc) + 1)) --dist worksteal
 endif
 
 # The long tests: packages built from scratch, every scope and mutant of the model check, sanitizers, many inputs, a
@@ -140,10 +141,15 @@ asan: build
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan bulk --seeds 0:2
 
 lint: build
+	@$(MAKE) $(TOGETHER) --output-sync lint/cython lint/python
+
+lint/python: FORCE
 	$(BIN)/ruff check .
 	$(BIN)/mypy
-	PATH="$(CURDIR)/$(BIN):$$PATH" cython-lint src
 	$(BIN)/python -m tests.vocabulary
+
+lint/cython: FORCE
+	PATH="$(CURDIR)/$(BIN):$$PATH" cython-lint src
 
 # Time single parts of the hot path on both cores. To compare two versions: ARGS=--benchmark-autosave, then
 # ARGS=--benchmark-compare. For whole cells: python -m bench --help.

@@ -17,6 +17,7 @@ from bench.runs.failover import Acknowledged
 from bench.systems import etcd
 from bench.systems.peer import Workload
 from tests.clients.tools import require_tool
+from tests.compat.recorded import lost_keys
 
 CHECKOUT = Path(__file__).parents[2]
 
@@ -32,6 +33,7 @@ def result_of(out: Path, kind: str, *arguments: str) -> dict[str, Any]:
     result = json.loads(done.stdout)
     assert json.loads((out / f"{kind}.json").read_text()) == result
     assert result["kind"] == kind
+    assert lost_keys(result) == []
     return result
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from tests.clients.tools import require_tool
+from tests.compat.recorded import lost_keys
 
 CHECKOUT = Path(__file__).parents[2]
 CONTESTANTS = {"compiled", "reference", "redis alone"}
@@ -27,6 +28,7 @@ def test_quick(tmp_path: Path) -> None:
     assert done.returncode == 0, done.stderr
     result = json.loads(done.stdout)
     assert json.loads((tmp_path / "quick.json").read_text()) == result
+    assert lost_keys(result) == []
     assert result.keys() >= {"machine", "commit", "settings", "rows"}
     assert result["settings"]["fsync"] == "always"
     shapes = [(row["command"], row["clients"], row["depth"]) for row in result["rows"]]

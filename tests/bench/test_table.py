@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 from tests.clients.tools import require_tool
+from tests.compat.recorded import lost_keys
 
 from fastpaxos_live.testing import wait_until
 
@@ -35,6 +36,7 @@ def bench(out: Path, *arguments: str) -> dict[str, Any]:
     assert done.returncode == 0, done.stderr
     result = json.loads(done.stdout)
     assert json.loads((out / f"{arguments[0]}.json").read_text()) == result
+    assert lost_keys(result) == []
     return result
 
 

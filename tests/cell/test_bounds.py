@@ -28,7 +28,7 @@ def me(request: pytest.FixtureRequest, cell: Cell) -> int:
     return master if request.param == "master" else next(i for i in cell.ids if i != master)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 def test_a_pipeline_that_is_written_whole_before_its_replies_are_read(cell: Cell, me: int) -> None:
     """redis-py's pipeline(transaction=False) does this; each direction exceeds the buffers of the system."""
     size, count = 100_000, 160

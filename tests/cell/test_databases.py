@@ -24,6 +24,7 @@ def state_of(port: int) -> dict[int, dict[bytes, bytes | None]]:
     return {database: {key: client.get(key) for key in (b"a", b"b")} for database, client in clients.items()}
 
 
+@pytest.mark.long
 def test_import_and_export(cell: Cell, tmp_path: Path, capsys: Capture) -> None:
     address = f"127.0.0.1:{cell.ports[cell.master()]}"
     with redis_server(tmp_path, "--databases", "20") as port:

@@ -100,6 +100,7 @@ def test_a_write_that_nobody_could_refuse_waits(tmp_path: Path, core: str) -> No
             assert client.ask(b"STRLEN", b"large") == b":%d" % (3 * SEGMENT_BYTES)
 
 
+@pytest.mark.long
 def test_a_good_stop_drops_what_waits_for_room(tmp_path: Path, core: str) -> None:
     """No client got an acknowledgement for it."""
     with full_cell(tmp_path, core, 1) as (cell, disks):

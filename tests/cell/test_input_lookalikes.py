@@ -40,6 +40,7 @@ def test_a_directory_with_a_dollar_sign_exists_on_one_machine_only(tmp_path, mon
     assert [replica.data for replica in load(tmp_path, text).replicas] == [tmp_path / "$DISK/r1", tmp_path / "$DISK/r2"]
 
 
+@pytest.mark.long
 def test_a_file_may_be_called_like_standard_input(tmp_path, capsys, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO()))

@@ -29,7 +29,7 @@ SPOILED = {
 }
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize(("core", "spoil"), [("cython", remove), ("cython", zero), ("python", zero)])
 def test_a_replica_whose_log_is_spoiled_ends(tmp_path: Path, core: str, spoil: Callable[[Path], None]) -> None:
     with Cell(tmp_path, core=core, limits={"segment_bytes": SEGMENT}, lease=LONG_LEASE) as cell:

@@ -43,6 +43,7 @@ def test_a_pause_of_the_master_is_seen(tmp_path: Path, in_phase: bool) -> None:
     assert all("without a heartbeat" in line for line in said)
 
 
+@pytest.mark.long
 def test_a_mastership_that_follows_another_at_the_same_replica_is_seen(tmp_path: Path) -> None:
     run = Run(tmp_path, Sizes(), lease={"replica_ms": 1000, "master_ms": 900})
 

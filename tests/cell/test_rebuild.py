@@ -194,6 +194,7 @@ def test_a_directory_that_was_put_back_is_noticed(tmp_path: Path) -> None:
         wait_whole(cell)
 
 
+@pytest.mark.long
 def test_a_crash_of_the_machine_under_a_relaxed_policy(tmp_path: Path) -> None:
     port = ports_of_up()
     up = Up("--data", tmp_path, "--fsync", "interval:50", "--port", port, "--plain")

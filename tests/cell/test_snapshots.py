@@ -128,7 +128,7 @@ def log_files(cell: Cell, i: int) -> list[int]:
     return sorted(number for number in numbers if number is not None)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_a_replica_that_was_away_for_long_gets_a_snapshot(tmp_path: Path, core: str) -> None:
     """It asks again if its disk has no room at first."""

@@ -12,6 +12,7 @@ DATA_MIB, DISK_MIB = 16, 38
 LIMITS = {"segment_bytes": MIB // 4}  # the data is as large as many files of the log, as in a large store
 
 
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("saves", [
     pytest.param(1, id="the log stops early, since the data may grow"),
     pytest.param(2, id="the older snapshot has the room of the next one"),

@@ -361,7 +361,7 @@ def test_no_backup_of_another_cell(
     assert not (tmp_path / "backup").exists()
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize("lacking", ["log", "snapshot"])
 def test_a_backup_of_a_full_disk(tmp_path: Path, capsys: Capture, lacking: str) -> None:
     """The error names another way, which leads to each acknowledged write."""

@@ -161,7 +161,7 @@ def test_the_other_core_continues_with_the_data(start: Any) -> None:
         assert up.finish(signal.SIGTERM) == 0
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize("replicas", [1, 5])
 def test_other_sizes(start: Any, replicas: int) -> None:
     port = ports_of_up(replicas)
@@ -245,7 +245,7 @@ def test_no_restart(start: Any) -> None:
     assert status(port)["problems"]
 
 
-@pytest.mark.sample(3)
+@pytest.mark.sample(2)
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [

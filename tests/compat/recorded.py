@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from . import interface
+from tests.compat import interface
 
 RELEASES = sorted((Path(__file__).parent / "releases").iterdir())
 

@@ -38,7 +38,7 @@ def expected(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Expected]:
         yield cache(lambda resp, mode: [(talk, ask_redis(port, talk)) for talk in talks(resp, mode)])
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize(("core", "resp", "follower", "each"), PLACES)
 def test_each_case(core: str, resp: int, follower: bool, each: int, mode: Mode, expected: Expected) -> None:
@@ -83,7 +83,7 @@ def added(before: list[int], after: list[int]) -> list[int]:
     return found[:2] if found[0] else found
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("core", "follower", "each"), [("cython", False, 1), ("cython", True, 4), ("python", False, 8)])
 def test_the_same_is_counted(core: str, follower: bool, each: int, expected: Expected) -> None:

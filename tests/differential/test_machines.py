@@ -320,15 +320,14 @@ def every_event(values: dict[str, Any]) -> Iterator[Event]:
         yield from events(name, values)
 
 
-@pytest.mark.parametrize("every", [64, pytest.param(1, marks=pytest.mark.long)])
-def test_every_event_in_states_for_every_row(every: int) -> None:
-    """Run every event in each 64th state, or in all."""
+@pytest.mark.long
+def test_every_event_in_states_for_every_row() -> None:
     pair = Pair(STANDARD, LOG)
     taken = set()
     steps = 0
-    for number, (start, its_own) in enumerate(reached()):
+    for start, its_own in reached():
         pair.load(start)
-        for event in (its_own, *(every_event(start) if number % every == 0 else ())):
+        for event in (its_own, *every_event(start)):
             for machine in takers(event):
                 row, _, _ = pair.step(machine, event)
                 taken.add(row)

@@ -64,6 +64,7 @@ def test_a_sound_directory_is_sound(disks: dict[int, Disk], cut: Disk) -> None:
         assert before == {name: bytes(file.data) for name, file in disk.files.items()}
 
 
+@pytest.mark.long
 def test_every_bit_of_a_log(disks: dict[int, Disk]) -> None:
     disk = disks[1]
     used = len(disk.files[LOG].data.rstrip(b"\0"))

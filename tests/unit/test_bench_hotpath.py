@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from bench.runs import hotpath
+from tests.compat.recorded import lost_keys
 
 CHECKOUT = Path(__file__).parents[2]
 
@@ -25,6 +26,7 @@ def test_parts_on_both_cores(tmp_path: Path) -> None:
     assert done.returncode == 0, done.stderr
     result = json.loads(done.stdout)
     assert json.loads((tmp_path / "hotpath.json").read_text()) == result
+    assert lost_keys(result) == []
     assert result["kind"] == "hotpath"
     parts = {"RESP parse to operation, SET", "RESP parse to operation, GET", "store get"}
     assert {(row["part"], row["core"]) for row in result["rows"]} == {
@@ -36,7 +38,7 @@ def test_parts_on_both_cores(tmp_path: Path) -> None:
         assert row["compiled_to_reference"] == ns[row["part"], "reference"] / ns[row["part"], "compiled"]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize("select", ["nosuchbenchmark", "a and"])
 def test_a_bad_choice_is_one_line(tmp_path: Path, select: str) -> None:
     done = bench("-k", select, "--out", str(tmp_path))

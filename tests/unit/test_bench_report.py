@@ -125,12 +125,14 @@ def figures(runs: list[kinds.Result]) -> list[Figure]:
     return [figure for group in kinds.kind_of(runs[-1]["kind"]).figures(runs) for figure in group]
 
 
+@pytest.mark.long
 def test_the_page_loads_nothing(report: Path) -> None:
     page = Page((report / PAGE).read_text())
     assert page.loads == []
     assert "Plotly.newPlot" in (report / PAGE).read_text()
 
 
+@pytest.mark.long
 def test_the_page_has_each_figure_and_the_pngs_are_drawn(report: Path) -> None:
     page = Page((report / PAGE).read_text())
     shown = [
@@ -147,6 +149,7 @@ def test_the_page_has_each_figure_and_the_pngs_are_drawn(report: Path) -> None:
     assert [name for name, data in pngs.items() if not data.startswith(PNG) or len(data) < 2000] == []
 
 
+@pytest.mark.long
 def test_the_page_has_the_values(report: Path) -> None:
     page = Page((report / PAGE).read_text())
     for text in (

@@ -65,7 +65,7 @@ def change(random: Random, probe: Any, keys: int) -> None:
         probe.tidy()
 
 
-@pytest.mark.sample(3)
+@pytest.mark.sample(2)
 @PROBES
 @pytest.mark.parametrize("count", [b"1", b"7", b"100"])
 @pytest.mark.parametrize("seed", range(3))

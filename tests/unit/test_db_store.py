@@ -122,6 +122,7 @@ def test_as_a_dictionary(probe_class, steps: list[tuple[str, bytes, bytes, int]]
     check(probe, model)
 
 
+@pytest.mark.sample(1)
 @PROBES
 def test_many_keys_come_and_go(probe_class) -> None:
     random = Random(5)

@@ -227,6 +227,7 @@ def test_who_can_not_be_loaded_is_told_in_one_line() -> None:
         measure(port, Load(Shape(1000, 1000), value_bytes=8 << 20), 0.1)
 
 
+@pytest.mark.long
 def test_a_module_is_compiled_once_and_a_mistake_in_it_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(build, "__file__", str(tmp_path / "build.py"))
     monkeypatch.setattr(build, "BUILD", tmp_path / "build")

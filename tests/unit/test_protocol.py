@@ -363,6 +363,7 @@ def test_entries_in_flight_fit_into_a_promise(core: str, sizes: list[int]) -> No
     cell.master(2, 3)
 
 
+@pytest.mark.long
 def test_an_epoch_behind_the_largest_value_fits_into_a_promise(core: str) -> None:
     """A new master proposes such a value again and its epoch after it, and is gone before either is known as chosen."""
     size = 32 << 20

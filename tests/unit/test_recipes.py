@@ -8,6 +8,8 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
+import pytest
+
 ROOT = Path(__file__).parents[2]
 DESIGN = (ROOT / "docs/design.md").read_text()
 
@@ -97,6 +99,7 @@ assert Replica(replica_config(parse_config(text, Path("/c.toml")), "r1", seed=1)
 }
 
 
+@pytest.mark.long
 def test_the_recipes_work(tmp_path: Path) -> None:
     """All toys together: one build of the tables for all of them."""
     package = tmp_path / "src/fastpaxos_live"

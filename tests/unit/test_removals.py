@@ -73,7 +73,8 @@ def test_with_little_room_files_go_at_once(directory: OsDirectory, monkeypatch: 
 def test_no_snapshot_goes_if_retired_files_make_room(directory: OsDirectory, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(snapshot_files, "ROOM_S", 0)
     retire(directory, "a")
-    data_dir: Any = SimpleNamespace(directory=directory, meta=None, keep_newest=lambda: directory.unlink("b"))
+    data_dir: Any = SimpleNamespace(
+        directory=directory, meta=None, aside=False, keep_newest=lambda: directory.unlink("b"))
     face: Any = SimpleNamespace(delivered=lambda: 0, needs_from=lambda _: 0)
 
     async def make_room() -> None:

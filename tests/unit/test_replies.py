@@ -107,6 +107,7 @@ def test_an_idle_stream_to_an_old_master_begins_anew(core: str) -> None:
     assert not cell[first].is_closing(0)
 
 
+@pytest.mark.sample(1)
 def test_requests_wait_for_room_in_the_channel_to_the_master(core: str) -> None:
     cell, master, first, _ = started(core, value_bytes_max=4 * MIB)
     clients = range(1, 25)
@@ -141,7 +142,7 @@ def test_what_found_no_room_in_the_channel_was_not_done(core: str) -> None:
         assert b"connection to the master broke" in reply
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 def test_long_replies_of_one_client_do_not_harm_the_others(core: str) -> None:
     cell, _, first, _ = started(core)
     cell[first].open_client(1)
@@ -242,6 +243,7 @@ def test_the_end_waits_for_every_reply_of_the_open_batch(core: str) -> None:
     assert cell[master].is_closing(2)
 
 
+@pytest.mark.sample(1)
 def test_what_a_client_took_is_told_once_the_channel_has_room(core: str) -> None:
     """Otherwise the master, which sends only a limited amount ahead, and the client would wait for each other."""
     cell, master, first, _ = started(core)

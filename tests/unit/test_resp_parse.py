@@ -119,7 +119,7 @@ def request_of(size: int, part: int) -> bytes:
     return data
 
 
-@pytest.mark.sample(2)
+@pytest.mark.sample(1)
 @PROBES
 @pytest.mark.parametrize("part", [1, 8, 1000, 1 << 16])
 def test_the_largest_request(probe_class, part: int) -> None:

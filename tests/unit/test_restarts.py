@@ -37,6 +37,7 @@ def value(n: int) -> bytes:
     return b"%d " % n * (20_000 if n % 97 == 0 else 1 + n % 500)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("core", CORES)
 def test_every_acknowledged_write_survives(tmp_path: Path, core: str) -> None:
     chance = random.Random(1)
