@@ -14,11 +14,10 @@ from tests.hand import Cell, config
 from tests.unit.allocator import in_use
 from tests.unit.test_db_work import SEED, T, apply
 
-import fastpaxos_live
 from fastpaxos_live import _probe
 
 MIB = 1 << 20
-CORE = Path(fastpaxos_live.__file__).parent / "core"
+CORE = Path(__file__).parents[2] / "src/fastpaxos_live/core"  # a build with sanitizers has no sources
 LAST_BIT = 8 * MIB - 1
 PADDING = bytes(8 * MIB)  # a probe encodes no request for a value that is longer than its input
 PLAIN_ALLOCATOR = pytest.mark.skipif("libasan" in os.environ.get("LD_PRELOAD", ""), reason="it has its own allocator")
