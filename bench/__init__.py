@@ -1,6 +1,12 @@
 """Benchmarks. Run them from the checkout: `python -m bench --help`."""
 
+import sys
+from importlib.util import find_spec
+
 from fastpaxos_live import _aliases
+
+if not find_spec("fastpaxos_live._probe"):  # as after `make run`
+    sys.exit("bench: the benchmarks need the whole build: run `make build`")
 
 # A module of a release, and the one that has its names today.
 MOVED = {
