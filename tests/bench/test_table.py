@@ -101,7 +101,8 @@ def test_recovery(tmp_path: Path) -> None:
     saved = rows["compiled: a replica, from a snapshot"]
     assert saved["keys"] == 20000
     assert alone["snapshot"] == 0 < saved["snapshot"]
-    assert saved["targets"] == {"rss_per_key": 218}  # the other one is for a million keys
+    target = 0.95 * result["rows"][-1]["rss_per_key"]  # of redis-server; the other target is for a million keys
+    assert saved["targets"] == {"rss_per_key": pytest.approx(target)}
     assert rows["reference: the cell, from snapshots"]["seconds"] > 0
 
 
