@@ -19,7 +19,7 @@ from typing import get_args
 import typer
 
 import fastpaxos_live
-from fastpaxos_live.testing import Cell
+from fastpaxos_live.testing import LONG_LEASE, Cell, wait_until
 
 # Of these modules, constants, methods and parameters count, too. Of all others: functions and classes.
 LIBRARY = (
@@ -160,9 +160,14 @@ def _printed(name, *words):
 _COMMANDS = {one.name.rstrip("_") for one in pkgutil.iter_modules(import_module("fastpaxos_live.cli").__path__)}
 
 
+def _info(cell, replica):
+    with cell.client(replica) as client:
+        return client.info("everything")
+
+
 def answers(directory):
     """Yield the commands, INFO fields and JSON keys of a running cell and of the tools."""
-    with Cell(directory / "cell", 3, limits={"segment_bytes": 1 << 16}) as cell:
+    with Cell(directory / "cell", 3, limits={"segment_bytes": 1 << 16}, lease=LONG_LEASE) as cell:
         master = cell.master()
         address = f"127.0.0.1:{cell.ports[master]}"
         with cell.client(master, decode_responses=True) as client:
@@ -170,10 +175,10 @@ def answers(directory):
             yield from (f"command {name}" for name in client.execute_command("COMMAND LIST"))
             yield from (f"config {name}" for name in client.config_get("*"))
         cell.wait_equal()
-        for i in (master, master % 3 + 1):
-            with cell.client(i) as client:
-                fields = client.info("everything")
-            yield from (f"info {name}" for name in fields if not name.startswith(("cmdstat_", "errorstat_")))
+        # A master lists only the followers that it has heard lately.
+        fields = wait_until(lambda: "slave1" in (found := _info(cell, master)) and found, "both followers in INFO")
+        fields |= _info(cell, master % 3 + 1)
+        yield from (f"info {name}" for name in fields if not name.startswith(("cmdstat_", "errorstat_")))
         admin = tomllib.loads(cell.config.read_text())["replica"][master - 1]["admin"]
         direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         for route in ("/status", "/profile", "/healthz"):
