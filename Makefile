@@ -6,7 +6,7 @@ VENV := .venv
 BIN := $(VENV)/bin
 SOURCES := $(shell find src -name '*.pyx' -o -name '*.pxd' -o -name '*.pxi' ! -path '*/generated/*') \
 	$(wildcard src/fastpaxos_live/spec/*.py src/fastpaxos_live/smc/*.py src/fastpaxos_live/_generate.py \
-	src/fastpaxos_live/mutants/*.py)
+	src/fastpaxos_live/mutants/*.py) tests/mutants/scopes.py tests/mutants/specification.py
 PIP := $(BIN)/pip install --quiet --disable-pip-version-check
 # $(call install,EXPRESSION): install a list of requirements from pyproject.toml (p), without the project itself.
 install = $(PYTHON) -c 'import tomllib; p = tomllib.load(open("pyproject.toml", "rb")); print(*$(1), sep="\n")' > $@.txt \
@@ -76,9 +76,9 @@ endif
 # thousand connections, real pauses.
 test-long: build
 	$(BIN)/python -m pytest --durations=10 -m long --numprocesses $$(nproc) --dist worksteal \
-		tests/unit tests/differential tests/fuzz tests/sim
-	$(BIN)/python -m pytest --durations=10 -m long tests/bench tests/compat tests/cell tests/clients
-	$(BIN)/python -m pytest --durations=10 tests/long
+		tests/core tests/spec tests/disk tests/host tests/server tests/cli tests/client tests/fuzz tests/sim tests/mutants \
+		tests/lint
+	$(BIN)/python -m pytest --durations=10 -m long tests/bench tests/compat tests/cell
 	$(BIN)/fastpaxos-live check
 	$(BIN)/fastpaxos-live check --mutants
 	$(MAKE) asan
@@ -109,7 +109,7 @@ masterships: build
 # Compare the replies of a cell with those of a redis-server; each run generates new requests.
 REQUESTS ?= 30000
 manners: build
-	$(BIN)/python -m tests.differential.manners --requests $(REQUESTS) $(ARGS)
+	$(BIN)/python -m tests.compat.redis_server.manners --requests $(REQUESTS) $(ARGS)
 
 # Feed generated and mutated inputs to all code that reads external data; failing inputs are kept in build/fuzz.
 fuzz: build
@@ -122,12 +122,7 @@ fuzz: build
 # Random simulations rarely fill the lists of clients or make streams wait for room; the plans choke, busy, bulk do.
 SANITIZED = LD_PRELOAD="$$(gcc -print-file-name=libasan.so) $$(gcc -print-file-name=libubsan.so)" PYTHONMALLOC=malloc \
 	ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_stacktrace=1:halt_on_error=1 PYTHONPATH=build/asan/lib
-ASAN_TESTS = tests/differential/test_machines.py tests/differential/test_probe.py tests/differential/test_db_resp.py \
-	$(addprefix tests/unit/test_, arrival.py catchup.py client_bounds.py client_input.py client_turns.py databases.py \
-	apply_work.py costs.py db_apply.py db_block.py db_collisions.py db_dump.py db_edit.py db_ops.py db_scan.py \
-	db_snapshot.py db_store.py db_values.py disk_full.py edge.py full_memory.py glob.py keys.py multiop.py protocol.py \
-	replay.py replica_check.py replies.py resp_fast.py resp_parse.py restarts.py sessions.py streaming.py transactions.py \
-	watch.py)
+ASAN_TESTS = tests/core tests/spec/test_machines.py tests/disk/test_restarts.py tests/server/test_edge.py
 asan: build
 	FPL_SANITIZE=1 $(BIN)/python setup.py --quiet build --build-base build/asan/base --build-lib build/asan/lib
 	$(SANITIZED) $(BIN)/python -c "import fastpaxos_live._core as core; assert 'build/asan' in core.__file__, core"
@@ -146,10 +141,10 @@ lint: build
 lint/python: FORCE
 	$(BIN)/ruff check .
 	$(BIN)/mypy
-	$(BIN)/python -m tests.vocabulary
 
 lint/cython: FORCE
 	PATH="$(CURDIR)/$(BIN):$$PATH" cython-lint src
+	$(BIN)/python -m pytest --quiet tests/lint
 
 # Time single parts of the hot path on both cores. To compare two versions: ARGS=--benchmark-autosave, then
 # ARGS=--benchmark-compare. For whole cells: python -m bench --help.

@@ -33,8 +33,8 @@ EXTENSIONS = {
 # Modules for work on the project itself: single steps of the core, planted bugs, the code generator. Builds in place
 # and those in separate directories (FPL_TRACE, FPL_SANITIZE) include them; wheels do not.
 WORKSHOP = {
-    "fastpaxos_live._generate", "fastpaxos_live._probe", "fastpaxos_live.mutants", "fastpaxos_live.reference.probe",
-    "fastpaxos_live.spec.sound",
+    "fastpaxos_live._generate", "fastpaxos_live._probe", "fastpaxos_live.mutants",
+    "fastpaxos_live.reference.api.probe", "fastpaxos_live.spec.sound",
 }  # fmt: skip
 
 

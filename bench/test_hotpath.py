@@ -17,9 +17,10 @@ from bench.runs.hotpath import Measure
 from fastpaxos_live import _probe
 from fastpaxos_live._api import Config
 from fastpaxos_live._select import load_core
-from fastpaxos_live.reference import db_ops, log_frame
-from fastpaxos_live.reference import probe as reference_probe
-from fastpaxos_live.reference.log_machines import ROW_ACCEPTOR_ACCEPT, ROWS
+from fastpaxos_live.codec import frames as log_frame
+from fastpaxos_live.codec import ops
+from fastpaxos_live.reference.api import probe as reference_probe
+from fastpaxos_live.reference.log.machines import ROW_ACCEPTOR_ACCEPT, ROWS
 from fastpaxos_live.spec import formats
 from fastpaxos_live.spec.operations import OP_SET
 from fastpaxos_live.testing import request as resp_request
@@ -82,7 +83,7 @@ def replies(command: bytes, count: int) -> bytes:
 
 def operations(count: int) -> bytes:
     """Return `count` SETs, encoded as in a value."""
-    return b"".join(db_ops.op_encode(OP_SET, 0, 0, [(key(n), VALUE)]) for n in range(count))
+    return b"".join(ops.op_encode(OP_SET, 0, 0, [(key(n), VALUE)]) for n in range(count))
 
 
 def count_for(size: int) -> int:

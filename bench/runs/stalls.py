@@ -17,8 +17,8 @@ from rich.console import Console
 from rich.table import Table
 
 from fastpaxos_live._probe import Probe
-from fastpaxos_live.reference import db_ops
-from fastpaxos_live.reference.log_frame import value_encode
+from fastpaxos_live.codec import ops
+from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.server.memory import give_back
 from fastpaxos_live.spec import operations
 from fastpaxos_live.spec.formats import OPERATIONS
@@ -35,7 +35,7 @@ LARGE_BYTES = 8 << 20
 MIDDLING_BYTES = range(10_000, 250_000, 1000)  # the system's allocator gives many of these back one by one
 MOST_MS = 20.0  # the target
 
-FLUSH = db_ops.op_encode(operations.OP_FLUSH, 0, 0, [])
+FLUSH = ops.op_encode(operations.OP_FLUSH, 0, 0, [])
 
 
 def run(keys: int, console: Console) -> dict[str, Any]:
@@ -60,7 +60,7 @@ def run(keys: int, console: Console) -> dict[str, Any]:
 def _sets(first: int, count: int, deadline_ms: int, value: bytes) -> list[bytes]:
     flag = operations.FLAG_ABSOLUTE if deadline_ms else 0
     keys = (b"key:%012d" % key for key in range(first, first + count))
-    return [db_ops.op_encode(operations.OP_SET, flag, deadline_ms, [(key, value)]) for key in keys]
+    return [ops.op_encode(operations.OP_SET, flag, deadline_ms, [(key, value)]) for key in keys]
 
 
 def _value(operations: list[bytes], time_ms: int = TIME_MS) -> bytes:

@@ -1,6 +1,6 @@
-"""The lower layers of the compiled core: the same class as in `reference.probe`."""
+"""The lower layers of the compiled core: the same class as in `reference.api.probe`."""
 
-from .reference import probe
+from .reference.api import probe
 
 Probe: type[probe.Probe]
 SnapshotProbe: type[probe.SnapshotProbe]

@@ -6,4 +6,4 @@ Wheels do not contain this module.
 from ._core cimport Applying  # no-cython-lint: the log has it
 
 include "core/layers.pxi"
-include "core/probe.pyx"
+include "core/api/probe.pyx"

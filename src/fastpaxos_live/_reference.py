@@ -1,6 +1,6 @@
 """The reference core, from `reference/`, under the names that `_core` has."""
 
-from .reference.member import LogMember
-from .reference.replica_face import Replica
+from .reference.api.member import LogMember
+from .reference.api.replica import Replica
 
 __all__ = ["LogMember", "Replica"]

@@ -9,15 +9,15 @@ import pytest
 from bench.load.redis_benchmark import LoadError
 from bench.runs import against
 from rich.console import Console
+from tests.kit import ROOT
 
-CHECKOUT = Path(__file__).parents[2]
 LOADS = ("SET:2x4", "GET:1x1:follower")
 
 
 @pytest.mark.long
 def test_a_checkout_against_a_copy_of_itself(tmp_path: Path) -> None:
     copy = tmp_path / "copy"
-    shutil.copytree(CHECKOUT / "src", copy)
+    shutil.copytree(ROOT / "src", copy)
     loads = [against.asked(text) for text in LOADS]
     result = against.compare(against.Program("that", copy), "abc", 2, 0.1, loads, Console(quiet=True))
     assert (result["kind"], result["settings"]["that"], result["settings"]["pairs"]) == ("against", "abc", 2)
@@ -49,7 +49,7 @@ def test_another_program_is_noticed(tmp_path: Path) -> None:
 )
 def test_errors_are_a_line(arguments: list[str], code: int, said: str, tmp_path: Path) -> None:
     command = [sys.executable, "-m", "bench", "against", "--out", str(tmp_path), *arguments]
-    done = subprocess.run(command, capture_output=True, text=True, cwd=CHECKOUT)
+    done = subprocess.run(command, capture_output=True, text=True, cwd=ROOT)
     assert done.returncode == code
     assert done.stderr.startswith(said)
     assert done.stderr.count("\n") == 1

@@ -16,15 +16,14 @@ from bench.runs import churn, duels, failover, latency, load, peers
 from bench.runs.failover import Acknowledged
 from bench.systems import etcd
 from bench.systems.peer import Workload
-from tests.clients.tools import require_tool
+from tests.compat.clients.tools import require_tool
 from tests.compat.recorded import lost_keys
-
-CHECKOUT = Path(__file__).parents[2]
+from tests.kit import ROOT
 
 
 def bench(*arguments: str, timeout: float = 300) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, "-m", "bench", *arguments]
-    return subprocess.run(command, capture_output=True, text=True, timeout=timeout, cwd=CHECKOUT)
+    return subprocess.run(command, capture_output=True, text=True, timeout=timeout, cwd=ROOT)
 
 
 def result_of(out: Path, kind: str, *arguments: str) -> dict[str, Any]:

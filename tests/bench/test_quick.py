@@ -6,10 +6,10 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.clients.tools import require_tool
+from tests.compat.clients.tools import require_tool
 from tests.compat.recorded import lost_keys
+from tests.kit import ROOT
 
-CHECKOUT = Path(__file__).parents[2]
 CONTESTANTS = {"compiled", "reference", "redis alone"}
 
 
@@ -23,7 +23,7 @@ def test_quick(tmp_path: Path) -> None:
         capture_output=True,
         text=True,
         timeout=300,
-        cwd=CHECKOUT,
+        cwd=ROOT,
     )
     assert done.returncode == 0, done.stderr
     result = json.loads(done.stdout)

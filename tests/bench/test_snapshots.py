@@ -9,13 +9,12 @@ from typing import Any
 import pytest
 from bench.runs import scale
 from rich.console import Console
-
-CHECKOUT = Path(__file__).parents[2]
+from tests.kit import ROOT
 
 
 def bench(out: Path, *arguments: str) -> dict[str, Any]:
     command = [sys.executable, "-m", "bench", *arguments, "--json", "--out", str(out)]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=300, cwd=CHECKOUT)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=300, cwd=ROOT)
     assert done.returncode == 0, done.stderr
     result: dict[str, Any] = json.loads(done.stdout)
     assert json.loads((out / f"{arguments[0]}.json").read_text()) == result

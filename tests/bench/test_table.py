@@ -9,12 +9,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.clients.tools import require_tool
+from tests.compat.clients.tools import require_tool
 from tests.compat.recorded import lost_keys
+from tests.kit import ROOT
 
 from fastpaxos_live.testing import wait_until
 
-CHECKOUT = Path(__file__).parents[2]
 SETTINGS = {(65536, 1, "always"), (65536, 1, "never"), (1048576, 1, "always"), (1048576, 1, "never")}
 
 
@@ -31,7 +31,7 @@ def command(*arguments: str) -> list[str]:
 def bench(out: Path, *arguments: str) -> dict[str, Any]:
     """Return the printed result, which must equal the one in the file; `table` must accept it."""
     done = subprocess.run(
-        command(*arguments, "--json", "--out", str(out)), capture_output=True, text=True, timeout=900, cwd=CHECKOUT
+        command(*arguments, "--json", "--out", str(out)), capture_output=True, text=True, timeout=900, cwd=ROOT
     )
     assert done.returncode == 0, done.stderr
     result = json.loads(done.stdout)
@@ -119,7 +119,7 @@ def test_recovery(tmp_path: Path) -> None:
 )
 def test_a_wrong_setting_is_one_line(tmp_path: Path, arguments: list[str], said: str) -> None:
     done = subprocess.run(
-        command("sweep", *arguments, "--out", str(tmp_path)), capture_output=True, text=True, timeout=60, cwd=CHECKOUT
+        command("sweep", *arguments, "--out", str(tmp_path)), capture_output=True, text=True, timeout=60, cwd=ROOT
     )
     assert done.returncode == 2
     assert said in done.stderr
@@ -135,7 +135,7 @@ def children(pid: int) -> list[int]:
 @pytest.mark.parametrize("how", [signal.SIGINT, signal.SIGTERM])
 def test_a_signal_ends_all_children(tmp_path: Path, how: signal.Signals) -> None:
     process = subprocess.Popen(
-        command("recovery", "--out", str(tmp_path)), cwd=CHECKOUT, stdout=subprocess.DEVNULL,
+        command("recovery", "--out", str(tmp_path)), cwd=ROOT, stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL, start_new_session=True,
     )  # fmt: skip
     try:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 import pytest
-from tests.some import CORES
+from tests.kit import CORES
 
 from fastpaxos_live.testing import LONG_LEASE, Cell
 

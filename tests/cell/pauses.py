@@ -29,10 +29,10 @@ from rich.progress import Progress, TextColumn, TimeElapsedColumn
 from tests.cell.pauses_clients import CLOSE_S, Client, Connection, Kind
 from tests.cell.pauses_history import History, Request, parse
 from tests.cell.pauses_strangers import Goners, Strangers
+from tests.kit import ROOT
 
 from fastpaxos_live.testing import HOST, Closed, request
 
-ROOT = Path(__file__).parents[2]
 BUILD = ROOT / "build"
 WRITE_TIMEOUT_S, WAIT_MASTER_S = 4.0, 2.0
 SETTLED_S = 5.0  # at the end, a replica may say for this long that the master has changed

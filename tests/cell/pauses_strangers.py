@@ -12,8 +12,8 @@ from typing import Protocol
 
 from tests.cell.pauses_history import History
 
+from fastpaxos_live.codec import frames
 from fastpaxos_live.peers.handshake import NONCE_BYTES, short_frame
-from fastpaxos_live.reference import log_frame
 from fastpaxos_live.spec import formats
 from fastpaxos_live.testing import HOST, Cell, request
 
@@ -126,8 +126,8 @@ def frame() -> bytes:
     huge = (1 << 64) - 1
     kind = random.randint(1, 40)
     number = random.choice((0, 1, huge, random.getrandbits(64)))
-    value = log_frame.value_encode(CELL_ID, huge, huge, (1 << 32) - 1, random.randint(0, 3), random.randbytes(40))
-    return log_frame.frame_encode(
+    value = frames.value_encode(CELL_ID, huge, huge, (1 << 32) - 1, random.randint(0, 3), random.randbytes(40))
+    return frames.frame_encode(
         CELL_ID, kind, random.randint(0, 9), random.choice((0, 1, (1 << 16) - 1)), number, number, number, 1, number,
         payload=random.choice((b"", value, random.randbytes(100))),
     )  # fmt: skip
@@ -139,7 +139,7 @@ def greeting() -> bytes:
     parts = [
         short_frame(formats.CHALLENGE, random.randbytes(NONCE_BYTES)),
         short_frame(formats.PROOF, random.randbytes(32)),
-        log_frame.frame_encode(
+        frames.frame_encode(
             0, formats.HELLO, i, 1, instance=(1 << 64) - 1, extra=CELL_ID, flags=random.randint(0, 2),
             payload=b"r%d" % i,
         ),

@@ -9,8 +9,8 @@ from urllib.request import urlopen
 
 import pytest
 
+from fastpaxos_live.codec.frames import frame_encode
 from fastpaxos_live.peers.handshake import NONCE_BYTES, Handshake, Hello, handshake_key, short_frame
-from fastpaxos_live.reference.log_frame import frame_encode
 from fastpaxos_live.spec.formats import CHALLENGE, HEARTBEAT, HELLO, PROPOSE
 from fastpaxos_live.spec.limits import REQUEST_KEYS_MAX, VALUE_BYTES_MAX
 from fastpaxos_live.testing import Cell, Closed, Connection, request, wait_until

@@ -6,7 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 from tests.cell.memory import fits, grown
-from tests.some import CORES
+from tests.kit import CORES
 
 from fastpaxos_live.testing import LONG_LEASE, Cell, Connection, request, wait_until
 

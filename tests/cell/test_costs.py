@@ -6,7 +6,7 @@ With `-s` this prints the largest request of each kind that is accepted, and its
 from pathlib import Path
 
 import pytest
-from tests.costs import Alone, Case, cases
+from tests.kit.costs import Alone, Case, cases
 
 from fastpaxos_live.server.config import Lease
 from fastpaxos_live.spec.limits import REQUEST_KEYS_MAX

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import redis
 from bench.systems.disks import NEW_LOGS, Call, Disks, Fault
-from tests.some import CORES
+from tests.kit import CORES
 
 from fastpaxos_live.testing import Cell, Connection, request, wait_until
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import redis
 from bench.systems.disks import SNAPSHOTS, Call, Disks, Fault
-from tests.some import CORES
+from tests.kit import CORES
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, wait_until

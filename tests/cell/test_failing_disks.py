@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import redis
 from bench.systems.disks import FOREVER_MS, LOGS, META, SNAPSHOTS, Call, Disks, Fault
-from tests.some import CORES
+from tests.kit import CORES
 
 from fastpaxos_live.cli.snapshot import take
 from fastpaxos_live.server.config import parse_address

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 from bench.systems.disks import HANGS, Disks
-from tests.some import CORES
+from tests.kit import CORES
 
 from fastpaxos_live.testing import LONG_LEASE, Cell, Connection, request, wait_until
 

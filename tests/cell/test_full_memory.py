@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.some import CORES
+from tests.kit import CORES
 
 from fastpaxos_live.client import Client
 from fastpaxos_live.spec.limits import GROWN_SHARE

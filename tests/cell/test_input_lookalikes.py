@@ -6,9 +6,9 @@ from contextlib import ExitStack
 
 import pytest
 from tests.cell.test_tools import asked
-from tests.differential.witness import redis_server
-from tests.unit.test_config import GOOD, load
-from tests.unit.test_import_files import read
+from tests.cli.test_import_files import read
+from tests.compat.redis_server.witness import redis_server
+from tests.server.test_config import GOOD, load
 
 from fastpaxos_live.disk.snapshots import Entry
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, connect, wait_until

@@ -10,11 +10,12 @@ from random import Random
 from subprocess import PIPE, Popen
 
 import pytest
+from tests.kit import ROOT
 
 from fastpaxos_live.disk.segments import file_name
 from fastpaxos_live.testing import free_ports, wait_until
 
-LOCKS = Path(__file__).parents[2] / "examples/locks.py"
+LOCKS = ROOT / "examples/locks.py"
 
 
 class Member:

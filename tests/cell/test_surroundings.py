@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.names import Names
+from tests.kit.names import Names
 
 from fastpaxos_live.cli import flame
 from fastpaxos_live.cli.application import run

@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.some import CORES
-from tests.terminal import Terminal
+from tests.kit import CORES
+from tests.kit.terminal import Terminal
 
 from fastpaxos_live.cli.local import ADMIN_OFFSET, PEER_OFFSET
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, connect, free_ports, listens, wait_until

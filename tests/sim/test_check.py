@@ -5,8 +5,8 @@ from random import Random
 
 import pytest
 
-from fastpaxos_live.reference.log_disk import LogDisk
-from fastpaxos_live.reference.log_frame import frame_encode
+from fastpaxos_live.codec.frames import frame_encode
+from fastpaxos_live.reference.log.disk import LogDisk
 from fastpaxos_live.sim.judge import linear
 from fastpaxos_live.sim.judge.chosen import Chosen
 from fastpaxos_live.sim.judge.invariants import CellCheck, Violation

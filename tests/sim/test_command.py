@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from fastpaxos_live.mutants.bugs import PLANTED
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.mutants.bugs import PLANTED
 from fastpaxos_live.mutants.score import Catch, catch, catch_all
 from fastpaxos_live.sim.runs.campaign import COUNTED
 from fastpaxos_live.sim.runs.case import Case
@@ -201,7 +201,7 @@ def test_what_is_planted_wrong_does_not_take_the_others_along(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     old = "replica.dbs.expire(replica.time_ms)"
-    slip = replace(MUTANT, name="slip", module="replica_values", old=old, new="no_such_name")
+    slip = replace(MUTANT, name="slip", module="reference/replica/values", old=old, new="no_such_name")
     gone = replace(slip, name="gone", old="no such line")
     escaped = catch(replace(MUTANT, name="escaped"), seeds=())
     catches = [*catch_all([slip, gone, MUTANT], 2), escaped]

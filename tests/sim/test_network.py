@@ -8,6 +8,7 @@ from random import Random
 
 import pytest
 
+from fastpaxos_live.codec.frames import frame_encode
 from fastpaxos_live.peers.handshake import (
     CALLED_HELLO,
     COUNTER_SHIFT,
@@ -18,7 +19,6 @@ from fastpaxos_live.peers.handshake import (
     handshake_key,
 )
 from fastpaxos_live.peers.notes import Notes, Past
-from fastpaxos_live.reference.log_frame import frame_encode
 from fastpaxos_live.sim.cell.network import DIAL_US, Network
 from fastpaxos_live.sim.judge.invariants import Violation
 from fastpaxos_live.sim.runs.plans import polite_plan

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from fastpaxos_live._select import load_core
-from fastpaxos_live.reference.log_frame import value_encode
+from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.sim.cell.link import Error
 from fastpaxos_live.sim.judge.requests import DATABASES, FOREVER, OK, Kind, Parts, Request
 from fastpaxos_live.sim.judge.witness import Clocks, Log, check_answers

@@ -13,7 +13,7 @@ from typing import NamedTuple
 import pytest
 
 from fastpaxos_live._select import load_core
-from fastpaxos_live.reference import log_machines
+from fastpaxos_live.reference.log import machines
 from fastpaxos_live.sim.runs.campaign import COUNTED, Campaign, run_seed, run_seeds
 from fastpaxos_live.sim.runs.case import Case
 from fastpaxos_live.sim.runs.plans import APART, FAULTS, PLANS
@@ -197,4 +197,4 @@ def test_every_row_is_taken(campaign: Run) -> None:
     taken = campaign(COMPILED, "cython").rows + campaign(REFERENCE, "python").rows
     for plan in SPECIAL:
         taken += campaign(SEEDS_OF.get(plan, PLANNED), "cython", plan).rows
-    assert [row for row in log_machines.ROWS if not taken[row]] == []
+    assert [row for row in machines.ROWS if not taken[row]] == []

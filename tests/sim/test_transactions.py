@@ -7,12 +7,12 @@ import pytest
 from tests.sim.test_witness import MS, batch, request, verdict
 
 from fastpaxos_live._select import load_core
-from fastpaxos_live.reference import db_apply
-from fastpaxos_live.reference.db_databases import Databases
-from fastpaxos_live.reference.db_multiop import watch
-from fastpaxos_live.reference.db_ops import op_multiop
-from fastpaxos_live.reference.log_frame import value_header
-from fastpaxos_live.reference.resp_fast import encode
+from fastpaxos_live.codec.frames import value_header
+from fastpaxos_live.codec.ops import op_multiop
+from fastpaxos_live.reference.commands import apply
+from fastpaxos_live.reference.commands.dispatch import encode
+from fastpaxos_live.reference.commands.multiop import watch
+from fastpaxos_live.reference.store.databases import Databases
 from fastpaxos_live.sim.cell.link import decode
 from fastpaxos_live.sim.judge.invariants import CellCheck, Violation
 from fastpaxos_live.sim.judge.linear import check_history
@@ -234,7 +234,7 @@ def test_the_model_does_what_the_product_does_with_multiops():
             dbs.shared.epoch, dbs.shared.least_ms = model.epoch, model.told_ms
             dbs.shared.created.begin(dbs.shared.stamp)
         out = bytearray()
-        db_apply.run(dbs, operation, 0, time, 2, out)
+        apply.run(dbs, operation, 0, time, 2, out)
         asked.reply = decode(out, 0)[0]
         assert model.run(operation)[0] == asked.reply, asked
         assert not asked.misfit(asked.reply) and not asked.balance(), asked

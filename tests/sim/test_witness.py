@@ -8,11 +8,11 @@ from random import Random
 import pytest
 
 from fastpaxos_live._select import load_core
+from fastpaxos_live.codec.frames import frame_encode, value_encode, value_header
 from fastpaxos_live.mutants.core_mutant import load_mutant
-from fastpaxos_live.reference import db_apply
-from fastpaxos_live.reference.db_databases import Databases
-from fastpaxos_live.reference.log_frame import frame_encode, value_encode, value_header
-from fastpaxos_live.reference.resp_fast import encode
+from fastpaxos_live.reference.commands import apply
+from fastpaxos_live.reference.commands.dispatch import encode
+from fastpaxos_live.reference.store.databases import Databases
 from fastpaxos_live.sim.cell.link import decode
 from fastpaxos_live.sim.judge import linear
 from fastpaxos_live.sim.judge.linear import check_history
@@ -271,7 +271,7 @@ def test_the_model_does_what_the_product_does():
         expired += len(model.begin(value_header(batch(time, asked)[1])))
         dbs.expire(time)
         out = bytearray()
-        db_apply.run(dbs, operation, 0, time, 2, out)
+        apply.run(dbs, operation, 0, time, 2, out)
         reply = decode(out, 0)[0]
         assert model.run(operation)[0] == reply, asked
         stores = {place_of(database, key): dbs.of(database) for database in (0, 7, 8) for key in (*KEYS, b"c")}
@@ -420,16 +420,18 @@ def test_a_state_that_is_not_the_models_is_found():
 
 # One line each: all replicas do the same, so their state sums agree.
 WRONG_TOGETHER = {
-    "keys do not expire": ("replica_values", "replica.dbs.expire(replica.time_ms)", "0"),
+    "keys do not expire": ("reference/replica/values", "replica.dbs.expire(replica.time_ms)", "0"),
     "an increment takes the deadline away": (
-        "db_strings", 'call.change(key, b"%d" % number, FORM_SET)', 'call.store.put(key, b"%d" % number, 0)'),
+        "reference/commands/strings",
+        'call.change(key, b"%d" % number, FORM_SET)', 'call.store.put(key, b"%d" % number, 0)'),
     "an appended text loses its deadline": (
-        "db_strings", "call.change(key, value, FORM_SET if old is None else FORM_RAW)",
+        "reference/commands/strings", "call.change(key, value, FORM_SET if old is None else FORM_RAW)",
         "call.store.put(key, value, 0, FORM_SET if old is None else FORM_RAW)"),
     "one missing key is enough for MSETNX": (
-        "db_strings", "if any(call.store.get(key) is not None for", "if all(call.store.get(key) is not None for"),
+        "reference/commands/strings",
+        "if any(call.store.get(key) is not None for", "if all(call.store.get(key) is not None for"),
     "PERSIST does nothing": (
-        "db_keys", "    call.store.set_deadline(key, 0)\n    call.changed()\n", "    call.changed()\n"),
+        "reference/commands/keys", "    call.store.set_deadline(key, 0)\n    call.changed()\n", "    call.changed()\n"),
 }
 FINDING = range(0, 24)  # the seeds; the first that finds it ends the search
 

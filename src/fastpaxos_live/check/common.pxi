@@ -13,5 +13,5 @@ cdef enum:
 
 cdef int mutant = 0        # the planted mistake, if the machines have any; 0: none
 
-include "../core/u64.pyx"
-include "../core/xxh64.pyx"
+include "../core/base/u64.pyx"
+include "../core/base/xxh64.pyx"

@@ -11,8 +11,8 @@ import typer
 
 from ..disk.datadir import DataDirError, read_meta
 from ..disk.files import LostState
-from ..disk.inspection import Fields, log_groups, snapshot_fields
 from ..disk.segments import BadSegment
+from ..disk.tools.inspect import Fields, log_groups, snapshot_fields
 from ..server.files import ReadOnlyDirectory
 from ..text import escape
 from .failure import CommandFailed

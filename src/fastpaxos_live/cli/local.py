@@ -17,7 +17,7 @@ from ..disk.datadir import DataDirError, Identity, check_owner, disown, has_cras
 from ..disk.files import LostState
 from ..disk.names import is_of_volume
 from ..disk.removal import remove_restored
-from ..disk.salvage import forgive
+from ..disk.tools.recover import forgive
 from ..server.access.secret import make_secret
 from ..server.config import CellConfig, ConfigError, FsyncPolicy, config_file_text, load_config
 from ..server.files import OsDirectory, kernel_boot_id

@@ -12,8 +12,8 @@ import typer
 
 from .._select import load_core
 from ..disk.datadir import read_meta
-from ..disk.past import Moment, Past, TooEarly, differences, entries, replay_until, write_snapshot
 from ..disk.snapshots import Entry, entries_in
+from ..disk.tools.replay import Moment, Past, TooEarly, differences, entries, replay_until, write_snapshot
 from ..spec.limits import DATABASES_MAX, INSTANCE_MAX, SESSIONS_AT
 from ..text import InputError, escape, parse_duration
 from .bar import progress

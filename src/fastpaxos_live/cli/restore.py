@@ -24,10 +24,10 @@ from ..disk.aside import log_sets
 from ..disk.datadir import DataDirError, Identity, check_owner
 from ..disk.files import Directory, File
 from ..disk.names import META, is_of_volume
-from ..disk.restoring import fill as fill_directory
-from ..disk.restoring import restore_replica, restored_disks
-from ..disk.salvage import EPOCHS, Left, survey_all
 from ..disk.snapshots import OF_DATABASES, Handle, cell_of, check_snapshot, keys_in
+from ..disk.tools.recover import EPOCHS, Left, survey_all
+from ..disk.tools.restore import fill as fill_directory
+from ..disk.tools.restore import restore_replica, restored_disks
 from ..peers.notes import RANDOM_BITS, is_restored
 from ..server.access.secret import make_secret, read_secret
 from ..server.config import (

@@ -10,8 +10,8 @@ import typer
 from .._select import load_core
 from ..disk.proof import Damage
 from ..disk.snapshots import BadSnapshot, cell_of, check_snapshot
-from ..disk.verification import Verified
-from ..disk.verification import verify as verify_directory
+from ..disk.tools.verify import Verified
+from ..disk.tools.verify import verify as verify_directory
 from ..text import STANDARD, escape
 from .bar import progress
 from .failure import CommandFailed

@@ -7,7 +7,7 @@ accepted is chosen, and it can choose one more value alone: the one that `recove
 
 from typing import Protocol
 
-from ..reference.log_frame import Member, members_decode, value_header
+from ..codec.frames import Member, members_decode, value_header
 from ..spec.formats import HEADER_BYTES, MEMBERS
 from .datadir import DataDir, DataDirError
 from .offline import ReadAhead, foreign_log, learned_group, members_value, records

@@ -6,8 +6,8 @@ from functools import partial
 from itertools import pairwise
 
 from .._api import Config
-from ..reference.log_disk import LogDisk
-from ..reference.log_frame import Frame, Member, frame_decode, frame_encode, frame_length, members_encode
+from ..codec.frames import Frame, Member, frame_decode, frame_encode, frame_length, members_encode
+from ..reference.log.disk import LogDisk
 from ..spec.formats import ACCEPT, HEADER_BYTES, LEARN
 from ..spec.limits import GROUP_ALIGN_MAX, REPLICAS_MAX
 from .datadir import DataDirError, Meta

@@ -17,8 +17,8 @@ from typing import Literal, NamedTuple, Protocol
 
 from xxhash import xxh64_intdigest
 
-from ..reference.log_disk import is_padding
-from ..reference.log_frame import BadFrame, frame_decode, frame_length
+from ..codec.frames import BadFrame, frame_decode, frame_length
+from ..reference.log.disk import is_padding
 from ..spec.formats import GROUP_MAGIC, HEADER_BYTES, VERSION, GroupHead, packing
 from ..spec.limits import GROUP_ALIGN, GROUP_ALIGN_MAX, GROUP_BYTES_MAX, SECTOR_BYTES
 from .files import LostState

@@ -3,9 +3,9 @@
 from struct import Struct
 from typing import NamedTuple
 
+from ..codec.frames import Value
 from ..disk.snapshots import Handle
-from ..reference.log_frame import Value
-from ..reference.log_history import extend_history
+from ..reference.log.history import extend_history
 from ..spec.formats import EPOCH, MEMBERS, VALUE_BYTES
 
 TICKETS_MAX = 1000  # lives whose last tickets are kept

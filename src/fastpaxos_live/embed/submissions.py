@@ -12,7 +12,7 @@ from struct import Struct
 from typing import NamedTuple
 
 from .._api import LogMember
-from ..reference.log_frame import value_encode, value_header
+from ..codec.frames import value_encode, value_header
 from ..spec.formats import EPOCH, OPERATIONS, VALUE_BYTES
 from ..spec.limits import VALUE_BYTES_MAX
 from .progress import Moment, Progress

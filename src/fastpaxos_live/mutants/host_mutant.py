@@ -7,7 +7,7 @@ from importlib import import_module
 from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
 
-from ..reference import replica_face
+from ..reference.api import replica
 
 PACKAGE = Path(__file__).parents[1]
 
@@ -19,8 +19,8 @@ def host_mutant(source: str, module: str) -> ModuleType:
     changed.__package__ = original.__package__
     exec(compile(source, f"<mutant of {module}.py>", "exec"), changed.__dict__)
     codes = {name: function.__code__ for name, function in _functions(changed).items()}
-    core = ModuleType(replica_face.__name__)
-    core.__dict__.update(Replica=replica_face.Replica, around=partial(_replaced, _functions(original), codes))
+    core = ModuleType(replica.__name__)
+    core.__dict__.update(Replica=replica.Replica, around=partial(_replaced, _functions(original), codes))
     return core
 
 

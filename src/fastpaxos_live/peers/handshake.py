@@ -22,7 +22,7 @@ from hmac import compare_digest, digest
 from struct import Struct
 from typing import NamedTuple
 
-from ..reference.log_frame import BadFrame, frame_decode, frame_encode
+from ..codec.frames import BadFrame, frame_decode, frame_encode
 from ..spec.formats import CHALLENGE, FRAME_MAGIC, HEADER_BYTES, HELLO, PROOF, VERSION
 from .notes import Notes, Past, past_lines, past_of
 

@@ -9,7 +9,7 @@ from struct import pack_into
 from tests.fuzz import reseal
 from tests.fuzz.mutate import mutate
 from tests.fuzz.target import Target, one_line
-from tests.hand import CELL_ID, WALL_MS, Cell, config
+from tests.kit.hand import CELL_ID, WALL_MS, Cell, config
 from xxhash import xxh64_hexdigest, xxh64_intdigest
 
 from fastpaxos_live import _core, _reference

@@ -5,12 +5,12 @@ from random import Random
 
 from tests.fuzz import reseal
 from tests.fuzz.target import Target
-from tests.hand import CELL_ID, LEASE_US, WALL_MS, config
+from tests.kit.hand import CELL_ID, LEASE_US, WALL_MS, config
 
 from fastpaxos_live import _core, _probe, _reference
-from fastpaxos_live.reference import probe as reference_probe
-from fastpaxos_live.reference.db_ops import op_encode, op_multiop
-from fastpaxos_live.reference.log_frame import BadFrame, frame_decode, frame_encode, frame_length, value_encode
+from fastpaxos_live.codec.frames import BadFrame, frame_decode, frame_encode, frame_length, value_encode
+from fastpaxos_live.codec.ops import op_encode, op_multiop
+from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.spec.formats import (
     ACCEPT,
     ACK,

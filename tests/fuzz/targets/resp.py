@@ -4,11 +4,11 @@ import re
 from collections.abc import Hashable
 from random import Random
 
-from tests.differential.resp_requests import KEYS, NAMES, OPTIONS, VALUES
+from tests.compat.redis_server.resp_requests import KEYS, NAMES, OPTIONS, VALUES
 from tests.fuzz.target import Target
 
 from fastpaxos_live import _probe
-from fastpaxos_live.reference import probe as reference_probe
+from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.testing import request
 
 TIME_MS = 1_700_000_000_000

@@ -5,6 +5,7 @@ from collections.abc import Hashable
 from pathlib import Path
 
 from tests.fuzz.target import Target, one_line
+from tests.kit import ROOT
 
 from fastpaxos_live.cli.local import config_text
 from fastpaxos_live.server.config import ConfigError, FsyncPolicy, cell_terms, parse_config, replica_config
@@ -13,8 +14,6 @@ from fastpaxos_live.smc.emit_python import emit_python
 from fastpaxos_live.smc.ir import SpecError
 from fastpaxos_live.smc.lint import lint
 from fastpaxos_live.smc.parse import parse
-
-ROOT = Path(__file__).parents[3]
 
 
 class Configurations(Target):

@@ -4,7 +4,7 @@ from functools import cache
 
 import numpy as np
 
-from ...reference.crc64 import crc64
+from ...codec.crc64 import crc64
 
 LANE_BYTES = 512
 

@@ -11,10 +11,10 @@ from functools import reduce
 from io import BytesIO
 from typing import NamedTuple
 
+from ...codec.integer import parse_integer
+from ...codec.ops import DEADLINE_MAX
+from ...codec.real import add_reals, format_real, parse_real
 from ...disk.snapshots import Entry
-from ...reference.db_ops import DEADLINE_MAX
-from ...reference.integer import parse_integer
-from ...reference.real import add_reals, format_real, parse_real
 from ...spec.limits import BULK_BYTES_MAX
 from ...text import InputError
 from .checksum import extend

@@ -17,8 +17,8 @@ from redis.connection import parse_url
 from redis.retry import Retry
 
 from ...client import code_of
+from ...codec.ops import DEADLINE_MAX
 from ...disk.snapshots import Entry
-from ...reference.db_ops import DEADLINE_MAX
 from ...spec.limits import DATABASES_MAX
 from ...text import Address, InputError, Url, parse_address
 from ..failure import CommandFailed

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from ...reference.glob import Glob
+from ...codec.glob import Glob
 from ...spec.limits import NAME_PATTERN_BYTES_MAX
 from .reply import CommandError
 

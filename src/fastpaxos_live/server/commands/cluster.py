@@ -1,6 +1,6 @@
 """CLUSTER. A client that sends it knows clusters, and gets MOVED from then on."""
 
-from ...reference.resp_slot import key_slot
+from ...codec.slots import key_slot
 from .client import Client
 from .context import Args, Context
 from .reply import Verbatim

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from types import FunctionType
 
 from ..._api import Replica
-from ...reference.resp_fast import unknown
+from ...reference.commands.dispatch import unknown
 from ...spec.commands import COMMANDS, Command
 from ..config import CellConfig
 from . import cluster, connection, introspection, scripting, server

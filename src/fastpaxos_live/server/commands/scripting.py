@@ -1,6 +1,6 @@
 """FUNCTION: there are no functions, but clients may ask for them, or delete all."""
 
-from ...reference.rdb import seal
+from ...codec.rdb import seal
 from .arguments import c_text, option
 from .client import Client
 from .context import Args, Context

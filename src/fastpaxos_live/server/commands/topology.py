@@ -3,7 +3,7 @@
 from hashlib import sha1
 
 from ..._api import Status
-from ...reference.resp_slot import SLOTS_OF_CLUSTER
+from ...codec.slots import SLOTS_OF_CLUSTER
 from ..config import CellConfig, ReplicaConfig
 
 

@@ -24,7 +24,7 @@ from ...disk.storage import StorageError, log_damaged
 from .interface import GONE_S, LINGER_S, EdgeFailed, SpanKeeper, limit_unsent, report
 
 include "../../generated/limits.pxi"
-include "../../core/xxh64.pyx"
+include "../../core/base/xxh64.pyx"
 include "writer.pxi"
 include "profile.pxi"
 include "clients.pxi"

@@ -3,8 +3,8 @@
 from random import Random
 from struct import pack
 
-from ...reference.db_ops import op_encode
-from ...reference.log_frame import frame_encode, value_encode
+from ...codec.frames import frame_encode, value_encode
+from ...codec.ops import op_encode
 from ...spec.formats import ACCEPT, ENTRY, LEARN, OP_BYTES, OPERATIONS
 from ...spec.limits import INSTANCE_MAX, TIME_MS_MAX
 from ...spec.operations import LAST, OP_GET, OP_INCRBY, OP_SET

@@ -23,7 +23,7 @@ from bisect import bisect_left
 from collections.abc import Callable
 from struct import Struct
 
-from ...reference.log_frame import BadFrame, frame_decode, frame_length
+from ...codec.frames import BadFrame, frame_decode, frame_length
 from ...spec.formats import (
     ACCEPT,
     ACK,

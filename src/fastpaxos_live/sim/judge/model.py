@@ -7,8 +7,8 @@ from collections.abc import Callable
 
 from xxhash import xxh64_intdigest
 
-from ...reference import db_ops
-from ...reference.log_frame import Value
+from ...codec import ops
+from ...codec.frames import Value
 from ...spec import operations
 from ...spec.formats import EPOCH, OPERATIONS, VALUE_BYTES
 from ...spec.limits import CREATED_PLACES, SESSION_MS, SHOWN_AHEAD_MS
@@ -62,20 +62,20 @@ class Model:
         operations = []
         at = VALUE_BYTES
         for _ in range(header.operations):
-            end = at + db_ops.op_size(value, at)
+            end = at + ops.op_size(value, at)
             operations.append(value[at:end])
             at = end
         return operations
 
     def run(self, operation: bytes) -> tuple[object, list[bytes]]:
         """Execute an operation; return its reply, and the keys that may have changed."""
-        opcode, flags, arg, items = db_ops.op_decode(operation, 0)
-        self.stamp += not db_ops.is_read(opcode)
+        opcode, flags, arg, items = ops.op_decode(operation, 0)
+        self.stamp += not ops.is_read(opcode)
         if opcode in operations.MULTIOPS:
-            return self._multiop(flags, [*db_ops.op_parts(operation)], *db_ops.op_counts(arg))
+            return self._multiop(flags, [*ops.op_parts(operation)], *ops.op_counts(arg))
         if opcode in operations.SESSIONS:
             return self._session(opcode, arg, items)
-        self.database = db_ops.op_database(operation, 0)
+        self.database = ops.op_database(operation, 0)
         placed = [(place_of(self.database, key), value) for key, value in items]
         before = list(self.entries) if opcode in _ON_DATABASES else []
         reply = _RUN[opcode](self, flags, arg, placed)

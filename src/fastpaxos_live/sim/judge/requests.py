@@ -5,7 +5,7 @@ from dataclasses import dataclass, field, replace
 from enum import IntEnum, auto
 from typing import Final, NamedTuple
 
-from ...reference import db_ops
+from ...codec import ops
 from ...spec import operations
 
 DATABASES: Final = (0, 0, 0, 1, 7, 8)  # as often as each one here
@@ -268,12 +268,12 @@ class Parts(NamedTuple):
 
 def without_tests(operation: bytes) -> bytes:
     """Return an operation as its client knows it: the master adds a test to a transaction for each watched key."""
-    if db_ops.op_code(operation, 0) != operations.OP_MULTIOP:
+    if ops.op_code(operation, 0) != operations.OP_MULTIOP:
         return operation
-    _, flags, arg, _ = db_ops.op_decode(operation, 0)
+    _, flags, arg, _ = ops.op_decode(operation, 0)
     if not flags & operations.MULTIOP_PLAIN:
         return operation
-    return db_ops.op_multiop([], [*db_ops.op_parts(operation)][db_ops.op_counts(arg)[0] :], [], flags)
+    return ops.op_multiop([], [*ops.op_parts(operation)][ops.op_counts(arg)[0] :], [], flags)
 
 
 class Numbered(NamedTuple):
@@ -397,12 +397,12 @@ class Request:
         if COMMANDS[self.kind].opcode not in operations.WRITES:
             return b""
         operation = self.encoded()
-        if db_ops.is_read(db_ops.op_code(operation, 0)):  # a MultiOp
+        if ops.is_read(ops.op_code(operation, 0)):  # a MultiOp
             return b""
         if self.once is None:
             return operation
         flags = operations.SESSION_RESP3 if self.once.resp == 3 else 0
-        return db_ops.op_encode(
+        return ops.op_encode(
             operations.OP_SESSION, flags, self.once.number, [(self.once.session, operation)], self.database)
 
     def encoded(self) -> bytes:
@@ -410,20 +410,20 @@ class Request:
         row = COMMANDS[self.kind]
         if self.kind == Kind.EXEC:
             assert self.parts is not None
-            return db_ops.op_multiop([], [part.encoded() for part in self.parts.then], [], operations.MULTIOP_PLAIN)
+            return ops.op_multiop([], [part.encoded() for part in self.parts.then], [], operations.MULTIOP_PLAIN)
         if self.parts is not None:
             tests, then, otherwise = ([part.encoded() for part in parts] for parts in self.parts)
-            return db_ops.op_place(db_ops.op_multiop(tests, then, otherwise), self.database)
+            return ops.op_place(ops.op_multiop(tests, then, otherwise), self.database)
         if self.kind == Kind.SELECT:  # the replica has executed it, and only its reply is left
-            return db_ops.op_encode(row.opcode, 0, 0, [(b"", b"+OK\r\n")])
+            return ops.op_encode(row.opcode, 0, 0, [(b"", b"+OK\r\n")])
         if self.kind == Kind.INCRBYFLOAT:
-            return db_ops.op_encode(row.opcode, row.flags, 0, [(self.keys[0], b"%d" % self.number)], self.database)
+            return ops.op_encode(row.opcode, row.flags, 0, [(self.keys[0], b"%d" % self.number)], self.database)
         keys = (b"",) if self.kind == Kind.IF_EPOCH else self.keys
         values = self.values or (b"",) * len(keys)
         # The words of an APPEND don't contain the largest size of a value: that is a setting of the replicas.
         # PTTL counts in units of 1 ms.
         arg = self.number if row.has("n") or self.kind == Kind.APPEND else int(self.kind in (Kind.INCR, Kind.PTTL))
-        return db_ops.op_encode(row.opcode, row.flags, arg, list(zip(keys, values, strict=True)), self.database)
+        return ops.op_encode(row.opcode, row.flags, arg, list(zip(keys, values, strict=True)), self.database)
 
     def queued(self) -> list["Request"]:
         """Return the requests that must come directly before an EXEC."""

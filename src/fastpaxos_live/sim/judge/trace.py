@@ -6,7 +6,7 @@ from struct import Struct
 
 from xxhash import xxh64
 
-from ...reference import log_machines
+from ...reference.log import machines
 from ...spec.formats import FRAMES, HEADER_BYTES
 
 EVENTS = (
@@ -29,8 +29,8 @@ _HEADER = Struct("<13xBBBIH2xQQQQQ")  # a frame's header from its type on: docs/
 _GAPS = re.compile(rb"[^\x21-\x7e]+")
 
 STATES = {
-    f"{machine}.state": getattr(log_machines, f"{machine.upper()}_STATES")
-    for machine in dict.fromkeys(row.partition(".")[0] for row in log_machines.ROWS)
+    f"{machine}.state": getattr(machines, f"{machine.upper()}_STATES")
+    for machine in dict.fromkeys(row.partition(".")[0] for row in machines.ROWS)
 }
 NUMBERS = {"promised", "reign", "number", "seen"}  # variables that are sequence numbers
 

@@ -29,8 +29,8 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from ...reference.db_ops import op_decode
-from ...reference.log_frame import value_header
+from ...codec.frames import value_header
+from ...codec.ops import op_decode
 from ...spec.formats import ACCEPT, EPOCH, HEADER_BYTES, LEARN
 from ...spec.limits import SHOWN_AHEAD_MS
 from .model import Entry, Model

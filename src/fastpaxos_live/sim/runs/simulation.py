@@ -13,7 +13,7 @@ from types import ModuleType
 from typing import cast
 
 from ..._api import Config, Replica
-from ...reference.replica_clock import CLOCK_BOUND_MS
+from ...reference.replica.clock import CLOCK_BOUND_MS
 from ..cell.disk import kept_lease_us
 from ..cell.network import Network
 from ..cell.node import WALL_MS, Node

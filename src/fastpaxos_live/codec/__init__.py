@@ -1,0 +1,1 @@
+"""Frames, operations and values as bytes, and back. The reference core and all Python code share it."""

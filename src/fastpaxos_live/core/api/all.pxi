@@ -1,0 +1,7 @@
+# The classes that a driver uses; `_api.py` documents them. Only these need the GIL.
+include "../../generated/drop_names.pxi"
+include "log.pyx"
+include "member.pyx"
+include "ports.pyx"
+include "status.pyx"
+include "replica.pyx"

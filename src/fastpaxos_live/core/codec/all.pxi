@@ -1,0 +1,13 @@
+# Frames, operations and values as bytes, and back.
+include "../../generated/formats.pxi"
+include "../../generated/drops.pxi"
+include "../../generated/operations.pxi"
+include "integer.pyx"
+include "real.pyx"
+include "reply.pyx"
+include "glob.pyx"
+include "crc64.pyx"
+include "frames.pyx"
+include "rdb.pyx"
+include "ops.pyx"
+include "slots.pyx"

@@ -1,0 +1,504 @@
+# One store's part of a snapshot (PML 5.5): all entries as they were when it began, in chunks, while the store goes on
+# changing. store/databases.pyx joins the parts.
+#
+# Each entry has the stamp of the write that changed it last. An entry with a stamp from before the snapshot is still as
+# it was then. Before it changes, the snapshot keeps it, in the cheapest way:
+#
+# * It takes over the block of an entry that is replaced or removed (db_hand_over).
+# * It borrows a large entry whose deadline changes, and notes only the old head (db_keep_head). A later change of the
+#   value, or the end of the entry, turns that loan into one of the other two.
+# * It copies an entry that changes in place (db_keep).
+#
+# So it holds each entry at most once. The driver watches how much that is (server/pace.py).
+#
+# The order is that of the hashes with their bits reversed, and that of the keys if these are equal. So it doesn't
+# depend on the size of the table, and equal states give equal chunks. All keys whose hashes have the same low bits are
+# neighbours in this order, and have their homes in every n-th slot.
+
+cdef enum:
+    LOADED_AHEAD = 16  # entries whose slots are fetched while earlier ones are added
+    FREED_BYTES = 1 << 10  # of a kept entry take about as long to free as another small one
+
+# An entry as it was when the snapshot began.
+cdef struct Kept:
+    Kept *next         # of the same list
+    uint64_t reversed  # bits of its hash
+    Entry *block       # has the entry; NULL: only the loan has its value
+    Entry *loan        # the entry in the store, while that has the same value; NULL: it may not
+    uint64_t check     # without a block: the head that the entry had, ...
+    uint64_t facts     # "
+    uint64_t deadline  # ... and its deadline
+
+cdef struct Found:
+    uint64_t reversed   # bits of its hash
+    const Entry *entry  # as it was
+    Kept *head          # has the head that the entry had; NULL: it still has that
+
+cdef struct Snapshot:
+    size_t parts          # a power of two; each has the entries whose hashes have the same low bits
+    int shift             # 64 - how many low bits that are
+    size_t part           # the next one, counted in the order of the snapshot
+    uint64_t stamp        # of the last write before it
+    uint64_t last         # bits reversed of the hash of the last entry written, ...
+    Buf last_key          # ... and its key
+    bint begun            # there is one
+    bint over             # only the memory is still to be freed
+    Kept **kept           # lists of entries still to be written, see snapshot_list
+    Slot *slots           # the tables as they were when the store was cleared, NULL: it was not
+    size_t mask           # this and the next four: as in Store
+    Slot *old             # "
+    size_t old_mask       # "
+    size_t old_left       # "
+    DueNode *dues         # "
+    Buf found             # of Found: entries of the present part
+    Buf chunk             # the chunk under way
+    uint32_t count        # entries in it
+    uint64_t sum          # over the entries still to be written
+
+
+cdef inline uint64_t bits_reversed(uint64_t x) noexcept nogil:
+    x = (x >> 1 & <uint64_t>0x5555555555555555) | (x & <uint64_t>0x5555555555555555) << 1
+    x = (x >> 2 & <uint64_t>0x3333333333333333) | (x & <uint64_t>0x3333333333333333) << 2
+    x = (x >> 4 & <uint64_t>0x0F0F0F0F0F0F0F0F) | (x & <uint64_t>0x0F0F0F0F0F0F0F0F) << 4
+    x = (x >> 8 & <uint64_t>0x00FF00FF00FF00FF) | (x & <uint64_t>0x00FF00FF00FF00FF) << 8
+    x = (x >> 16 & <uint64_t>0x0000FFFF0000FFFF) | (x & <uint64_t>0x0000FFFF0000FFFF) << 16
+    return x >> 32 | x << 32
+
+
+cdef int found_compare(const void *a, const void *b) noexcept nogil:
+    cdef const Found *one = <const Found *>a
+    cdef const Found *other = <const Found *>b
+    if one.reversed != other.reversed:
+        return -1 if one.reversed < other.reversed else 1
+    return keys_compare(db_key(one.entry), db_key_size(one.entry), db_key(other.entry), db_key_size(other.entry))
+
+
+cdef inline bint snapshot_lacks(const Snapshot *snapshot, uint64_t reversed, const Entry *entry) noexcept nogil:
+    # Whether an entry with this hash is still to be written.
+    if not snapshot.begun or reversed != snapshot.last:
+        return not snapshot.begun or snapshot.last < reversed
+    return keys_compare(
+        snapshot.last_key.data, buf_size(&snapshot.last_key), db_key(entry), db_key_size(entry)) < 0
+
+
+cdef inline bint snapshot_is_over(const Store *s) noexcept nogil:
+    return s.snapshot != NULL and s.snapshot.over
+
+
+cdef void snapshot_begin(Store *s) noexcept nogil:
+    # Begin with this store.
+    cdef Snapshot *snapshot = <Snapshot *>db_allocate(NULL, sizeof(Snapshot))
+    expect(s.snapshot == NULL, b"a store begins a snapshot before the last one is over")
+    memset(snapshot, 0, sizeof(Snapshot))
+    snapshot.parts = 1
+    snapshot.sum = s.state_sum
+    snapshot.shift = 64
+    snapshot.stamp = s.shared.stamp
+    while snapshot.parts * SNAPSHOT_PART_SLOTS <= s.mask:
+        snapshot.parts *= 2
+        snapshot.shift -= 1
+    snapshot.kept = <Kept **>db_allocate(NULL, 2 * snapshot.parts * sizeof(Kept *))
+    memset(snapshot.kept, 0, 2 * snapshot.parts * sizeof(Kept *))
+    s.snapshot = snapshot
+
+
+cdef inline Kept **snapshot_list(const Snapshot *snapshot, uint64_t hash, bint loans) noexcept nogil:
+    # Each part has two lists, so that the search for a loan passes no other entries.
+    return &snapshot.kept[2 * (hash & (snapshot.parts - 1)) + loans]
+
+
+cdef inline Entry *kept_entry(const Kept *kept) noexcept nogil:
+    return kept.block if kept.block != NULL else kept.loan
+
+
+cdef inline uint64_t kept_size(const Kept *kept) noexcept nogil:
+    # Return the bytes that count for a kept entry.
+    return SNAPSHOT_KEPT_ENTRY + (db_key_size(kept.block) + kept.block.value_size if kept.block != NULL else 0)
+
+
+cdef void kept_swap_head(Kept *kept, Entry *entry) noexcept nogil:
+    # Exchange the head of a large entry for the one that was noted.
+    cdef uint64_t check = entry.check, facts = entry.facts, deadline = db_deadline_of(entry)
+    entry.check, entry.facts = kept.check, kept.facts
+    entry_set_deadline(entry, kept.deadline)
+    kept.check, kept.facts, kept.deadline = check, facts, deadline
+
+
+cdef void kept_link(Store *s, Kept *kept, Entry *loan, uint64_t hash) noexcept nogil:
+    cdef Kept **first = snapshot_list(s.snapshot, hash, loan != NULL)
+    kept.loan, kept.next = loan, first[0]
+    first[0] = kept
+    s.shared.kept_bytes += kept_size(kept)
+
+
+cdef Kept *kept_unlink(Store *s, Kept **link) noexcept nogil:
+    cdef Kept *kept = link[0]
+    link[0] = kept.next
+    s.shared.kept_bytes -= kept_size(kept)
+    return kept
+
+
+cdef size_t kept_free(Store *s, Kept *kept) noexcept nogil:
+    # Return the bytes of its block. Its loan may be gone once the snapshot is over.
+    cdef size_t room = entry_room(kept.block) if kept.block != NULL else 0
+    if room:
+        blocks_free(&s.shared.blocks, kept.block, room)
+    free(kept)
+    return room
+
+
+cdef inline bint entry_is_large(const Entry *entry) noexcept nogil:
+    # Whether it has a field for the deadline in any case, so that no change of that moves it.
+    return db_key_size(entry) + entry.value_size >= ENTRY_LARGE
+
+
+cdef Kept *snapshot_claim(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+    # If the snapshot depends on this entry, return a record for it that is in no list: its loan, or a new one.
+    cdef Snapshot *snapshot = s.snapshot
+    cdef uint64_t reversed = bits_reversed(hash)
+    cdef Kept **link
+    cdef Kept *kept
+    if snapshot.over or not snapshot_lacks(snapshot, reversed, entry):
+        return NULL
+    if entry_is_large(entry):
+        link = snapshot_list(snapshot, hash, True)
+        while link[0] != NULL:
+            if link[0].loan == entry:
+                return kept_unlink(s, link)
+            link = &link[0].next
+    if entry_changed(entry) > snapshot.stamp:
+        return NULL
+    kept = <Kept *>db_allocate(NULL, sizeof(Kept))
+    kept.reversed, kept.block, kept.loan = reversed, NULL, NULL
+    return kept
+
+
+cdef inline void kept_own(Kept *kept, Entry *block) noexcept nogil:
+    # Give a record its block, which has the entry as it is now.
+    kept.block = block
+    if kept.loan != NULL:
+        kept_swap_head(kept, block)
+
+
+cdef bint snapshot_copy(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+    cdef Kept *kept = snapshot_claim(s, entry, hash)
+    if kept == NULL:
+        return False
+    if kept.block == NULL:
+        kept_own(kept, <Entry *>memcpy(blocks_allocate(&s.shared.blocks, entry_room(entry)), entry, entry_size(entry)))
+    kept_link(s, kept, NULL, hash)
+    return True
+
+
+cdef bint snapshot_take_over(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
+    cdef Kept *kept = snapshot_claim(s, entry, hash)
+    if kept == NULL:
+        return False
+    if kept.block == NULL:
+        db_weigh(s, 0, entry_memory(entry))
+        kept_own(kept, entry)
+    kept_link(s, kept, NULL, hash)
+    return kept.block == entry
+
+
+cdef void snapshot_borrow(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
+    cdef Kept *kept = snapshot_claim(s, entry, hash) if entry_changed(entry) <= s.snapshot.stamp else NULL
+    if kept != NULL:
+        kept.check, kept.facts, kept.deadline = entry.check, entry.facts, db_deadline_of(entry)
+        kept_link(s, kept, entry, hash)
+
+
+cdef void snapshot_unkeep(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
+    # The entry for which db_keep has just returned True has not changed. The copy of a large one stays, or each further
+    # write without an effect would make another one.
+    cdef Kept *kept = kept_unlink(s, snapshot_list(s.snapshot, hash, False))
+    if entry_is_large(entry):
+        kept_link(s, kept, entry, hash)
+    else:
+        kept_free(s, kept)
+
+
+cdef inline bint db_keep(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+    # Run this before a value changes in place. Return whether snapshot_unkeep must follow if the entry stays as it is.
+    return s.snapshot != NULL and snapshot_copy(s, entry, hash)
+
+
+cdef inline void db_keep_head(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
+    # Run this before the deadline and the version of an entry change, and nothing else.
+    if s.snapshot == NULL:
+        return
+    if entry_is_large(entry):
+        snapshot_borrow(s, entry, hash)
+    else:
+        snapshot_copy(s, entry, hash)
+
+
+cdef inline bint db_hand_over(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
+    # Run this last when an entry is replaced or removed. Return whether its block has left the store for the snapshot.
+    return s.snapshot != NULL and snapshot_take_over(s, entry, hash)
+
+
+cdef bint snapshot_holds_tables(Store *s) noexcept nogil:
+    # The store is being cleared: hold its tables until the snapshot has all entries. Return False if none are needed.
+    cdef Snapshot *snapshot = s.snapshot
+    if snapshot == NULL or snapshot.over or snapshot.slots != NULL:   # all entries are newer than the snapshot
+        return False
+    if snapshot.sum:   # some are still to be written
+        s.shared.kept_bytes += s.memory
+    snapshot.slots, snapshot.mask, snapshot.dues = s.slots, s.mask, s.dues
+    snapshot.old, snapshot.old_mask, snapshot.old_left = s.old, s.old_mask, s.old_left
+    return True
+
+
+cdef void snapshot_find(Store *s, const Entry *entry, size_t part) noexcept nogil:
+    # Note an entry of this part if it is as it was, and not written yet.
+    cdef Found found
+    if entry_changed(entry) > s.snapshot.stamp:
+        return
+    found.reversed = db_hash_of(s, entry)
+    if (found.reversed ^ part) & (s.snapshot.parts - 1):   # the table has become smaller: several parts have this home
+        return
+    found.reversed = bits_reversed(found.reversed)
+    found.entry = entry
+    found.head = NULL
+    if snapshot_lacks(s.snapshot, found.reversed, entry):
+        buf_add(&s.snapshot.found, &found, sizeof(Found))
+
+
+cdef void snapshot_find_kept(Snapshot *snapshot, Kept *kept) noexcept nogil:
+    # Note the entries of a list, except for those that snapshot_find sees in the table.
+    cdef Found found
+    while kept != NULL:
+        if kept.loan == NULL or entry_changed(kept.loan) > snapshot.stamp:
+            found.reversed, found.entry = kept.reversed, kept_entry(kept)
+            found.head = kept if kept.block == NULL else NULL
+            buf_add(&snapshot.found, &found, sizeof(Found))
+        kept = kept.next
+
+
+cdef inline void snapshot_prefetch(const Slot *slots, size_t mask, size_t home, size_t step) noexcept nogil:
+    # Each slot and each entry is a cache miss, and these can overlap.
+    if home + FDB_AHEAD_SLOTS * step <= mask:
+        db_prefetch(&slots[home + FDB_AHEAD_SLOTS * step])
+    if home + FDB_AHEAD_ENTRIES * step <= mask:
+        db_prefetch(slot_entry(slots[home + FDB_AHEAD_ENTRIES * step]))
+
+
+cdef void snapshot_gather(Store *s, size_t part) noexcept nogil:
+    # Collect the entries of a part that are still to be written, in order.
+    cdef Snapshot *snapshot = s.snapshot
+    cdef bint cleared = snapshot.slots != NULL
+    cdef const Slot *slots = snapshot.slots if cleared else s.slots
+    cdef const Slot *old = snapshot.old if cleared else s.old
+    cdef size_t mask = snapshot.mask if cleared else s.mask
+    cdef size_t old_mask = snapshot.old_mask if cleared else s.old_mask
+    cdef size_t old_left = snapshot.old_left if cleared else s.old_left
+    cdef size_t home, at, _
+    buf_clear(&snapshot.found)
+    home = part & mask
+    while home <= mask:
+        snapshot_prefetch(slots, mask, home, snapshot.parts)
+        at = home
+        while slots[at]:
+            if slot_home(s, slots, mask, at) == home:
+                snapshot_find(s, slot_entry(slots[at]), part)
+            at = (at + 1) & mask
+        home += snapshot.parts
+    home = part & old_mask
+    while old_left and home <= old_mask:
+        at = home
+        for _ in range(old_left):   # as in db_old_slot
+            if at >= old_left:
+                at = 0
+            if not old[at]:
+                break
+            if old[at] != SLOT_GONE and slot_home(s, old, old_mask, at) == home:
+                snapshot_find(s, slot_entry(old[at]), part)
+            at += 1
+        home += snapshot.parts
+    snapshot_find_kept(snapshot, snapshot_list(snapshot, part, False)[0])
+    snapshot_find_kept(snapshot, snapshot_list(snapshot, part, True)[0])
+    if buf_size(&snapshot.found):
+        qsort(snapshot.found.data + snapshot.found.start, buf_size(&snapshot.found) // sizeof(Found), sizeof(Found),
+              found_compare)
+
+
+cdef void snapshot_free_written(Store *s, Kept **link) noexcept nogil:
+    # Free the entries of a list that are written. A part may have gigabytes, so this can't wait for its end.
+    cdef size_t freed = 0
+    while link[0] != NULL:
+        if snapshot_lacks(s.snapshot, link[0].reversed, kept_entry(link[0])):
+            link = &link[0].next
+        else:
+            freed += kept_free(s, kept_unlink(s, link))
+    if freed >= LARGE_BYTES:   # many steps may follow before the next turn
+        blocks_bury(&s.shared.blocks, freed)
+
+
+cdef inline void snapshot_check(Store *s, const Entry *entry) noexcept nogil:
+    # No fault of the memory may get into the file: a start would take it for the truth.
+    db_compare_whole(s, entry)
+    s.snapshot.sum -= db_sum(entry)
+
+
+cdef bint snapshot_write(Store *s) noexcept nogil:
+    # Add the entries found to the chunk; return whether there was room for all of them.
+    cdef Snapshot *snapshot = s.snapshot
+    cdef const Found *found = <const Found *>(snapshot.found.data + snapshot.found.start)
+    cdef const Found *end = <const Found *>(snapshot.found.data + snapshot.found.end)
+    cdef const Entry *entry = NULL
+    cdef EntryRecord record
+    while found != end and buf_size(&snapshot.chunk) < SNAPSHOT_CHUNK_BYTES:
+        if end - found > FDB_AHEAD_SLOTS:   # each entry is a cache miss
+            db_prefetch(found[FDB_AHEAD_SLOTS].entry)
+            db_prefetch(<const char *>found[FDB_AHEAD_SLOTS].entry + 64)
+        entry = found.entry
+        if found.head != NULL:
+            kept_swap_head(found.head, found.head.loan)
+        snapshot_check(s, entry)
+        record.key_size = <uint32_t>db_key_size(entry)
+        record.value_size = entry.value_size
+        record.deadline = db_deadline_of(entry)
+        record.changed = <uint64_t>db_form(entry) << ENTRY_FORM_AT | db_counted(s.shared, entry_changed(entry))
+        buf_add(&snapshot.chunk, &record, ENTRY_BYTES)
+        buf_add(&snapshot.chunk, db_key(entry), <size_t>record.key_size + record.value_size)
+        snapshot.count += 1
+        snapshot.last = found.reversed
+        if found.head != NULL:
+            kept_swap_head(found.head, found.head.loan)
+        found += 1
+    if entry != NULL:
+        snapshot.begun = True
+        buf_clear(&snapshot.last_key)
+        buf_add(&snapshot.last_key, db_key(entry), db_key_size(entry))
+    return found == end
+
+
+cdef int snapshot_step(Store *s, Buf *chunk, uint32_t *count) noexcept nogil:
+    # Go on with this store, and fill `chunk`, which is empty, once the next chunk is complete. Return SNAPSHOT_LAST
+    # with the store's last chunk, which may be empty.
+    cdef Snapshot *snapshot = s.snapshot
+    cdef size_t part, work = 0
+    cdef bint whole
+    cdef size_t slots = 1 + (s.mask if snapshot.slots == NULL else snapshot.mask) // snapshot.parts
+    while snapshot.part < snapshot.parts and work < SNAPSHOT_WORK:
+        part = bits_reversed(snapshot.part) >> snapshot.shift if snapshot.part else 0
+        snapshot_gather(s, part)
+        work += slots + SNAPSHOT_ENTRY_WORK * (buf_size(&snapshot.found) // sizeof(Found))
+        whole = snapshot_write(s)
+        snapshot_free_written(s, snapshot_list(snapshot, part, False))
+        snapshot_free_written(s, snapshot_list(snapshot, part, True))
+        if not whole:
+            break
+        snapshot.part += 1
+    if snapshot.part < snapshot.parts and buf_size(&snapshot.chunk) < SNAPSHOT_CHUNK_BYTES:
+        return SNAPSHOT_MORE
+    chunk[0] = snapshot.chunk
+    memset(&snapshot.chunk, 0, sizeof(Buf))
+    count[0] = snapshot.count
+    snapshot.count = 0
+    if snapshot.part < snapshot.parts:
+        return SNAPSHOT_MORE
+    if snapshot.sum:
+        db_blame(s.shared, FAULT_SUM, s, NULL, -1)
+    return SNAPSHOT_LAST
+
+
+cdef void db_abandon_tables(
+    Store *s, Slot *slots, size_t mask, DueNode *dues, Slot *old, size_t old_mask, size_t old_left
+) noexcept nogil:
+    db_abandon(s.shared, slots, mask + 1, mask + 1, dues)
+    if old != NULL:
+        db_abandon(s.shared, old, old_mask + 1, old_left, NULL)
+
+
+cdef void snapshot_end(Store *s) noexcept nogil:
+    # End the store's part of the snapshot, complete or not. The entries that it has kept are freed step by step.
+    cdef Snapshot *snapshot = s.snapshot
+    if snapshot == NULL or snapshot.over:
+        return
+    if snapshot.slots != NULL:
+        db_abandon_tables(
+            s, snapshot.slots, snapshot.mask, snapshot.dues, snapshot.old, snapshot.old_mask, snapshot.old_left)
+    buf_free(&snapshot.found)
+    buf_free(&snapshot.chunk)
+    buf_free(&snapshot.last_key)
+    snapshot.part = 0
+    snapshot.over = True
+
+
+cdef size_t snapshot_free(Store *s, size_t count) noexcept nogil:
+    # Free up to `count` small entries of a snapshot, or fewer large ones, if it is over. Return how many more may be
+    # freed. `part` counts the lists meanwhile.
+    cdef Snapshot *snapshot = s.snapshot
+    cdef Kept *kept
+    if not snapshot_is_over(s):
+        return count
+    while snapshot.part < 2 * snapshot.parts:
+        if not count:
+            return 0
+        count -= 1
+        kept = snapshot.kept[snapshot.part]
+        if kept == NULL:
+            snapshot.part += 1
+        else:
+            snapshot.kept[snapshot.part] = kept.next
+            count -= u64_min(count, u64_min(kept_free(s, kept), LARGE_BYTES) // FREED_BYTES)
+    free(snapshot.kept)
+    free(snapshot)
+    s.snapshot = NULL
+    return count
+
+
+# Start from a snapshot.
+cdef void db_reserve(Store *s, uint64_t keys) noexcept nogil:
+    # Make the table of an empty store as large as it would have grown with that many keys.
+    cdef size_t count = SLOTS_OF_STORE_MIN
+    while 3 * keys > 2 * count:
+        count *= 2
+    db_free_slots(s, s.slots, s.mask + 1)
+    db_new_slots(s, count)
+
+
+cdef inline const char *db_record_end(
+    const char *at, const char *end, size_t head, EntryRecord *record
+) noexcept nogil:
+    # Read the head of the entry at `at`, which takes `head` bytes. Return where the entry ends, or NULL if that is
+    # after `end`.
+    if <size_t>(end - at) < head:
+        return NULL
+    memcpy(record, at, head)
+    at += head
+    if <size_t>(end - at) < <size_t>record.key_size + record.value_size:
+        return NULL
+    return at + record.key_size + record.value_size
+
+
+cdef bint db_load(Store *s, int version, const char *at, size_t size, uint32_t count) noexcept nogil:
+    # Add the entries of a chunk; return False if they do not fill it. Each slot is a cache miss, and these can overlap.
+    cdef size_t head = ENTRY_BYTES_1 if version == 1 else ENTRY_BYTES
+    cdef const char *end = at + size
+    cdef const char *ahead = at   # the first entry whose slot was not fetched yet
+    cdef const char *key
+    cdef Entry *entry
+    cdef EntryRecord record
+    cdef uint64_t hashes[LOADED_AHEAD]
+    cdef uint32_t fetched = 0, done
+    record.changed = 0
+    for done in range(count):
+        while fetched < count and fetched < done + LOADED_AHEAD:
+            key = ahead + head
+            ahead = db_record_end(ahead, end, head, &record)
+            if ahead == NULL:
+                return False
+            hashes[fetched % LOADED_AHEAD] = db_hash(s, key, record.key_size)
+            db_prefetch(&s.slots[hashes[fetched % LOADED_AHEAD] & s.mask])
+            fetched += 1
+        key = at + head
+        at = db_record_end(at, end, head, &record)
+        entry = db_put_hashed(
+            s, key, record.key_size, hashes[done % LOADED_AHEAD], key + record.key_size, record.value_size,
+            record.deadline, 0)
+        entry_change(
+            entry, record.changed & ((<uint64_t>1 << ENTRY_FORM_AT) - 1), <int>(record.changed >> ENTRY_FORM_AT))
+    return at == end

@@ -1,0 +1,323 @@
+# The store of one database: a table of entries, their deadlines in order, and a checksum over all of it.
+#
+# 1. store/table.pyx has the invariants of the table, store/entry.pyx those of entries.
+# 2. `dues` has a mark with an entry's deadline and the hash of its key if and only if the entry has a deadline.
+#    `next_deadline` is the earliest, or 0.
+# 3. `state_sum` is the sum of db_sum over all entries, including those that are due and not removed yet. Digests of
+#    long values may be stale in it, until db_settle has run (store/edit.pyx).
+# 4. An entry whose deadline is not above `time_ms` is hidden: db_entry does not find it.
+# 5. `check` is right, unless the memory has changed by itself. Then `fault` says so as soon as the entry is used, and
+#    no reply leaves any more. `dues` stays as it is from then on: it may not have the mark of the entry.
+# 6. `memory` is the sum of entry_memory over all entries, and what the tables and the deadlines take.
+# 7. db_keep, db_keep_head or db_hand_over runs before an entry changes or goes. The entry then gets `stamp`, which
+#    differs for each write: so a snapshot knows entries that have changed since it began.
+
+cdef extern from *:
+    """
+    #ifdef FPL_DEBUG
+    #define FDB_CHECKS 1
+    #else
+    #define FDB_CHECKS 0
+    #endif
+    """
+    bint FDB_CHECKS
+
+
+cdef inline bint db_hidden(const Store *s, const Entry *entry) noexcept nogil:
+    return entry.facts & ENTRY_TIMED and 0 < db_deadline_of(entry) <= s.shared.time_ms
+
+
+cdef inline bint db_hides(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+    # The same, after a check of the deadline that hides the entry.
+    if not db_hidden(s, entry):
+        return False
+    db_compare_deadline(s, entry, hash)
+    return True
+
+
+cdef inline Entry *db_entry(Store *s, const char *key, size_t size) noexcept nogil:
+    # Return the entry that a client sees under this key, or NULL.
+    cdef uint64_t hash = db_hash(s, key, size)
+    cdef Entry *entry = slot_entry(db_slot_of(s, key, size, hash)[0])
+    if entry == NULL or db_hides(s, entry, hash):
+        return NULL
+    db_compare_short(s, entry, hash)
+    return entry
+
+
+cdef const char *db_get(Store *s, const char *key, size_t key_size, size_t *value_size) noexcept nogil:
+    # Return the value, valid until the next write, or NULL if the key does not exist.
+    cdef Entry *entry = db_entry(s, key, key_size)
+    if entry == NULL:
+        return NULL
+    value_size[0] = entry.value_size
+    return db_value(entry)
+
+
+cdef inline uint64_t db_counted(const Shared *shared, uint64_t stamp) noexcept nogil:
+    # Return the version that this stamp means.
+    return stamp - shared.uncounted if stamp > shared.uncounted else 0
+
+
+cdef inline uint64_t db_stamp(const Shared *shared) noexcept nogil:
+    # Return the version of a key that the present write changes, 0: versions are not counted yet.
+    return db_counted(shared, shared.stamp)
+
+
+cdef inline uint64_t db_version(Store *s, const char *key, size_t size) noexcept nogil:
+    # Return a number that is another one after each change of the key, 0: there is no such key. It is the same on all
+    # replicas.
+    cdef Entry *entry = db_entry(s, key, size)
+    if entry == NULL:
+        return 0
+    db_compare_beginning(s, entry, 0)
+    return u64_max(db_counted(s.shared, entry_changed(entry)), 1)
+
+
+cdef inline uint64_t db_sum(const Entry *entry) noexcept nogil:
+    cdef uint64_t deadline = db_deadline_of(entry)
+    return xxh64(&deadline, sizeof(deadline), entry_digest(entry)) if deadline else entry_digest(entry)
+
+
+cdef void db_mark(Store *s, uint64_t hash, uint64_t before, uint64_t deadline) noexcept nogil:
+    # An entry has another deadline than before, or none.
+    cdef Mark mark
+    cdef Mark *first
+    if deadline == before or s.shared.fault != NULL:
+        return
+    mark.hash = hash
+    if before:
+        mark.deadline = before
+        due_remove(&s.dues, &mark)
+        s.expiring -= 1
+        db_weigh(s, 0, DUE_BYTES)
+    if deadline:
+        mark.deadline = deadline
+        due_add(&s.dues, &mark)
+        s.expiring += 1
+        db_weigh(s, DUE_BYTES, 0)
+    first = due_first(s.dues)
+    s.next_deadline = first.deadline if first != NULL else 0
+
+
+cdef inline uint64_t db_due_count(Store *s, uint64_t time_ms) noexcept nogil:
+    # Return how many entries are due at this time, including hidden ones.
+    return due_count(s.dues, time_ms) if s.next_deadline <= time_ms else 0
+
+
+cdef inline uint64_t db_expiring(Store *s) noexcept nogil:
+    # Return the number of visible keys with a deadline.
+    return s.expiring - db_due_count(s, s.shared.time_ms)
+
+
+cdef inline uint64_t db_size(Store *s) noexcept nogil:
+    # Return the number of visible keys.
+    return s.size - db_due_count(s, s.shared.time_ms)
+
+
+# Writes.
+cdef inline void db_put(
+    Store *s, const char *key, size_t key_size, const char *value, size_t value_size, uint64_t deadline, int form
+) noexcept nogil:
+    # Insert or replace a key, even a hidden one. `value` must not be its present value.
+    db_put_hashed(s, key, key_size, db_hash(s, key, key_size), value, value_size, deadline, form)
+
+
+cdef inline void db_seal_put(Store *s, Entry *entry, uint64_t digest) noexcept nogil:
+    entry_seal(entry, digest)
+    s.state_sum += db_sum(entry) if entry.facts & ENTRY_TIMED else digest
+
+
+cdef Entry *db_put_hashed(
+    Store *s, const char *key, size_t key_size, uint64_t hash, const char *value, size_t value_size, uint64_t deadline,
+    int form
+) noexcept nogil:
+    # The same, if the hash is known. Return the entry. If `value` is NULL, the caller writes it, and runs db_seal_put.
+    cdef uint64_t facts = entry_facts(key_size, value_size, deadline), before = 0
+    cdef size_t room = blocks_room(entry_bytes(facts, key_size, value_size)), old_room
+    cdef Slot *slot = db_slot_of(s, key, key_size, hash)
+    cdef Entry *entry = slot_entry(slot[0])
+    cdef bint handed
+    if (entry == NULL or db_hidden(s, entry)) and db_stamp(s.shared):
+        created_note(&s.shared.created, key, key_size, s.number, db_stamp(s.shared))
+    if entry == NULL:
+        slot = db_add_slot(s, slot, key, key_size, hash)
+        entry = <Entry *>db_take_block(s, room, room + BLOCK_HEAD)
+        entry_begin(entry, facts, key, key_size, hash)
+        slot_fill(slot, entry, hash, (<size_t>(slot - s.slots) - hash) & s.mask)
+    else:
+        db_compare_short(s, entry, hash)
+        db_forget_edit(s.shared, entry)
+        s.state_sum -= db_sum(entry)
+        before = db_deadline_of(entry)
+        old_room = blocks_room(entry_bytes(entry.facts, key_size, entry.value_size))
+        handed = db_hand_over(s, entry, hash)
+        if handed or room != old_room or (entry.facts ^ facts) & ENTRY_TIMED:
+            if not handed:
+                db_free_block(s, entry, old_room, old_room + BLOCK_HEAD)
+            entry = <Entry *>db_take_block(s, room, room + BLOCK_HEAD)
+            entry_begin(entry, facts, key, key_size, hash)
+            slot_set(slot, entry)
+    if facts & ENTRY_TIMED:
+        entry_set_deadline(entry, deadline)
+    entry.facts = facts | s.shared.stamp << ENTRY_VERSION_AT | form
+    entry.value_size = <uint32_t>value_size
+    if value != NULL:
+        memcpy(<char *>entry + entry_bytes(facts, key_size, 0), value, value_size)
+        db_seal_put(s, entry, xxh64(value, value_size, hash))
+    if deadline != before:
+        db_mark(s, hash, before, deadline)
+    return entry
+
+
+cdef Entry *db_resize(Store *s, Slot *slot, size_t value_size, uint64_t deadline) noexcept nogil:
+    # Run entry_resize on the slot's entry, and return it. A long value moves only if it grows.
+    cdef Entry *entry = slot_entry(slot[0])
+    cdef size_t memory = entry_memory(entry)
+    entry = entry_resize(&s.shared.blocks, entry, value_size, deadline)
+    db_weigh(s, entry_memory(entry), memory)
+    slot_set(slot, entry)
+    return entry
+
+
+cdef void db_set_deadline(Store *s, const Item *item, uint64_t deadline) noexcept nogil:
+    # Change the deadline of an existing key; 0 removes it. The entry may move.
+    cdef uint64_t hash = db_hash(s, item.key, item.key_size)
+    cdef Slot *slot = db_slot_of(s, item.key, item.key_size, hash)
+    cdef Entry *entry = slot_entry(slot[0])
+    cdef uint64_t before = db_deadline_of(entry)
+    db_compare_deadline(s, entry, hash)
+    db_keep_head(s, entry, hash)
+    s.state_sum -= db_sum(entry)
+    entry = db_resize(s, slot, entry.value_size, deadline)
+    entry_change(entry, s.shared.stamp, db_form(entry))
+    s.state_sum += db_sum(entry)
+    db_mark(s, hash, before, deadline)
+
+
+# An entry whose value a write may change in place.
+cdef struct Opened:
+    Entry *entry           # has room for the new value
+    Edit *edit             # if that is long
+    uint64_t hash          # of its key
+    uint32_t value_before  # bytes of the value before
+    bint kept              # the snapshot under way has got a copy
+
+
+cdef void db_open(Store *s, const Item *item, size_t size, Opened *opened) noexcept nogil:
+    # Open the entry of a key, perhaps a new one, whose value then has at least `size` bytes: zeros follow the old ones.
+    # db_expose gives access to them, and db_close must follow.
+    cdef uint64_t hash = db_hash(s, item.key, item.key_size)
+    cdef Slot *slot = db_slot_of(s, item.key, item.key_size, hash)
+    cdef Entry *entry = slot_entry(slot[0])
+    cdef Edit *edit
+    if entry == NULL or db_hides(s, entry, hash):
+        entry = db_put_hashed(s, item.key, item.key_size, hash, b"", 0, 0, FORM_RAW)
+        slot = db_slot_of(s, item.key, item.key_size, hash)
+    edit = db_checked_edit(s, entry, hash)
+    if u64_max(size, entry.value_size) <= EDITED_BYTES:
+        db_compare(s, entry, hash)   # all of it: bytes that stay get a new checksum, too
+    elif edit == NULL:
+        edit = db_begin_edit(s, entry, hash)
+    opened.hash = hash
+    opened.value_before = entry.value_size
+    opened.kept = db_keep(s, entry, hash)
+    s.state_sum -= db_sum(entry)
+    if size > entry.value_size:
+        if edit != NULL:
+            db_lengthen_edit(s, edit, size)
+            edit_detach(&s.shared.edits, edit)
+        entry = db_resize(s, slot, size, db_deadline_of(entry))
+        if edit != NULL:
+            edit_attach(&s.shared.edits, edit, entry)
+    opened.entry, opened.edit = entry, edit
+
+
+cdef inline char *db_expose(Store *s, const Opened *opened, size_t first, size_t end) noexcept nogil:
+    # Run this before a write reads or changes these bytes of the value. Return the first one.
+    if opened.edit != NULL:
+        db_open_pieces(s, opened.edit, first, end, opened.value_before)
+    return db_value(opened.entry) + first
+
+
+cdef void db_close(Store *s, const Opened *opened, bint counts) noexcept nogil:
+    # The entry has changed if its value has grown, or if the write counts as a change. It must if any byte has changed.
+    cdef Entry *entry = opened.entry
+    cdef bint changed = counts or entry.value_size != opened.value_before
+    cdef size_t first
+    if changed:
+        entry_change(entry, s.shared.stamp, FORM_RAW)
+    elif opened.kept:
+        snapshot_unkeep(s, entry, opened.hash)
+    if changed and opened.edit == NULL:
+        entry_seal(entry, xxh64(db_value(entry), entry.value_size, opened.hash))
+    s.state_sum += db_sum(entry)
+    if opened.edit != NULL:
+        first = pieces_close(&s.shared.edits, opened.edit)
+        if changed:
+            edit_postpone(&s.shared.edits, opened.edit, first)
+
+
+cdef inline void db_unlink(Store *s, Slot *slot, uint64_t hash) noexcept nogil:
+    # Take the slot's entry out of the store, except for its memory. db_make_less must follow.
+    cdef Entry *entry = slot_entry(slot[0])
+    db_mark(s, hash, db_deadline_of(entry), 0)
+    s.state_sum -= db_sum(entry)
+    s.size -= 1
+    db_empty_slot(s, slot)
+
+
+cdef void db_remove(Store *s, Slot *slot, uint64_t hash) noexcept nogil:
+    # Remove the slot's entry.
+    cdef Entry *entry = slot_entry(slot[0])
+    db_forget_edit(s.shared, entry)
+    db_unlink(s, slot, hash)
+    if not db_hand_over(s, entry, hash):
+        db_free_block(s, entry, entry_room(entry), entry_memory(entry))
+    db_make_less(s)
+
+
+cdef inline bint db_may_relink(const Store *s, const Entry *entry) noexcept nogil:
+    # Whether db_relink is worth it, and possible: a snapshot may need the entry as it is.
+    return entry.value_size > EDITED_BYTES and s.snapshot == NULL
+
+
+cdef void db_relink(Store *s, const Item *item, Store *target, const Item *to) noexcept nogil:
+    # Do what db_put for another key and db_delete would, but with the same block for the value.
+    cdef uint64_t hash = db_hash(s, item.key, item.key_size), to_hash = db_hash(target, to.key, to.key_size)
+    cdef Entry *entry = slot_entry(db_slot_of(s, item.key, item.key_size, hash)[0])
+    cdef Edits *edits = &s.shared.edits
+    cdef Edit *edit = db_checked_edit(s, entry, hash)
+    cdef int form = db_form(entry)
+    cdef Entry *empty
+    if edit == NULL and to_hash != hash:   # the hash of the key is the seed of the digest
+        edit = db_begin_edit(s, entry, hash)
+    empty = db_put_hashed(target, to.key, to.key_size, to_hash, b"", 0, db_deadline_of(entry), form)
+    db_unlink(s, db_slot_of(s, item.key, item.key_size, hash), hash)
+    db_weigh(s, 0, entry_memory(entry))
+    db_make_less(s)
+    if edit != NULL:
+        edit_detach(edits, edit)
+    entry = entry_rekey(&s.shared.blocks, entry, to.key, to.key_size, to_hash)
+    entry_change(entry, s.shared.stamp, form)
+    slot_set(db_slot_of(target, to.key, to.key_size, to_hash), entry)
+    target.state_sum += db_sum(entry) - db_sum(empty)
+    db_weigh(target, entry_memory(entry), 0)
+    db_free_block(target, empty, entry_room(empty), entry_memory(empty))
+    if edit != NULL:
+        edit_attach(edits, edit, entry)
+        edit.store, edit.clears = target, target.clears
+    if to_hash != hash:
+        xx_begin(&edit.hashing, to_hash)
+        edit_postpone(edits, edit, 0)
+
+
+cdef bint db_delete(Store *s, const char *key, size_t size) noexcept nogil:
+    # Return False if the key does not exist. Hidden keys are left to db_remove_due.
+    cdef uint64_t hash = db_hash(s, key, size)
+    cdef Slot *slot = db_slot_of(s, key, size, hash)
+    if not slot[0] or db_hides(s, slot_entry(slot[0]), hash):
+        return False
+    db_compare_short(s, slot_entry(slot[0]), hash)
+    db_remove(s, slot, hash)
+    return True

@@ -1,0 +1,263 @@
+"""The state of a stopped replica as it was after an earlier instance, or at an earlier time (PML 7).
+
+A snapshot and the log after it lead there. The time is that of the log: each value has the time at which its master
+proposed it.
+"""
+
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from itertools import zip_longest
+from typing import NamedTuple
+
+from ..._api import Config, LogMember, Replica
+from ...codec.frames import members_decode, value_header
+from ...spec.formats import ACCEPT, MEMBERS, OPERATIONS, SECTION_ENTRIES, SNAPSHOT_MORE
+from ...spec.limits import INSTANCE_MAX
+from ..beginning import TIME_MAX, restore
+from ..datadir import Meta, read_meta
+from ..files import Directory, LostState
+from ..offline import foreign_log, learned_group, reader_of, records, replay_config
+from ..proof import Damage, Follower, LogFiles, Proof, prove
+from ..recovery import CHUNK_BYTES, Progress, group_header
+from ..snapshots import BadSnapshot, Entry, Handle, SnapshotWriter, check_named, living, load_snapshot, read_handle
+from .piles import piles
+
+RECENT = 2  # chunks of the log in which values are looked for that may not have been chosen
+UNNAMED = 1  # the format of a directory whose log does not say how many replicas the cell has
+
+
+class TooEarly(Exception):
+    """The files do not go back that far."""
+
+    def __init__(self, oldest: Handle) -> None:
+        """`oldest` is the first state to which they lead."""
+        super().__init__(f"the oldest state is that after instance {oldest.instance}")
+        self.oldest = oldest
+
+
+class Moment(NamedTuple):
+    """A place in the history of a cell. By default it is after the last value known to be chosen."""
+
+    instance: int = INSTANCE_MAX
+    time_ms: int = TIME_MAX
+
+    def has(self, instance: int, time_ms: int) -> bool:
+        """Return whether a value was there by then."""
+        return instance <= self.instance and time_ms <= self.time_ms
+
+
+class Past(NamedTuple):
+    """An earlier state."""
+
+    meta: Meta
+    replica: Replica
+    instance: int  # the last one that counts
+    time_ms: int  # the time in force, or the one that was asked for
+    undecided: int  # values that belong there if they were chosen, which the log does not say
+    damages: tuple[Damage, ...] = ()  # of the log; none of them affects this state
+    is_assumed: bool = False  # it has the last values of a log that does not say whether they needed another replica
+
+
+def replay_until(
+    directory: Directory, make: Callable[[Config], Replica], make_member: Callable[[Config], LogMember], until: Moment,
+    progress: Progress | None = None,
+) -> Past:
+    """Return the state of a locked directory's replica at that moment.
+
+    Raises TooEarly, DataDirError, and LostState if the log is damaged before that moment.
+    """
+    meta = read_meta(directory)
+    files = next(each for each in piles(directory, "", [meta]) if each.meta.disk_id == meta.disk_id)
+    known, oldest = [], None
+    for instance, prefix in sorted(files.snapshots.items(), reverse=True):
+        try:
+            handle = read_handle(directory, meta.cell_id, instance, prefix)
+        except BadSnapshot:
+            continue  # `prove` goes on with another one
+        if until.has(instance, handle.time_ms):
+            known.append(instance)
+        else:
+            oldest = handle
+    if meta.begins.instance and not known and oldest is not None:
+        raise TooEarly(oldest)
+
+    def check(follower: Follower, instance: int) -> Callable[[], bool]:
+        handle = check_named(directory, meta.cell_id, instance, files.snapshots[instance])
+        return partial(follower.fits_snapshot, instance, handle.history)
+
+    def feed(replica: Replica) -> set[int]:
+        return _Feeder(directory, files, proof, replica, make_member(config), until).run(progress)
+
+    def load(replica: Replica, instance: int) -> Callable[[], bool]:
+        return load_snapshot(replica, directory, meta.cell_id, instance, files.snapshots[instance])
+
+    config = replay_config(meta)
+    proof = prove(directory, files, lambda: Follower(make_member(config)), check, usable=known, progress=progress)
+    restored = restore(lambda: make(config), proof.begins, [proof.snapshot] if proof.snapshot else [], load, feed)
+    replica, instance = restored.replica, restored.replica.glance()[0]
+    time_ms = replica.status()["time_ms"]
+    if until.time_ms < TIME_MAX:  # keys may have expired between the last value and then
+        time_ms = max(time_ms, until.time_ms)
+    undecided = sum(later > instance for later in restored.found)
+    is_assumed = meta.format == UNNAMED and 0 < instance == proof.replica.highest()
+    return Past(meta, replica, instance, time_ms, undecided, tuple(proof.damages), is_assumed)
+
+
+class _Feeder:
+    """Feeds a log to a replica up to a moment. A member of the log reads ahead, and finds the values chosen by then."""
+
+    def __init__(
+        self, directory: Directory, files: LogFiles, proof: Proof[Follower], replica: Replica, member: LogMember,
+        until: Moment,
+    ) -> None:
+        self.directory = directory
+        self.meta = files.meta
+        self.replica = replica
+        self.member = member
+        self.until = until
+        self.missing = proof.missing
+        begins = proof.begins
+        if begins.instance:
+            member.begin_log(begins.position, begins.instance, begins.history, bytes.fromhex(begins.members))
+        self.read = reader_of(directory, files.names, self.meta.segment_bytes)
+        self.position, self.end = begins.position, proof.found.position
+        self.time_ms = 0
+        self.last = proof.snapshot  # the last value that the files say was chosen by then
+        self.chosen, self.named = begins.instance, bytes.fromhex(begins.members)  # by the log; the members after that
+        self.recent: deque[bytes] = deque(maxlen=RECENT)  # the groups read last
+
+    def run(self, progress: Progress | None) -> set[int]:
+        """Feed the log, and return the instances of `Past.undecided`; a snapshot may say that some were chosen.
+
+        Raises LostState if the log is damaged before that moment.
+        """
+        size = CHUNK_BYTES
+        while self.position < self.end:
+            data = self.read(self.position, min(size, self.end - self.position))
+            consumed = self.member.feed_log(data)
+            if not consumed:
+                group = group_header(data, 0, self.meta.cell_id)
+                if group is None or not len(data) < group.length <= self.end - self.position:
+                    break
+                size = group.length  # read again, with all of it
+                continue
+            chosen = self.member.drain_values()
+            there = list(self._there(chosen))
+            self.last = max(self.last, there[-1][0]) if there else self.last
+            if len(there) < len(chosen):
+                self._end(data, there)
+                return set()
+            self._feed(data[:consumed], self.position)
+            self.recent.append(data[:consumed])
+            self.position, size = self.position + consumed, CHUNK_BYTES
+            if progress is not None:
+                progress(self.position, self.end)
+        if self.missing and self.last < self.until.instance:  # more values may belong to that moment
+            raise LostState(f"{self.missing}. The state before that is the one after instance {self.last}")
+        frames = (frame for groups in self.recent for frame in records(groups, self.meta.cell_id))
+        accepted = {frame.instance: frame.payload for frame in frames if frame.type == ACCEPT}
+        self._end(b"", list(self._there(self._chosen_alone(accepted))))
+        values = ((at, value_header(value)) for at, value in accepted.items())
+        return {at for at, value in values if value.kind == OPERATIONS and self.until.has(at, value.time_ms)}
+
+    def _feed(self, groups: bytes, position: int) -> None:
+        if self.replica.feed_log(groups) != len(groups):
+            raise foreign_log(self.directory, position)
+
+    def _chosen_alone(self, accepted: dict[int, bytes]) -> Iterator[tuple[int, bytes]]:
+        # Yields the values after the last chosen one while this replica is the only member, and so a majority. If that
+        # is unknown they count as well, since they may have been acknowledged. `_there` must see each before the next.
+        meta = self.meta
+        while self.chosen + 1 in accepted:
+            members = [(member.replica, member.disk_id) for member in members_decode(self.named) if not member.out]
+            if members != [(meta.replica_id, meta.disk_id)] and meta.format != UNNAMED:
+                return
+            yield self.chosen + 1, accepted[self.chosen + 1]
+
+    def _there(self, chosen: Iterable[tuple[int, bytes]]) -> Iterator[tuple[int, bytes]]:
+        for instance, value in chosen:
+            header = value_header(value)
+            self.time_ms = max(self.time_ms, header.time_ms)
+            if not self.until.has(instance, self.time_ms):
+                return
+            self.chosen, self.named = instance, value if header.kind == MEMBERS else self.named
+            yield instance, value
+
+    def _end(self, data: bytes, there: list[tuple[int, bytes]]) -> None:
+        # Feeds the groups that mark nothing later as chosen, and then a new group for each value that is left.
+        meta, at = self.meta, 0
+        last = there[-1][0] if there else self.replica.glance()[0]
+        while (group := group_header(data, at, meta.cell_id)) is not None and group.chosen <= last:
+            self._feed(data[at : at + group.length], self.position + at)
+            at += group.length
+        position = self.position + at
+        applied = self.replica.glance()[0]
+        for instance, value in there:
+            if instance > applied:
+                learned = learned_group(meta, 1, position, 0, [(instance, value)])
+                self._feed(learned, position)
+                position += len(learned)
+
+
+def entries(replica: Replica, time_ms: int, *, sessions: bool = False) -> Iterator[Entry]:
+    """Yield all keys that are not due by then, in an order that depends on the cell's id only.
+
+    With `sessions` these come, too. This takes a snapshot, as `write_snapshot` does; a replica that only replays its
+    log can take one.
+    """
+    assert replica.begin_snapshot() is not None
+    try:
+        state = SNAPSHOT_MORE
+        while state == SNAPSHOT_MORE:
+            state, section, database, count, chunk = replica.step_snapshot()
+            if section == SECTION_ENTRIES:
+                yield from living(database, count, chunk, time_ms, sessions=sessions)
+    finally:
+        replica.end_snapshot()
+
+
+def write_snapshot(past: Past, directory: Directory) -> Handle:
+    """Write that state to a directory as a snapshot. Raises OSError, BadSnapshot."""
+    replica = past.replica
+    begun = replica.begin_snapshot()
+    assert begun is not None
+    handle = Handle._make((*begun, replica.members()))
+    writer = SnapshotWriter(directory, past.meta.cell_id, handle)
+    try:
+        writer.begin()
+        state = SNAPSHOT_MORE
+        while state == SNAPSHOT_MORE:
+            state, section, database, count, chunk = replica.step_snapshot()
+            if chunk:
+                writer.add(section, database, count, chunk)
+        writer.finish()
+    finally:
+        replica.end_snapshot()
+        writer.discard()
+    return handle
+
+
+Place = tuple[int, bytes]
+"""A database and a key in it."""
+
+
+def differences(one: Iterable[Entry], other: Iterable[Entry]) -> Iterator[tuple[Place, Entry | None, Entry | None]]:
+    """Yield each key that differs, with both of its entries. Both sides come in the same order (`entries`)."""
+    waiting: tuple[dict[Place, Entry], dict[Place, Entry]] = {}, {}  # seen on one side only, by now
+    for pair in zip_longest(one, other):
+        if pair[0] == pair[1]:
+            continue
+        for side, entry in enumerate(pair):
+            if entry is None:
+                continue
+            place = entry.database, entry.key
+            match = waiting[1 - side].pop(place, None)
+            if match is None:
+                waiting[side][place] = entry
+            elif match != entry:
+                yield (place, entry, match) if side == 0 else (place, match, entry)
+    for place, entry in waiting[0].items():
+        yield place, entry, None
+    for place, entry in waiting[1].items():
+        yield place, None, entry

@@ -1,0 +1,187 @@
+"""Checks the files of a stopped replica, byte by byte, without changing any (PML 5.1, 7).
+
+A start checks the log as well, but only up to the first damage, and only one snapshot. It removes a write that a crash
+cut short.
+"""
+
+from collections.abc import Callable, Iterator
+from contextlib import closing
+from functools import partial
+from itertools import groupby
+from typing import NamedTuple
+
+from ..._api import Config, LogMember
+from ...spec.formats import HEADER_BYTES
+from ...spec.limits import GROUP_ALIGN
+from ..datadir import Meta, damaged_texts, read_meta
+from ..files import Directory, LostState
+from ..names import META, snapshot_name, snapshots, unknown_files
+from ..offline import BLOCK_BYTES, ReadAhead, reader_of, replay_config
+from ..proof import Damage, Follower, Proof, files_in_use, prove
+from ..recovery import LogCorrupt, Progress, Read, Recovery, group_header, is_whole, judge, next_group, stray_bytes
+from ..segments import (
+    SEGMENT_HEADER_BYTES,
+    BadSegment,
+    SegmentHeader,
+    check_header,
+    file_name,
+    file_number,
+    pieces,
+)
+from ..snapshots import BadSnapshot, Handle, check_snapshot
+
+
+class Verified(NamedTuple):
+    """The contents of a directory."""
+
+    meta: Meta | None  # None: the log can't be judged
+    files: int
+    size: int  # bytes checked
+    instances: int  # the last one in the log, chosen or not
+    cut_short: bool  # a crash cut short the last write; the next start removes the rest of it
+    damages: list[Damage]
+    is_complete: bool = False  # the files still lead to all values: `recover` would lose none
+
+
+MakeMember = Callable[[Config], LogMember]
+
+
+class _Unreadable:
+    """The blocks of the log that can't be read. There may be many, and each is read more than once."""
+
+    def __init__(self, directory: Directory) -> None:
+        self._directory = directory
+        self._blocks: dict[tuple[str, str], set[int]] = {}  # where they begin, by file and reason
+
+    def add(self, name: str, byte: int, what: str) -> None:
+        if byte < self._directory.size(name):  # otherwise the file is too short, which its length shows
+            self._blocks.setdefault((name, what), set()).add(byte)
+
+    def damages(self) -> Iterator[Damage]:
+        """Yield one damage for all blocks that follow each other."""
+        for (name, what), blocks in self._blocks.items():
+            for _, run in groupby(enumerate(sorted(blocks)), lambda each: each[1] - each[0] * BLOCK_BYTES):
+                places = [byte for _, byte in run]
+                upto = f", up to byte {places[-1] + BLOCK_BYTES}" if len(places) > 1 else ""
+                yield Damage(name, places[0], what + upto)
+
+
+def verify(directory: Directory, make: MakeMember, progress: Progress | None = None) -> Verified:
+    """Check all files of a locked directory. Raises DataDirError, OSError."""
+    try:
+        meta = read_meta(directory)
+    except LostState as error:
+        return Verified(None, 0, 0, 0, False, [Damage(META, 0, str(error))])
+    damages = [Damage(name, 0, what) for name, what in damaged_texts(directory)]
+    damages += [Damage(name, 0, "it is unknown, and a start refuses it") for name in unknown_files(directory)]
+    sound = _check_snapshots(directory, meta, damages)
+    unreadable = _Unreadable(directory)
+    numbers = _check_headers(directory, meta, damages, unreadable)
+    names = [META, *map(snapshot_name, snapshots(directory)), *map(file_name, numbers)]
+    size = sum(map(directory.size, names))
+
+    def load(follower: Follower, instance: int) -> Callable[[], bool]:
+        return partial(follower.fits_snapshot, instance, sound[instance].history)
+
+    try:
+        proof = prove(
+            directory, files_in_use(directory, meta), lambda: Follower(make(replay_config(meta))), load, usable=sound,
+            progress=progress)
+    except LostState:
+        proof = None
+    if meta.begins.instance and (proof is None or proof.snapshot < meta.begins.instance):
+        damages.append(Damage(META, 0, f"no snapshot has the values up to instance {meta.begins.instance}"))
+    if proof is None:
+        return Verified(meta, len(names), size, 0, False, [*damages, *unreadable.damages()])
+    damages += [
+        Damage(snapshot_name(instance), 0, "the log does not lead to it") for instance in sound
+        if proof.snapshot < instance <= proof.replica.highest()]
+    later, cut_short = _check_log(directory, meta, numbers, proof, unreadable, progress)
+    damages += [*unreadable.damages(), *(damage for damage in later if damage not in damages)]
+    return Verified(meta, len(names), size, proof.replica.highest(), cut_short, damages, not proof.missing)
+
+
+def _check_snapshots(directory: Directory, meta: Meta, damages: list[Damage]) -> dict[int, Handle]:
+    # Returns the sound ones, by instance.
+    sound = {}
+    for instance in snapshots(directory):
+        name = snapshot_name(instance)
+        try:
+            with closing(directory.open(name)) as file:
+                handle = check_snapshot(file, meta.cell_id, alone=True)
+            if handle.instance != instance:
+                raise BadSnapshot("it shows another instance")
+            sound[instance] = handle
+        except (BadSnapshot, OSError) as error:
+            what = getattr(error, "strerror", None) or str(error)
+            damages.append(Damage(name, getattr(error, "byte", 0), what))
+    return sound
+
+
+def _check_log(
+    directory: Directory, meta: Meta, numbers: list[int], proof: Proof[Follower], unreadable: _Unreadable,
+    progress: Progress | None,
+) -> tuple[list[Damage], bool]:
+    # Returns the damages of the log in order, and whether a crash cut its last write short.
+    for block in proof.unreadable:
+        unreadable.add(*block)
+    damages = {damage[:2]: damage for damage in reversed(proof.damages) if damage not in proof.unreadable}
+
+    def note(position: int, what: str) -> None:
+        piece = pieces(position, 1, meta.segment_bytes)[0]
+        damage = Damage(file_name(piece.number), piece.offset, what)
+        damages.setdefault(damage[:2], damage)
+
+    found: Recovery | None = proof.found
+    read = reader_of(directory, files_in_use(directory, meta).names, meta.segment_bytes, unreadable.add)
+    if proof.damages:  # the proof needs only some of the groups after the first one
+        end = (numbers[-1] + 1) * meta.segment_bytes if numbers else 0
+        found = _go_on(ReadAhead(read, end, progress), proof.sound, end, meta, note)
+    stray = [] if found is None else stray_bytes(read, found)
+    for position in stray:
+        note(position, "it has changed, where nothing was written; a start clears it")
+    return sorted(damages.values()), found is not None and found.tail == "torn" and not stray
+
+
+def _go_on(
+    read: Read, position: int, end: int, meta: Meta, note: Callable[[int, str], None]
+) -> Recovery | None:
+    # Looks for more damages after the one at that position, and notes them. Returns the log's end if that is clear.
+    while (position := next_group(read, position + GROUP_ALIGN, end, meta.cell_id)) < end:
+        last = position
+        while is_whole(read, position, end, meta.cell_id, meta.replica_id):
+            group = group_header(read(position, HEADER_BYTES), 0, meta.cell_id)
+            assert group is not None
+            last, position = position, position + group.length
+        try:
+            return Recovery(position, *judge(read, position, end, meta.cell_id, meta.replica_id), last)
+        except LogCorrupt as error:
+            note(position, str(error))
+    return None
+
+
+def _check_headers(
+    directory: Directory, meta: Meta, damages: list[Damage], unreadable: _Unreadable
+) -> list[int]:
+    # Returns the numbers of the log's files up to the first one that is missing.
+    header = SegmentHeader(meta.cell_id, meta.replica_id, meta.disk_id, 0, meta.segment_bytes)
+    known = {number for number in map(file_number, directory.names()) if number is not None}
+    number, numbers = meta.begins.position // meta.segment_bytes, []
+    while number in known:
+        name = file_name(number)
+        file = directory.open(name)
+        try:
+            check_header(file.pread(SEGMENT_HEADER_BYTES, 0), header._replace(number=number))
+        except BadSegment as error:
+            damages.append(Damage(name, 0, str(error)))
+        except OSError as error:
+            unreadable.add(name, 0, f"it can't be read: {error.strerror}")
+        finally:
+            file.close()
+        if directory.size(name) != SEGMENT_HEADER_BYTES + meta.segment_bytes:
+            damages.append(Damage(name, directory.size(name), "it has another length"))
+        numbers.append(number)
+        number += 1
+    if not numbers and meta.boots or any(later > number for later in known):
+        damages.append(Damage(file_name(number), 0, "it is missing"))
+    return numbers

@@ -1,0 +1,1 @@
+"""The classes that a driver uses; `_api.py` documents them."""

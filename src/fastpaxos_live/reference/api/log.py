@@ -1,0 +1,142 @@
+"""The part of the driver's interface that belongs to the log; `_api.Face` documents it."""
+
+from ...codec.frames import members_are_sound
+from ...spec.drops import DROPS
+from ...spec.formats import OF_DRIVER
+from ...spec.limits import SNAPSHOT_PART_BYTES
+from ..log.machines import MESSAGES, ROWS, SNAPSHOT
+from ..log.paxos import PaxosLog
+
+
+class Face:
+    """The reference implementation of `_api.Face`."""
+
+    log: PaxosLog
+
+    def feed_log(self, data: bytes | memoryview) -> int:
+        return self.log.replay(data)
+
+    def begin_log(self, position: int, instance: int, history: int, members: bytes) -> None:
+        if not members_are_sound(members):
+            raise ValueError("a value of another kind names no members")
+        self.log.begin(position, instance, history, members)
+
+    def fits_snapshot(self, instance: int, history: int) -> bool:
+        self.log.know_chosen(instance)
+        return self.log.leads_to(instance, history)
+
+    def delivered(self) -> int:
+        return self.log.applied()
+
+    def keeps(self, instance: int) -> bool:
+        if instance > self.log.applied():
+            raise ValueError("only an applied instance is kept")
+        return self.log.keeps(instance)
+
+    def needs_from(self, instance: int) -> int:
+        return self.log.needs_from(instance)
+
+    def forget_log(self, instance: int, position: int) -> None:
+        if not self.log.begins() <= instance <= self.log.applied():
+            raise ValueError("a log forgets only values that it has, and that were applied")
+        self.log.forget(instance, position)
+
+    def lacks(self) -> list[int]:
+        return self.log.lacks()
+
+    def reads_ahead(self) -> int:
+        return self.log.reads_ahead()
+
+    def drain_parts(self) -> list[tuple[int, int, int, int, int, bytes]]:
+        return [
+            (peer, frame.type, frame.instance, frame.extra, frame.sent, frame.payload)
+            for peer, frame in self.log.drain_parts()
+        ]
+
+    def send_part(self, peer: int, type: int, instance: int, offset: int, size: int, part: bytes) -> bool:
+        self.log.check(peer, 1)
+        if type not in OF_DRIVER or len(part) > SNAPSHOT_PART_BYTES:
+            raise ValueError("that is no frame about a snapshot")
+        return self.log.offer(
+            peer, 1, self.log.frame(type, instance=instance, extra=offset, sent=size, payload=part))
+
+    def members(self) -> bytes:
+        return self.log.named()
+
+    def beyond(self) -> int:
+        return self.log.beyond()
+
+    def life(self) -> int:
+        return self.log.life()
+
+    def is_back(self) -> bool:
+        return self.log.is_back()
+
+    def highest(self) -> int:
+        return self.log.highest()
+
+    def newest(self) -> int:
+        return self.log.newest()
+
+    def stored(self) -> list[tuple[int, int]]:
+        return self.log.stored()
+
+    def other_history(self) -> tuple[int, int]:
+        return self.log.other_history()
+
+    def is_taken(self, peer: int, disk_id: int) -> bool:
+        self.log.check(peer, 0)
+        return self.log.is_taken(peer, disk_id)
+
+    def meet_peer(self, peer: int, disk_id: int, begun: bool) -> None:
+        self.log.check(peer, 0)
+        self.log.meet(peer, disk_id, begun)
+
+    def feed_peer(self, peer: int, channel: int, data: bytes) -> bool:
+        self.log.check(peer, channel)
+        return self.log.feed(peer, channel, data)
+
+    def drain_peers(self) -> list[tuple[int, int]]:
+        return self.log.outputs()
+
+    def drain_peer(self, peer: int, channel: int) -> bytes:
+        self.log.check(peer, channel)
+        return self.log.output(peer, channel)
+
+    def durable(self, position: int) -> None:
+        self.log.durable(position)
+
+    def drain_disk(self) -> tuple[int, bytes, bool] | None:
+        return self.log.drain()
+
+    def drain_reads(self) -> list[tuple[int, int]]:
+        return self.log.reads()
+
+    def limit_log(self, position: int, end: int = 0) -> None:
+        self.log.limit(position, end)
+
+    def read_done(self, position: int, data: bytes) -> int:
+        return self.log.read_done(position, data)
+
+    def span_wanted(self) -> int:
+        return self.log.span_wanted()
+
+    def span_kept(self, span_us: int) -> None:
+        self.log.span_kept(span_us)
+
+    def rows(self) -> dict[str, int]:
+        return dict(zip(ROWS, self.log.taken(), strict=True))
+
+    def drops(self) -> dict[str, int]:
+        return dict(zip(DROPS, self.log.drops(), strict=True))
+
+    def trace_rows(self, on: bool) -> None:
+        self.log.trace(on)
+
+    def drain_rows(self) -> list[tuple[int, str, str, dict[str, tuple[int, int]]]]:
+        return [
+            (now, ROWS[row - 1], MESSAGES[type], {
+                name: (old, new) for name, old, new in zip(SNAPSHOT, before, after, strict=True) if old != new
+            })
+            for now, row, type, before, after in self.log.transitions()
+        ]  # fmt: skip

@@ -1,0 +1,1 @@
+"""Redis's commands: requests become operations, and operations run on the store."""

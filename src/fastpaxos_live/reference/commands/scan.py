@@ -1,0 +1,193 @@
+"""Operations that list keys: `run_x` executes `OP_X`.
+
+The order is that of the keys' hashes with their bits reversed, as in a snapshot. It does not depend on the size of the
+table, so a place in it is still right after growth, and on other replicas. All keys with the same home, the slot where
+the search for a key begins, are neighbours. So the compiled core visits the homes in this order, and here the number of
+homes that it visits limits the part of the order that one operation sees.
+"""
+
+from math import inf
+from typing import NamedTuple
+
+from xxhash import xxh64_intdigest
+
+from ...codec.glob import Glob, PatternTooLong, pattern_work
+from ...codec.ops import op_decode
+from ...codec.reply import ERR_KEYS, ERR_PATTERN, ERR_RANDOM, ERR_REPLY, ERR_WORK, array, bulk
+from ...spec.limits import (
+    KEYS_BYTES_MAX,
+    KEYS_SLOTS_MAX,
+    LOOKUP_BYTES,
+    RANDOM_KEYS,
+    SCAN_BYTES_MAX,
+    SCAN_KEYS_MAX,
+    SCAN_SLOTS_MAX,
+    SCAN_SLOTS_MIN,
+    VISITED_SLOT,
+    WORK_ARGUMENT,
+)
+from ...spec.operations import OP_KEYS, OP_SCAN, REPLY_BYTES_MAX, SCAN_COUNT_BITS, SCAN_OTHERS
+from ..store.store import PLACES, Store, scan
+from .call import Call
+
+_VEIL_ROUNDS = 4
+_VEIL_HALF = (64 - SCAN_COUNT_BITS) // 2  # bits
+
+
+def _veil_round(half: int, seed: int, number: int) -> int:
+    return xxh64_intdigest(half.to_bytes(8, "little"), (~seed + number) % PLACES) >> 64 - _VEIL_HALF
+
+
+def _veil(seed: int, place: int) -> int:
+    """Encrypt the visible part of a place: it is a part of a hash, and two such parts would give the seed away.
+
+    This is a Feistel network.
+    """
+    left, right = divmod(place, 1 << _VEIL_HALF)
+    for number in range(_VEIL_ROUNDS):
+        left, right = right, left ^ _veil_round(right, seed, number)
+    return left << _VEIL_HALF | right
+
+
+def _unveil(seed: int, cursor: int) -> int:
+    left, right = divmod(cursor, 1 << _VEIL_HALF)
+    for number in reversed(range(_VEIL_ROUNDS)):
+        left, right = right ^ _veil_round(left, seed, number), left
+    return left << _VEIL_HALF | right
+
+
+def cursor_of(seed: int, place: int) -> int:
+    """Return what clients see of a place in the order of SCAN.
+
+    Only the first place has cursor 0. Another one that would get it gets the one that the first place left free.
+    """
+    return place and (_veil(seed, place) or _veil(seed, 0))
+
+
+def _place_of(seed: int, cursor: int) -> int:
+    return cursor and (_unveil(seed, cursor) or _unveil(seed, 0))
+
+
+def _slots(store: Store, count: int, slots_max: int) -> int:
+    """Return how many homes to visit for that many keys: four times as many as have them on average, and some more."""
+    return min(4 * count * store.slots // (store.all_keys + 1) + SCAN_SLOTS_MIN, slots_max // store.visited)
+
+
+def _count(arg: int) -> int:
+    return max(1, min(arg % (1 << SCAN_COUNT_BITS), SCAN_KEYS_MAX))
+
+
+def _listed(store: Store, arg: int) -> tuple[int, list[bytes]]:
+    """Return what a SCAN asks for."""
+    first = _place_of(store.seed, arg % PLACES >> SCAN_COUNT_BITS) << SCAN_COUNT_BITS
+    return scan(store, first, _count(arg), SCAN_BYTES_MAX, _slots(store, _count(arg), SCAN_SLOTS_MAX))
+
+
+def _matches(glob: Glob, pattern: bytes, keys: list[bytes]) -> list[bytes] | None:
+    """Return the keys that match as elements of an array, or None if that would take too long."""
+    glob.work = pattern_work(len(pattern), sum(map(len, keys)))
+    found = [bulk(key) for key in keys if glob.matches(key)]
+    return None if glob.work < 0 else found
+
+
+def _matching(glob: Glob, pattern: bytes, keys: list[bytes]) -> bytes | None:
+    """Return the same as a reply."""
+    found = _matches(glob, pattern, keys)
+    return None if found is None else array(found)
+
+
+def run_scan(call: Call) -> bytes:
+    pattern = call.items[0][0]
+    try:
+        glob = Glob(pattern)
+    except PatternTooLong:
+        return ERR_PATTERN
+    next_, keys = _listed(call.store, call.arg)
+    if call.flags & SCAN_OTHERS:
+        keys = []
+    if sum(map(len, keys)) > REPLY_BYTES_MAX:  # long keys with equal hashes
+        return ERR_REPLY
+    matching = _matching(glob, pattern, keys)
+    cursor = cursor_of(call.store.seed, next_ >> SCAN_COUNT_BITS)
+    return ERR_WORK if matching is None else array([bulk(b"%d" % cursor), matching])
+
+
+def _lists_at_once(store: Store) -> bool:
+    return store.visited * store.slots <= KEYS_SLOTS_MAX
+
+
+class Step(NamedTuple):
+    """The result of a step of KEYS."""
+
+    error: bytes  # empty: the step succeeded
+    work: int
+    next: int  # the place where the next step begins, 0: this was the last one
+    keys: list[bytes]  # that match, as elements of an array
+
+
+def list_step(store: Store, pattern: bytes, first: int) -> Step:
+    """Take a step of KEYS from a place on. A small table needs only one."""
+    try:
+        glob = Glob(pattern)
+    except PatternTooLong:
+        return Step(ERR_PATTERN, 0, 0, [])
+    if _lists_at_once(store):
+        slots = store.slots
+        next_, keys = scan(store, first, PLACES, KEYS_BYTES_MAX, slots)
+    else:
+        slots = SCAN_SLOTS_MAX // store.visited
+        next_, keys = scan(store, first, SCAN_KEYS_MAX, SCAN_BYTES_MAX, slots)
+    work = VISITED_SLOT * slots * store.visited + LOOKUP_BYTES * len(keys) + sum(map(len, keys))
+    found = _matches(glob, pattern, keys)
+    return Step(ERR_WORK if found is None else b"", work + WORK_ARGUMENT * len(pattern), next_, found or [])
+
+
+def run_keys(call: Call) -> bytes:
+    # This is KEYS as a part of a transaction, which must list all keys at one moment.
+    pattern = call.items[0][0]
+    try:
+        glob = Glob(pattern)
+    except PatternTooLong:
+        return ERR_PATTERN
+    if not _lists_at_once(call.store):
+        return ERR_KEYS
+    next_, keys = scan(call.store, 0, PLACES, KEYS_BYTES_MAX, KEYS_SLOTS_MAX)
+    return ERR_KEYS if next_ else _matching(glob, pattern, keys) or ERR_WORK
+
+
+def run_randomkey(call: Call) -> bytes:
+    # Chooses one of some neighbours. Their place follows from the number of choices so far, and so does the choice.
+    store = call.store
+    if not call.asked:
+        return b""
+    slots = _slots(store, RANDOM_KEYS, KEYS_SLOTS_MAX)
+    number = store.choose()
+    at = number % store.slots
+    next_, keys = scan(store, at * (PLACES // store.slots), RANDOM_KEYS, inf, slots)
+    if not next_:  # go on at the beginning
+        keys += scan(store, 0, RANDOM_KEYS - len(keys), inf, min(slots, at))[1]
+    if keys:
+        return bulk(keys[(number >> 32) % len(keys)])
+    return ERR_RANDOM if store.size else call.null
+
+
+def scan_is_due(store: Store, data: bytes | memoryview, at: int, clock_ms: int) -> bool:
+    """Return whether a SCAN would list a key whose deadline the clock has reached."""
+    _, keys = _listed(store, op_decode(data, at)[2])
+    entries = map(store.peek, keys)
+    return any(entry is not None and 0 < entry.deadline <= clock_ms for entry in entries)
+
+
+def scan_bound(store: Store, operation: bytes, growth: int) -> int:
+    """Return the bound of `db_reply.reply_bound` for these operations. If `growth` is 0, no key comes meanwhile."""
+    opcode, _, arg, items = op_decode(operation, 0)
+    longest = max(store.longest, growth)
+    if opcode == OP_KEYS:
+        slots = KEYS_SLOTS_MAX if growth else min(store.visited * store.slots, KEYS_SLOTS_MAX)
+        keys = min(slots * (LOOKUP_BYTES + longest), KEYS_BYTES_MAX) + longest
+    else:
+        count, slots_max = (_count(arg), SCAN_SLOTS_MAX) if opcode == OP_SCAN else (RANDOM_KEYS, KEYS_SLOTS_MAX)
+        slots = _slots(store, count, slots_max) * store.visited
+        keys = count * LOOKUP_BYTES + min(count * longest, SCAN_BYTES_MAX) + longest
+    pattern = len(items[0][0]) if items else 0
+    return slots * VISITED_SLOT + keys + (pattern_work(pattern, keys) if pattern > 1 else 0)

@@ -1,0 +1,74 @@
+"""Sessions: requests of clients that are executed exactly once, however often they arrive: `run_x` executes `OP_X`.
+
+A session is an entry of a database that no client can select. Its value is the number of the last request, and the
+reply to it. So snapshots, sums, expiry by the time in force and the check of all entries work as for keys. Whether a
+request was executed is decided here, where values are applied: two copies of it may be under way at the same time.
+"""
+
+from ...codec.ops import DEADLINE_MAX, op_code, op_decode
+from ...codec.reply import ERR_EARLIER, ERR_NO_SESSION, ERR_NOT_KEPT, ERR_OTHER_RESP, ERR_SESSIONS, bulk, integer
+from ...spec.formats import SESSION_BYTES, SessionRecord, packing
+from ...spec.limits import SESSION_MS, SESSION_REPLY_BYTES_MAX, SESSIONS_AT, SESSIONS_MAX
+from ...spec.operations import OP_SESSION, SESSION_RESP3
+from ..store.databases import Databases
+from ..store.store import Store
+from .call import Call
+
+_RECORD = packing(SessionRecord)
+
+
+def _sessions(call: Call) -> Store:
+    # Returns the sessions, after some of those that are due were removed.
+    store = call.all.of(SESSIONS_AT)
+    store.step()
+    return store
+
+
+def _put(call: Call, id: bytes, number: int, resp: int, reply: bytes) -> None:
+    deadline = min(call.time_ms + SESSION_MS, DEADLINE_MAX)
+    call.all.of(SESSIONS_AT).put(id, _RECORD.pack(number, resp) + reply, deadline)
+
+
+def run_session_open(call: Call) -> bytes:
+    if _sessions(call).size >= SESSIONS_MAX:
+        return ERR_SESSIONS
+    # No other write has this stamp. A cell that continues twice with the same old files may count some again, but
+    # at another time.
+    id = b"%d-%d" % (call.time_ms, call.all.shared.stamp)
+    _put(call, id, 0, 2, b"")
+    return bulk(id)
+
+
+def run_session_close(call: Call) -> bytes:
+    return integer(_sessions(call).delete(call.items[0][0]))
+
+
+def is_settled(all: Databases, operation: bytes) -> bool:
+    """Return whether this is a request that its session will not execute any more, whatever is under way."""
+    if op_code(operation, 0) != OP_SESSION:
+        return False
+    _, _, number, [(id, _)] = op_decode(operation, 0)
+    value = all.of(SESSIONS_AT).whole(id)
+    return value is None or number <= _RECORD.unpack_from(value)[0]
+
+
+def version_of(call: Call) -> int:
+    """Return the version of RESP for the reply to a session's request."""
+    return 3 if call.flags & SESSION_RESP3 else 2
+
+
+def answered(call: Call) -> bytes | None:
+    """Return the reply to a request that must not be executed now; None: it is a new one."""
+    value = _sessions(call).whole(call.items[0][0])
+    if value is None:
+        return ERR_NO_SESSION
+    number, resp = _RECORD.unpack_from(value)
+    if call.arg != number:
+        return ERR_EARLIER if call.arg < number else None
+    return value[SESSION_BYTES:] if resp == version_of(call) else ERR_OTHER_RESP
+
+
+def keep(call: Call, reply: bytes) -> None:
+    """Keep the reply to a new request, and extend the life of the session."""
+    kept = reply if len(reply) <= SESSION_REPLY_BYTES_MAX else ERR_NOT_KEPT
+    _put(call, call.items[0][0], call.arg, version_of(call), kept)

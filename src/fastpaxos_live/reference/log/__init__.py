@@ -1,0 +1,1 @@
+"""The replicated log (PML 3, 4, 5.2)."""

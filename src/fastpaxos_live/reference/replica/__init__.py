@@ -1,0 +1,1 @@
+"""The replica: clients above, the log below."""

@@ -1,0 +1,3 @@
+"""A connection's state machines, which the build generates from spec/connection.py."""
+
+from ...generated.connection import *  # noqa: F403

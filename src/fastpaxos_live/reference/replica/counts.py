@@ -1,0 +1,92 @@
+"""Counters of clients' requests, for INFO.
+
+A request counts at the replica that its client is connected to. Errors, hits and misses count at the replica that makes
+the reply: for forwarded requests, that is the master. The commands of a transaction count like others.
+"""
+
+from ...spec.commands import COMMANDS
+from ..store.table import Shared
+
+RATE_US = 1_000_000
+ERRORS = b"ERR MOVED TRYAGAIN CLUSTERDOWN UNKNOWN NOPROTO WRONGPASS EXECABORT BUSYKEY NOSESSION OOM OTHER".split()
+NAMES = [*COMMANDS]  # by the numbers that name the commands of a transaction
+
+
+class Counts:
+    """The counters since the start."""
+
+    def __init__(self) -> None:
+        self.requests = 0  # from this replica's clients
+        self.calls: dict[str, int] = {}  # of these, by command, without those rejected
+        self.rejected: dict[str, int] = {}  # not executed, as for the number of their arguments or a lack of memory
+        self.failed: dict[str, int] = {}  # calls with an error as their reply
+        self.errors = dict.fromkeys(ERRORS, 0)
+        self.expired = 0
+        self.bytes_in = 0
+        self.bytes_out = 0
+        self.rate = 0  # requests per second, in the last whole period
+        self.rate_at = 0  # when the current period began ...
+        self.rate_from = 0  # ... and the number of requests at that time
+
+    def request(self, command: str, error: bool, rejected: bool) -> None:
+        """Count a request; `command` is "" if it is unknown.
+
+        `error`: it makes no sense, so the reply is known. `rejected`: as in Redis, that is no call.
+        """
+        self.requests += 1
+        if rejected:
+            _add(self.rejected, command)
+            return
+        _add(self.calls, command)
+        if error:
+            _add(self.failed, command)
+
+    def refuse(self, command: str) -> None:
+        """Note that a request is not executed which was counted as a call."""
+        self.calls[command] -= 1
+        _add(self.rejected, command)
+
+    def reply(self, reply: bytes) -> None:
+        """Count an error by its code, the first word of the reply."""
+        if reply[:1] == b"-":
+            code = reply[1:].partition(b" ")[0]
+            self.errors[code if code in self.errors else b"OTHER"] += 1
+
+    def result(self, reply: bytes, command: str, parts: bytes, shared: Shared) -> None:
+        """Count the errors in the reply to an operation; `parts` has the numbers of a transaction's commands."""
+        self.reply(reply)
+        if reply[:1] == b"-":
+            _add(self.failed, command)
+        for number, error in shared.failures:
+            self.reply(error)
+            if number < len(parts):
+                _add(self.failed, NAMES[parts[number]] if parts[number] < len(NAMES) else "")
+        shared.failures.clear()
+
+    def look(self, now: int) -> None:
+        """Update the rate; called once a turn."""
+        if now - self.rate_at >= RATE_US:
+            self.rate = (self.requests - self.rate_from) * RATE_US // (now - self.rate_at)
+            self.rate_at = now
+            self.rate_from = self.requests
+
+    def shown(self, shared: Shared) -> dict:
+        """Return the counters as `_api.Counts` has them."""
+        return {
+            "requests": self.requests,
+            "requests_per_s": self.rate,
+            "calls": dict(self.calls),
+            "rejected": dict(self.rejected),
+            "failed": dict(self.failed),
+            "errors": {code.decode(): count for code, count in self.errors.items() if count},
+            "hits": shared.hits,
+            "misses": shared.misses,
+            "changes": shared.changes,
+            "expired": self.expired,
+            "bytes_in": self.bytes_in,
+            "bytes_out": self.bytes_out,
+        }
+
+
+def _add(counts: dict[str, int], command: str) -> None:
+    counts[command] = counts.get(command, 0) + 1

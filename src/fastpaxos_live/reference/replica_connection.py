@@ -1,3 +1,0 @@
-"""A connection's state machines, which the build generates from spec/connection.py."""
-
-from ..generated.connection import *  # noqa: F403

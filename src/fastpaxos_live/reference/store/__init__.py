@@ -1,0 +1,1 @@
+"""The databases: keys, values and deadlines in memory, and their snapshots."""

@@ -1,0 +1,210 @@
+"""All databases of a replica.
+
+Clients know them by number, and SWAPDB changes which store a number means. A database that was never used costs
+nothing.
+"""
+
+from collections import deque
+
+from xxhash import xxh64_intdigest
+
+from ...spec.formats import SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_GIVEN_UP, STATE_BYTES
+from ...spec.limits import (
+    CHANGED_KEYS,
+    DATABASES_MAX,
+    REMOVED_BYTES,
+    REMOVED_KEYS,
+    SESSIONS_AT,
+    SLOT_BYTES,
+    SLOTS_OF_STORE_MIN,
+    STAMPS_LOST,
+    STORES_MAX,
+    TIDIED_SLOTS,
+)
+from .snapshot import Snapshot, state_decode, state_encode
+from .store import Store
+from .table import Shared
+
+_MASK = (1 << 64) - 1
+
+
+class Databases:
+    """The stores by number. They share the bounds for the work of a value."""
+
+    def __init__(self, seed: int) -> None:
+        """Create empty databases.
+
+        `seed` is a u64, the same on all replicas and secret. Equal seeds and entries give equal sums.
+        """
+        self.shared = Shared()
+        self.handled = 0  # bytes of stored values that applied writes have read or made (`db_work`)
+        self.changed: deque[int] = deque(maxlen=CHANGED_KEYS)  # hashes of keys whose long values changed in place
+        self.applies = False  # the present operation is a write, or a part of one
+        self._seed = seed
+        self._stores: dict[int, Store] = {}
+
+    def of(self, number: int) -> Store:
+        """Return the store of a database."""
+        if number not in self._stores:
+            self._stores[number] = Store(self.shared, self._seed, number)
+        return self._stores[number]
+
+    def _used(self) -> list[tuple[int, Store]]:
+        return sorted(self._stores.items())
+
+    def sizes(self) -> dict[int, tuple[int, int]]:
+        """Return by database the number of keys, and of those with a deadline, without hidden ones."""
+        used = [(number, store) for number, store in self._used() if store.size and number != SESSIONS_AT]
+        return {number: (store.size, store.expiring) for number, store in used}
+
+    @property
+    def all_keys(self) -> int:
+        """The number of all keys, with hidden ones."""
+        return sum(store.all_keys for store in self._stores.values())
+
+    def has_keys(self, number: int) -> bool:
+        """Return whether a database has keys, perhaps hidden ones."""
+        return number in self._stores and self._stores[number].all_keys > 0
+
+    def fault(self) -> tuple[int, int, bytes, bytes, int] | None:
+        """Return the fault that was found in memory, or None: its kind, its database, and the rest of `Fault`."""
+        fault = self.shared.fault
+        if fault is None:
+            return None
+        database = next((number for number, store in self._used() if store is fault.store), 0)
+        return fault.what, database, fault.key, fault.value, fault.bit
+
+    @property
+    def next_deadline(self) -> int:
+        """The earliest deadline, or 0 without one."""
+        return min((store.next_deadline for store in self._stores.values() if store.next_deadline), default=0)
+
+    @property
+    def state_sum(self) -> int:
+        """The sum over the state, in which it matters in which database a key is."""
+        total = 0
+        for number, store in self._stores.items():
+            if number and store.all_keys:
+                total += xxh64_intdigest(store.state_sum.to_bytes(8, "little"), number)
+            else:
+                total += store.state_sum
+        return total & _MASK
+
+    @property
+    def table_memory(self) -> int:
+        """The bytes of memory that are not those of entries."""
+        return self._unused_memory() + sum(store.table_memory() for store in self._stores.values())
+
+    def weighed(self) -> int:
+        """Return the right value of `Shared.memory`, from all entries."""
+        return self._unused_memory() + sum(store.weighed() for store in self._stores.values())
+
+    def _unused_memory(self) -> int:
+        return (STORES_MAX - len(self._stores)) * SLOT_BYTES * SLOTS_OF_STORE_MIN
+
+    def count_versions(self) -> None:
+        """Count the versions of keys from now on.
+
+        Replicas that began with snapshots of an earlier program do not know which values changed keys before. So all
+        those keys have the same version.
+        """
+        self.shared.stamp = self.shared.stamp or max(self.shared.epoch, 1)
+
+    def leap(self, epoch: int) -> None:
+        """Continue with at least that epoch, because the files are older than those that a cell has lost.
+
+        The versions that were lost must not come again. A restored cell has an epoch that follows from the time, so
+        its versions are others than if it had been restored earlier.
+        """
+        if epoch > self.shared.epoch:
+            self.shared.stamp += (STAMPS_LOST + epoch - self.shared.epoch) * (self.shared.stamp > 0)
+            self.shared.epoch = epoch
+
+    def having(self, key: bytes) -> set[int]:
+        """Return the databases that have this key."""
+        return {number for number, store in self._used() if number != SESSIONS_AT and store.peek(key) is not None}
+
+    def clear(self) -> None:
+        """Remove the keys of all databases, but no sessions."""
+        for number, store in self._used():
+            if number != SESSIONS_AT:
+                store.clear()
+
+    def swap(self, one: int, other: int) -> None:
+        """Swap two databases."""
+        self._stores[one], self._stores[other] = self.of(other), self.of(one)
+        for number in {one, other} if one != other else ():
+            self._stores[number].number = number
+            self.shared.created.swap(number, self.shared.stamp)
+
+    def expire(self, time_ms: int) -> int:
+        """Begin a value that takes effect at `time_ms`: hide the due keys, and remove the first of them.
+
+        Return how many it has hidden.
+        """
+        time_ms = max(self.shared.time_ms, time_ms)
+        stores = [store for _, store in self._used() if 0 < store.next_deadline <= time_ms]
+        hidden = sum(store.due(time_ms) for store in stores)
+        self.shared.time_ms = time_ms
+        left = REMOVED_KEYS, REMOVED_BYTES
+        for store in stores:
+            left = store.remove_due(*left)
+        return hidden
+
+    def is_untidy(self) -> bool:
+        """Return whether there are slots to move or to free."""
+        return self.shared.junk > 0 or any(store.old_slots for store in self._stores.values())
+
+    def tidy(self) -> None:
+        """Move and free some slots. Each turn does this, so that the work ends soon, even without writes."""
+        self.shared.sweep(TIDIED_SLOTS)
+        left = TIDIED_SLOTS
+        for _, store in self._used():
+            left -= store.move(left)
+
+    # --- snapshots
+    def begin_snapshot(self) -> bool:
+        """Begin a snapshot of the present state; return False if there is one."""
+        if self.shared.snapshot is not None:
+            return False
+        keys = [self._stores[number].all_keys if number in self._stores else 0 for number in range(DATABASES_MAX)]
+        self.shared.snapshot = Snapshot(
+            state_encode(self.shared.stamp, keys) + self.shared.created.encode(),
+            [entry for number, store in self._used() for entry in store.taken(number)], self.shared.memory)
+        return True
+
+    def step_snapshot(self) -> tuple[int, int, int, int, bytes]:
+        """See `Snapshot.step`. A snapshot with a fault of the memory is given up."""
+        assert self.shared.snapshot is not None
+        step = self.shared.snapshot.step()
+        return (SNAPSHOT_GIVEN_UP, 0, 0, 0, b"") if self.shared.fault else step
+
+    def kept_percent(self) -> int:
+        """See `Snapshot.kept_percent`; 0 without a snapshot."""
+        return 0 if self.shared.snapshot is None else self.shared.snapshot.kept_percent()
+
+    def end_snapshot(self) -> None:
+        """End the snapshot, complete or not."""
+        self.shared.snapshot = None
+
+    def load(self, section: int, version: int, database: int, count: int, chunk: bytes) -> bool:
+        """Load a chunk of a snapshot; return False if it makes no sense."""
+        try:
+            if section == SECTION_STATE:
+                self._load_state(chunk)
+            elif section == SECTION_ENTRIES and database < STORES_MAX:
+                self.of(database).load(chunk, count, version)
+            else:
+                return False
+        except ValueError:
+            return False
+        return True
+
+    def _load_state(self, chunk: bytes) -> None:
+        if self.all_keys:
+            raise ValueError("the state comes after keys")
+        self.shared.stamp, keys = state_decode(chunk)
+        self.shared.created.load(chunk[STATE_BYTES + 8 * DATABASES_MAX :])
+        for number, count in enumerate(keys):
+            if count:
+                self.of(number).reserve(count)

@@ -1,0 +1,384 @@
+"""The store of one database: keys, values and deadlines, with a checksum over them that each write updates.
+
+A replica does nothing else while it applies a value, so no step may take long, however many keys there are:
+
+* The table doubles when two thirds of its slots are in use. Its old slots move gradually, `MOVED_SLOTS` with each new
+  key, so that all have moved before it grows again.
+* A cleared table is freed gradually, too: `SWEPT_SLOTS` with each new key, `FLUSHED_SLOTS` with each flush. A new
+  key brings at most four and a half slots, just after growth, so cleared slots do not accumulate. The removal of the
+  last key clears the table as well.
+* A table that is nearly empty shrinks in the same way, and moves `SPARSE_MOVED` slots with each key that comes or goes.
+  So all have moved before it grows or shrinks again, and its size depends only on these keys.
+* Keys that are due at the time in force are *hidden* at once: no operation finds or counts them. They are removed in
+  parts, in the order of deadlines, hashes and keys: a part with each value and some with each write. The
+  checksum depends on which keys were removed, so every replica must remove them at the same places of the log.
+
+Each entry has a checksum, which is compared when it is used: memory may change by itself (PML 6.2). Then `Shared.fault`
+says so, and the replica must end before any reply leaves. The deadlines in order stay as they are from then on, since
+they may not have that of the entry.
+
+Moving and freeing slots changes nothing that a client sees except for the time it takes. So this work also goes on
+between values (`Databases.tidy`). Here a dictionary replaces the tables, and the work is only counted (`db_table`); the
+compiled core does it.
+
+Each change also counts the memory that the store needs: that of the compiled core, in both. Cleared tables do not
+count, since they are soon freed.
+"""
+
+from bisect import bisect_left, insort
+from collections.abc import Iterator
+
+from xxhash import xxh64_intdigest
+
+from ...spec.formats import FAULT_DEADLINE, FAULT_SUM, FAULT_VALUE
+from ...spec.limits import (
+    CHECKED_BYTES,
+    DUE_BYTES,
+    MOVED_SLOTS,
+    REMOVED_BYTES,
+    REMOVED_KEYS_EACH,
+    SLOTS_OF_STORE_MIN,
+    SWEPT_SLOTS,
+)
+from ...spec.operations import FORM_SET, SCAN_COUNT_BITS
+from .deadlines import Deadlines, Mark
+from .fault import Entry, changed_bit, entry_digest, entry_memory, entry_sum, sealed
+from .snapshot import Part, Taken, bits_reversed, entries_of
+from .table import Shared, Tables
+
+Rank = tuple[int, bytes]
+"""A place in the order of a snapshot: the hash with its bits reversed, and the key."""
+
+_MASK = (1 << 64) - 1
+
+
+class Store(Tables):
+    """Keys and values (bytes) with deadlines (wall clock, ms). Keys become due only in `Databases.expire`."""
+
+    def __init__(self, shared: Shared, seed: int, number: int) -> None:
+        super().__init__(shared)
+        self.seed = seed
+        self.number = number  # of the database; SWAPDB changes it
+        self._taken = 0  # its number when the snapshot under way began ...
+        self._part: Part | None = None  # ... and its part of that, until it is cleared
+        self._begin()
+
+    def _begin(self) -> None:
+        self._entries: dict[bytes, Entry] = {}
+        self._order: list[Rank] | None = None  # see `in_order`
+        self._dues = Deadlines()
+        self.longest = 0  # bytes of the longest key so far
+        self.state_sum = 0  # sum mod 2^64 over all entries, hidden ones included, in any order
+
+    @property
+    def all_keys(self) -> int:
+        """The number of keys, with hidden ones."""
+        return len(self._entries)
+
+    @property
+    def size(self) -> int:
+        """The number of keys, without hidden ones."""
+        return len(self._entries) - self._dues.count(self._shared.time_ms)
+
+    @property
+    def expiring(self) -> int:
+        """The number of keys with a deadline, without hidden ones."""
+        return len(self._dues) - self._dues.count(self._shared.time_ms)
+
+    @property
+    def next_deadline(self) -> int:
+        """The earliest deadline, or 0 without one; at most the time in force while there are hidden keys."""
+        first = self._dues.first()
+        return first[0] if first else 0
+
+    def table_memory(self) -> int:
+        """Return the bytes of the tables and of the deadlines in order."""
+        return self._slot_memory() + DUE_BYTES * len(self._dues)
+
+    def weighed(self) -> int:
+        """Return the right value of `memory`, from all entries."""
+        return self.table_memory() + sum(entry_memory(key, entry) for key, entry in self._entries.items())
+
+    def memory_of(self, key: bytes) -> int:
+        """Return the bytes of memory that an existing key takes."""
+        return entry_memory(key, self._entries[key])
+
+    def in_order(self) -> list[Rank]:
+        """Return all keys in the order of a snapshot, with hidden ones. They are sorted once, which takes long."""
+        if self._order is None:
+            self._order = sorted(map(self.rank, self._entries))
+        return self._order
+
+    def choose(self) -> int:
+        """Return another number of 64 bits each time, the same one in both cores."""
+        self._shared.choices += 1
+        return xxh64_intdigest(self._shared.choices.to_bytes(8, "little"), self.seed)
+
+    def due(self, time_ms: int) -> int:
+        """Return the number of keys that are due at `time_ms`, without hidden ones."""
+        in_force = self._shared.time_ms
+        return self._dues.count(max(time_ms, in_force)) - self._dues.count(in_force)
+
+    def peek(self, key: bytes) -> Entry | None:
+        """Return the entry that a client sees under this key, without any check."""
+        entry = self._entries.get(key)
+        return None if entry is None or 0 < entry.deadline <= self._shared.time_ms else entry
+
+    def visible(self, key: bytes) -> Entry | None:
+        """Return the same, after a check of the deadline if that hides the entry."""
+        entry = self.peek(key)
+        if entry is None and key in self._entries:
+            self._compare_deadline(key, self._entries[key])
+        return entry
+
+    def _find(self, key: bytes) -> Entry | None:
+        entry = self.visible(key)
+        if entry is not None:
+            self._compare_short(key, entry)
+        return entry
+
+    def get(self, key: bytes) -> bytes | None:
+        """Return the value of a key, or None if it does not exist. If it is long, only a part of it may be used."""
+        entry = self._find(key)
+        return None if entry is None else entry.value
+
+    def whole(self, key: bytes) -> bytes | None:
+        """Return the value of a key to use or change all of it, or None if it does not exist."""
+        entry = self._whole(key)
+        return None if entry is None else entry.value
+
+    def _whole(self, key: bytes) -> Entry | None:
+        entry = self._find(key)
+        if entry is not None and len(entry.value) > CHECKED_BYTES:
+            self.compare(key, entry)
+        return entry
+
+    def deadline(self, key: bytes) -> int:
+        """Return the deadline of a key, or 0 if it has none or does not exist."""
+        entry = self._find(key)
+        return 0 if entry is None else entry.deadline
+
+    def form(self, key: bytes) -> int:
+        """Return how Redis would have stored the value of an existing key."""
+        return self._entries[key].form
+
+    def version(self, key: bytes) -> int:
+        """Return a number that is another one after each change of the key, 0: there is no such key.
+
+        It is the same on all replicas.
+        """
+        entry = self._whole(key)
+        return 0 if entry is None else max(entry.version, 1)
+
+    def created(self, key: bytes, database: int) -> int:
+        """Return the last write that may have created such a key in that database."""
+        return self._shared.created.created(key, database)
+
+    def put(
+        self, key: bytes, value: bytes, deadline_ms: int, form: int = FORM_SET, version: int | None = None
+    ) -> None:
+        """Insert or replace a key, even a hidden one; `deadline_ms` 0 means none.
+
+        Its version is that of the present write, unless one is given.
+        """
+        digest = xxh64_intdigest(value, self._hash(key))
+        if version is None and self.peek(key) is None:
+            self._shared.created.create(key, self.number, self._shared.stamp)
+        old = self._entries.get(key)
+        if old is None:
+            self.longest = max(self.longest, len(key))
+            self._insert()
+            if self._order is not None:
+                insort(self._order, self.rank(key))
+        else:
+            self._compare_short(key, old)
+            self._remove(key, old)
+        self._add(key, sealed(value, digest, deadline_ms, form, self._shared.stamp if version is None else version))
+
+    def set_deadline(self, key: bytes, deadline_ms: int) -> None:
+        """Change the deadline of an existing key; 0 removes the deadline."""
+        old = self._entries[key]
+        self._compare_deadline(key, old)
+        self._remove(key, old, value_stays=True)
+        self._add(key, sealed(old.value, entry_digest(old), deadline_ms, old.form, self._shared.stamp))
+
+    def delete(self, key: bytes) -> bool:
+        """Remove a key; return False if it did not exist. A hidden key stays until its turn to be removed."""
+        entry = self._find(key)
+        if entry is None:
+            return False
+        self._drop(key, entry)
+        return True
+
+    def _hash(self, key: bytes) -> int:
+        return xxh64_intdigest(key, self.seed)
+
+    def _mark(self, key: bytes, entry: Entry) -> Mark:
+        return entry.deadline, self._hash(key), key
+
+    def _add(self, key: bytes, entry: Entry) -> None:
+        self._entries[key] = entry
+        self._weigh(entry_memory(key, entry))
+        self.state_sum = (self.state_sum + entry_sum(entry)) & _MASK
+        if entry.deadline and not self._shared.fault:
+            self._dues.add(self._mark(key, entry))
+            self._weigh(DUE_BYTES)
+
+    def _drop(self, key: bytes, entry: Entry) -> None:
+        self._remove(key, entry)
+        if self._order is not None:
+            del self._order[bisect_left(self._order, self.rank(key))]
+        if not self._entries:
+            self.clear()
+        self._make_less(len(self._entries))
+
+    def _remove(self, key: bytes, entry: Entry, *, value_stays: bool = False) -> None:
+        if self._shared.snapshot is not None:
+            place = self._taken, *self.rank(key)
+            self._shared.snapshot.touch(place, len(key) + len(entry.value), value_stays=value_stays)
+        del self._entries[key]
+        self._weigh(-entry_memory(key, entry))
+        self.state_sum = (self.state_sum - entry_sum(entry)) & _MASK
+        if entry.deadline and not self._shared.fault:
+            self._dues.remove(self._mark(key, entry))
+            self._weigh(-DUE_BYTES)
+
+    # --- faults of the memory
+    def rank(self, key: bytes) -> Rank:
+        """Return the place of a key in the order of a snapshot."""
+        return bits_reversed(self._hash(key)), key
+
+    def compare(self, key: bytes, entry: Entry) -> None:
+        """Note a fault if anything of the entry is not as it was written."""
+        hash, digest = self._hash(key), entry_digest(entry)
+        if xxh64_intdigest(entry.value, hash) != digest:
+            bit = changed_bit(entry.value, hash, digest)
+            if bit < 0:
+                self._compare_deadline(key, entry)
+            self._shared.blame(FAULT_VALUE, self, key, entry.value, bit)
+
+    def _compare_short(self, key: bytes, entry: Entry) -> None:
+        # Does the same for an entry that is about to be used. If the value is long, only a part of it may be.
+        if len(entry.value) <= CHECKED_BYTES:
+            self.compare(key, entry)
+        else:
+            self._compare_deadline(key, entry)
+
+    def _compare_deadline(self, key: bytes, entry: Entry) -> None:
+        # Notes a fault if the deadline is not among those of the store.
+        if entry.deadline and not self._dues.has(self._mark(key, entry)):
+            self._shared.blame(FAULT_DEADLINE, self, key, entry.value)
+
+    def check(self, key: bytes) -> int:
+        """Note a fault if anything of an existing entry is wrong; return the length of its value."""
+        entry = self._entries[key]
+        self.compare(key, entry)
+        self._compare_deadline(key, entry)
+        return len(entry.value)
+
+    def blame_sum(self) -> None:
+        """Note that the entries do not add up to their sum."""
+        self._shared.blame(FAULT_SUM, self)
+
+    def flip(self, key: bytes, bit: int) -> int:
+        """Change a bit of an existing value, or after its end of its checksum; return the deadline: for tests."""
+        entry = self._entries[key]
+        value = bytearray(entry.value)
+        bit %= 8 * len(value) + 64
+        if bit < 8 * len(value):
+            value[bit >> 3] ^= 1 << (bit & 7)
+            self._entries[key] = entry._replace(value=bytes(value))
+        else:
+            self._entries[key] = entry._replace(check=entry.check ^ 1 << bit - 8 * len(value))
+        return entry.deadline
+
+    def flip_fact(self, key: bytes, bit: int) -> None:
+        """Change a bit of the deadline of an existing key, or of its version if it has none: for tests."""
+        entry = self._entries[key]
+        if entry.deadline:
+            self._entries[key] = entry._replace(deadline=entry.deadline ^ 1 << bit)
+        else:
+            self._entries[key] = entry._replace(version=entry.version ^ 1 << bit)
+
+    # --- gradual work
+    def _insert(self) -> None:
+        # Makes room for one more entry.
+        shared = self._shared
+        shared.added += 1
+        shared.swept += shared.sweep(SWEPT_SLOTS)
+        self._make_room(len(self._entries) + 1)
+        shared.moved += self.move(MOVED_SLOTS)
+
+    def clear(self) -> None:
+        """Remove all keys. `Shared.flush` comes before, so that cleared slots do not accumulate."""
+        if self._entries or self.old_slots or self._slots > SLOTS_OF_STORE_MIN:
+            self._shared.changes += len(self._entries)
+            if self._shared.snapshot is not None and self._part is not None:
+                self._shared.snapshot.hold(self._part, self.memory)
+            self._part = None
+            self._clear_tables()
+            self._begin()
+
+    def step(self) -> None:
+        """Remove some hidden keys, with each write that may add one with a deadline."""
+        self.remove_due(REMOVED_KEYS_EACH, REMOVED_BYTES)
+
+    def remove_due(self, keys: int, room: int) -> tuple[int, int]:
+        """Remove up to that many hidden keys, until `room` bytes are removed. Return the rest of both."""
+        while keys and room > 0 and 0 < self.next_deadline <= self._shared.time_ms:
+            first = self._dues.first()
+            assert first is not None
+            key = first[2]
+            entry = self._entries.get(key)
+            if entry is None or entry.deadline != first[0]:
+                self._shared.blame(FAULT_DEADLINE, self)
+                break
+            self._drop(key, entry)
+            size = len(key) + len(entry.value)
+            keys -= 1
+            room -= size
+            self._shared.removed += 1
+            self._shared.bytes += size
+        return keys, room
+
+    # --- snapshots
+    def taken(self, number: int) -> Iterator[Taken]:
+        """Yield all entries for a snapshot that begins now, when the database has this number."""
+        self._taken = number
+        part = self._part = Part(self._entries, self.state_sum, self.compare, self.blame_sum)
+        for key, entry in self._entries.items():
+            yield (number, *self.rank(key)), entry, part
+
+    def load(self, chunk: bytes, count: int, version: int) -> None:
+        """Add the entries of a chunk of that version. Raises ValueError if it makes no sense."""
+        for entry in entries_of(chunk, count, version):
+            self.put(*entry)
+
+
+PLACES = 1 << 64  # in the order
+
+
+def scan(store: Store, first: int, count: int, bytes_max: float, slots: int) -> tuple[int, list[bytes]]:
+    """Return visible keys from a place on, and the place where the next one may be (0: nowhere).
+
+    These are up to `count` keys in that many homes, and no more once they have `bytes_max` bytes. Keys that share the
+    visible part of a cursor stay together.
+    """
+    width = PLACES // store.slots  # of a home
+    end = min((first // width + slots) * width, PLACES)
+    keys: list[bytes] = []
+    size, last = 0, -1
+    order = store.in_order()
+    for at in range(bisect_left(order, (first, b"")), len(order)):
+        place, key = order[at]
+        if place >= end:
+            break
+        if store.visible(key) is None:
+            continue
+        cursor = place >> SCAN_COUNT_BITS
+        if (len(keys) >= count or size >= bytes_max) and cursor != last:
+            return cursor << SCAN_COUNT_BITS, keys
+        keys.append(key)
+        size += len(key)
+        last = cursor
+    return end % PLACES, keys

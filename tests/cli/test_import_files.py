@@ -1,0 +1,168 @@
+"""The files that `import` reads: each form gives the same keys, or an error that names the place and the cause."""
+
+import gzip
+import json
+from random import Random
+
+import pytest
+from tests.kit import ROOT
+
+from fastpaxos_live.cli.entries import Format, lines_of
+from fastpaxos_live.cli.sources import checksum, files, records
+from fastpaxos_live.cli.sources.tally import Tally
+from fastpaxos_live.codec.crc64 import crc64
+from fastpaxos_live.disk.snapshots import Entry
+from fastpaxos_live.testing import request
+from fastpaxos_live.text import InputError
+from fastpaxos_live.text import files as text_files
+
+DUMPS = sorted((ROOT / "tests/data/dumps").glob("*.rdb"))
+LATE = 4_000_000_000_000
+KEYS = [Entry(b"a", b"1.10", LATE), Entry("é".encode(), b'x, "y"', 0, 3)]
+LINES = f'{{"key": "a", "value": "1.10", "expires_ms": {LATE}}}\n{{"key": "é", "value": "x, \\"y\\"", "database": 3}}\n'
+OBJECTS = [json.loads(line) for line in LINES.splitlines()]
+FORMS = {
+    "lines": LINES,
+    "commented": "// keys\n# of today\n" + LINES.replace(str(LATE), "4.000000000E+12"),
+    "array": json.dumps(OBJECTS),
+    "indented array": json.dumps(OBJECTS, indent=2),
+    "indented objects": "\n".join(json.dumps(each, indent=2) for each in OBJECTS),
+    "table with gaps": f'{{"key":"a","value":1.10,"expires_ms":{LATE}.0,"database":null}}\r\n\r\n'
+    '{"key":"\\u00e9","value":null,"value_base64":"eCwgInki","expires_ms":NaN,"database":"3"}',
+    "csv": f'key,value,expires_ms,database\na,1.10,{LATE},\né,"x, ""y""",,3\n',
+    "spreadsheet": f'sep=;\r\nKeys;;\r\nDatabase;KEY;Value;Expires ms\r\n;a;1.10;{LATE}\r\n;;;\r\n3;é;"x, ""y"""\r\n',
+    "pandas": f',key,value,expires_ms,database\n0,a,1.10,{LATE}.0,0\n1,é,"x, ""y""",,3.0\n',
+    "tabs": f'key\tvalue\texpires_ms\tdatabase\na\t1.10\t{LATE}\t\né\tx, "y"\t\t3',
+    "resp": b"".join(lines_of(KEYS, Format.RESP)).decode(),
+    "resp with other line ends": b"".join(lines_of(KEYS, Format.RESP)).decode().replace("\r", ""),
+    "requests in lines": f'# keys\nSET a 1.10 PXAT {LATE}\n\nselect 3\nset "\\xc3\\xa9" \'x, "y"\'\n',
+}
+
+
+def read(path, data=None, longest=1 << 20):
+    """Return the keys of a file, and the numbers of those that are left out."""
+    if data is not None:
+        path = path / "keys"
+        path.write_bytes(data.encode() if isinstance(data, str) else data)
+    tally = Tally(longest)
+    return list(files.entries(str(path), tally)), dict(tally.left)
+
+
+@pytest.mark.parametrize("form", FORMS)
+def test_each_form_gives_the_same_keys(tmp_path, form):
+    text = FORMS[form]
+    for data in (text.encode(), text.encode("utf-8-sig"), text.encode("utf-16"), gzip.compress(text.encode())):
+        assert read(tmp_path, data) == (KEYS, {})
+
+
+@pytest.mark.parametrize("size", [1, 2, 3, 7])
+def test_a_record_may_end_anywhere_in_a_piece(tmp_path, monkeypatch, size):
+    monkeypatch.setattr(records, "READ_CHARACTERS", size)
+    monkeypatch.setattr(text_files, "PIECE_CHARACTERS", size)
+    for form in ("lines", "array", "indented array", "table with gaps"):
+        assert read(tmp_path, FORMS[form]) == (KEYS, {})
+
+
+@pytest.mark.parametrize("format", Format)
+def test_all_bytes_return_from_an_export(tmp_path, format):
+    keys = [Entry(b"", b""), Entry(bytes(range(256)), b"\r\n", (1 << 63) - 1), Entry(b"k", "\x9b\u2028\x7f".encode())]
+    text = b"".join(lines_of(keys, format))
+    assert read(tmp_path, text) == (keys, {})
+    assert format == Format.RESP or text.decode().replace("\n", "").isprintable()
+
+
+def test_keys_whose_deadline_has_passed_are_counted(tmp_path):
+    text = '{"key": "a", "value": "1", "expires_ms": 1500000000000}'
+    assert read(tmp_path, text) == ([], {"deadline has passed": 1})
+
+
+ROW = '{"key": "a", "value": "1"}\n'
+
+
+@pytest.mark.parametrize(
+    ("data", "words"),
+    [
+        (ROW + '{"key": "a", "value": "1", "expires_ms": 1900000000}', "line 2: expires_ms 1900000000 lies before"),
+        ("key,value,expires_ms\n\na,1,3600000", "line 3: expires_ms 3600000 lies before 2001"),
+        ("SET a 1\nPEXPIREAT a 1900000000", "request 2: 'PEXPIREAT': the deadline 1900000000 lies before 2001"),
+        ("key,value,expires_ms\na,1,1.9E+12", "milliseconds since 1970, not '1.9E+12'"),
+        ('{"Key": "a", "value": "1"}', "unknown field 'Key'; did you mean 'key'?"),
+        ('{"key": "a", "value": {"b": 1}}', "the value is an object"),
+        ('{"key": "a", "value": true}', "the value is true"),
+        ('{"key": "a"}', "either value or value_base64"),
+        ('{"key": "a", "value_base64": "?"}', "is not base64"),
+        ('{"key": "a", "value": "1", "database": 16}', "from 0 to 15, not '16'"),
+        ('{"key": "a", "value": "' + "x" * 101 + '"}', "line 1: key 'a': 101 bytes"),
+        (ROW * 2 + "{'key': 'a'}\n" + ROW, "line 3: this is not JSON"),
+        (ROW + ROW[:12], "line 2: this is not JSON"),
+        ("[" + ROW, "cut short"),
+        ("[" * 5000, "nested too deeply"),
+        ("[1]", "expected an object"),
+        ("a,1\nkey,value\n", "line 1: expected JSON such as"),
+        ("key,value,ttl\n", "unknown column 'ttl'"),
+        ("key,value\na,1,5\n", "line 2: more cells"),
+        ("key,value\n,1\n", "line 2: the key is missing"),
+        ("key,value\na\n", "line 2: fewer cells"),
+        ('key,value\na,"1\nb,2\n', "line 2: unexpected end of data"),
+        (b"key,value\na,\xe9\n", "line 2: this is not UTF-8"),
+        (request(b"SET", b"a", b"123")[:-3], "request 1: the file ends within it"),
+        (request(b"SET", b"a", b"1\n2").replace(b"1\n2", b"1\r\n2"), "does not end after the 3 bytes"),
+        (request(b"MULTI") + request(b"SET", b"a", b"1"), "between MULTI and EXEC"),
+        (request(b"EVAL", b"return 1", b"0"), "'EVAL': its effect on strings is unknown"),
+        ("SET a\n", "wrong number of arguments"),
+        ('SET a "b\n', "unbalanced"),
+        (b"REDIS0099\x63", "unknown type 99 in a dump of version 99"),
+        (bytes(100), "no text, no dump of Redis and no backup"),
+    ],
+    ids=lambda each: each[:24] if isinstance(each, str) else "bytes",
+)
+def test_an_error_names_its_cause_and_comes_before_any_key(tmp_path, data, words):
+    (tmp_path / "keys").write_bytes(data.encode() if isinstance(data, str) else data)
+    with pytest.raises(InputError) as caught:
+        next(files.entries(str(tmp_path / "keys"), Tally(100)))
+    assert words in str(caught.value)
+
+
+@pytest.mark.parametrize("dump", DUMPS, ids=lambda path: path.stem)
+def test_dumps_of_other_releases(dump):
+    """Each server has written its dump, and reported its keys: see tests/compat/redis_server/test_import.py."""
+    wanted = json.loads(dump.with_suffix(".json").read_text())
+    keys, left = read(dump)
+    assert ({f"{key.database} {key.key.hex()}": [crc64(key.value), key.deadline] for key in keys}, left) == (
+        wanted["strings"], wanted["left_out"])
+
+
+def test_a_damaged_dump_gives_no_key(tmp_path):
+    data, random = DUMPS[-1].read_bytes(), Random(1)
+    for _ in range(60):
+        at = random.randrange(9, len(data))
+        for damaged in (data[:at], data[:at] + bytes([data[at] ^ 1 << random.randrange(8)]) + data[at + 1 :]):
+            (tmp_path / "dump").write_bytes(damaged)
+            with pytest.raises(InputError):
+                next(files.entries(str(tmp_path / "dump"), Tally(1 << 20)))
+
+
+def test_types_of_the_latest_releases_are_passed(tmp_path):
+    """A dump built here, without a checksum: a template and its hash, the value of a module, and its notes."""
+    module = b"\x02\x05\x05\x02xy\x04" + bytes(8) + b"\x00"
+    body = b"\xf2\x07\x02\x01f\x01g" + b"\x20\x01h\x07\x01v\x01w" + b"\x07\x01m\x81" + bytes(8) + module
+    body += b"\xfc" + LATE.to_bytes(8, "little") + b"\xf1\xf3\x01kmet" + module + b"\x00\x01a\x041.10"
+    dump = b"REDIS0017" + body + b"\xff" + bytes(8)
+    assert read(tmp_path, dump) == (KEYS[:1], {"of type hash": 1, "of type module": 1})
+
+
+def test_the_checksum_in_lanes_is_that_of_redis():
+    data = Random(2).randbytes(70_001)
+    assert checksum.extend(checksum.extend(0, data[:33_000]), data[33_000:]) == crc64(data)
+
+
+def test_an_appendonlydir_is_read_whole(tmp_path):
+    (tmp_path / "a.aof.manifest").write_text(
+        "file a.aof.2.incr.aof seq 2 type i\nfile old seq 1 type h\nfile a.aof.2.base.aof seq 2 type b\n")
+    (tmp_path / "a.aof.2.base.aof").write_bytes(request(b"SET", b"n", b"1") + request(b"SELECT", b"1"))
+    (tmp_path / "a.aof.2.incr.aof").write_bytes(b"#TS:1\r\n" + request(b"INCR", b"n"))
+    for name in (".", "a.aof.manifest", "a.aof.2.incr.aof"):
+        assert read(tmp_path / name) == ([Entry(b"n", b"2")], {})
+    (tmp_path / "a.aof.2.base.aof").unlink()
+    with pytest.raises(InputError, match="a.aof.2.base.aof: No such file"):
+        read(tmp_path)

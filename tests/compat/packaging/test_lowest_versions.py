@@ -1,0 +1,31 @@
+"""The lower bounds in pyproject.toml are true: the package builds and works with exactly those versions."""
+
+import shutil
+import subprocess
+import sys
+import tomllib
+
+import pytest
+from tests.compat.packaging.test_package import clean, run
+from tests.kit import ROOT
+
+pytestmark = pytest.mark.long
+TESTS = (
+    "tests/client/test_client.py", "tests/server/test_config.py", "tests/server/test_admin.py",
+    "tests/compat/test_interface.py", "tests/compat/test_stored.py", "tests/cell/test_surroundings.py",
+)  # fmt: skip
+
+
+def test_the_oldest_dependencies(tmp_path):
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())
+    bounds = [*project["build-system"]["requires"], *project["project"]["dependencies"]]
+    assert all(">=" in bound for bound in bounds)
+    tree, python = tmp_path / "tree", tmp_path / "venv/bin/python"
+    shutil.copytree(ROOT, tree, ignore=shutil.ignore_patterns(".*", "build", "generated", "*.so", "__pycache__"))
+    run(sys.executable, "-m", "venv", tmp_path / "venv")
+    oldest = [bound.replace(">=", "==") for bound in bounds]
+    extras = project["project"]["optional-dependencies"]
+    run(python, "-m", "pip", "install", "--quiet", *oldest, "pytest", *extras["bench"])
+    run(python, "-m", "pip", "install", "--quiet", "--no-build-isolation", "--no-deps", "--editable", tree)
+    done = subprocess.run([python, "-m", "pytest", *TESTS], cwd=tree, env=clean(), capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr

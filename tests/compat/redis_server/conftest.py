@@ -1,0 +1,20 @@
+"""What the comparisons with a redis-server need."""
+
+from collections.abc import Iterator
+
+import pytest
+from tests.compat.redis_server.served import Served
+from tests.compat.redis_server.witness import redis_server
+
+
+@pytest.fixture(scope="module")
+def port(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
+    """Run a redis-server, and yield its port."""
+    with redis_server(tmp_path_factory.mktemp("redis")) as free:
+        yield free
+
+
+@pytest.fixture(scope="module", params=["cython", "python"])
+def served(request: pytest.FixtureRequest) -> Served:
+    """Return a cell of each core in this process."""
+    return Served(request.param)

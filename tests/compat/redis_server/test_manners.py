@@ -1,0 +1,48 @@
+"""A cell replies as a redis-server does, or docs/commands.md lists the difference."""
+
+from collections.abc import Iterator
+
+import pytest
+from tests.compat.redis_server.manners import Comparison, InProcess, Witnesses, witnesses
+
+SEED = 7  # `make manners` uses new ones each time
+CORES = pytest.mark.parametrize(("core", "requests"), [("cython", 10_000), ("python", 3000)], ids=["cython", "python"])
+
+
+@pytest.fixture(scope="module")
+def ports() -> Iterator[Witnesses]:
+    with witnesses() as found:
+        yield found
+
+
+@pytest.mark.sample(1)
+@CORES
+def test_no_difference_but_those_that_are_documented(core: str, requests: int, ports: Witnesses) -> None:
+    comparison = Comparison(InProcess(core), SEED, ports)
+    comparison.run(requests)
+    found = "\n".join(map(str, comparison.undocumented[:20]))
+    assert not found, found
+
+
+TRANSACTIONS = [b"EXEC", b"EXEC x", b"DISCARD", b"DISCARD x", b"RESET", b"RESET x", b"MULTI x", b"QUIT x", b"GET"]
+
+
+@CORES
+def test_what_ends_a_transaction(core: str, requests: int, ports: Witnesses) -> None:
+    comparison = Comparison(InProcess(core), SEED, ports)
+    for line in TRANSACTIONS:
+        for follower in (False, True):
+            args = line.split(b" ")
+            comparison.converse([[b"DEL", b"a"], args, [b"EXEC"], [b"DISCARD"]], False, follower)
+            for end in ([b"EXEC"], [b"EXEC", b"x"]):
+                talk = [[b"DEL", b"a"], [b"MULTI"], args, [b"SET", b"a", b"1"], end, [b"EXISTS", b"a"]]
+                comparison.converse(talk, False, follower)
+    assert comparison.undocumented == []
+
+
+@CORES
+def test_every_documented_difference_is_there(core: str, requests: int, ports: Witnesses) -> None:
+    comparison = Comparison(InProcess(core), 1, ports)
+    comparison.run_samples()
+    assert comparison.undocumented == []
+    assert [rule for rule in comparison.rules if rule not in comparison.used] == []

@@ -1,0 +1,48 @@
+"""A key has another version after a write if and only if Redis's WATCH notices that write."""
+
+import time
+from random import Random
+
+import pytest
+from tests.compat.redis_server.resp_requests import KEYS, Sensible, request
+from tests.compat.redis_server.witness import Redis
+
+from fastpaxos_live import _probe
+from fastpaxos_live.codec.reply import ERR_LCS
+from fastpaxos_live.reference.api import probe as reference_probe
+
+VALUE_BYTES_MAX = 1 << 20
+WRITES = 2500
+
+
+def is_judged(args: list[bytes]) -> bool:
+    # With several steps BITFIELD may restore the value, or fail after it has made a key.
+    return args[0].upper() != b"BITFIELD" or len(args) < 7
+
+
+@pytest.mark.parametrize(
+    "probe_class", [reference_probe.SnapshotProbe, _probe.SnapshotProbe], ids=["reference", "compiled"])
+def test_versions(probe_class, port: int) -> None:
+    random = Random(6)
+    writer, watcher = Redis(port), Redis(port)
+    assert writer.ask(b"FLUSHALL") == b"+OK\r\n"
+    probe = probe_class(1, VALUE_BYTES_MAX, 2)
+    requests = Sensible(random, int(time.time() * 1000))
+    seen = set()
+    for _ in range(WRITES):
+        key, args = random.choice(KEYS), requests.args()
+        if args[0].upper() == b"SELECT":
+            continue  # the watched keys are those of database 0
+        assert watcher.ask(b"WATCH", key) == b"+OK\r\n"
+        before = probe.version(key)
+        reply = probe.feed(request(*args), int(time.time() * 1000))
+        writer.ask(*args)
+        changed = probe.version(key) != before
+        assert watcher.ask(b"MULTI") == b"+OK\r\n"
+        noticed = watcher.ask(b"EXEC") == b"*-1\r\n"
+        if is_judged(args) and reply != ERR_LCS:
+            assert changed == noticed, (key, args)
+            seen.add((args[0], changed))
+    assert len([name for name, changed in seen if changed]) > 20
+    writer.close()
+    watcher.close()

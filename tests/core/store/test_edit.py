@@ -1,0 +1,238 @@
+"""A small change of a long value costs little, gives the same sums as a hash of all of it, and hides no fault."""
+
+from random import Random
+from typing import Any
+
+import pytest
+from tests.compat.redis_server.resp_requests import request
+from tests.core.store.test_steps import apply
+
+from fastpaxos_live import _probe
+from fastpaxos_live.reference.api import probe as reference_probe
+from fastpaxos_live.spec.formats import FAULT_VALUE, SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE
+
+T = 1_000_000
+MIB = 1 << 20
+PIECE, EDITED = 4 << 10, 16 << 10  # as in core/store/edit.pyx
+KEYS = [b"a", b"b", b"another", b"k" * 200]
+
+
+def compiled() -> Any:
+    return _probe.MemoryProbe(3, 16 * MIB, 2)
+
+
+def both() -> list[Any]:
+    return [reference_probe.MemoryProbe(3, 16 * MIB, 2), compiled()]
+
+
+def run(probe: Any, *words: object, time_ms: int = T) -> bytes:
+    return probe.feed(request(*(word if isinstance(word, bytes) else str(word).encode() for word in words)), time_ms)
+
+
+def place(random: Random) -> int:
+    """Return a number of bytes, mostly near the end of a piece."""
+    return max(0, random.randrange(12) * PIECE + random.choice((-9, -8, -1, 0, 0, 1, 31, 32, random.randrange(PIECE))))
+
+
+def change(random: Random, key: bytes) -> tuple[object, ...]:
+    """Return a command that changes a part of a value, or its deadline."""
+    steps = [
+        word for _ in range(random.randint(1, 4))
+        for word in ("OVERFLOW", random.choice(("WRAP", "FAIL")), random.choice(("SET", "INCRBY")),
+                     random.choice(("i64", "u7")), 8 * place(random) + random.randrange(8), random.choice((0, 1, 999)))
+    ]  # fmt: skip
+    return random.choice((
+        ("SETBIT", key, 8 * place(random) + random.randrange(8), random.randrange(2)),
+        ("APPEND", key, random.randbytes(random.choice((0, 1, 32, PIECE, place(random) // 4)))),
+        ("SETRANGE", key, place(random), random.randbytes(random.choice((0, 1, 9, PIECE, 3 * PIECE)))),
+        ("BITFIELD", key, "GET", "u8", 8 * place(random), *steps),
+        random.choice((("PEXPIRE", key, 1_000_000), ("PERSIST", key))),
+    ))  # fmt: skip
+
+
+def anything(random: Random) -> tuple[object, ...]:
+    key, other = random.choice(KEYS), random.choice(KEYS)
+    if random.random() < 0.6:
+        return change(random, key)
+    return random.choice((
+        ("SET", key, random.randbytes(place(random))), ("GET", key), ("DEL", key), ("PEXPIRE", key, 5),
+        ("RENAME", key, other), ("RENAME", key, other), ("RENAMENX", key, other), ("MOVE", key, random.randrange(2)),
+        ("COPY", key, other, "REPLACE"), ("BITOP", "XOR", key, random.choice(KEYS), other),
+        ("SELECT", random.randrange(2)),
+        ("FPL.VERSION", key), ("MEMORY", "USAGE", key), ("GETEX", key, "PERSIST"),
+        random.choice((("FLUSHDB",), ("SWAPDB", 0, 1))),
+    ))  # fmt: skip
+
+
+def same(results: list[Any]) -> Any:
+    assert results[0] == results[1]
+    return results[0]
+
+
+@pytest.mark.parametrize("seed", [*range(4), *(pytest.param(seed, marks=pytest.mark.long) for seed in range(4, 100))])
+def test_replies_sums_and_snapshots_are_those_of_the_reference(seed: int) -> None:
+    random, probes, taking = Random(seed), both(), False
+    for step in range(600):
+        words = anything(random)
+        same([run(probe, *words, time_ms=T + step) for probe in probes])
+        if random.random() < 0.05:
+            probes[1].check()
+            same([(probe.state(), probe.weighed()) for probe in probes])
+        if random.random() < 0.1:
+            same([probe.scrub() for probe in probes])
+        if not taking and random.random() < 0.02:
+            for probe in probes:
+                while probe.tidy():
+                    pass
+            taking = same([probe.begin_snapshot() for probe in probes])
+        elif taking and random.random() < 0.2 and same([probe.step_snapshot() for probe in probes])[0] != SNAPSHOT_MORE:
+            taking = False
+            for probe in probes:
+                probe.end_snapshot()
+                while probe.tidy():
+                    pass
+    same([probe.state() for probe in probes])
+    assert [probe.fault() for probe in probes] == [None, None]
+
+
+SMALL = {
+    "SETBIT": lambda n: [("SETBIT", "a", n * 40_009, n % 2)],
+    "APPEND": lambda n: [("APPEND", "a", "some more bytes")],
+    "SETRANGE": lambda n: [("SETRANGE", "a", n * 5003, "other bytes")],
+    "BITFIELD": lambda n: [("BITFIELD", "a", *("INCRBY", "i64", n * 40_009, 1) * 20)],
+    "EXPIRE": lambda n: [("EXPIRE", "a", 100 + n), ("PERSIST", "a")],
+    "RENAME": lambda n: [("RENAME", "a", "b"), ("RENAME", "b", "a")],
+    "MOVE": lambda n: [("MOVE", "a", 1), ("SWAPDB", 0, 1)],
+    "a version": lambda n: [("SETBIT", "a", n, 1), ("FPL.VERSION", "a")],
+    "a test": lambda n: [("FPL.MULTIOP", "IF", "PRESENT", "a", "THEN", 4, "SETBIT", "a", n, 1)],
+    "a new bitmap": lambda n: [("DEL", "a"), ("SETBIT", "a", 8 * MIB - 1, 1)],
+}
+
+
+@pytest.mark.parametrize("name", SMALL)
+def test_a_long_value_is_hashed_once_for_many_changes(name: str) -> None:
+    probe, rounds = compiled(), 200
+    run(probe, "SET", "a", Random(1).randbytes(MIB))
+    for number in range(rounds):
+        for words in SMALL[name](number):
+            assert not run(probe, *words).startswith(b"-")
+    probe.state()
+    assert probe.hashed() <= 4 * MIB + rounds * 4 * PIECE
+    assert len(run(probe, "GET", "a")) > MIB and probe.fault() is None
+
+
+def test_an_append_never_hashes_the_beginning_again() -> None:
+    probe = compiled()
+    run(probe, "SET", "a", bytes(MIB))
+    run(probe, "APPEND", "a", "x")
+    for _ in range(100):
+        before = probe.hashed()
+        run(probe, "APPEND", "a", "x" * 100)
+        probe.state()
+        assert probe.hashed() - before <= 8 * PIECE
+
+
+def test_getex_without_a_client_does_not_read_the_value() -> None:
+    probe = compiled()
+    run(probe, "SET", "a", bytes(MIB))
+    apply(probe, T, [probe.encode(request(b"GETEX", b"a", b"EX", b"9"))[1]])
+    assert probe.hashed() == 0 and run(probe, "TTL", "a") == b":9\r\n"
+
+
+def test_the_work_for_a_sum_has_a_bound() -> None:
+    probe = compiled()
+    for key in range(12):
+        run(probe, "SETBIT", key, 64 * MIB - 1, 1)
+    before = probe.hashed()
+    probe.state()
+    assert 0 < probe.hashed() - before <= 2 * 64 * MIB
+
+
+# --- faults of the memory
+SIZE = 10 * PIECE + 100
+
+
+def stale() -> Any:
+    """Return a probe with one long value whose digest is stale."""
+    probe = compiled()
+    run(probe, "SET", "a", Random(1).randbytes(SIZE))
+    run(probe, "SETRANGE", "a", 0, "changed")
+    return probe
+
+
+def snapshot(probe: Any) -> None:
+    probe.begin_snapshot()
+    while (state := probe.step_snapshot()[0]) == SNAPSHOT_MORE:
+        pass
+    assert state == SNAPSHOT_GIVEN_UP
+
+
+USES = {
+    "the sum": lambda probe: probe.state(),
+    "a snapshot": snapshot,
+    "the scrubber": lambda probe: probe.scrub(),
+    "GET": lambda probe: run(probe, "GET", "a"),
+    "COPY": lambda probe: run(probe, "COPY", "a", "b"),
+    "BITOP": lambda probe: run(probe, "BITOP", "NOT", "b", "a"),
+    "a test": lambda probe: run(probe, "FPL.MULTIOP", "IF", "VALUE", "a", "=", bytes(SIZE)),
+    "SETBIT": lambda probe: run(probe, "SETBIT", "a", 8 * SIZE - 20, 1),
+    "APPEND": lambda probe: run(probe, "APPEND", "a", "x"),
+    "SETRANGE": lambda probe: run(probe, "SETRANGE", "a", SIZE - 50, "x"),
+    "BITFIELD": lambda probe: run(probe, "BITFIELD", "a", "SET", "u8", 0, 1, "GET", "u8", 8 * SIZE - 8),
+}
+
+
+@pytest.mark.parametrize("use", USES)
+@pytest.mark.parametrize("bit", [8 * SIZE - 1, 8 * SIZE + 5], ids=["value", "checksum"])
+def test_each_use_checks_a_value_whose_digest_is_stale(use: str, bit: int) -> None:
+    probe = stale()
+    probe.flip(0, 0, bit)
+    USES[use](probe)
+    assert probe.fault()[:3] == (FAULT_VALUE, 0, b"a")
+
+
+@pytest.mark.parametrize("words", [("FPL.VERSION", "a"), ("SETBIT", "a", 1, 1), ("RENAME", "a", "b"), ("MOVE", "a", 1)])
+def test_a_version_is_checked_without_the_value(words: tuple[object, ...]) -> None:
+    probe = stale()
+    probe.flip_fact(0, 0, 3)
+    run(probe, *words)
+    assert probe.fault()[:3] == (FAULT_VALUE, 0, b"a")
+
+
+def test_no_change_gives_a_fault_a_valid_checksum() -> None:
+    """A bit changes before the first change, between two, or after a sum."""
+    for seed in range(200):
+        random, probe, key = Random(seed), compiled(), b"a"
+        run(probe, "SET", key, random.randbytes(random.choice((EDITED, EDITED + 1, SIZE))))
+        flipped = random.randrange(8)
+        for step in range(12):
+            if step == flipped:
+                assert probe.fault() is None
+                probe.flip(0, 0, random.getrandbits(32))
+            run(probe, *change(random, key))
+            if random.random() < 0.2:
+                run(probe, "RENAME", key, key := random.choice(KEYS))
+            if random.random() < 0.2:
+                probe.state()
+        probe.state()
+        run(probe, "GET", key)
+        assert probe.fault() is not None, seed
+
+
+# --- bits by words
+def test_bits_are_counted_found_and_combined_at_any_place() -> None:
+    random, probes = Random(2), both()
+    for _ in range(150):
+        for key in "ab":
+            value = bytearray(random.choice((b"\0", b"\xff")) * random.randrange(1, 150))
+            for _ in range(random.randrange(3)):
+                value[random.randrange(len(value))] ^= 1 << random.randrange(8)
+            same([run(probe, "SET", key, bytes(value)) for probe in probes])
+        first, last, bits = random.randrange(300), random.randrange(1300), random.randint(1, 64)
+        for words in (
+            ("BITCOUNT", "a", first, last, "BIT"), ("BITPOS", "a", 0, first, last, "BIT"), ("BITPOS", "a", 1),
+            ("BITPOS", "a", 1, first, last, "BIT"), ("BITOP", random.choice(("AND", "OR", "XOR")), "c", "a", "b"),
+            ("GET", "c"), ("BITFIELD_RO", "b", "GET", f"i{bits}", last),
+            ("BITFIELD", "b", "INCRBY", f"i{bits}", last, random.getrandbits(63)), ("GET", "b"),
+        ):  # fmt: skip
+            same([run(probe, *words) for probe in probes])

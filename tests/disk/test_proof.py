@@ -1,0 +1,382 @@
+"""A directory is damaged anywhere, and each tool runs on it.
+
+No tool gives less than the newest sound snapshot and the sound log after it, none reports success when values are
+missing, and none destroys a byte that no snapshot replaces.
+"""
+
+from copy import deepcopy
+from errno import ENOMEM
+from functools import cache
+from random import Random
+from typing import NamedTuple
+
+import pytest
+from tests.disk.test_recover import die_after
+from tests.disk.test_replay import state_of
+from tests.kit.hand import CELL_ID, Cell, config
+
+from fastpaxos_live import _core
+from fastpaxos_live.disk.beginning import Beginning, beginning_after
+from fastpaxos_live.disk.datadir import Identity, open_data_dir, read_meta
+from fastpaxos_live.disk.files import ARRIVING, LostState
+from fastpaxos_live.disk.names import is_aside, snapshot_name, snapshots
+from fastpaxos_live.disk.offline import records
+from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES, file_name, file_number, pieces
+from fastpaxos_live.disk.snapshots import Handle, SnapshotWriter, load_snapshot, read_handle
+from fastpaxos_live.disk.startup import REFUSALS, start_up
+from fastpaxos_live.disk.storage import Storage
+from fastpaxos_live.disk.tools.recover import forgive, salvage, survey, survey_all
+from fastpaxos_live.disk.tools.replay import Moment, replay_until
+from fastpaxos_live.disk.tools.verify import verify
+from fastpaxos_live.sim.cell.disk import Died, Disk, SimFile
+from fastpaxos_live.spec.formats import SNAPSHOT_MORE
+from fastpaxos_live.spec.limits import SEAL_US
+
+SEGMENT = 8192
+ME = Identity(CELL_ID, "cell", 1, "r1")
+WRITES = 60
+
+
+class Life(NamedTuple):
+    """The directory of a cell of one that stopped cleanly, and what the cell did."""
+
+    disk: Disk
+    states: dict[int, dict[bytes, bytes]]  # by instance
+    groups: list[tuple[int, bytes, int]]  # position, content, and the last instance with a record up to there
+
+
+def opened(disk, replicas=1, new=False, disk_id=7):
+    disk.release()
+    return open_data_dir(disk, ME, new=new, replicas=replicas, fsync="always", disk_id=disk_id, segment_bytes=SEGMENT)
+
+
+def start(disk, replicas=1):
+    data_dir = opened(disk, replicas, disk_id=len(disk.files) + 100)
+    settings = config(1, replicas, segment_bytes=SEGMENT)
+
+    def make(incarnation):
+        return _core.Replica(settings | {"incarnation": incarnation, "disk_id": data_dir.meta.disk_id})
+
+    return data_dir, start_up(data_dir, "boot", make, load=load_snapshot)
+
+
+def save(replica, disk):
+    handle = Handle._make((*replica.begin_snapshot(), replica.members()))
+    writer = SnapshotWriter(disk, CELL_ID, handle)
+    writer.begin()
+    state = SNAPSHOT_MORE
+    while state == SNAPSHOT_MORE:
+        state, *chunk = replica.step_snapshot()
+        if chunk[-1]:
+            writer.add(*chunk)
+    replica.end_snapshot()
+    writer.finish()
+    return handle
+
+
+@cache
+def lived(saves, filler=b"v"):
+    """Return a life with a snapshot after each of these writes; the log begins after the older of two."""
+    cell = Cell("cython", 1, segment_bytes=SEGMENT).start()
+    replica, disk, random = cell.replicas[cell.master()], Disk("r1"), Random(1)
+    data_dir = opened(disk, new=True)
+    storage = Storage(disk, data_dir.segment_header(), fresh=True)
+    data_dir.begin("always", "boot", 1, 0)
+    states, handles, expected = {0: {}, replica.glance()[0]: {}}, [], {}
+    for number in range(1, WRITES + 1):
+        value = b"%d%s" % (number, filler * random.randrange(600))
+        assert cell.ask(1, b"SET key%d %s" % (number % 40, value)) == b"+OK\r\n"
+        expected[b"key%d" % (number % 40)] = value
+        states[replica.glance()[0]] = expected.copy()
+        if number in saves:
+            handles.append(save(replica, disk))
+    cell.run(3 * SEAL_US)
+    groups, highest = [], 0
+    for position, data in cell.groups[1]:
+        storage.write(position, data)
+        highest = max(highest, *(frame.instance for frame in records(data, CELL_ID)))
+        groups.append((position, data, highest))
+    storage.sync()
+    if len(handles) > 1:
+        data_dir.cut(beginning_after(replica, handles[0]))
+        storage.drop_before(data_dir.meta.begins.position)
+    data_dir.end()
+    assert highest == max(states)
+    return Life(disk, states, groups)
+
+
+def contents(disk):
+    return {name: bytes(file.data) for name, file in disk.files.items()}
+
+
+def damage(disk, random):
+    """Damage one file in one of the ways in which disks and operators do, and say how."""
+    name = random.choice([name for name in sorted(disk.files) if name not in ("lock", "reserve")])
+    file = disk.files[name]
+    used = len(file.data.rstrip(b"\0 "))
+    spares_header = file_number(name) is not None and used > SEGMENT_HEADER_BYTES and random.random() < 0.8
+    at = random.randrange(SEGMENT_HEADER_BYTES if spares_header else 0, used or 1)
+    how = random.choice(("flip", "sector", "block", "zeros to the end", "garbage", "short", "gone", "unreadable"))
+    size = {"sector": 512, "block": 4096, "garbage": 512}.get(how, 1)
+    begin, data = at - at % size, bytes(file.data)
+    if how == "gone" or not data:
+        disk.lose([name])
+    elif how == "flip":
+        file.flip(at, 1 << random.randrange(8))
+    elif how == "unreadable":
+        file.unreadable = at
+    elif how == "short":
+        file.damage(data[:at])
+    elif how == "zeros to the end":
+        file.damage(data[:at].ljust(len(data), b"\0"))
+    else:
+        filler = random.randbytes(size) if how == "garbage" else bytes(size)
+        file.damage((data[:begin] + filler + data[begin + size :])[: len(data)])
+    return f"{how} at {at} of {name}"
+
+
+def is_intact(disk, position, data):
+    found = b""
+    for piece in pieces(position, len(data), SEGMENT):
+        file = disk.files.get(file_name(piece.number))
+        blocks = range(piece.offset // 4096, (piece.offset + piece.size - 1) // 4096 + 1)
+        if file is None or file.unreadable // 4096 in blocks:
+            return False
+        found += file.data[piece.offset : piece.offset + piece.size]
+    return found == data
+
+
+def sound_snapshot(life, disk):
+    """Return the instance of the newest snapshot that is as it was written, or 0."""
+    whole = {name: file.data for name, file in disk.files.items() if file.unreadable < 0}
+    names = {instance: snapshot_name(instance) for instance in snapshots(life.disk)}
+    return max((at for at, name in names.items() if whole.get(name) == life.disk.files[name].data), default=0)
+
+
+def least(life, disk):
+    """Return the last instance of the newest sound snapshot and the sound log after it."""
+    reached = snapshot = sound_snapshot(life, disk)
+    for position, data, highest in life.groups:
+        if highest > snapshot or not snapshot:
+            if not is_intact(disk, position, data):
+                break
+            reached = highest
+    return reached
+
+
+def is_earlier_log(life, disk, instance):
+    """Return whether the log is just as it once was after this instance. No file proves such a loss."""
+    log = b"".join(
+        disk.files[name].data[SEGMENT_HEADER_BYTES:] for name in sorted(disk.files) if file_number(name) is not None)
+    first = read_meta(life.disk).begins.position // SEGMENT * SEGMENT
+    ends = [position + len(data) - first for position, data, highest in life.groups if highest == instance]
+    return instance >= max(snapshots(life.disk), default=0) and any(
+        len(log[end:]) - log[end:].count(0) <= 4 for end in ends)
+
+
+def assert_kept(life, before, after):
+    """Check that the newest sound snapshot, and each sound group after it, is still in some file."""
+    snapshot, files = sound_snapshot(life, before), contents(after).values()
+    assert not snapshot or before.files[snapshot_name(snapshot)].data in files
+    for position, data, highest in life.groups:
+        if highest > snapshot and is_intact(before, position, data):
+            for piece in pieces(position, len(data), SEGMENT):
+                part = before.files[file_name(piece.number)].data[piece.offset : piece.offset + piece.size]
+                assert any(part.rstrip(b"\0") in file for file in files), position
+
+
+def check_tools(life, disk):
+    last, wanted, unchanged = max(life.states), least(life, disk), contents(disk)
+    verified = verify(disk, _core.LogMember)
+    logs, _ = survey_all(disk, _core.Replica, ME)
+    reached = logs[0].instances if logs else 0
+    assert reached >= wanted
+    is_whole = reached == last or is_earlier_log(life, disk, reached)
+    assert is_whole or verified.damages and not verified.is_complete and (not logs or logs[0].damage)
+    try:
+        past = replay_until(disk, _core.Replica, _core.LogMember, Moment())
+        assert is_whole and past.instance + past.undecided == reached
+        assert state_of(past.replica) == life.states[past.instance]
+    except LostState:
+        assert verified.damages and (verified.meta is None or not verified.is_complete)
+    assert contents(disk) == unchanged
+    for replicas in (1, 3):
+        copy = deepcopy(disk)
+        try:
+            data_dir, started = start(copy, replicas)
+        except REFUSALS:
+            assert verified.damages and contents(copy) == unchanged
+            continue
+        assert data_dir.lost or is_whole and started.replica.highest() == reached
+        assert not data_dir.lost or verified.damages
+        assert_kept(life, disk, copy)
+        if logs:
+            check_recovery(life, disk, copy, reached)
+    if logs:
+        check_recovery(life, disk, deepcopy(disk), reached)
+
+
+def check_recovery(life, before, disk, reached):
+    left = survey(disk, _core.Replica, ME)
+    assert left.instances == reached
+    salvage(disk, left, 99, "boot")
+    assert_kept(life, before, disk)
+    assert state_of(start(disk)[1].replica) == life.states[reached]
+
+
+@pytest.mark.parametrize("seeds", [range(25), pytest.param(range(25, 2000), marks=pytest.mark.long)])
+@pytest.mark.parametrize("saves", [(), (30,), (20, 45), (3, WRITES)])
+def test_any_damage(saves, seeds):
+    life = lived(saves)
+    for seed in seeds:
+        random, disk = Random(f"{saves} {seed}"), deepcopy(life.disk)
+        done = [damage(disk, random) for _ in range(random.choice((1, 1, 2, 3)))]
+        try:
+            check_tools(life, disk)
+        except REFUSALS as error:
+            assert "no file says" in str(error) and not least(life, disk), (seed, done)
+        except AssertionError as error:
+            error.add_note(f"seed {seed}: {done}")
+            raise
+
+
+def flipped(life, instance):
+    """Return a copy of the directory with one bit changed in the record of this instance."""
+    disk = deepcopy(life.disk)
+    position = next(position for position, _, highest in life.groups if highest == instance)
+    piece = pieces(position + 150, 1, SEGMENT)[0]
+    disk.files[file_name(piece.number)].flip(piece.offset, 1)
+    return disk
+
+
+def test_damage_before_a_sound_snapshot_costs_no_value():
+    life = lived((20, 45))
+    disk, last = flipped(life, 30), max(life.states)
+    verified = verify(disk, _core.LogMember)
+    assert len(verified.damages) == 1 and verified.is_complete and verified.instances == last
+    assert state_of(replay_until(disk, _core.Replica, _core.LogMember, Moment()).replica) == life.states[last]
+    assert replay_until(disk, _core.Replica, _core.LogMember, Moment(25)).instance == 25
+    with pytest.raises(LostState, match="log corrupt"):
+        replay_until(disk, _core.Replica, _core.LogMember, Moment(35))
+    left = survey(disk, _core.Replica)
+    assert (left.instances, left.damage, len(left.harmless)) == (last, "", 1)
+
+
+@pytest.mark.parametrize("proof", ["a snapshot", "a clean stop", "a later start"])
+def test_zeros_at_the_end_that_are_a_loss(proof):
+    life = lived((3, WRITES) if proof == "a snapshot" else ())
+    disk = deepcopy(life.disk)
+    if proof != "a clean stop":
+        data_dir, started = start(disk)
+        data_dir.begin("always", "boot", 1, started.replica.highest() if proof == "a later start" else 0)
+    position = next(position for position, data, at in life.groups if at > WRITES - 6 and len(data) > 700)
+    position += 512 - position % 512 if proof == "a clean stop" else 0  # it looks torn, or like the end
+    for piece in pieces(position, life.groups[-1][0] + len(life.groups[-1][1]) - position, SEGMENT):
+        disk.files[file_name(piece.number)].pwrite(bytes(piece.size), piece.offset)
+    before = contents(disk)
+    assert verify(disk, _core.LogMember).damages
+    with pytest.raises(LostState, match="lost state"):
+        start(disk)
+    assert contents(disk) == before
+
+
+@pytest.mark.parametrize("instance", [30, 55])
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_a_recovery_of_a_damaged_log_may_be_interrupted(instance, replicas):
+    life = lived((20, 45))
+    first = flipped(life, instance)
+    wanted = least(life, first)
+    if replicas > 1:
+        assert start(first, replicas)[0].lost
+    for passes in range(1000):
+        disk = deepcopy(first)
+        left = survey(disk, _core.Replica)
+        die_after(disk, passes)
+        try:
+            salvage(disk, left, 99, "boot")
+            break
+        except Died:
+            disk.trouble = None
+            disk.power_cut(Random(passes))
+        if replicas > 1:
+            data_dir, _ = start(disk, replicas)
+            assert data_dir.lost or not data_dir.meta.incarnation or data_dir.meta.generation == 99
+        salvage(disk, survey(disk, _core.Replica), 100, "boot")
+        assert state_of(start(disk)[1].replica) == life.states[wanted], passes
+        assert_kept(life, flipped(life, instance), disk)
+    assert 10 < passes < 999
+
+
+def test_a_torn_first_group_after_a_crash_that_was_forgiven():
+    disk, (_, group, _) = Disk("r1"), next(group for group in lived(()).groups if len(group[1]) > 700)
+    data_dir = opened(disk, new=True)
+    Storage(disk, data_dir.segment_header(), fresh=True).write(512, group[512:])
+    data_dir.begin("never", "before the crash", 1, 0)
+    assert survey(disk, _core.Replica) is None
+    forgive(disk, 99, "boot")
+    data_dir, started = start(disk, 3)
+    assert not data_dir.lost and started.found.tail == "torn"
+
+
+def test_an_interrupted_installation_proves_no_loss():
+    """Its snapshot is ahead of the log until meta.json names it."""
+    source, name = lived((30,)).disk, snapshot_name(snapshots(lived((30,)).disk)[0])
+    first = Disk("r1")
+    opened(first, new=True)
+    start(first, 3)[0].begin("always", "boot", 1, 0)
+    first.put(name + ARRIVING, bytes(source.files[name].data))
+    handle = read_handle(source, CELL_ID, snapshots(source)[0])
+    begins, ends = Beginning(0, handle.instance, handle.history, handle.members.hex()), set()
+    for passes in range(12):
+        disk = deepcopy(first)
+        data_dir = opened(disk, 3)
+        die_after(disk, passes)
+        try:
+            data_dir.install(begins, counts=True)
+        except Died:
+            disk.trouble = None
+            disk.power_cut(Random(passes))
+        disk.trouble = None
+        for _ in range(2):
+            data_dir, started = start(disk, 3)
+            assert not data_dir.lost and (name if started.snapshot else name + ARRIVING) in disk.files
+        ends.add(started.snapshot)
+    assert ends == {0, begins.instance}
+
+
+def test_files_that_were_set_aside_stay_until_a_newer_snapshot():
+    disk = flipped(lived((20, 45)), 55)
+    salvage(disk, survey(disk, _core.Replica), 99, "boot")
+    data_dir, started = start(disk)
+    data_dir.begin("always", "boot", 1, started.replica.highest())
+    data_dir.count()
+    assert data_dir.keep_newest()
+    assert data_dir.cut(beginning_after(started.replica, read_handle(disk, CELL_ID, snapshots(disk)[0])))
+    assert any(map(is_aside, disk.files))
+    assert data_dir.cut(beginning_after(started.replica, save(started.replica, disk)))
+    assert not any(map(is_aside, disk.files))
+
+
+def test_no_log_replaces_one_that_was_set_aside():
+    life = lived((20, 45))
+    disk = flipped(life, 55)
+    for _ in range(2):
+        assert start(disk, 3)[0].lost
+        disk.lose([file_name(0)])
+        for name, data in contents(flipped(life, 50)).items():
+            disk.put(name, data)
+    logs, _ = survey_all(disk, _core.Replica)
+    assert [(left.prefix, left.instances) for left in logs] == [("lost.", 54), ("", 49), ("lost.2.", 49)]
+
+
+def test_a_lack_of_memory_is_no_damage(monkeypatch):
+    disk, pread = deepcopy(lived(()).disk), SimFile.pread
+
+    def lacking(file, size, offset):
+        if offset >= SEGMENT_HEADER_BYTES and file is disk.files[file_name(1)]:
+            raise OSError(ENOMEM, "Cannot allocate memory")
+        return pread(file, size, offset)
+
+    monkeypatch.setattr(SimFile, "pread", lacking)
+    with pytest.raises(OSError, match="memory"):
+        survey(disk, _core.Replica)

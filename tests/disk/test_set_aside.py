@@ -1,0 +1,117 @@
+"""Which log of a directory counts, and what the tools make of its last values."""
+
+import asyncio
+import json
+from copy import deepcopy
+
+import pytest
+from structlog.testing import capture_logs
+from tests.cell.test_tools import asked
+from tests.disk.test_directories import backup, configure, own, put  # noqa: F401
+from tests.disk.test_proof import SEGMENT, contents, lived, opened, start
+from tests.disk.test_replay import state_of
+from tests.kit.hand import Cell
+from tests.server.test_handshake import TERMS
+
+from fastpaxos_live import _core
+from fastpaxos_live.codec.frames import members_decode
+from fastpaxos_live.disk.aside import set_aside
+from fastpaxos_live.disk.storage import Storage
+from fastpaxos_live.disk.tools.replay import Moment, replay_until
+from fastpaxos_live.peers.handshake import Greeter
+from fastpaxos_live.peers.notes import Notes, Past
+from fastpaxos_live.server.files import OsDirectory
+from fastpaxos_live.server.snapshot_files import SnapshotFiles
+from fastpaxos_live.sim.cell.disk import Disk
+
+
+def restore(capsys, file, home, *more, code=0):
+    return asked(capsys, "restore", file, "--config", home / "cell.toml", "--name", "r1", *more, code=code)
+
+
+def shown(capsys, data):
+    return json.loads(asked(capsys, "recover", data, "--json"))
+
+
+def put_aside(path):
+    directory = OsDirectory(path)
+    directory.enter(make=False)
+    set_aside(directory)
+    directory.close()
+
+
+@pytest.mark.parametrize("lost_again", [False, True])
+def test_a_restored_log_that_the_cell_refused_is_not_the_best(tmp_path, backup, capsys, lost_again):  # noqa: F811
+    data = configure(tmp_path).parent / "r1"
+    restore(capsys, backup, tmp_path)
+    put_aside(data)  # the replica has met the majority,
+    put(data, own())  # and has learned everything from it
+    if lost_again:
+        put_aside(data)
+    said = shown(capsys, data)
+    assert said["instances"] == max(lived((20, 45)).states)
+    assert [other["rank"] < said["rank"] for other in said["others"]] == [True]
+
+
+def test_a_restore_that_was_undone_stays_undone(tmp_path, backup, capsys):  # noqa: F811
+    data = put(configure(tmp_path).parent / "r1", own())
+    restore(capsys, backup, tmp_path, "--discard-newer")
+    restored = shown(capsys, data)["rank"]  # as at the other replicas
+    asked(capsys, "recover", data, "--log", "lost", "--yes")
+    said = shown(capsys, data)
+    assert said["log"] == "current" and said["rank"] > restored
+
+
+def test_a_restore_is_repeated_with_another_generation(tmp_path, backup, capsys):  # noqa: F811
+    configure(tmp_path, 3)
+    generation = json.loads(restore(capsys, backup, tmp_path, "--json"))["generation"]
+    assert f"generation {generation + 1}" in restore(capsys, backup, tmp_path, "--generation", generation + 1)
+    put_aside(tmp_path / "r1")
+    put(tmp_path / "r1", own())
+    assert "more instances" in restore(capsys, backup, tmp_path, code=1)
+
+
+@pytest.mark.parametrize("replicas", [1, 3])
+def test_all_that_the_only_member_has_accepted_is_chosen(replicas):
+    cell = Cell("cython", replicas, segment_bytes=SEGMENT, texts=[f"r{i + 1} host" for i in range(replicas)])
+    cell.disks = {i: (10 + i, 1) for i in cell.ids}
+    master = cell.start().master()
+    cell.until(lambda: members_decode(cell.replicas[1].members())[0].disk_id)
+    for value in (b"old", b"new"):
+        cell.step(5_000)
+        assert cell.ask(master, b"SET k " + value) == b"+OK\r\n"
+    cell.settle()
+    disk = Disk("r1")
+    data_dir = opened(disk, new=True, disk_id=11)
+    Storage(disk, data_dir.segment_header(), fresh=True).write(0, cell.log(1))
+    before = contents(disk)
+    past = replay_until(disk, _core.Replica, _core.LogMember, Moment())
+    assert (state_of(past.replica), past.undecided) == (({b"k": b"new"}, 0) if replicas == 1 else ({b"k": b"old"}, 1))
+    earlier = replay_until(disk, _core.Replica, _core.LogMember, Moment(cell.replicas[1].highest() - 1))
+    assert state_of(earlier.replica) == {b"k": b"old"} and contents(disk) == before
+
+
+def test_a_full_disk_names_the_files_that_were_set_aside():
+    async def make_room():
+        files = SnapshotFiles(asyncio.get_running_loop(), started.replica, data_dir, started.storage, set)
+        for _ in range(2):
+            await files.make_room(lambda: True)
+        files.close()
+
+    disk = deepcopy(lived(()).disk)
+    disk.create("lost.meta.json").close()
+    data_dir, started = start(disk)
+    with capture_logs() as lines:
+        asyncio.run(make_room())
+    assert [line["files"] for line in lines] == [f"{disk.path}/lost.*"]
+
+
+def test_a_replica_that_counts_again_says_so_without_a_restart():
+    """Otherwise it is no part of the majority that makes a restored disk begin anew."""
+    cell = Cell("cython", 3, segment_bytes=SEGMENT)
+    cell.disks = {1: (11, 1), 2: (12, 1), 3: (13, 0)}
+    cell.start()
+    greeter = Greeter(TERMS, 3, 0, Notes(13, Past(), cell.replicas[3], print))
+    assert greeter._own_hello().incarnation == 0
+    cell.until(cell.replicas[3].is_back)
+    assert greeter._own_hello().incarnation == 1

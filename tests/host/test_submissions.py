@@ -1,0 +1,243 @@
+"""A log of arbitrary values: each submitted value is in it once, and all members see the same log."""
+
+from random import Random
+
+import pytest
+from tests.kit.hand import CELL_ID, Cell, config
+
+from fastpaxos_live._select import load_core
+from fastpaxos_live.codec.frames import value_encode
+from fastpaxos_live.embed.driven import Driven
+from fastpaxos_live.embed.progress import TICKETS_MAX, Moment, Progress
+from fastpaxos_live.embed.submissions import Busy, Submissions
+from fastpaxos_live.spec.formats import OPERATIONS
+from fastpaxos_live.spec.limits import FRAME_BYTES_MAX, VALUE_BYTES_MAX
+
+Seen = list[tuple[int, bytes]]
+
+
+class ByHand(Driven):
+    """A driven member with the methods that a hand-driven cell needs of a replica."""
+
+    def open_client(self, conn: int) -> None:
+        pass
+
+    def status(self) -> dict:
+        return {"serving": self.member.master() == self.me, "instance_committed": self.member.chosen()}
+
+
+class Logs(Cell):
+    """Members that have nothing but a log."""
+
+    def __init__(self, core: str, replicas: int = 3, **more: int) -> None:
+        super().__init__(core, replicas, **more)
+        self.lives = dict.fromkeys(self.ids, 0)
+        self.seen: dict[int, Seen] = {}  # by each member, in its present life
+        self.out: dict[bytes, int] = {}  # results of submissions: value -> instance
+        self.snapshots: dict[int, tuple[Moment, Submissions]] = {}  # with which members go on at their next start
+        self.make = self.make_member
+
+    def make_member(self, settings: dict) -> ByHand:
+        me = settings["replica"]
+        member = load_core(self.core).LogMember(settings)
+        if me in self.snapshots:
+            moment, submissions = self.snapshots.pop(me)
+            submissions.restart(member)
+            driven = ByHand(member, submissions)
+            driven.begin_log(0, moment.handle.instance, moment.handle.history, moment.handle.members)
+            fits = driven.begin_after(moment, lambda: self.seen[me].clear())
+            assert fits()
+        else:
+            self.lives[me] += 1
+            seen = self.seen[me] = []
+            driven = ByHand(member, Submissions(member, CELL_ID, me, self.life(me), lambda *value: seen.append(value)))
+        driven.me = me
+        return driven
+
+    def life(self, me: int) -> int:
+        """Return a number that no other life has."""
+        return me << 48 | self.lives[me] << 30 | 5
+
+    def submit(self, me: int, value: bytes) -> None:
+        def done(instance: int) -> None:
+            assert value not in self.out
+            self.out[value] = instance
+
+        self.replicas[me].submissions.submit(value, done)
+
+
+@pytest.fixture(params=["cython", "python"])
+def core(request: pytest.FixtureRequest) -> str:
+    return request.param
+
+
+def test_values_come_out_everywhere_in_the_same_order(core: str) -> None:
+    cell = Logs(core).start()
+    values = [b"%d at %d" % (number, me) for number in range(20) for me in cell.ids]
+    for number, value in enumerate(values):
+        cell.submit(number % 3 + 1, value)
+    cell.until(lambda: all(len(seen) == len(values) for seen in cell.seen.values()))
+    assert cell.seen[1] == cell.seen[2] == cell.seen[3]
+    assert {value: instance for instance, value in cell.seen[1]} == cell.out
+    assert sorted(cell.out) == sorted(values)
+    for me in cell.ids:  # the values that one member submits keep their order
+        own = [value for _, value in cell.seen[1] if value in values[me - 1 :: 3]]
+        assert own == values[me - 1 :: 3]
+
+
+def test_a_log_is_replayed_to_who_starts_again(core: str) -> None:
+    cell = Logs(core).start()
+    for number in range(5):
+        cell.submit(2, b"%d" % number)
+    cell.until(lambda: len(cell.out) == 5 and cell.seen[1] == cell.seen[2] == cell.seen[3])
+    before = cell.seen[1]
+    cell.stop(1)
+    cell.boot(1)
+    cell.until(lambda: cell.seen[1] == before)
+
+
+@pytest.mark.sample(3)
+@pytest.mark.parametrize("seed", range(6))
+def test_each_value_is_there_once_whatever_happens(core: str, seed: int) -> None:
+    """Members are killed and cut off while all submit; a killed member never learns the outcome of its last values."""
+    random = Random(seed)
+    cell = Logs(core, boost_us=1_500_000).start()
+    lives: dict[tuple[int, int], list[bytes]] = {}
+    for number in range(400):
+        me = random.choice(list(cell.replicas))
+        value = b"%d" % number
+        cell.submit(me, value)
+        lives.setdefault((me, cell.lives[me]), []).append(value)
+        cell.run(random.choice((1, 3, 20)) * 1000)
+        what = random.random()
+        if what < 0.02 and len(cell.replicas) == 3:
+            cell.stop(random.choice(list(cell.ids)))
+        elif what < 0.04:
+            for gone in cell.ids - cell.replicas.keys():
+                cell.boot(gone)
+        elif what < 0.05:
+            cell.isolate(random.choice(list(cell.ids)))
+        elif what < 0.08:
+            cell.cut.clear()
+            for a, b in ((1, 2), (1, 3), (2, 3)):  # frames were lost, so the connection broke
+                if a in cell.replicas and b in cell.replicas:
+                    for channel in (0, 1):
+                        cell.replicas[a].open_peer(b, channel)
+                        cell.replicas[b].open_peer(a, channel)
+    cell.cut.clear()
+    for gone in cell.ids - cell.replicas.keys():
+        cell.boot(gone)
+    for a in cell.ids:
+        for b in cell.others(a):
+            for channel in (0, 1):
+                cell.replicas[a].open_peer(b, channel)
+    living = {value for (me, life), values in lives.items() if life == cell.lives[me] for value in values}
+    cell.until(lambda: living <= cell.out.keys() and cell.seen[1] == cell.seen[2] == cell.seen[3], 30_000_000)
+    seen = [value for _, value in cell.seen[1]]
+    assert len(seen) == len(set(seen))
+    assert cell.out.items() <= {value: instance for instance, value in cell.seen[1]}.items()
+    for values in lives.values():  # the chosen values of each life are its first ones, in order
+        own = [value for value in seen if value in set(values)]
+        assert own == values[: len(own)]
+
+
+def test_who_submits_too_much_is_told(core: str) -> None:
+    cell = Logs(core, replicas=3)
+    cell.boot(1)
+    large = bytes(VALUE_BYTES_MAX)
+    with pytest.raises(ValueError, match="at most"):
+        cell.submit(1, large + b"x")
+    with pytest.raises(Busy):
+        for _ in range(100):
+            cell.submit(1, large)
+
+
+def test_only_what_can_be_read_back_is_proposed(core: str) -> None:
+    cell = Logs(core).start()
+    member = cell.replicas[cell.master()].member
+    sealed = value_encode(CELL_ID, 0, 0, 1, OPERATIONS, b"some bytes")
+    for value in (b"no header", sealed[:-1], value_encode(CELL_ID + 1, 0, 0, 1, OPERATIONS, b"of another cell")):
+        with pytest.raises(ValueError, match="a header that fits it"):
+            member.propose(value)
+    with pytest.raises(ValueError, match="fits into a frame"):
+        member.propose(value_encode(CELL_ID, 0, 0, 1, OPERATIONS, bytes(FRAME_BYTES_MAX)))
+    with pytest.raises(ValueError, match="fits into a frame"):
+        member.send(cell.others(cell.master())[0], bytes(FRAME_BYTES_MAX))
+    assert member.propose(sealed)
+
+
+@pytest.mark.parametrize("said", [b"", b"x" * 15, b"x" * (17 + VALUE_BYTES_MAX)], ids=len)
+def test_what_no_member_sends_changes_nothing(core: str, said: bytes) -> None:
+    cell = Logs(core).start()
+    master = cell.master()
+    assert cell.replicas[cell.others(master)[0]].member.send(master, said)
+    cell.run(10_000)
+    cell.submit(master, b"next")
+    cell.until(lambda: b"next" in cell.out)
+    assert [value for _, value in cell.seen[master]] == [b"next"]
+
+
+def test_a_member_that_lost_its_log_does_not_take_old_values_for_its_own(core: str) -> None:
+    """It starts from nothing, and submits as many values as its former life, before it knows the log."""
+    cell = Logs(core).start()
+    old, new = ([b"%b %d" % (word, number) for number in range(5)] for word in (b"old", b"new"))
+    for value in old:
+        cell.submit(3, value)
+    cell.until(lambda: len(cell.out) == len(cell.seen[1]) == len(cell.seen[2]) == 5)
+    cell.stop(3)
+    cell.groups[3], cell.spans[3] = [], 0
+    cell.boot(3)
+    for value in new:
+        cell.submit(3, value)
+    cell.until(lambda: len(cell.out) == len(cell.seen[1]) == len(cell.seen[3]) == 10)
+    assert [value for _, value in cell.seen[1]] == old + new == [value for _, value in cell.seen[3]]
+    assert {value: instance for instance, value in cell.seen[1]} == cell.out
+
+
+def test_a_snapshot_says_which_submissions_are_in_it(core: str) -> None:
+    """A member that goes on with another one's snapshot neither repeats these values nor waits for them."""
+    cell = Logs(core).start()
+    me, other = cell.others(cell.master())
+    cell.submit(me, b"known")
+    cell.until(lambda: b"known" in cell.out and len(cell.seen[other]) == 1)
+    cell.cut |= {(sender, me) for sender in cell.others(me)}  # it does not hear what becomes of the next one
+    cell.submit(me, b"in the snapshot")
+    cell.until(lambda: len(cell.seen[other]) == 2)
+    cell.submit(me, b"later")
+    assert cell.out.keys() == {b"known"}
+    moment = cell.replicas[other].submissions.progress.now()
+    cell.snapshots[me] = moment, cell.replicas[me].submissions
+    cell.stop(me)
+    cell.groups[me] = []
+    cell.cut.clear()
+    cell.boot(me)
+    assert cell.out[b"in the snapshot"] == moment.handle.instance
+    cell.until(lambda: b"later" in cell.out and len(cell.seen[other]) == 3)
+    assert [value for _, value in cell.seen[other]] == [b"known", b"in the snapshot", b"later"]
+    assert cell.seen[me] == cell.seen[other][2:]
+    assert cell.replicas[me].submissions.progress.now() == cell.replicas[other].submissions.progress.now()
+
+
+def test_only_a_log_that_leads_to_a_snapshot_goes_on_after_it(core: str) -> None:
+    cell = Logs(core, replicas=1).start()
+    for number in range(3):
+        cell.submit(1, b"%d" % number)
+    cell.until(lambda: len(cell.out) == 3)
+    moment = cell.replicas[1].submissions.progress.now()
+    other = moment._replace(handle=moment.handle._replace(history=1))
+    for snapshot, leads in ((moment, True), (other, False)):
+        driven = cell.make_member(config(1, 1))
+        loaded: list[bool] = []
+        fits = driven.begin_after(snapshot, lambda loaded=loaded: loaded.append(True))  # type: ignore[misc]
+        assert not loaded
+        driven.feed_log(cell.log(1))
+        assert fits() == leads == bool(loaded)
+        assert cell.seen[1] == []
+
+
+def test_the_tickets_of_old_lives_are_forgotten() -> None:
+    progress = Progress(b"")
+    for life in range(TICKETS_MAX + 1):
+        progress.came_out(1, life + 1)
+        progress.came_out(life + 2, 7)
+    assert (progress.ticket(1), progress.ticket(2), progress.ticket(4)) == (TICKETS_MAX + 1, 0, 7)

@@ -1,0 +1,9 @@
+"""What tests of several folders share: cells that are driven by hand, scenarios, terminals."""
+
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+CORES = ["cython", pytest.param("python", marks=pytest.mark.long)]
+"""For tests that take long on the reference core, which the simulator compares with the compiled one anyway."""

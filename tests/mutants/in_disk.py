@@ -1,0 +1,31 @@
+"""Planted bugs in the code for a replica's files."""
+
+from fastpaxos_live.mutants.core_mutant import Mutant
+
+MUTANTS = (
+    Mutant(
+        "cut a damaged last group like a torn one", "disk/recovery",
+        "    if _lacks_sectors(read, position, end, cell_id):\n", "    if dirty > position:\n",
+        "ends",
+    ),
+    Mutant(
+        "take the zeros of a value for sectors that were not written", "disk/recovery",
+        "return zeros > group.zeros + group.sparse", "return zeros > 0",
+        "ends",
+    ),
+    Mutant(
+        "take the last group for durable because it can be read", "disk/startup",
+        "        return found.last\n", "        return found.position\n",
+        "ends",
+    ),
+    Mutant(
+        "begin the log where a later snapshot needs it", "disk/beginning",
+        "replica.needs_from(handle.instance), handle", "replica.needs_from(handle.instance + 1), handle",
+        "snapshots",
+    ),
+    Mutant(
+        "fall back to a state before the log begins", "disk/beginning",
+        "        if not instance and begins.instance:\n            break\n", "",
+        "snapshots",
+    ),
+)

@@ -1,0 +1,113 @@
+"""Planted bugs in the log of the reference core."""
+
+from fastpaxos_live.mutants.core_mutant import Mutant
+
+MUTANTS = (
+    Mutant(
+        "promise before the disk write", "reference/log/group",
+        "        if held.group <= self.log.disk.durable_group:\n",
+        "        if m.type == M.M_LOGGED or held.group <= self.log.disk.durable_group:\n",
+        "restart",
+    ),
+    Mutant(
+        "take a broken connection for the end of the lease", "reference/log/paxos",
+        "            self.events.raise_event(M.M_GONE, source=peer)\n",
+        "            if peer == self.acceptor.master:\n"
+        "                self.acceptor.until = min(self.acceptor.until, self.now)\n"
+        "            self.events.raise_event(M.M_GONE, source=peer)\n",
+        "sever",
+    ),
+    Mutant(
+        "begin a connection with the leftovers of the last one", "reference/log/wire",
+        "        link.input.clear()\n        link.output.clear()\n",
+        "        link.input.clear()\n",
+        "relay",
+    ),
+    Mutant(
+        "stamp a value anew on take-over", "reference/log/send",
+        "            return offer\n",
+        "            return offer[:8] + (int.from_bytes(offer[8:16], 'little') + 5000).to_bytes(8, 'little')"
+        " + offer[16:]\n",
+        "relay",
+    ),
+    Mutant(
+        "stay master while only the others' disks write", "reference/log/stall",
+        "if moved >= self.log.quorum:", "if False:",
+        "hang",
+    ),
+    Mutant(
+        "leave the mastership though no other replica can write", "reference/log/stall",
+        "if moved >= self.log.quorum:", "if moved >= 0:",
+        "hang",
+    ),
+    Mutant(
+        "forget at a start what earlier lives granted", "reference/log/paxos",
+        'silence=max(config["lease_us"], config.get("silence_us", 0))', 'silence=config["lease_us"]',
+        "mixed",
+    ),
+    Mutant(
+        "count a clock for each time that a promise arrives", "reference/log/events",
+        "self.walls[m.sender] = max(self.walls.get(m.sender, ahead), ahead)", "self.walls[len(self.walls)] = ahead",
+        "crowd",
+    ),
+    Mutant(
+        "count entries accepted below an entry as chosen on replay", "reference/log/replay",
+        "(1 if frame.type == LEARN else SLOTS)", "1",
+        "restart",
+    ),
+    Mutant(
+        "let an answer wait for the write group before its own", "reference/log/disk",
+        "return self.group if self.frames else self.group - 1", "return self.group - 1",
+        "restart",
+    ),
+    Mutant(
+        "note the place of an entry without its group's header", "reference/log/disk",
+        "position = self.base + HEADER_BYTES + self.size", "position = self.base + self.size",
+        "lossy",
+    ),
+    Mutant(
+        "ask for chosen entries from one too high", "reference/log/catchup",
+        "FETCH, instance=self.fetch_first, ", "FETCH, instance=self.fetch_first + 1, ",
+        "lossy",
+    ),
+    Mutant(
+        "report entries as accepted at the promised number", "reference/log/send",
+        "instance=instance, extra=entry.number,", "instance=instance, extra=promise.number,",
+        "lossy",
+    ),
+    Mutant(
+        "forget what lies above the entry accepted last", "reference/log/entries",
+        "self.highest = max(self.highest, m.instance)", "self.highest = m.instance",
+        "lossy",
+    ),
+    Mutant(
+        "keep half a frame from one connection to the next", "reference/log/wire",
+        "        link.input.clear()\n", "",
+        "swarm",
+    ),
+    Mutant(
+        "take any value that a peer sends", "reference/log/arrival",
+        "frame.instance > 0 and log.host.is_sound(frame.payload)", "frame.instance > 0",
+        "malformed",
+    ),
+    Mutant(
+        "go on with a log that can't be read", "reference/log/catchup",
+        "                if start < self.log.disk.vouched:\n                    return instance\n", "",
+        "rotten",
+    ),
+    Mutant(
+        "compare histories of different lengths", "reference/log/history",
+        "entries.history_at(instance) != hash", "entries.index[instance - 2].history != hash",
+        "relay",
+    ),
+    Mutant(
+        "begin the log after an entry that is needed", "reference/log/disk",
+        "(start for start in durable if start <= position)", "durable",
+        "snapshots",
+    ),
+    Mutant(
+        "begin the log after a record whose successor is not durable", "reference/log/begin",
+        "(disk.replaced, disk.replacing)", "()",
+        "cuts",
+    ),
+)

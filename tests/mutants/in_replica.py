@@ -1,0 +1,273 @@
+"""Planted bugs in the replica of the reference core."""
+
+from fastpaxos_live.mutants.core_mutant import Mutant
+
+MUTANTS = (
+    Mutant(
+        "answer a read after the lease ended in a pause", "reference/replica/reads",
+        '        covered = not replica.config.get("quorum_reads", False) and replica.log.may_read()\n',
+        "        covered = replica.serving()\n",
+        "relay",
+    ),
+    Mutant(
+        "check the lease by the clock from before the reads", "reference/replica/state",
+        "        self.clock(boot_us, wall_ms)\n        self.log.tick()\n",
+        "        self.log.tick()\n",
+        "relay",
+    ),
+    Mutant(
+        "release held reads without a heartbeat", "reference/replica/reads",
+        "covered or replica.log.confirmed(client.held_since)",
+        "covered or client.held_since < replica.now",
+        "relay",
+    ),
+    Mutant(
+        "propose a batch twice", "reference/replica/values",
+        "        log.propose(value)\n",
+        "        log.propose(value)\n        log.propose(value)\n",
+        "relay",
+    ),
+    Mutant(
+        "take another replica's batch for its own", "reference/replica/values",
+        "batch is not None and batch.checksum == header.checksum",
+        "batch is not None",
+        "lossy",
+    ),
+    Mutant(
+        "say of an unknown outcome that nothing was done", "reference/replica/replies",
+        "client.end_with(ERR_UNKNOWN[reason])",
+        "client.end_with(ERR_NOT_DONE[reason])",
+        "relay",
+    ),
+    Mutant(
+        "report a failed batch before the requests in flight", "reference/replica/replies",
+        "            elif client.pending and last is not None:\n",
+        "            elif client.pending and last is None:\n",
+        "relay",
+    ),
+    Mutant(
+        "let the open batch wait without an end", "reference/replica/replies",
+        "if replica.open.hooks and replica.now - replica.open.opened_us > limit:", "if False:",
+        "hang",
+    ),
+    Mutant(
+        "let requests in flight wait without end", "reference/replica/replies",
+        "if replica.now - replica.flights[instance].sealed_us > limit:", "if False:",
+        "hang",
+    ),
+    Mutant(
+        "seed the table's hash at each replica alone", "reference/replica/state",
+        'Databases(config.get("hash_seed", self.seed))', 'Databases(config["seed"])',
+        "relay",
+    ),
+    Mutant(
+        "believe the higher clock of two", "reference/replica/clock",
+        "agreed = sorted(walls, reverse=True)[quorum - 1]", "agreed = sorted(walls)[len(walls) // 2]",
+        "clocks",
+    ),
+    Mutant(
+        "begin at the master's clock, whatever the others say", "reference/replica/clock",
+        "wall if wall <= agreed else min(wall, agreed + CLOCK_BOUND_MS)", "wall",
+        "clocks",
+    ),
+    Mutant(
+        "file a batch under the instance before its own", "reference/replica/values",
+        "replica.flights[log.proposed() + 1] = batch", "replica.flights[log.proposed()] = batch",
+        "relay",
+    ),
+    Mutant(
+        "say that nothing in flight was done when the mastership ends", "reference/replica/values",
+        "        self.replica.replies.fail_open(CHANGED)\n",
+        "        self.replica.replies.fail_open(CHANGED)\n        while self.replica.flights:\n"
+        "            self.replica.replies.fail(self.replica.flights.popitem()[1])\n",
+        "relay",
+    ),
+    Mutant(
+        "answer reads of a READONLY connection from the follower's state", "reference/replica/requests",
+        "        if replica.serving():\n            return",
+        "        if client.readonly and client.kind == READ and machine.connection_quiet(client):\n"
+        "            replica.replies.read(client, replica.shown_ms())\n"
+        "            replica.mark_ready(client)\n            return True\n"
+        "        if replica.serving():\n            return",
+        "eager",
+    ),
+    Mutant(
+        "redirect a client to the replica it is at", "reference/replica/requests",
+        'self.replica.config["clients"][master - 1]', 'self.replica.config["clients"][self.replica.me - 1]',
+        "restart",
+    ),
+    Mutant(
+        "apply a batch of another epoch", "reference/replica/values",
+        "header.kind == OPERATIONS and header.epoch == replica.dbs.shared.epoch:", "header.kind == OPERATIONS:",
+        "relay",
+    ),
+    Mutant(
+        "expire keys by each replica's clock", "reference/replica/values",
+        "replica.dbs.expire(replica.time_ms)", "replica.dbs.expire(replica.wall)",
+        "relay",
+    ),
+    Mutant(
+        "show expired keys until the next write removes them", "reference/replica/values",
+        "replica.dbs.expire(replica.time_ms)", "0",
+        "relay",
+    ),
+    Mutant(
+        "count the time left by the wall clock", "reference/replica/state",
+        "min(self.clock_ms(), self.time_ms + SHOWN_AHEAD_MS)", "self.wall",
+        "clocks",
+    ),
+    Mutant(
+        "execute requests until no more are left", "reference/replica/progress",
+        "return self.spent >= self.most", "return False",
+        "busy",
+    ),
+    Mutant(
+        "give a client as many requests as it has sent", "reference/replica/requests",
+        "            if replica.turns.is_busy():\n                machine.connection_busy(client)\n"
+        "                replica.turns.queue(client)\n                break\n", "",
+        "busy",
+    ),
+    Mutant(
+        "work for new input as if nothing had been fed before", "reference/api/replica",
+        "        self.keeping.weigh(client)\n        if len(client.input)",
+        "        self.turns.spent = 0\n        self.keeping.weigh(client)\n        if len(client.input)",
+        "busy",
+    ),
+    Mutant(
+        "count replies that were dropped", "reference/replica/client",
+        "        self.output.clear()\n        self.replies = 0\n", "        self.output.clear()\n",
+        "eager",
+    ),
+    Mutant(
+        "swallow the errors of the open batch", "reference/replica/replies",
+        "            else:\n                client.write(reply)\n",
+        "            else:\n                client.replies += 1\n",
+        "eager",
+    ),
+    Mutant(
+        "send replies in one frame, however long", "reference/replica/forward",
+        "payload = bytes(client.output[:REPLIES_BYTES_MAX])", "payload = bytes(client.output)",
+        "bulk",
+    ),
+    Mutant(
+        "call unknown what found the channel full", "reference/replica/forward",
+        "            self._wait(client)\n            return\n",
+        "            self.replica.replies.fail_unknown(client, CHANGED)\n            return\n",
+        "choke",
+    ),
+    Mutant(
+        "stay bound to the master before", "reference/replica/forward",
+        "        if leader == self.leader:\n", "        if leader >= 0:\n",
+        "eager",
+    ),
+    Mutant(
+        "forget what a stream owed at its end", "reference/replica/forward",
+        "            self._end(client, min(frame.flags - 1, CUT_OFF))\n", "            client.forwarded = 0\n",
+        "eager",
+    ),
+    Mutant(
+        "report forwarded requests as not done", "reference/replica/forward",
+        "            self.replica.replies.fail_unknown(client, reason)\n        elif unsent:\n",
+        "            unsent, client.forwarded = unsent + client.forwarded, 0\n        if unsent:\n",
+        "eager",
+    ),
+    Mutant(
+        "say of what timed out in flight that it was not done", "reference/replica/replies",
+        "                    self.fail_unknown(client, LATE)\n",
+        "                    client.write(ERR_NOT_DONE[LATE])\n",
+        "eager",
+    ),
+    Mutant(
+        "never report to the master how much a client took", "reference/replica/forward",
+        "        return bool(client.forward_peer and not client.output and unreported >= OUTPUT_BYTES_MAX // 4)",
+        "        return False", "bulk",
+    ),
+    Mutant(
+        "count the epochs from the start again", "reference/api/replica",
+        "        self.dbs.shared.epoch, self.opened = epoch, opened\n", "",
+        "snapshots",
+    ),
+    Mutant(
+        "redirect clients that did not ask for it", "reference/replica/requests",
+        "redirect == AUTO and client.redirect else", "redirect == AUTO else", "relay",
+    ),
+    Mutant(
+        "forward the requests of all clients as of the newer protocol", "reference/replica/forward",
+        "flags=client.resp | client.database << 4", "flags=3 | client.database << 4", "eager",
+    ),
+    Mutant(
+        "forward the requests of all clients for database 0", "reference/replica/forward",
+        "flags=client.resp | client.database << 4", "flags=client.resp", "eager",
+    ),
+    Mutant(
+        "choose a database before earlier requests have left", "reference/replica/requests",
+        "            if not self.reply(client, OK):\n                return False  # earlier requests must reach "
+        "another replica with their own database\n            client.database = client.data[0]\n"
+        "            return True\n",
+        "            client.database = client.data[0]\n            return self.reply(client, OK)\n", "eager",
+    ),
+    Mutant(
+        "take writes though the memory is full", "reference/replica/requests",
+        "if replica.memory_limit.refuses(client.data):", "if False:", "crammed",
+    ),
+    Mutant(
+        "refuse repeated requests for lack of memory", "reference/replica/memory",
+        "return needed and not is_settled(self.replica.dbs, operation)", "return needed", "crammed",
+    ),
+    Mutant(
+        "go on with another state than a majority", "reference/replica/compare",
+        "            self.replica.dbs.shared.blame(FAULT_STATE if self.same_at else FAULT_START)\n", "",
+        "memory",
+    ),
+    Mutant(
+        "believe the master's state without a majority", "reference/replica/compare",
+        "            self._doubt(master, hash, self.replica.log.applied(), own)\n",
+        "            self.replica.dbs.shared.blame(FAULT_STATE)\n",
+        "memory",
+    ),
+    Mutant(
+        "blame the disk for what the memory has changed", "reference/replica/compare",
+        "FAULT_STATE if self.same_at else FAULT_START", "FAULT_START",
+        "memory",
+    ),
+    Mutant(
+        "leave a client alone that has taken its replies", "reference/replica/replies",
+        "        if client.connection == machine.CONNECTION_FULL or self.replica.forwarding.must_report(client):\n",
+        "        if self.replica.forwarding.must_report(client):\n",
+        "bulk",
+    ),
+    Mutant(
+        "execute a MultiOp of another epoch", "reference/replica/values",
+        "header.kind == OPERATIONS and header.epoch == replica.dbs.shared.epoch:",
+        "header.kind == OPERATIONS and (\n"
+        "            header.epoch == replica.dbs.shared.epoch or value[VALUE_BYTES + 16 :][:1] == b'1'):",
+        "relay",
+    ),
+    Mutant(
+        "keep the epoch when the same replica is master again", "reference/replica/values",
+        "        replica.dbs.shared.epoch += 1\n",
+        "        opened = int.from_bytes(payload[:EPOCH_BYTES], 'little')\n"
+        "        replica.dbs.shared.epoch += (opened ^ replica.opened) >> 16 & 255 > 0\n",
+        "relay",
+    ),
+    Mutant(
+        "show the epoch that a replica knows", "reference/replica/requests",
+        "        if replica.serving():\n            return",
+        "        if client.kind == READ and client.data[16] == 73 and machine.connection_quiet(client):\n"
+        "            replica.replies.read(client, replica.shown_ms())\n"
+        "            replica.mark_ready(client)\n            return True\n"
+        "        if replica.serving():\n            return",
+        "eager",
+    ),
+    Mutant(
+        "forget what the clients of other replicas watch", "reference/replica/transaction",
+        "        self._open(client)\n        assert queue.parts is not None\n",
+        "        queue.parts, queue.counts = bytearray(), [0, 0, 0]\n",
+        "relay",
+    ),
+    Mutant(
+        "pass on a transaction to a master that watches nothing", "reference/replica/transaction",
+        "if master and master == client.forward_peer and client.stream == queue.away:", "if master:",
+        "watches",
+    ),
+)

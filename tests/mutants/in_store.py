@@ -1,0 +1,116 @@
+"""Planted bugs in the store and the commands of the reference core."""
+
+from fastpaxos_live.mutants.core_mutant import Mutant
+
+MUTANTS = (
+    Mutant(
+        "grow the table at once", "reference/store/store",
+        "shared.moved += self.move(MOVED_SLOTS)", "shared.moved += self.move(self.old_slots)",
+        "swarm",
+    ),
+    Mutant(
+        "load all keys of a snapshot into one database", "reference/store/databases",
+        "self.of(database).load(chunk, count, version)", "self.of(0).load(chunk, count, version)", "snapshots",
+    ),
+    Mutant(
+        "go on with a SCAN after the next key", "reference/store/store",
+        "            return cursor << SCAN_COUNT_BITS, keys\n",
+        "            return cursor + 1 << SCAN_COUNT_BITS, keys\n",
+        "relay",
+    ),
+    Mutant(
+        "count the memory of values that were replaced", "reference/store/store",
+        "        self._weigh(-entry_memory(key, entry))\n", "", "relay",
+    ),
+    Mutant(
+        "read values without a check", "reference/store/store",
+        "            self._compare_short(key, entry)\n", "            pass\n", "memory",
+    ),
+    Mutant(
+        "leave out entries with a deadline when all are checked", "reference/store/scrub",
+        "            size += store.check(key)\n",
+        "            size += store.check(key) if getattr(store.peek(key), 'deadline', 1) == 0 else 1\n",
+        "memory",
+    ),
+    Mutant(
+        "check the same entries all the time", "reference/store/scrub",
+        "Place(database, next_) if next_ else self._next(database)", "Place()",
+        "memory",
+    ),
+    Mutant(
+        "write a snapshot of whatever the memory has", "reference/store/snapshot",
+        "        self._compare(key, entry)\n", "",
+        "memory",
+    ),
+    Mutant(
+        "end a MultiOp at a command that fails", "reference/commands/apply",
+        "        replies.append(_part(call, part, replied))\n",
+        "        fails = replies[-1:] and replies[-1].startswith(b'-')\n"
+        "        replies.append(replies[-1] if fails else _part(call, part, replied))\n",
+        "relay",
+    ),
+    Mutant(
+        "execute ELSE after THEN", "reference/commands/apply",
+        "    return array(replies) if plain else array([array(results), array(replies)])\n",
+        "    for part in parts[tests + count :] if passed else ():\n        _part(call, part, 0)\n"
+        "    return array(replies) if plain else array([array(results), array(replies)])\n",
+        "relay",
+    ),
+    Mutant(
+        "execute a MultiOp whose last test succeeds", "reference/commands/apply",
+        "passed = all(result == integer(1) for result in results)",
+        "passed = not results or results[-1] == integer(1)",
+        "relay",
+    ),
+    Mutant(
+        "test the state from before the batch", "reference/commands/apply",
+        "    results = [_reply(call.all, test, 0, call.time_ms, call.resp, call.asked) for test in parts[:tests]]\n",
+        "    if call.all.__dict__.get('batch_ms') != call.time_ms:\n"
+        "        call.all.__dict__.update(batch_ms=call.time_ms, seen={})\n"
+        "    results = [\n        call.all.__dict__['seen'].setdefault(\n"
+        "            bytes(test), _reply(call.all, test, 0, call.time_ms, call.resp, call.asked))\n"
+        "        for test in parts[:tests]]\n",
+        "relay",
+    ),
+    Mutant(
+        "take a MultiOp for one of the present epoch", "reference/commands/multiop",
+        "order = _order(call.all.shared.epoch, call.arg)", "order = 0",
+        "relay",
+    ),
+    Mutant(
+        "keep the version when only the deadline changes", "reference/store/store",
+        "deadline_ms, old.form, self._shared.stamp)", "deadline_ms, old.form, old.version)",
+        "relay",
+    ),
+    Mutant(
+        "forget what earlier masters showed of the time within a write", "reference/commands/keys",
+        "max(call.time_ms, call.all.shared.least_ms)", "call.time_ms",
+        "clocks",
+    ),
+    Mutant(
+        "execute a transaction though a watched key has changed", "reference/commands/multiop",
+        "integer(_is_unchanged(call, key))", "integer(1)",
+        "relay",
+    ),
+    Mutant(
+        "execute a repeated request again", "reference/commands/sessions",
+        "if call.arg != number:", "if call.arg != number or number:",
+        "sessions",
+    ),
+    Mutant(
+        "execute a late copy of a request", "reference/commands/sessions",
+        "return ERR_EARLIER if call.arg < number else None", "return None",
+        "sessions",
+    ),
+    Mutant(
+        "end all sessions with FLUSHALL", "reference/store/databases",
+        "            if number != SESSIONS_AT:\n                store.clear()\n", "            store.clear()\n",
+        "sessions",
+    ),
+    Mutant(
+        "load snapshots without sessions", "reference/store/databases",
+        "self.of(database).load(chunk, count, version)",
+        "self.of(database).load(chunk, count, version) if database != SESSIONS_AT else None",
+        "sessions",
+    ),
+)

@@ -1,0 +1,58 @@
+"""The scopes in which the model check looks for the specifications' known mistakes (`specification.py`)."""
+
+from dataclasses import dataclass
+
+from fastpaxos_live.check.scopes import ONE_CONNECTION
+from fastpaxos_live.mutants import specification
+from fastpaxos_live.mutants.spec_mutant import SpecMutant
+
+# The scope for each mistake; those not listed use "one instance".
+SCOPE_OF = {
+    "own promise not durable before the propose": "three rounds",
+    "entries of two promises make one": "two in flight",
+    "a newer mark commits an older number's entry": "two in flight, marks",
+    "an acknowledgement covers older numbers": "two in flight",
+    "the lease counts from the receipt": "held reads",
+    "the lease is moved by a resend": "lease and writes",
+    "the master's lease is as long as the grants": "lease and reads",
+    "a grant ignores the span": "lease and reads, other settings",
+    "the silence follows the new setting": "lease and reads, other settings",
+    "a longer span is granted before it is durable": "lease and reads, other settings",
+    "promises while it grants a lease to another": "lease and reads",
+    "promises in the silence after a restart": "lease and reads",
+    "a heartbeat of an old number renews": "lease and reads",
+    "the epoch instance counts when it is proposed": "two in flight",
+    "a read is confirmed by an older answer": "held reads",
+    "a boost goes on after a foreign entry": "boost",
+    "a boost counts a promise without its entries": "boost",
+    "a replica with a new disk votes at once": "rebuild of three",
+    "an attempt goes on with the promise of a lost disk": "a lost promise",
+    "a reign goes on with the promise of a lost disk": "a lost promise",
+    "values are proposed above a change that is not chosen": "a lost promise",
+}
+# No scope can show it, only a disk that forgets: the static check finds it.
+UNEXPLORED = {"a refused propose raises the refuser"}
+# Messages that make no difference to the correct protocol may make one to these.
+NOTHING_FORGOTTEN = {"accepted below the promise", "acknowledgements of an older number count"}
+
+
+@dataclass(frozen=True, slots=True)
+class Known:
+    """A mutant, and the scope in which the model check looks for it, or None.
+
+    `forget`: the check may drop messages that make no difference to the correct protocol.
+    """
+
+    mutant: SpecMutant
+    scope: str | None = "one instance"
+    forget: bool = True
+
+
+MUTANTS = tuple(
+    Known(
+        mutant, None if mutant.name in UNEXPLORED else SCOPE_OF.get(mutant.name, "one instance"),
+        mutant.name not in NOTHING_FORGOTTEN,
+    )
+    for mutant in specification.MUTANTS
+)
+OF_CONNECTION = tuple(Known(mutant, ONE_CONNECTION.name) for mutant in specification.CONNECTION_MUTANTS)

@@ -1,0 +1,359 @@
+"""Known mistakes of protocols like this one, planted in the specifications. `check` and `sim` both look for each."""
+
+from fastpaxos_live.mutants.spec_mutant import SpecMutant
+
+MUTANTS = (
+    SpecMutant(
+        "one promise is a majority", "coordinator",
+        "return quorum(c.votes | {m.sender}, of=own.membership.members)", "return m.number == c.number",
+    ),
+    SpecMutant(
+        "promise sent before it is durable", "acceptor",
+        "a.promised = m.number\n"
+        "        persist(Logged(m.number, m.sender))",
+        "a.promised = m.number\n"
+        "        send(me, Logged(m.number, m.sender))",
+    ),
+    SpecMutant(
+        "own promise not durable before the propose", "coordinator",
+        'become("preparing")\n'
+        "        send(me, Propose(c.number))",
+        'become("preparing")\n'
+        "        send(ALL, Propose(c.number))",
+    ),
+    SpecMutant(
+        "own promise sent before it is durable", "acceptor",
+        "persist(Logged(m.number, m.sender))\n"
+        "\n"
+        "    def promise_again",
+        "persist(Logged(m.number, m.sender))\n"
+        "        send(m.sender, Promise(m.number, a.chosen, high()))\n"
+        "\n"
+        "    def promise_again",
+    ),
+    SpecMutant(
+        "acknowledged before it is durable", "acceptor",
+        "reply(Ack(m.number, m.instance, a.granted(m)), after=persist(m))",
+        "reply(Ack(m.number, m.instance, a.granted(m))); persist(m)",
+    ),
+    SpecMutant(
+        "accepted below the promise", "acceptor",
+        "when(m.number >= a.promised, m.instance == a.next(m.number))",
+        "when(m.number >= a.reign, m.instance == a.next(m.number))",
+    ),
+    SpecMutant(
+        "the first value reported wins", "coordinator",
+        "m.accepted > c.offers[m.instance]:", "c.offers[m.instance] == 0:",
+    ),
+    SpecMutant(
+        "open values are not taken over", "reign",
+        "r.number, r.proposed, r.offered, r.epoch = m.number, r.mark(), m.high, 0",
+        "r.number, r.proposed, r.offered, r.epoch = m.number, r.mark(), 0, 0",
+    ),
+    SpecMutant(
+        "open values are replaced", "reign",
+        "r.propose_at_next(m, OFFER)", "r.propose_at_next(m, EPOCH)",
+    ),
+    SpecMutant(
+        "a promise counts without all its entries", "coordinator",
+        "return m.number == c.number and c.known_to(m) >= m.high",
+        "return m.number == c.number",
+    ),
+    SpecMutant(
+        "entries of two promises make one", "coordinator",
+        "return max(c.got[peer] if c.after[peer] == mark else 0, mark)",
+        "return max(c.got[peer], mark)",
+    ),
+    SpecMutant(
+        "proposes below a reported chosen mark", "coordinator",
+        "when(own.acceptor.chosen >= c.target)", "when(own.acceptor.chosen + 1 >= c.target)",
+    ),
+    SpecMutant(
+        "a newer mark commits an older number's entry", "acceptor",
+        "max(a.chosen, min(m.mark, a.last) if m.number == a.reign else 0)", "max(a.chosen, min(m.mark, a.last))",
+    ),
+    SpecMutant(
+        "an acknowledgement covers older numbers", "acceptor",
+        "when(m.number >= a.promised, m.number == a.reign, m.instance < a.next(m.number))",
+        "when(m.number >= a.promised, m.instance != a.next(m.number), m.instance <= a.last)",
+    ),
+    SpecMutant(
+        "acknowledgements of an older number count", "reign",
+        "    def acked_at(r: \"opening | serving\", m: Ack):\n        when(m.number == r.number)",
+        "    def acked_at(r: \"opening | serving\", m: Ack):\n        when(m.number <= r.number)",
+    ),
+    SpecMutant(
+        "one acknowledgement commits", "reign",
+        "if r.durable() > r.mark():\n"
+        "            send(me, Commit(r.durable()))",
+        "send(me, Commit(m.instance))",
+    ),
+    SpecMutant(
+        "the lease counts from the receipt", "reign",
+        "r.heard[m.sender] = max(r.heard[m.sender], m.sent)",
+        "r.heard[m.sender] = max(r.heard[m.sender], m.now)",
+    ),
+    SpecMutant(
+        "the lease is moved by a resend", "reign",
+        "send(m.sender, Accept(r.number, m.instance, r.mark(), sent_at(m.instance), LOGGED, LEASE_GRANT))",
+        "send(m.sender, Accept(r.number, m.instance, r.mark(), sent_at(m.instance), LOGGED, LEASE_GRANT)); "
+        "r.heard[m.sender] = m.now",
+    ),
+    SpecMutant(
+        "the master's lease is as long as the grants", "reign",
+        "now < r.base(now) + LEASE_MASTER", "now < r.base(now) + LEASE_GRANT",
+    ),
+    SpecMutant(
+        "a grant ignores the span", "acceptor",
+        "m.now + max(LEASE_GRANT, m.span)", "m.now + LEASE_GRANT",
+    ),
+    SpecMutant(
+        "the silence follows the new setting", "acceptor",
+        "m.now + SILENCE, 0, SILENCE, LEASE_GRANT", "m.now + LEASE_GRANT, 0, SILENCE, LEASE_GRANT",
+    ),
+    SpecMutant(
+        "a longer span is granted before it is durable", "acceptor",
+        "return m.span <= a.kept", "return m.now >= 0",
+    ),
+    SpecMutant(
+        "promises while it grants a lease to another", "acceptor",
+        "return a.master == m.sender or m.now >= a.until", "return m.now >= 0",
+    ),
+    SpecMutant(
+        "promises in the silence after a restart", "acceptor",
+        'return a.state == "voting" and m.number > a.promised and a.free(m) and not stalled()',
+        "return m.number > a.promised and a.free(m)",
+    ),
+    SpecMutant(
+        "a heartbeat of an old number renews", "acceptor",
+        "# answered from memory: a slow disk does not cost the lease\n"
+        "        when(m.number == a.promised)",
+        "# answered from memory: a slow disk does not cost the lease\n"
+        "        when(m.number <= a.promised)",
+    ),
+    SpecMutant(
+        "reads are served before the epoch is applied", "reign",
+        'become("opening")', 'become("serving")',
+    ),
+    SpecMutant(
+        "the epoch instance counts when it is proposed", "reign",
+        "when(r.epoch > 0, m.instance >= r.epoch)",
+        "when(r.epoch > 0)",
+    ),
+    SpecMutant(
+        "a read is confirmed by an older answer", "reign",
+        "return since <= r.base(now)", "return since <= now",
+    ),
+    SpecMutant(
+        "a boost goes on after a foreign entry", "boost",
+        "return m.mark > own.acceptor.chosen or b.newest > own.reign.number", "return m.mark > own.acceptor.chosen",
+    ),
+    SpecMutant(
+        "a boost counts a promise without its entries", "boost",
+        "quorum(own.coordinator.votes, of", "quorum(own.coordinator.votes | {m.sender}, of",
+    ),
+    SpecMutant(
+        "a refused propose raises the refuser", "acceptor",
+        "when(otherwise)\n"
+        "        reply(Reject(m.number, a.promised))",
+        "when(otherwise)\n"
+        "        a.promised = max(a.promised, m.number)\n"
+        "        reply(Reject(m.number, a.promised))",
+    ),
+    SpecMutant(
+        "a promise in the log is forgotten", "acceptor",
+        "a.promised, a.chosen = max(a.promised, m.number), max(a.chosen, m.mark)", "a.chosen = max(a.chosen, m.mark)",
+    ),
+    SpecMutant(
+        "the value of the lowest number wins", "coordinator",
+        "m.accepted > c.offers[m.instance]:", "(c.offers[m.instance] == 0 or m.accepted < c.offers[m.instance]):",
+    ),
+    SpecMutant(
+        "a reported value is not kept", "coordinator",
+        "            keep(m.instance)\n", "",
+    ),
+    SpecMutant(
+        "a replica with a new disk votes at once", "acceptor",
+        'm: Excluded):\n'
+        '        become("mute")',
+        'm: Excluded):\n'
+        '        become("silent")',
+    ),
+    SpecMutant(
+        "an attempt goes on with the promise of a lost disk", "coordinator",
+        "# other members, or other lives, have to promise\n"
+        "        send(me, Lost())",
+        "# other members, or other lives, have to promise\n"
+        "        c.resend = m.now",
+    ),
+    SpecMutant(
+        "a reign goes on with the promise of a lost disk", "reign",
+        "# other members, or other lives, have to promise\n"
+        "        send(me, Lost())",
+        "# other members, or other lives, have to promise\n"
+        "        r.beat = m.now",
+    ),
+    SpecMutant(
+        "values are proposed above a change that is not chosen", "reign",
+        "return r.proposed > r.mark() and changes(r.proposed)",
+        "return r.proposed > r.mark() + SLOTS and changes(r.proposed)",
+    ),
+)  # fmt: skip
+
+# Those of connection.py.
+CONNECTION_MUTANTS = (
+    SpecMutant(
+        "a connection goes on though a reply is lost", "connection",
+        'ending", m: Lost):\n'
+        '        become("closing")\n'
+        "        look()",
+        'ending", m: Lost):\n'
+        "        look()",
+    ),
+    SpecMutant(
+        "a reply overtakes those that batches owe", "connection",
+        'def say(c: "open", m: Reply):\n'
+        "        when(c.quiet())",
+        'def say(c: "open", m: Reply):\n'
+        "        when(not away())",
+    ),
+    SpecMutant(
+        "a reply overtakes those of another replica", "connection",
+        'def say(c: "open", m: Reply):\n'
+        "        when(c.quiet())",
+        'def say(c: "open", m: Reply):\n'
+        "        when(not owed())",
+    ),
+    SpecMutant(
+        "a read overtakes those that batches owe", "connection",
+        "hook()\n"
+        "\n"
+        '    def read(c: "open", m: Read):\n'
+        "        when(c.quiet())",
+        "run()\n"
+        "\n"
+        '    def read(c: "open", m: Read):\n'
+        "        when(c.quiet())",
+    ),
+    SpecMutant(
+        "a request is passed on while batches owe replies", "connection",
+        "m: Pass):\n"
+        "        when(not owed())",
+        "m: Pass):\n"
+        "        when(not passed())",
+    ),
+    SpecMutant(
+        "a write is done while the master owes replies", "connection",
+        "m: Write):\n"
+        "        when(not away())",
+        "m: Write):\n"
+        "        when(not passed())",
+    ),
+    SpecMutant(
+        "a call begins while replies are owed", "connection",
+        "m: Call):\n"
+        "        when(c.quiet())",
+        "m: Call):\n"
+        "        when(not passed())",
+    ),
+    SpecMutant(
+        "the last word comes before the replies", "connection",
+        "when(c.quiet())\n"
+        '        become("closing")\n'
+        "        last()",
+        "when(not away())\n"
+        '        become("closing")\n'
+        "        last()",
+    ),
+    SpecMutant(
+        "an unknown outcome is reported within a reply", "replies",
+        'def explain(o: "free"',
+        'def explain(o: "free | cut"',
+    ),
+    SpecMutant(
+        "an unknown outcome is reported to a client that is gone", "replies",
+        'own.connection.state != "closing" and own.connection.state != "gone"',
+        'own.connection.state != "closing"',
+    ),
+    SpecMutant(
+        "replies without a lease leave at the end", "replies",
+        "m: Lost | Close):\n"
+        '        become("free")\n'
+        "        drop()",
+        "m: Lost | Close):\n"
+        '        become("free")',
+    ),
+    SpecMutant(
+        "a connection that waited is never woken", "connection",
+        "when(c.quiet())\n"
+        "        queue()",
+        "when(c.quiet())\n"
+        "        look()",
+    ),
+    SpecMutant(
+        "a request is done while Python answers the one before", "connection",
+        '"delayed | waiting | full", m: Turn', '"delayed | waiting | full | calling", m: Turn',
+    ),
+    SpecMutant(
+        "a part of a transaction is done alone", "replies",
+        "m: Multi):\n"
+        '        become("queueing")',
+        "m: Multi):\n"
+        "        look()",
+    ),
+    SpecMutant(
+        "a transaction is executed without the part that was refused", "replies",
+        "m: Wrong):\n"
+        '        become("failed")',
+        "m: Wrong):\n"
+        "        look()",
+    ),
+    SpecMutant(
+        "the database changes though the transaction was not executed", "replies",
+        "        go_on()\n"
+        "\n"
+        "    def move",
+        "        go_on()\n"
+        "        select()\n"
+        "\n"
+        "    def move",
+    ),
+    SpecMutant(
+        "the database does not change with the transaction", "replies",
+        "        go_on()\n"
+        "        select()",
+        "        go_on()",
+    ),
+    SpecMutant(
+        "a request follows before it is known whether the transaction was executed", "replies",
+        'def stay(t: "awaited", m: Follow):\n'
+        "        when(t.quiet())",
+        'def stay(t: "awaited", m: Follow):\n'
+        "        when(not passed())",
+    ),
+    SpecMutant(
+        "an earlier reply counts for the transaction", "replies",
+        "# the next reply is that of the transaction\n"
+        "        when(t.quiet())",
+        "# the next reply is that of the transaction\n"
+        "        when(not away())",
+    ),
+    SpecMutant(
+        "a request is done while a reply is awaited that its client does not want", "connection",
+        'own.hearing.state == "skipped"', "passed()",
+    ),
+    SpecMutant(
+        "a client gets the reply that it skips", "replies",
+        "m: Begun):\n"
+        "        when(h.done())\n"
+        '        become("all")\n'
+        "        omit()",
+        "m: Begun):\n"
+        "        when(h.done())\n"
+        '        become("all")',
+    ),
+    SpecMutant(
+        "a client that wants no replies gets them again after a skipped one", "replies",
+        'h: "all | skipped", m: Skip', 'h: "all | skipped | none", m: Skip',
+    ),
+)
