@@ -5,7 +5,7 @@ from typing import Any
 
 from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.codec.ops import op_encode, op_multiop
-from fastpaxos_live.disk.offline import learned_group
+from fastpaxos_live.disk.groups import learned_group
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES, SegmentHeader, encode_header
 from fastpaxos_live.disk.tools.inspect import log_groups
 from fastpaxos_live.reference.log.disk import LogDisk

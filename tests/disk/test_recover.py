@@ -10,10 +10,11 @@ from tests.kit.hand import CELL_ID
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import frame_encode, value_encode
-from fastpaxos_live.disk.aside import discard
 from fastpaxos_live.disk.names import snapshot_name
+from fastpaxos_live.disk.removal import discard
 from fastpaxos_live.disk.storage import Storage
-from fastpaxos_live.disk.tools.recover import Left, salvage, survey
+from fastpaxos_live.disk.tools.recover import salvage
+from fastpaxos_live.disk.tools.survey import Left, survey
 from fastpaxos_live.reference.log.disk import LogDisk
 from fastpaxos_live.sim.cell.disk import Died, Disk
 from fastpaxos_live.spec.formats import LEARN, NOOP

@@ -4,13 +4,13 @@ from random import Random
 
 import pytest
 
-from fastpaxos_live.disk.retention import Mark, Retention, past_begins, retained
+from fastpaxos_live.disk.compaction import RecoveryPoint, Retention, retained, retention_start
 from fastpaxos_live.disk.snapshots import KEPT
 
 HOUR_MS = 3_600_000
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.point.parametrize("seed", range(20))
 def test_the_past_is_there_as_long_as_wanted(seed: int) -> None:
     """Snapshots at random times; the log begins after the oldest one as soon as that is old enough."""
     random = Random(seed)
@@ -20,9 +20,9 @@ def test_the_past_is_there_as_long_as_wanted(seed: int) -> None:
     for instance in range(1, 400):
         now += random.randrange(HOUR_MS // 60, 3 * HOUR_MS)
         kept.append((instance, now))
-        marks = [Mark(*each, 0) for each in kept]
-        since = past_begins(marks, now, retention)
-        wanted = retained(marks, since, retention) | {each for each, _ in kept[-KEPT:]}
+        points = [RecoveryPoint(*each, 0) for each in kept]
+        since = retention_start(points, now, retention)
+        wanted = retained(points, since, retention) | {each for each, _ in kept[-KEPT:]}
         kept = [each for each in kept if each[0] in wanted]
         assert len(kept) <= KEPT + 4
         if len(kept) >= KEPT and kept[0][1] <= since:
@@ -36,16 +36,16 @@ def test_a_log_that_reaches_its_limit_keeps_nearly_half_of_it() -> None:
     retention, kept = Retention(72 * HOUR_MS, 100), list[int]()
     for instance in range(1, 400):
         kept.append(instance)
-        marks = [Mark(each, 1000 * each, instance - each) for each in kept]
-        since = past_begins(marks, 1000 * instance, retention)
-        kept = sorted(retained(marks, since, retention) | {*kept[-KEPT:]})
+        points = [RecoveryPoint(each, 1000 * each, instance - each) for each in kept]
+        since = retention_start(points, 1000 * instance, retention)
+        kept = sorted(retained(points, since, retention) | {*kept[-KEPT:]})
         assert len(kept) <= KEPT + 4
         assert min(instance - 1, retention.log_bytes // 2) <= instance - kept[0] <= retention.log_bytes
 
 
 def test_a_long_log_ends_sooner() -> None:
-    marks = [Mark(1, 10, 500), Mark(2, 20, 300), Mark(3, 30, 200), Mark(4, 40, 100)]
-    assert past_begins(marks, 50, Retention(45, 500)) == 5
-    assert past_begins(marks, 50, Retention(45, 300)) == 20
-    assert past_begins(marks, 50, Retention(45, 50)) == 50
-    assert retained(marks, 20, Retention(45, 300)) == {2}
+    points = [RecoveryPoint(at, 10 * at, size) for at, size in enumerate((500, 300, 200, 100), 1)]
+    assert retention_start(points, 50, Retention(45, 500)) == 5
+    assert retention_start(points, 50, Retention(45, 300)) == 20
+    assert retention_start(points, 50, Retention(45, 50)) == 50
+    assert retained(points, 20, Retention(45, 300)) == {2}

@@ -15,7 +15,7 @@ from tests.server.test_handshake import TERMS
 
 from fastpaxos_live import _core
 from fastpaxos_live.codec.frames import members_decode
-from fastpaxos_live.disk.aside import set_aside
+from fastpaxos_live.disk.removal import set_aside
 from fastpaxos_live.disk.storage import Storage
 from fastpaxos_live.disk.tools.replay import Moment, replay_until
 from fastpaxos_live.peers.handshake import Greeter

@@ -8,9 +8,9 @@ from tests.disk.test_damage import LOG, META, SEGMENT, disks, opened, written
 from tests.kit.hand import CELL_ID, Cell
 
 from fastpaxos_live._select import load_core
-from fastpaxos_live.disk.beginning import beginning_after
+from fastpaxos_live.disk.compaction import beginning_after
 from fastpaxos_live.disk.datadir import read_meta
-from fastpaxos_live.disk.offline import BLOCK_BYTES
+from fastpaxos_live.disk.groups import BLOCK_BYTES
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES, file_name
 from fastpaxos_live.disk.snapshots import Handle, SnapshotWriter, snapshot_name, snapshots
 from fastpaxos_live.disk.tools.inspect import log_groups

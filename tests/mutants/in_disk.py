@@ -19,12 +19,12 @@ MUTANTS = (
         "ends",
     ),
     Mutant(
-        "begin the log where a later snapshot needs it", "disk/beginning",
+        "begin the log where a later snapshot needs it", "disk/compaction",
         "replica.needs_from(handle.instance), handle", "replica.needs_from(handle.instance + 1), handle",
         "snapshots",
     ),
     Mutant(
-        "fall back to a state before the log begins", "disk/beginning",
+        "fall back to a state before the log begins", "disk/reconstruct",
         "        if not instance and begins.instance:\n            break\n", "",
         "snapshots",
     ),

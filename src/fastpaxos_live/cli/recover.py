@@ -15,7 +15,8 @@ from .._select import load_core
 from ..disk.datadir import DataDirError, Identity, lock
 from ..disk.files import LostState
 from ..disk.names import LOCK, META, is_aside, is_data
-from ..disk.tools.recover import Left, salvage, survey, survey_all
+from ..disk.tools.recover import salvage
+from ..disk.tools.survey import Left, survey, survey_all
 from ..peers.notes import RANDOM_BITS
 from ..server.config import CellConfig, ReplicaConfig, load_config
 from ..server.files import OsDirectory, ReadOnlyDirectory, kernel_boot_id

@@ -20,14 +20,14 @@ from typing import Annotated, NamedTuple
 import typer
 
 from .._select import load_core
-from ..disk.aside import log_sets
 from ..disk.datadir import DataDirError, Identity, check_owner
 from ..disk.files import Directory, File
 from ..disk.names import META, is_of_volume
+from ..disk.removal import log_sets
 from ..disk.snapshots import OF_DATABASES, Handle, cell_of, check_snapshot, keys_in
-from ..disk.tools.recover import EPOCHS, Left, survey_all
 from ..disk.tools.restore import fill as fill_directory
 from ..disk.tools.restore import restore_replica, restored_disks
+from ..disk.tools.survey import EPOCHS, Left, survey_all
 from ..peers.notes import RANDOM_BITS, is_restored
 from ..server.access.secret import make_secret, read_secret
 from ..server.config import (

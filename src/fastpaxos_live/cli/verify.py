@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from .._select import load_core
-from ..disk.proof import Damage
+from ..disk.reconstruct import Damage
 from ..disk.snapshots import BadSnapshot, cell_of, check_snapshot
 from ..disk.tools.verify import Verified
 from ..disk.tools.verify import verify as verify_directory

@@ -20,8 +20,7 @@ from xxhash import xxh64_hexdigest
 
 from ..spec.formats import HEADER_BYTES
 from ..spec.limits import GROUP_ALIGN, MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX, SEGMENT_BYTES
-from .aside import begin_aside, discard, log_sets, set_aside, set_single_aside
-from .beginning import Beginning
+from .compaction import Beginning
 from .files import ARRIVING, LACKS, PASSES, UNFINISHED, Directory, File, LostState
 from .names import ASIDE as ASIDE
 from .names import (
@@ -39,7 +38,16 @@ from .names import (
     split_name,
     unknown_files,
 )
-from .removal import remove_replaced, remove_unfinished, remove_unused
+from .removal import (
+    begin_aside,
+    discard,
+    log_sets,
+    remove_replaced,
+    remove_unfinished,
+    remove_unused,
+    set_aside,
+    set_single_aside,
+)
 from .segments import (
     SEGMENT_HEADER_BYTES,
     BadSegment,
@@ -89,7 +97,7 @@ class Meta(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     boots: Annotated[int, msgspec.Meta(ge=0, lt=1 << 31)]  # starts so far; 0: formatted, and the log has no file yet
     boot_id: str  # of the kernel, at the last start
     clean: bool  # the last process synced everything before it ended
-    # Of the cell; it grows when a cell goes on without a majority's disks (salvage.py). 0: that of the first peer met.
+    # Of the cell; it grows when a cell goes on without a majority's disks (`recover`). 0: that of the first peer met.
     generation: U64 = 1
     # The last of these starts, and the last instance in the log then (peers/notes.py).
     lives: tuple[tuple[U64, U64], ...] = ()
@@ -234,7 +242,7 @@ class DataDir:
         _write_file(self.directory, NOTES, _sealed({"generation": generation, **fields}))
 
     def faults(self) -> list[dict[str, Any]]:
-        """Return the evidence of memory faults, the newest last; `evidence.py` knows the fields."""
+        """Return the evidence of memory faults, the newest last; `memory_faults.py` knows the fields."""
         if FAULTS not in self.directory.names():
             return []
         try:

@@ -10,13 +10,13 @@ from typing import Protocol
 from ..codec.frames import Member, members_decode, value_header
 from ..spec.formats import HEADER_BYTES, MEMBERS
 from .datadir import DataDir, DataDirError
-from .offline import ReadAhead, foreign_log, learned_group, members_value, records
-from .proof import Proves
-from .recovery import Recovery, group_header
+from .groups import ReadAhead, group_header, learned_group, members_value, records
+from .reconstruct import Reconstructs, foreign_log
+from .recovery import Recovery
 from .storage import Storage
 
 
-class Grows(Proves, Protocol):
+class Grows(Reconstructs, Protocol):
     """The part of a replica that this module needs."""
 
     def life(self) -> int: ...

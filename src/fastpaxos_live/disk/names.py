@@ -7,10 +7,10 @@ from .segments import file_number
 
 META = "meta.json"
 NOTES = "peers.json"  # about the disks of the other replicas; it may be missing
-FAULTS = "faults.json"  # of the memory, see `evidence.py`; it may be missing
+FAULTS = "faults.json"  # of the memory, see `memory_faults.py`; it may be missing
 LOCK = "lock"
 RESERVE = "reserve"  # room for meta.json on a full disk; it holds the previous one
-ASIDE = "lost."  # prefix of files that were set aside (`aside.py`)
+ASIDE = "lost."  # prefix of files that were set aside (`removal.py`)
 
 _SNAPSHOT = "snapshot."
 _SET = re.compile(r"(?:lost\.(?:[0-9]+\.)?)?")

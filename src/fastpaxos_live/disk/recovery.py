@@ -12,29 +12,17 @@ After the last valid group there may be
 The part that is cut must be zeroed and synced before anything is appended.
 """
 
-from collections.abc import Callable
 from typing import Literal, NamedTuple, Protocol
 
-from xxhash import xxh64_intdigest
-
-from ..codec.frames import BadFrame, frame_decode, frame_length
-from ..reference.log.disk import is_padding
-from ..spec.formats import GROUP_MAGIC, HEADER_BYTES, VERSION, GroupHead, packing
-from ..spec.limits import GROUP_ALIGN, GROUP_ALIGN_MAX, GROUP_BYTES_MAX, SECTOR_BYTES
+from ..spec.formats import GROUP_MAGIC, HEADER_BYTES
+from ..spec.limits import GROUP_ALIGN, SECTOR_BYTES
 from .files import LostState
+from .groups import CHUNK_BYTES, Group, Progress, Read, group_header, is_whole
 
-# One read: a multiple of GROUP_ALIGN, so that no group header is split. The allocator gives larger blocks back to the
-# system each time, and touching new memory costs more than the read.
-CHUNK_BYTES = 512 << 10
-
-_GROUP = packing(GroupHead)
 _MAGIC_BYTES = GROUP_MAGIC.to_bytes(4, "little")
 _MAGIC_AT = 8
 
 STRAY_BYTES = 4  # a sector in which no more than this are set was not written to: a group header has more
-
-Read = Callable[[int, int], bytes]  # (position, size) -> exactly that many bytes
-Progress = Callable[[int, int], None]  # (position, end) after each read
 
 
 class LogCorrupt(LostState):
@@ -47,19 +35,6 @@ class Replays(Protocol):
     def feed_log(self, data: bytes) -> int: ...
 
 
-class Group(NamedTuple):
-    """The fields of a group header that matter here; docs/design.md has the table."""
-
-    replica: int
-    length: int  # with header and padding
-    position: int
-    frames: int  # bytes of frames
-    durable: int
-    zeros: int  # sectors whose part of the group is rightly zero
-    sparse: int  # 1: one more may be, by damage
-    chosen: int  # the chosen mark
-
-
 class Recovery(NamedTuple):
     """The end of the log: the next group goes to `position`, once everything up to `dirty` is zeroed."""
 
@@ -67,21 +42,6 @@ class Recovery(NamedTuple):
     dirty: int  # equal to `position` when the tail is clean
     tail: Literal["clean", "torn"]
     last: int  # where the last group begins; no later group says whether it was durable
-
-
-def group_header(data: bytes, at: int, cell_id: int) -> Group | None:
-    """Return the group header at `at`, or None if it is not valid."""
-    if len(data) - at < HEADER_BYTES:
-        return None
-    fields = _GROUP.unpack_from(data, at)
-    checksum, magic, version, zeros_high, replica, sparse, length, _, zeros, position, frames, _, *marks = fields
-    if magic != GROUP_MAGIC or version != VERSION:
-        return None
-    if xxh64_intdigest(data[at + 8 : at + HEADER_BYTES], cell_id) != checksum:
-        return None
-    if length % GROUP_ALIGN or not HEADER_BYTES + frames <= length <= GROUP_BYTES_MAX:
-        return None
-    return Group(replica, length, position, frames, marks[0], zeros_high << 16 | zeros, sparse, marks[1])
 
 
 def recover(
@@ -187,36 +147,6 @@ def _scan(
                 at = data.find(_MAGIC_BYTES, at + 1)
         start += len(data)
     return dirty, None
-
-
-def is_whole(read: Read, position: int, end: int, cell_id: int, replica_id: int) -> bool:
-    """Return whether there is a complete and undamaged group, so that only its content can be wrong."""
-    group = group_header(read(position, min(HEADER_BYTES, end - position)), 0, cell_id)
-    if group is None or group.position != position or group.replica != replica_id or position + group.length > end:
-        return False
-    data = read(position, group.length)
-    at, last = HEADER_BYTES, HEADER_BYTES + group.frames
-    try:
-        while at < last:
-            length = frame_length(cell_id, data, at)
-            if not length or at + length > last:
-                return False
-            frame_decode(cell_id, data, at, length)
-            at += length
-    except BadFrame:
-        return False
-    return group.length - last < GROUP_ALIGN_MAX and is_padding(data[last:])
-
-
-def next_group(read: Read, position: int, end: int, cell_id: int) -> int:
-    """Return where the next group begins that has a valid header, or `end`."""
-    for start in range(position, end, CHUNK_BYTES):
-        data = read(start, min(CHUNK_BYTES, end - start))
-        for at in range(0, len(data), GROUP_ALIGN) if data.count(0) < len(data) else ():
-            group = group_header(data, at, cell_id)
-            if group is not None and group.position == start + at:
-                return start + at
-    return end
 
 
 def stray_bytes(read: Read, found: Recovery) -> list[int]:

@@ -6,7 +6,7 @@ the chunks have data that only the program understands. While it is written it h
 gets its own only when it is durable and was read back.
 
 The two newest are kept. A start loads the newest one that can be read and that the log leads to. The log begins after
-the older one (beginning.py).
+the older one (compaction.py).
 """
 
 from collections.abc import Callable, Collection, Iterator
@@ -36,11 +36,10 @@ from ..spec.formats import (
     packing,
 )
 from ..spec.limits import FRAME_BYTES_MAX, SESSIONS_AT, SNAPSHOT_CHUNK_BYTES, STORES_MAX
-from .aside import set_single_aside
 from .files import ARRIVING, LACKS, PASSES, UNFINISHED, Directory, File, Readable
 from .names import arriving_instance, snapshot_name, snapshots
 from .names import snapshot_instance as snapshot_instance
-from .removal import remove_replaced, remove_unfinished
+from .removal import remove_replaced, remove_unfinished, set_single_aside
 from .segments import file_number
 
 KEPT = 2  # snapshots of which none is removed

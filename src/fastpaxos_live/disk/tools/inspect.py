@@ -21,7 +21,7 @@ from ...spec.formats import (
 from ...spec.limits import GROUP_ALIGN
 from ...spec.operations import CONTAINERS, TO_DATABASE
 from ..files import Readable
-from ..recovery import CHUNK_BYTES, group_header
+from ..groups import CHUNK_BYTES, group_header
 from ..segments import SEGMENT_HEADER_BYTES, SegmentHeader, read_header
 from ..snapshots import cell_of, check_snapshot, keys_in
 

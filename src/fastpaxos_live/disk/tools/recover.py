@@ -1,6 +1,6 @@
 """Begins a cell anew with what one replica has left, when a majority has lost something (PML 5.1).
 
-Everything that its files lead to (`proof.py`) becomes chosen, also values that may never have been. Then the
+Everything that its files lead to (`reconstruct.py`) becomes chosen, also values that may never have been. Then the
 log gets one more value: it names this replica as the only member, and makes the epoch jump, so that no epoch that a
 client may know is used again. The other replicas learn everything from it, one after the other. A new *generation* of
 the cell keeps out those that return with their old logs.
@@ -8,119 +8,19 @@ the cell keeps out those that return with their old logs.
 Nothing is removed: other logs, and each file with bytes that are given up, are set aside.
 """
 
-from collections.abc import Callable
 from contextlib import closing
-from typing import NamedTuple
 
 import msgspec
 
-from ..._api import Config, Replica
-from ...codec.frames import value_encode
-from ...spec.formats import NOOP
-from ..aside import log_sets, move, set_aside, set_single_aside, single_name
-from ..datadir import DataDirError, Identity, Meta, read_meta, write_meta
-from ..files import UNFINISHED, Directory, LostState
-from ..names import META, snapshot_instance, snapshot_name, split_name
-from ..offline import foreign_log, learned_group, members_value, read_file, reader_of, replay_config
-from ..proof import Damage, LogFiles, prove
-from ..recovery import Recovery, is_whole
+from ..datadir import Meta, read_meta, write_meta
+from ..files import UNFINISHED, Directory
+from ..groups import learned_group, members_value, read_file
+from ..names import META, snapshot_instance, split_name
+from ..recovery import Recovery
+from ..removal import log_sets, move, set_aside, set_single_aside, single_name
 from ..segments import SEGMENT_HEADER_BYTES, SegmentHeader, encode_header, file_name, pieces
-from ..snapshots import load_snapshot
 from ..storage import Storage
-from .piles import known_metas, piles
-
-EPOCHS = 1 << 20  # by which the epoch jumps: more masterships than can have been lost
-
-MakeReplica = Callable[[Config], Replica]
-
-
-class Left(NamedTuple):
-    """The rest of a log. Of two logs, the one with the larger `rank` is newer."""
-
-    meta: Meta
-    names: dict[int, str]  # of its files, by number
-    position: int  # the end of what could be replayed
-    last: int  # where the last group begins
-    newest: int  # number at which the last entry was proposed: a later master had all that was chosen before
-    instances: int  # chosen or not
-    time_ms: int  # of the last value applied (since 1970)
-    promised: int
-    epoch: int
-    incarnation: int  # that counted last, or 0
-    snapshot: str = ""  # the name of the one with the values before; "": the log has all values
-    damage: str = ""  # why there may have been more after `position`
-    prefix: str = ""  # of its set (`aside.py`); "": it is the log in use
-    harmless: tuple[Damage, ...] = ()  # damages that cost no value
-    is_abandoned: bool = False  # it was set aside, and its replica went on in another generation
-
-    @property
-    def rank(self) -> tuple[int, int, int]:
-        # Recoveries count as far as the log contains them: `meta.generation` is taken over before the first entry.
-        return -1 if self.is_abandoned else self.epoch // EPOCHS, self.newest, self.instances
-
-
-def survey(directory: Directory, make: MakeReplica, identity: Identity | None = None) -> Left | None:
-    """Return the newest log in a locked directory, or None if it has no log.
-
-    Raises DataDirError, and LostState if each log needs a snapshot that is gone.
-    """
-    logs, lost = survey_all(directory, make, identity)
-    if lost and not logs:
-        raise lost[0][1]
-    return logs[0] if logs else None
-
-
-def survey_all(
-    directory: Directory, make: MakeReplica, identity: Identity | None = None
-) -> tuple[list[Left], list[tuple[str, Exception]]]:
-    """Return the logs in a locked directory, the newest first, and the prefix and the error of each that is of no use.
-
-    `identity` says whose directory it is if no meta.json does. Raises DataDirError.
-    """
-    metas = known_metas(directory, identity)
-    found, lost = [], list[tuple[str, Exception]]()
-    for prefix, names in log_sets(directory).items():
-        try:
-            for files in piles(directory, prefix, metas) if names else ():
-                found.append(_left(directory, files, make))
-        except (LostState, DataDirError) as error:
-            lost.append((prefix, error))
-    found = [left for left in found if left.instances]
-    ranked = [left._replace(is_abandoned=any(_has_replaced(other, left) for other in found)) for left in found]
-    return sorted(ranked, key=lambda left: left.rank, reverse=True), lost
-
-
-def _has_replaced(other: Left, left: Left) -> bool:
-    # A restore or a recovery that the cell has refused would otherwise outrank the log that the cell went on with.
-    is_later = other.time_ms > left.time_ms or not (other.prefix or other.damage)
-    return bool(left.prefix and other.meta.incarnation) and other.meta.generation != left.meta.generation and is_later
-
-
-def _left(directory: Directory, files: LogFiles, make: MakeReplica) -> Left:
-    # Raises LostState if the log's first part was in snapshots that are gone, and DataDirError.
-    meta, known = files.meta, files.snapshots
-
-    def load(replica: Replica, instance: int) -> Callable[[], bool]:
-        return load_snapshot(replica, directory, meta.cell_id, instance, known[instance])
-
-    proof = prove(directory, files, lambda: make(replay_config(meta)), load)
-    replica, position, snapshot = proof.replica, proof.found.position, proof.snapshot
-    if proof.begins == meta.begins and position < proof.found.dirty and not proof.unreadable:
-        read = reader_of(directory, files.names, meta.segment_bytes)
-        if is_whole(read, position, proof.found.dirty, meta.cell_id, meta.replica_id):
-            raise foreign_log(directory, position)
-    if proof.missing and not replica.highest():
-        raise LostState(proof.missing)
-    newest, highest, life = replica.newest(), replica.highest(), replica.life()
-    # A recovery makes all values chosen, and the last one may make the epoch jump, as that of a restore does.
-    nothing = value_encode(meta.cell_id, 0, 0, 0, NOOP, b"")
-    replica.feed_log(learned_group(meta, 1, position, 0, [(highest + 1, nothing)]))
-    _, _, promised, epoch, *_ = replica.glance()
-    return Left(
-        msgspec.structs.replace(meta, begins=proof.begins), files.names, position, proof.found.last, newest, highest,
-        replica.status()["time_ms"], max(promised, newest), epoch, max(life, replica.life()),
-        known[snapshot] + snapshot_name(snapshot) if snapshot else "", proof.missing, files.prefix,
-        () if proof.missing else tuple(proof.damages))
+from .survey import EPOCHS, Left
 
 
 def salvage(directory: Directory, left: Left, generation: int, boot_id: str) -> None:

@@ -14,14 +14,13 @@ from ..._api import Config, LogMember, Replica
 from ...codec.frames import members_decode, value_header
 from ...spec.formats import ACCEPT, MEMBERS, OPERATIONS, SECTION_ENTRIES, SNAPSHOT_MORE
 from ...spec.limits import INSTANCE_MAX
-from ..beginning import TIME_MAX, restore
+from ..compaction import TIME_MAX
 from ..datadir import Meta, read_meta
 from ..files import Directory, LostState
-from ..offline import foreign_log, learned_group, reader_of, records, replay_config
-from ..proof import Damage, Follower, LogFiles, Proof, prove
-from ..recovery import CHUNK_BYTES, Progress, group_header
+from ..groups import CHUNK_BYTES, Progress, group_header, learned_group, reader_of, records
+from ..reconstruct import Damage, Follower, LogFiles, Reconstruction, foreign_log, reconstruct, replay_config, restore
 from ..snapshots import BadSnapshot, Entry, Handle, SnapshotWriter, check_named, living, load_snapshot, read_handle
-from .piles import piles
+from .survey import logs_by_disk
 
 RECENT = 2  # chunks of the log in which values are looked for that may not have been chosen
 UNNAMED = 1  # the format of a directory whose log does not say how many replicas the cell has
@@ -68,13 +67,13 @@ def replay_until(
     Raises TooEarly, DataDirError, and LostState if the log is damaged before that moment.
     """
     meta = read_meta(directory)
-    files = next(each for each in piles(directory, "", [meta]) if each.meta.disk_id == meta.disk_id)
+    files = next(each for each in logs_by_disk(directory, "", [meta]) if each.meta.disk_id == meta.disk_id)
     known, oldest = [], None
     for instance, prefix in sorted(files.snapshots.items(), reverse=True):
         try:
             handle = read_handle(directory, meta.cell_id, instance, prefix)
         except BadSnapshot:
-            continue  # `prove` goes on with another one
+            continue  # `reconstruct` goes on with another one
         if until.has(instance, handle.time_ms):
             known.append(instance)
         else:
@@ -87,43 +86,43 @@ def replay_until(
         return partial(follower.fits_snapshot, instance, handle.history)
 
     def feed(replica: Replica) -> set[int]:
-        return _Feeder(directory, files, proof, replica, make_member(config), until).run(progress)
+        return _Feeder(directory, files, best, replica, make_member(config), until).run(progress)
 
     def load(replica: Replica, instance: int) -> Callable[[], bool]:
         return load_snapshot(replica, directory, meta.cell_id, instance, files.snapshots[instance])
 
     config = replay_config(meta)
-    proof = prove(directory, files, lambda: Follower(make_member(config)), check, usable=known, progress=progress)
-    restored = restore(lambda: make(config), proof.begins, [proof.snapshot] if proof.snapshot else [], load, feed)
+    best = reconstruct(directory, files, lambda: Follower(make_member(config)), check, usable=known, progress=progress)
+    restored = restore(lambda: make(config), best.begins, [best.snapshot] if best.snapshot else [], load, feed)
     replica, instance = restored.replica, restored.replica.glance()[0]
     time_ms = replica.status()["time_ms"]
     if until.time_ms < TIME_MAX:  # keys may have expired between the last value and then
         time_ms = max(time_ms, until.time_ms)
     undecided = sum(later > instance for later in restored.found)
-    is_assumed = meta.format == UNNAMED and 0 < instance == proof.replica.highest()
-    return Past(meta, replica, instance, time_ms, undecided, tuple(proof.damages), is_assumed)
+    is_assumed = meta.format == UNNAMED and 0 < instance == best.replica.highest()
+    return Past(meta, replica, instance, time_ms, undecided, tuple(best.damages), is_assumed)
 
 
 class _Feeder:
     """Feeds a log to a replica up to a moment. A member of the log reads ahead, and finds the values chosen by then."""
 
     def __init__(
-        self, directory: Directory, files: LogFiles, proof: Proof[Follower], replica: Replica, member: LogMember,
-        until: Moment,
+        self, directory: Directory, files: LogFiles, best: Reconstruction[Follower], replica: Replica,
+        member: LogMember, until: Moment,
     ) -> None:
         self.directory = directory
         self.meta = files.meta
         self.replica = replica
         self.member = member
         self.until = until
-        self.missing = proof.missing
-        begins = proof.begins
+        self.missing = best.missing
+        begins = best.begins
         if begins.instance:
             member.begin_log(begins.position, begins.instance, begins.history, bytes.fromhex(begins.members))
         self.read = reader_of(directory, files.names, self.meta.segment_bytes)
-        self.position, self.end = begins.position, proof.found.position
+        self.position, self.end = begins.position, best.found.position
         self.time_ms = 0
-        self.last = proof.snapshot  # the last value that the files say was chosen by then
+        self.last = best.snapshot  # the last value that the files say was chosen by then
         self.chosen, self.named = begins.instance, bytes.fromhex(begins.members)  # by the log; the members after that
         self.recent: deque[bytes] = deque(maxlen=RECENT)  # the groups read last
 

@@ -15,12 +15,11 @@ from xxhash import xxh64_intdigest
 
 from ...codec.frames import members_decode
 from ...spec.limits import SEGMENT_BYTES
-from ..aside import log_sets, set_aside
-from ..beginning import Beginning
+from ..compaction import Beginning
 from ..datadir import FORMAT, DataDirError, Identity, Meta, lock, write_meta
 from ..files import UNFINISHED, Directory, File
-from ..offline import learned_group, members_value
-from ..removal import remove_unfinished
+from ..groups import learned_group, members_value
+from ..removal import log_sets, remove_unfinished, set_aside
 from ..segments import SegmentHeader
 from ..snapshots import Handle, check_snapshot, snapshot_name
 from ..storage import Storage

@@ -15,10 +15,10 @@ from ...spec.formats import HEADER_BYTES
 from ...spec.limits import GROUP_ALIGN
 from ..datadir import Meta, damaged_texts, read_meta
 from ..files import Directory, LostState
+from ..groups import BLOCK_BYTES, Progress, Read, ReadAhead, group_header, is_whole, next_group, reader_of
 from ..names import META, snapshot_name, snapshots, unknown_files
-from ..offline import BLOCK_BYTES, ReadAhead, reader_of, replay_config
-from ..proof import Damage, Follower, Proof, files_in_use, prove
-from ..recovery import LogCorrupt, Progress, Read, Recovery, group_header, is_whole, judge, next_group, stray_bytes
+from ..reconstruct import Damage, Follower, Reconstruction, files_in_use, reconstruct, replay_config
+from ..recovery import LogCorrupt, Recovery, judge, stray_bytes
 from ..segments import (
     SEGMENT_HEADER_BYTES,
     BadSegment,
@@ -84,21 +84,21 @@ def verify(directory: Directory, make: MakeMember, progress: Progress | None = N
         return partial(follower.fits_snapshot, instance, sound[instance].history)
 
     try:
-        proof = prove(
+        best = reconstruct(
             directory, files_in_use(directory, meta), lambda: Follower(make(replay_config(meta))), load, usable=sound,
             progress=progress)
     except LostState:
-        proof = None
-    if meta.begins.instance and (proof is None or proof.snapshot < meta.begins.instance):
+        best = None
+    if meta.begins.instance and (best is None or best.snapshot < meta.begins.instance):
         damages.append(Damage(META, 0, f"no snapshot has the values up to instance {meta.begins.instance}"))
-    if proof is None:
+    if best is None:
         return Verified(meta, len(names), size, 0, False, [*damages, *unreadable.damages()])
     damages += [
         Damage(snapshot_name(instance), 0, "the log does not lead to it") for instance in sound
-        if proof.snapshot < instance <= proof.replica.highest()]
-    later, cut_short = _check_log(directory, meta, numbers, proof, unreadable, progress)
+        if best.snapshot < instance <= best.replica.highest()]
+    later, cut_short = _check_log(directory, meta, numbers, best, unreadable, progress)
     damages += [*unreadable.damages(), *(damage for damage in later if damage not in damages)]
-    return Verified(meta, len(names), size, proof.replica.highest(), cut_short, damages, not proof.missing)
+    return Verified(meta, len(names), size, best.replica.highest(), cut_short, damages, not best.missing)
 
 
 def _check_snapshots(directory: Directory, meta: Meta, damages: list[Damage]) -> dict[int, Handle]:
@@ -119,24 +119,24 @@ def _check_snapshots(directory: Directory, meta: Meta, damages: list[Damage]) ->
 
 
 def _check_log(
-    directory: Directory, meta: Meta, numbers: list[int], proof: Proof[Follower], unreadable: _Unreadable,
+    directory: Directory, meta: Meta, numbers: list[int], best: Reconstruction[Follower], unreadable: _Unreadable,
     progress: Progress | None,
 ) -> tuple[list[Damage], bool]:
     # Returns the damages of the log in order, and whether a crash cut its last write short.
-    for block in proof.unreadable:
+    for block in best.unreadable:
         unreadable.add(*block)
-    damages = {damage[:2]: damage for damage in reversed(proof.damages) if damage not in proof.unreadable}
+    damages = {damage[:2]: damage for damage in reversed(best.damages) if damage not in best.unreadable}
 
     def note(position: int, what: str) -> None:
         piece = pieces(position, 1, meta.segment_bytes)[0]
         damage = Damage(file_name(piece.number), piece.offset, what)
         damages.setdefault(damage[:2], damage)
 
-    found: Recovery | None = proof.found
+    found: Recovery | None = best.found
     read = reader_of(directory, files_in_use(directory, meta).names, meta.segment_bytes, unreadable.add)
-    if proof.damages:  # the proof needs only some of the groups after the first one
+    if best.damages:  # the reconstruction needs only some of the groups after the first one
         end = (numbers[-1] + 1) * meta.segment_bytes if numbers else 0
-        found = _go_on(ReadAhead(read, end, progress), proof.sound, end, meta, note)
+        found = _go_on(ReadAhead(read, end, progress), best.sound, end, meta, note)
     stray = [] if found is None else stray_bytes(read, found)
     for position in stray:
         note(position, "it has changed, where nothing was written; a start clears it")

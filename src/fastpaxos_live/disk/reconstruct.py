@@ -1,53 +1,50 @@
-"""What the files of a replica prove: the best state that they lead to, and whether more is missing (PML 5.1, 5.5).
+"""Reconstructs the newest state that a replica's files lead to, and detects lost entries (PML 5.1, 5.5).
 
-A start, `recover`, `replay` and `verify` all ask `prove`. The best state is the newest sound snapshot with the sound
-log after it. Damage before that snapshot costs no value: the log then begins again after the damage.
+A start, `recover`, `replay` and `verify` all call `reconstruct`. The result is the newest sound snapshot with the sound
+log after it. Damage before that snapshot costs no entry: the log then begins again after the damage.
 
-The files prove a loss if
+Entries are, or may be, lost if
   * the bytes after the last sound group are damage (`recovery.py`), can't be read, or lie in a file that is missing;
   * the last group is cut short, though the replica stopped cleanly;
   * the log ends before a snapshot, which gets its name only when the log on the disk has all of its values;
   * the log ends before the instance that it had at the last start.
 """
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from itertools import count
 from typing import Generic, NamedTuple, Protocol, TypeVar
 
-from .._api import LogMember
+from .._api import Config, LogMember
 from ..spec.formats import HEADER_BYTES
-from .beginning import Beginning, Begins, restore
-from .datadir import Meta
+from ..spec.limits import REPLICAS_MAX
+from .compaction import Beginning
+from .datadir import DataDirError, Meta
 from .files import UNFINISHED, Directory, LostState
+from .groups import BLOCK_BYTES, Progress, Read, ReadAhead, group_header, is_whole, next_group, reader_of, records
 from .names import snapshot_instance, snapshot_name, split_name
-from .offline import BLOCK_BYTES, ReadAhead, reader_of, records
-from .recovery import (
-    LogCorrupt,
-    Progress,
-    Read,
-    Recovery,
-    Replays,
-    group_header,
-    is_whole,
-    judge,
-    next_group,
-    replay,
-    stray_bytes,
-)
+from .recovery import LogCorrupt, Recovery, Replays, judge, replay, stray_bytes
 from .segments import SEGMENT_HEADER_BYTES, file_name, file_number, pieces
 from .snapshots import BadSnapshot, Handle, read_handle
 
 
-class Proves(Replays, Begins, Protocol):
-    """The part of a replica, or of a member of a log, that `prove` drives."""
+class Begins(Protocol):
+    """The part of a replica that knows where its log begins."""
+
+    def begin_log(self, position: int, instance: int, history: int, members: bytes) -> None: ...
+
+
+class Reconstructs(Replays, Begins, Protocol):
+    """The part of a replica, or of a member of a log, that `reconstruct` drives."""
 
     def highest(self) -> int: ...
 
     def fits_snapshot(self, instance: int, history: int) -> bool: ...
 
 
-R = TypeVar("R", bound=Proves)
+R = TypeVar("R", bound=Reconstructs)
+B = TypeVar("B", bound=Begins)
+T = TypeVar("T")
 
 Load = Callable[[R, int], Callable[[], bool]]
 """Loads the snapshot with this instance, and returns the check that the log leads to it. Raises BadSnapshot."""
@@ -59,7 +56,7 @@ class LogFiles(NamedTuple):
     meta: Meta
     names: dict[int, str]  # of the log's files, by number
     snapshots: dict[int, str]  # the prefix of each, by instance
-    prefix: str = ""  # of their set (`aside.py`)
+    prefix: str = ""  # of their set (`removal.py`)
 
 
 class Damage(NamedTuple):
@@ -70,7 +67,7 @@ class Damage(NamedTuple):
     what: str
 
 
-class Proof(NamedTuple, Generic[R]):
+class Reconstruction(NamedTuple, Generic[R]):
     """The best state that a log and its snapshots lead to."""
 
     replica: R  # has that state
@@ -84,8 +81,17 @@ class Proof(NamedTuple, Generic[R]):
     unreadable: list[Damage]  # each block that was met and could not be read
 
 
+class Restored(NamedTuple, Generic[B, T]):
+    """A replica with all that its disk has."""
+
+    replica: B
+    found: T  # what `feed` returned
+    snapshot: int  # the last instance of the snapshot that was loaded, 0: none
+    unused: list[str]  # why newer ones were not
+
+
 class Follower:
-    """A member of a log that keeps no value, for a proof that needs no keys."""
+    """A member of a log that keeps no value, for a reconstruction that needs no keys."""
 
     def __init__(self, member: LogMember) -> None:
         self._member = member
@@ -95,6 +101,22 @@ class Follower:
         consumed = self._member.feed_log(data)
         self._member.drain_values()
         return consumed
+
+
+def replay_config(meta: Meta) -> Config:
+    """Return the settings of a replica, or of a member of a log, that only replays its log."""
+    return Config(
+        cell_id=meta.cell_id, replica=meta.replica_id, replicas=REPLICAS_MAX, incarnation=1, disk_id=meta.disk_id,
+        seed=0, segment_bytes=meta.segment_bytes, clients=[], lease_us=1, lease_master_us=1, beat_us=1, boost_us=1,
+        election_us=1, window=1, batch_bytes=1, value_bytes_max=1, wait_master_us=1, write_timeout_us=1, redirect=0,
+    )  # fmt: skip
+
+
+def foreign_log(directory: Directory, position: int) -> DataDirError:
+    """Return the error for a log that is whole, and has values at that position that are not the store's."""
+    return DataDirError(
+        f"{directory.path}: the log has values at position {position} that this command can't use: values before them "
+        "are missing, or it is the log of another program")
 
 
 def log_files(meta: Meta, names: Collection[str], prefix: str = "") -> LogFiles:
@@ -110,23 +132,57 @@ def files_in_use(directory: Directory, meta: Meta) -> LogFiles:
     return log_files(meta, [name for name in directory.names() if not split_name(name)[0]])
 
 
-def prove(
+def reconstruct(
     directory: Directory, files: LogFiles, make: Callable[[], R], load: Load[R], *,
     usable: Collection[int] | None = None, progress: Progress | None = None, strict: Read | None = None,
-) -> Proof[R]:
-    """Return what these files prove, and change none of them.
+) -> Reconstruction[R]:
+    """Return the newest state that these files lead to, and change none of them.
 
     Only the `usable` snapshots are loaded; by default all. A start has no use for a damaged log: it gives a `strict`
     way to read, and the first damage raises LostState. Raises LostState, too, if the files lead to no state at all, and
     OSError for a temporary lack of resources (PASSES).
     """
     known = sorted(files.snapshots if usable is None else usable, reverse=True)
-    return _Prover(directory, files, make, load, progress, strict).best(known)
+    return _Search(directory, files, make, load, progress, strict).best(known)
 
 
 def is_arriving(directory: Directory, instance: int) -> bool:
     """Return whether `DataDir.install` was interrupted with this snapshot, so that the log need not lead to it."""
     return snapshot_name(instance) + UNFINISHED in directory.names()
+
+
+def restore(
+    make: Callable[[], B], begins: Beginning, known: Iterable[int],
+    load: Callable[[B, int], Callable[[], bool]], feed: Callable[[B], T],
+) -> Restored[B, T]:
+    """Return a replica made from the first of the `known` snapshots that can be used, and from the log.
+
+    `load` returns the check that the log leads to the snapshot, for after `feed`. Raises LostState if there is no such
+    snapshot, and the log begins too late to do without, and OSError for a temporary lack of resources (PASSES).
+    """
+    unused = []
+    for instance in (*(instance for instance in known if instance >= begins.instance), 0):
+        if not instance and begins.instance:
+            break
+        replica = make()
+        if begins.instance:
+            replica.begin_log(begins.position, begins.instance, begins.history, bytes.fromhex(begins.members))
+        fits = None
+        if instance:
+            try:
+                fits = load(replica, instance)
+            except BadSnapshot as error:
+                unused.append(f"{snapshot_name(instance)}: {error}")
+                del replica  # the next one needs the memory
+                continue
+        found = feed(replica)
+        if fits is None or fits():
+            return Restored(replica, found, instance, unused)
+        unused.append(f"{snapshot_name(instance)}: the log does not lead to it")
+        del replica, fits
+    raise LostState(
+        f"lost state: the log begins after instance {begins.instance}, and no snapshot can be used that has the values "
+        f"before: {'; '.join(unused) or 'there is no snapshot'}")
 
 
 class _Ahead(Exception):
@@ -137,8 +193,8 @@ class _Ahead(Exception):
         self.position = position  # where that part of the log ends
 
 
-class _Prover(Generic[R]):
-    """One call of `prove`."""
+class _Search(Generic[R]):
+    """One call of `reconstruct`."""
 
     def __init__(
         self, directory: Directory, files: LogFiles, make: Callable[[], R], load: Load[R], progress: Progress | None,
@@ -157,11 +213,11 @@ class _Prover(Generic[R]):
         self._sound: int | None = None
         self._missing = ""  # after the part of the log that was replayed last
 
-    def best(self, known: list[int]) -> Proof[R]:
+    def best(self, known: list[int]) -> Reconstruction[R]:
         """Return the best state that the `known` snapshots lead to; they are in order, the newest first."""
         begins = self._meta.begins
         try:
-            proof = self._replay(begins, known)
+            best = self._replay(begins, known)
         except _Ahead as ahead:
             instance, position, highest = ahead.instance, ahead.position, 0
             self._note_ahead(instance, position)
@@ -171,17 +227,17 @@ class _Prover(Generic[R]):
                 raise
             return earlier._replace(unused=[str(lost)])
         else:
-            instance, position, highest = proof.snapshot, proof.found.position, proof.replica.highest()
-            if not (proof.missing and instance) or self._continuation(instance, position)[0] is None:
-                return self._checked(proof)
-            del proof  # the next one needs the memory
+            instance, position, highest = best.snapshot, best.found.position, best.replica.highest()
+            if not (best.missing and instance) or self._continuation(instance, position)[0] is None:
+                return self._checked(best)
+            del best  # the next one needs the memory
         later = self._after(instance, position)
         if later.replica.highest() < highest:
             del later
             return self._checked(self._replay(begins, known))
         return self._checked(later)
 
-    def _replay(self, begins: Beginning, known: list[int]) -> Proof[R]:
+    def _replay(self, begins: Beginning, known: list[int]) -> Reconstruction[R]:
         # Replays the log from there on, with the first of these snapshots that it leads to. Raises _Ahead.
         position = begins.position
 
@@ -205,9 +261,10 @@ class _Prover(Generic[R]):
             return self._judge(position, last, end)
 
         replica, found, snapshot, unused = restore(self._make, begins, known, load, feed)
-        return Proof(replica, begins, found, snapshot, unused, self._damages, self._missing, self._sound or 0, [])
+        return Reconstruction(
+            replica, begins, found, snapshot, unused, self._damages, self._missing, self._sound or 0, [])
 
-    def _after(self, instance: int, position: int) -> Proof[R]:
+    def _after(self, instance: int, position: int) -> Reconstruction[R]:
         # Returns the state of this snapshot and of the log after it. The log's sound beginning ends at that position.
         start, reaches = self._continuation(instance, position)
         handle = self._handle(instance)
@@ -215,20 +272,20 @@ class _Prover(Generic[R]):
             start = self._meta.begins.position
         elif start == position:  # no damage: the log lacks only the values of another replica's snapshot
             start = min(start, self._meta.begins.position)
-        proof = self._replay(Beginning(start, instance, handle.history, handle.members.hex()), [instance])
-        if not reaches and proof.replica.highest() <= instance:
-            self._note_ahead(instance, proof.found.position)
-        return proof._replace(missing=self._missing)
+        best = self._replay(Beginning(start, instance, handle.history, handle.members.hex()), [instance])
+        if not reaches and best.replica.highest() <= instance:
+            self._note_ahead(instance, best.found.position)
+        return best._replace(missing=self._missing)
 
-    def _earlier(self, known: list[int]) -> Proof[R] | None:
+    def _earlier(self, known: list[int]) -> Reconstruction[R] | None:
         # No snapshot has the values before the log's beginning. Files that were to be removed may still have them.
         begins, first = self._meta.begins, min(self._files.names, default=0) * self._meta.segment_bytes
         for instance in (*known, 0):
             with suppress(BadSnapshot, LostState):
-                proof = self._after(instance, first) if instance else self._replay(Beginning(), [])
-                replica = proof.replica
+                best = self._after(instance, first) if instance else self._replay(Beginning(), [])
+                replica = best.replica
                 if 0 < replica.highest() < begins.instance or replica.fits_snapshot(begins.instance, begins.history):
-                    return self._checked(proof)
+                    return self._checked(best)
         return None
 
     def _continuation(self, instance: int, position: int) -> tuple[int | None, bool]:
@@ -291,10 +348,10 @@ class _Prover(Generic[R]):
                 "some sectors, and no crash explains that"))
         return found
 
-    def _checked(self, proof: Proof[R]) -> Proof[R]:
+    def _checked(self, best: Reconstruction[R]) -> Reconstruction[R]:
         # Compares the end of the log with what meta.json and the snapshots that were not loaded say of it.
-        meta, highest, position = self._meta, proof.replica.highest(), proof.found.position
-        self._missing = proof.missing
+        meta, highest, position = self._meta, best.replica.highest(), best.found.position
+        self._missing = best.missing
         for instance in self._files.snapshots:
             if instance > highest and not is_arriving(self._directory, instance):
                 with suppress(BadSnapshot):
@@ -303,7 +360,7 @@ class _Prover(Generic[R]):
         if highest < had and not self._missing:
             what = f"lost state: the log of replica {meta.replica_id} had instance {had}, and ends with {highest}"
             self._note(self._at(position, what))
-        return proof._replace(missing=self._missing, unreadable=list(self._unreadable.values()))
+        return best._replace(missing=self._missing, unreadable=list(self._unreadable.values()))
 
     def _note_ahead(self, instance: int, position: int) -> None:
         if not self._missing:

@@ -16,17 +16,18 @@ from tests.disk.test_replay import state_of
 from tests.kit.hand import CELL_ID, Cell, config
 
 from fastpaxos_live import _core
-from fastpaxos_live.disk.beginning import Beginning, beginning_after
+from fastpaxos_live.disk.compaction import Beginning, beginning_after
 from fastpaxos_live.disk.datadir import Identity, open_data_dir, read_meta
 from fastpaxos_live.disk.files import ARRIVING, LostState
+from fastpaxos_live.disk.groups import records
 from fastpaxos_live.disk.names import is_aside, snapshot_name, snapshots
-from fastpaxos_live.disk.offline import records
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES, file_name, file_number, pieces
 from fastpaxos_live.disk.snapshots import Handle, SnapshotWriter, load_snapshot, read_handle
 from fastpaxos_live.disk.startup import REFUSALS, start_up
 from fastpaxos_live.disk.storage import Storage
-from fastpaxos_live.disk.tools.recover import forgive, salvage, survey, survey_all
+from fastpaxos_live.disk.tools.recover import forgive, salvage
 from fastpaxos_live.disk.tools.replay import Moment, replay_until
+from fastpaxos_live.disk.tools.survey import survey, survey_all
 from fastpaxos_live.disk.tools.verify import verify
 from fastpaxos_live.sim.cell.disk import Died, Disk, SimFile
 from fastpaxos_live.spec.formats import SNAPSHOT_MORE

@@ -1,39 +1,89 @@
-"""Parts of the commands that read or write the files of stopped replicas."""
+"""Reads and builds the write groups of a log without a running core, also in damaged files."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing
 from functools import partial
 from itertools import pairwise
+from typing import NamedTuple
 
-from .._api import Config
-from ..codec.frames import Frame, Member, frame_decode, frame_encode, frame_length, members_encode
-from ..reference.log.disk import LogDisk
-from ..spec.formats import ACCEPT, HEADER_BYTES, LEARN
-from ..spec.limits import GROUP_ALIGN_MAX, REPLICAS_MAX
-from .datadir import DataDirError, Meta
+from xxhash import xxh64_intdigest
+
+from ..codec.frames import BadFrame, Frame, Member, frame_decode, frame_encode, frame_length, members_encode
+from ..reference.log.disk import LogDisk, is_padding
+from ..spec.formats import ACCEPT, GROUP_MAGIC, HEADER_BYTES, LEARN, VERSION, GroupHead, packing
+from ..spec.limits import GROUP_ALIGN, GROUP_ALIGN_MAX, GROUP_BYTES_MAX, REPLICAS_MAX
+from .datadir import Meta
 from .files import PASSES, Directory, File
-from .recovery import CHUNK_BYTES, Progress, Read, group_header
 from .segments import pieces
 
+# One read: a multiple of GROUP_ALIGN, so that no group header is split. The allocator gives larger blocks back to the
+# system each time, and touching new memory costs more than the read.
+CHUNK_BYTES = 512 << 10
 BLOCK_BYTES = 4096  # the least that a disk can't read
 
-Missed = Callable[[str, int, str], None]
+_GROUP = packing(GroupHead)
+
+Read = Callable[[int, int], bytes]  # (position, size) -> exactly that many bytes
+Progress = Callable[[int, int], None]  # (position, end) after each read
+Missed = Callable[[str, int, str], None]  # (file, byte, reason) for a part that can't be read
 
 
-def replay_config(meta: Meta) -> Config:
-    """Return the settings of a replica, or of a member of a log, that only replays its log."""
-    return Config(
-        cell_id=meta.cell_id, replica=meta.replica_id, replicas=REPLICAS_MAX, incarnation=1, disk_id=meta.disk_id,
-        seed=0, segment_bytes=meta.segment_bytes, clients=[], lease_us=1, lease_master_us=1, beat_us=1, boost_us=1,
-        election_us=1, window=1, batch_bytes=1, value_bytes_max=1, wait_master_us=1, write_timeout_us=1, redirect=0,
-    )  # fmt: skip
+class Group(NamedTuple):
+    """The fields of a group header that matter here; docs/design.md has the table."""
+
+    replica: int
+    length: int  # with header and padding
+    position: int
+    frames: int  # bytes of frames
+    durable: int
+    zeros: int  # sectors whose part of the group is rightly zero
+    sparse: int  # 1: one more may be, by damage
+    chosen: int  # the chosen mark
 
 
-def foreign_log(directory: Directory, position: int) -> DataDirError:
-    """Return the error for a log that is whole, and has values at that position that are not the store's."""
-    return DataDirError(
-        f"{directory.path}: the log has values at position {position} that this command can't use: values before them "
-        "are missing, or it is the log of another program")
+def group_header(data: bytes, at: int, cell_id: int) -> Group | None:
+    """Return the group header at `at`, or None if it is not valid."""
+    if len(data) - at < HEADER_BYTES:
+        return None
+    fields = _GROUP.unpack_from(data, at)
+    checksum, magic, version, zeros_high, replica, sparse, length, _, zeros, position, frames, _, *marks = fields
+    if magic != GROUP_MAGIC or version != VERSION:
+        return None
+    if xxh64_intdigest(data[at + 8 : at + HEADER_BYTES], cell_id) != checksum:
+        return None
+    if length % GROUP_ALIGN or not HEADER_BYTES + frames <= length <= GROUP_BYTES_MAX:
+        return None
+    return Group(replica, length, position, frames, marks[0], zeros_high << 16 | zeros, sparse, marks[1])
+
+
+def is_whole(read: Read, position: int, end: int, cell_id: int, replica_id: int) -> bool:
+    """Return whether there is a complete and undamaged group, so that only its content can be wrong."""
+    group = group_header(read(position, min(HEADER_BYTES, end - position)), 0, cell_id)
+    if group is None or group.position != position or group.replica != replica_id or position + group.length > end:
+        return False
+    data = read(position, group.length)
+    at, last = HEADER_BYTES, HEADER_BYTES + group.frames
+    try:
+        while at < last:
+            length = frame_length(cell_id, data, at)
+            if not length or at + length > last:
+                return False
+            frame_decode(cell_id, data, at, length)
+            at += length
+    except BadFrame:
+        return False
+    return group.length - last < GROUP_ALIGN_MAX and is_padding(data[last:])
+
+
+def next_group(read: Read, position: int, end: int, cell_id: int) -> int:
+    """Return where the next group begins that has a valid header, or `end`."""
+    for start in range(position, end, CHUNK_BYTES):
+        data = read(start, min(CHUNK_BYTES, end - start))
+        for at in range(0, len(data), GROUP_ALIGN) if data.count(0) < len(data) else ():
+            group = group_header(data, at, cell_id)
+            if group is not None and group.position == start + at:
+                return start + at
+    return end
 
 
 def reader_of(

@@ -1,0 +1,162 @@
+"""Finds the logs in a data directory and ranks them, also if meta.json or the headers of some files are damaged."""
+
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from typing import NamedTuple
+
+import msgspec
+
+from ..._api import Config, Replica
+from ...codec.frames import value_encode
+from ...spec.formats import NOOP
+from ...spec.limits import SEGMENT_BYTES
+from ..compaction import Beginning
+from ..datadir import FORMAT, DataDirError, Identity, Meta, check_owner, log_headers, read_meta
+from ..files import Directory, LostState
+from ..groups import is_whole, learned_group, reader_of
+from ..names import META, RESERVE, snapshot_name
+from ..reconstruct import Damage, LogFiles, foreign_log, log_files, reconstruct, replay_config
+from ..removal import log_sets
+from ..snapshots import load_snapshot
+
+EPOCHS = 1 << 20  # by which the epoch jumps: more masterships than can have been lost
+
+MakeReplica = Callable[[Config], Replica]
+
+
+class Left(NamedTuple):
+    """The rest of a log. Of two logs, the one with the larger `rank` is newer."""
+
+    meta: Meta
+    names: dict[int, str]  # of its files, by number
+    position: int  # the end of what could be replayed
+    last: int  # where the last group begins
+    newest: int  # number at which the last entry was proposed: a later master had all that was chosen before
+    instances: int  # chosen or not
+    time_ms: int  # of the last value applied (since 1970)
+    promised: int
+    epoch: int
+    incarnation: int  # that counted last, or 0
+    snapshot: str = ""  # the name of the one with the values before; "": the log has all values
+    damage: str = ""  # why there may have been more after `position`
+    prefix: str = ""  # of its set (`removal.py`); "": it is the log in use
+    harmless: tuple[Damage, ...] = ()  # damages that cost no value
+    is_abandoned: bool = False  # it was set aside, and its replica went on in another generation
+
+    @property
+    def rank(self) -> tuple[int, int, int]:
+        # Recoveries count as far as the log contains them: `meta.generation` is taken over before the first entry.
+        return -1 if self.is_abandoned else self.epoch // EPOCHS, self.newest, self.instances
+
+
+def survey(directory: Directory, make: MakeReplica, identity: Identity | None = None) -> Left | None:
+    """Return the newest log in a locked directory, or None if it has no log.
+
+    Raises DataDirError, and LostState if each log needs a snapshot that is gone.
+    """
+    logs, lost = survey_all(directory, make, identity)
+    if lost and not logs:
+        raise lost[0][1]
+    return logs[0] if logs else None
+
+
+def survey_all(
+    directory: Directory, make: MakeReplica, identity: Identity | None = None
+) -> tuple[list[Left], list[tuple[str, Exception]]]:
+    """Return the logs in a locked directory, the newest first, and the prefix and the error of each that is of no use.
+
+    `identity` says whose directory it is if no meta.json does. Raises DataDirError.
+    """
+    metas = known_metas(directory, identity)
+    found, lost = [], list[tuple[str, Exception]]()
+    for prefix, names in log_sets(directory).items():
+        try:
+            for files in logs_by_disk(directory, prefix, metas) if names else ():
+                found.append(_left(directory, files, make))
+        except (LostState, DataDirError) as error:
+            lost.append((prefix, error))
+    found = [left for left in found if left.instances]
+    ranked = [left._replace(is_abandoned=any(_has_replaced(other, left) for other in found)) for left in found]
+    return sorted(ranked, key=lambda left: left.rank, reverse=True), lost
+
+
+def _has_replaced(other: Left, left: Left) -> bool:
+    # A restore or a recovery that the cell has refused would otherwise outrank the log that the cell went on with.
+    is_later = other.time_ms > left.time_ms or not (other.prefix or other.damage)
+    return bool(left.prefix and other.meta.incarnation) and other.meta.generation != left.meta.generation and is_later
+
+
+def _left(directory: Directory, files: LogFiles, make: MakeReplica) -> Left:
+    # Raises LostState if the log's first part was in snapshots that are gone, and DataDirError.
+    meta, known = files.meta, files.snapshots
+
+    def load(replica: Replica, instance: int) -> Callable[[], bool]:
+        return load_snapshot(replica, directory, meta.cell_id, instance, known[instance])
+
+    best = reconstruct(directory, files, lambda: make(replay_config(meta)), load)
+    replica, position, snapshot = best.replica, best.found.position, best.snapshot
+    if best.begins == meta.begins and position < best.found.dirty and not best.unreadable:
+        read = reader_of(directory, files.names, meta.segment_bytes)
+        if is_whole(read, position, best.found.dirty, meta.cell_id, meta.replica_id):
+            raise foreign_log(directory, position)
+    if best.missing and not replica.highest():
+        raise LostState(best.missing)
+    newest, highest, life = replica.newest(), replica.highest(), replica.life()
+    # A recovery makes all values chosen, and the last one may make the epoch jump, as that of a restore does.
+    nothing = value_encode(meta.cell_id, 0, 0, 0, NOOP, b"")
+    replica.feed_log(learned_group(meta, 1, position, 0, [(highest + 1, nothing)]))
+    _, _, promised, epoch, *_ = replica.glance()
+    return Left(
+        msgspec.structs.replace(meta, begins=best.begins), files.names, position, best.found.last, newest, highest,
+        replica.status()["time_ms"], max(promised, newest), epoch, max(life, replica.life()),
+        known[snapshot] + snapshot_name(snapshot) if snapshot else "", best.missing, files.prefix,
+        () if best.missing else tuple(best.damages))
+
+
+def known_metas(directory: Directory, identity: Identity | None = None) -> list[Meta]:
+    """Return each version of meta.json that can be read, the one in use first. Raises DataDirError without any.
+
+    The last one is made up from `identity`, if that is given. Only meta.json itself can excuse a torn group with a
+    crash, so the others say that the replica stopped cleanly.
+    """
+    metas = []
+    for prefix in log_sets(directory):
+        with suppress(LostState):
+            metas.append(read_meta(directory, prefix + META))
+    with suppress(LostState):  # the version before the last change
+        metas.append(msgspec.structs.replace(read_meta(directory, RESERVE), clean=True))
+    if identity is not None:
+        check_owner(directory, identity)
+        metas.append(Meta(
+            format=FORMAT, **identity._asdict(), disk_id=1, incarnation=0, segment_bytes=SEGMENT_BYTES, fsync="always",
+            boots=1, boot_id="", clean=True))
+    if not metas:
+        raise DataDirError(
+            f"{directory.path}: no file says which replica this is: put back a copy of {META}, or give `recover` "
+            "--config and --name")
+    return metas
+
+
+def logs_by_disk(directory: Directory, prefix: str, metas: list[Meta]) -> Iterator[LogFiles]:
+    """Yield the files of a set (`removal.py`) for each disk that some of them were written for. Raises DataDirError.
+
+    A file without a sound header may belong to any: its groups have their own checksums.
+    """
+    names = log_sets(directory)[prefix]
+    with suppress(LostState):
+        metas = [read_meta(directory, prefix + META), *metas]
+    owner = metas[0]
+    headers = {name: header for name, header in log_headers(directory) if name in names}
+    own = {
+        name: header for name, header in headers.items()
+        if (header.cell_id, header.replica) == (owner.cell_id, owner.replica_id)}
+    if headers and not own:
+        raise DataDirError(
+            f"{directory.path}: {min(headers)} and {META} belong to different replicas: move the foreign files away")
+    sizes = {header.disk_id: header.segment_bytes for header in own.values()}
+    for disk_id, size in (sizes or {owner.disk_id: owner.segment_bytes}).items():
+        unknown = msgspec.structs.replace(
+            owner, disk_id=disk_id, segment_bytes=size, begins=Beginning(), lives=(), clean=True, boots=1)
+        meta = next((each for each in metas if (each.disk_id, each.segment_bytes) == (disk_id, size)), unknown)
+        mine = [name for name, header in own.items() if header.disk_id == disk_id]
+        yield log_files(meta, [*(name for name in names if name not in headers), *mine], prefix)
