@@ -16,10 +16,14 @@ MOVED = {
     "cli.asking": "_former",
     "cli.import_": "_former",
     "db": "",
+    "disk.beginning": "disk.compaction disk.reconstruct",
+    "disk.evidence": "disk.memory_faults",
     "disk.inspection": "disk.tools.inspect",
+    "disk.offline": "disk.groups disk.reconstruct",
     "disk.past": "disk.tools.replay",
     "disk.restoring": "disk.tools.restore",
-    "disk.salvage": "disk.tools.recover",
+    "disk.retention": "disk.compaction",
+    "disk.salvage": "disk.tools.recover disk.tools.survey",
     "disk.verification": "disk.tools.verify",
     "log": "",
     "log.datadir": "disk.datadir",
@@ -151,6 +155,8 @@ MOVED = {
 }
 # For modules of MOVED: names of a release, and today's.
 RENAMED = {
+    "disk.beginning": {"next_begin": "next_compaction"},
+    "disk.retention": {"Mark": "RecoveryPoint", "past_begins": "retention_start", "readable": "readable_snapshots"},
     "reference.log_frame": {
         "ASK": "PREVOTE", "ANSWER": "PREVOTE_REPLY", "BEAT": "HEARTBEAT", "ECHO": "HEARTBEAT_ACK", "REFUSE": "REJECT",
         "WHERE": "NACK",

@@ -6,9 +6,10 @@ from typing import Generic, NamedTuple, Protocol, TypeVar
 
 from .datadir import DataDir, DataDirError, check_boot
 from .files import Directory, LostState
+from .groups import Progress
 from .growth import Grows, grow
-from .proof import files_in_use, prove
-from .recovery import Progress, Recovery
+from .reconstruct import files_in_use, reconstruct
+from .recovery import Recovery
 from .snapshots import drop_unused, making_room
 from .storage import Storage
 
@@ -62,7 +63,7 @@ def start_up(
 
         files = files_in_use(directory, meta)
         try:
-            proof = prove(
+            proof = reconstruct(
                 directory, files if load else files._replace(snapshots={}), lambda: make_replica(meta.incarnation),
                 load_one, progress=progress, strict=storage.read)
             check_members(proof.replica, data_dir, smaller)
