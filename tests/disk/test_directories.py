@@ -12,7 +12,7 @@ import sys
 import pytest
 from structlog.testing import capture_logs
 from tests.cell.test_tools import asked
-from tests.disk.test_proof import ME, SEGMENT, contents, flipped, lived
+from tests.disk.test_reconstruct import ME, SEGMENT, contents, flipped, lived
 from tests.disk.test_snapshots import MEMBERS
 from tests.kit.hand import CELL_ID
 

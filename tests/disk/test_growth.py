@@ -1,7 +1,7 @@
 """A start with more replicas than the cell has members."""
 
 import pytest
-from tests.disk.test_proof import ME, SEGMENT
+from tests.disk.test_reconstruct import ME, SEGMENT
 from tests.kit.hand import CELL_ID, Cell, config
 
 from fastpaxos_live import _core

@@ -10,7 +10,7 @@ from fastpaxos_live.disk.snapshots import KEPT
 HOUR_MS = 3_600_000
 
 
-@pytest.point.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", range(20))
 def test_the_past_is_there_as_long_as_wanted(seed: int) -> None:
     """Snapshots at random times; the log begins after the oldest one as soon as that is old enough."""
     random = Random(seed)

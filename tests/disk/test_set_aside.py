@@ -8,7 +8,7 @@ import pytest
 from structlog.testing import capture_logs
 from tests.cell.test_tools import asked
 from tests.disk.test_directories import backup, configure, own, put  # noqa: F401
-from tests.disk.test_proof import SEGMENT, contents, lived, opened, start
+from tests.disk.test_reconstruct import SEGMENT, contents, lived, opened, start
 from tests.disk.test_replay import state_of
 from tests.kit.hand import Cell
 from tests.server.test_handshake import TERMS
