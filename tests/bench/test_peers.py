@@ -16,9 +16,9 @@ from bench.runs import churn, duels, failover, latency, load, peers
 from bench.runs.failover import Acknowledged
 from bench.systems import etcd
 from bench.systems.peer import Workload
-from tests.compat.clients.tools import require_tool
 from tests.compat.recorded import lost_keys
 from tests.kit import ROOT
+from tests.kit.programs import require_tool
 
 
 def bench(*arguments: str, timeout: float = 300) -> subprocess.CompletedProcess[str]:

@@ -6,9 +6,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from tests.compat.clients.tools import require_tool
 from tests.compat.recorded import lost_keys
 from tests.kit import ROOT
+from tests.kit.programs import require_tool
 
 CONTESTANTS = {"compiled", "reference", "redis alone"}
 

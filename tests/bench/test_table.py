@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.compat.clients.tools import require_tool
 from tests.compat.recorded import lost_keys
 from tests.kit import ROOT
+from tests.kit.programs import require_tool
 
 from fastpaxos_live.testing import wait_until
 

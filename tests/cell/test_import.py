@@ -14,7 +14,7 @@ from tests.cell.test_tools import asked
 from tests.compat.redis_server.witness import redis_server
 
 from fastpaxos_live.cli.application import COMMANDS, application, run
-from fastpaxos_live.cli.failure import CommandFailed
+from fastpaxos_live.cli.errors import CommandFailed
 from fastpaxos_live.cli.sources import server
 from fastpaxos_live.cli.sources.tally import Tally
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, connect, wait_until

@@ -10,9 +10,10 @@ import pytest
 
 from fastpaxos_live import __version__
 from fastpaxos_live.cli.application import COMMANDS, run
-from fastpaxos_live.cli.asking import Info, Member, parse_info, report
 from fastpaxos_live.cli.choices import Plan
 from fastpaxos_live.cli.local import CONFIG, DRAFT, config_text, create_cell, lock_directory, open_cell
+from fastpaxos_live.cli.query import Info, Member, parse_info
+from fastpaxos_live.cli.status import report
 from fastpaxos_live.server.config import Address, FsyncPolicy, load_config
 from fastpaxos_live.sim.runs.plans import PLANS
 

@@ -8,7 +8,7 @@ import pytest
 from tests.kit import ROOT
 
 from fastpaxos_live.cli.entries import Format, lines_of
-from fastpaxos_live.cli.sources import checksum, files, records
+from fastpaxos_live.cli.sources import files, rdb, records
 from fastpaxos_live.cli.sources.tally import Tally
 from fastpaxos_live.codec.crc64 import crc64
 from fastpaxos_live.disk.snapshots import Entry
@@ -153,7 +153,7 @@ def test_types_of_the_latest_releases_are_passed(tmp_path):
 
 def test_the_checksum_in_lanes_is_that_of_redis():
     data = Random(2).randbytes(70_001)
-    assert checksum.extend(checksum.extend(0, data[:33_000]), data[33_000:]) == crc64(data)
+    assert rdb.extend(rdb.extend(0, data[:33_000]), data[33_000:]) == crc64(data)
 
 
 def test_an_appendonlydir_is_read_whole(tmp_path):

@@ -7,9 +7,9 @@ import pytest
 from rich.console import Console
 from tests.cli.test_up import MEMBERS, info
 
-from fastpaxos_live.cli.asking import Member, info_of, report
-from fastpaxos_live.cli.child import signal_name
-from fastpaxos_live.cli.table import cell_table
+from fastpaxos_live.cli.query import Member, info_of
+from fastpaxos_live.cli.status import cell_table, report
+from fastpaxos_live.cli.up import signal_name
 from fastpaxos_live.text import Address
 
 

@@ -13,12 +13,12 @@ import pytest
 from rich.console import Console
 from xxhash import xxh64_hexdigest
 
-from fastpaxos_live.cli.asking import Info, Member, members_of, report
-from fastpaxos_live.cli.child import STEADY_S, Child, message_of
-from fastpaxos_live.cli.failure import CommandFailed
+from fastpaxos_live.cli.errors import CommandFailed
 from fastpaxos_live.cli.local import ADMIN_OFFSET, CONFIG, DRAFT, PEER_OFFSET, lock_directory, open_cell
-from fastpaxos_live.cli.table import cell_table, number_text
-from fastpaxos_live.cli.up import Rates
+from fastpaxos_live.cli.query import Info, Member, members_of
+from fastpaxos_live.cli.status import cell_table, report
+from fastpaxos_live.cli.terminal import number_text
+from fastpaxos_live.cli.up import STEADY_S, Child, Rates, message_of
 from fastpaxos_live.server.access.secret import read_secret
 from fastpaxos_live.server.again import STAY_DOWN
 from fastpaxos_live.server.config import Address, CellConfig, FsyncPolicy, load_config
@@ -230,7 +230,7 @@ def test_a_replica_ends_if_up_was_killed_just_after_its_start(tmp_path: Path) ->
     program = f"""if True:
         import os
         from pathlib import Path
-        from fastpaxos_live.cli.child import Child
+        from fastpaxos_live.cli.up import Child
         Child(Path({str(tmp_path / CONFIG)!r}), "r1", Path({str(tmp_path)!r}), None).start()
         os.kill(os.getpid(), 9)
     """

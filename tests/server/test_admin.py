@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 from structlog.testing import capture_logs
-from tests.server.test_commands import STATUS, cell_of, status_of
+from tests.kit.solo import cell_of
+from tests.server.test_commands import STATUS, status_of
 
 from fastpaxos_live.disk.snapshots import snapshot_name
 from fastpaxos_live.server.admin import http as admin_module
-from fastpaxos_live.server.admin.http import CONNECTIONS_MAX, Admin
-from fastpaxos_live.server.admin.request import HEAD_BYTES_MAX
+from fastpaxos_live.server.admin.http import CONNECTIONS_MAX, HEAD_BYTES_MAX, Admin
 from fastpaxos_live.server.config import Address
 from fastpaxos_live.server.edge.interface import EdgeFailed
 from fastpaxos_live.sim.cell.disk import Disk

@@ -10,83 +10,24 @@ from typing import Any
 
 import pytest
 from structlog.testing import capture_logs
+from tests.kit.solo import WALL_MS, Solo, cell_of
 
 from fastpaxos_live._api import Checks, Counts, Memory, Status
-from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.slots import key_slot
 from fastpaxos_live.server.commands.arguments import parse_integer
+from fastpaxos_live.server.commands.cluster import Cluster
 from fastpaxos_live.server.commands.connection import CLIENTS_LISTED_MAX
-from fastpaxos_live.server.commands.dispatch import HANDLERS, Commands
-from fastpaxos_live.server.commands.info import Counters, View, failures_tolerated, info_text
+from fastpaxos_live.server.commands.context import Counters
+from fastpaxos_live.server.commands.dispatch import HANDLERS
+from fastpaxos_live.server.commands.info import View, failures_tolerated, info_text
 from fastpaxos_live.server.commands.reply import Simple, Verbatim, encode, encode_error
 from fastpaxos_live.server.commands.server import PATTERNS_MAX
-from fastpaxos_live.server.commands.topology import Cluster
-from fastpaxos_live.server.config import CellConfig, parse_config, replica_config
 from fastpaxos_live.server.saving import Saving
 from fastpaxos_live.spec.commands import COMMANDS
 from fastpaxos_live.spec.limits import CALL_ARGUMENTS_MAX, CALL_BYTES_MAX
 from fastpaxos_live.testing import request
 
-WALL_MS = 1_800_000_000_000
-TURNS_MAX = 1000
 STEPS_MAX = 250_000  # of Python's machine: some milliseconds
-
-
-def cell_of(replicas: int, more: str = "") -> CellConfig:
-    text = f'[cell]\nname = "test"\nid = 5\n{more}\n'
-    for i in range(1, replicas + 1):
-        text += f'[[replica]]\nname = "r{i}"\nclient = "127.0.0.1:{7000 + i}"\n'
-        text += f'peer = "127.0.0.1:{8000 + i}"\nadmin = "127.0.0.1:{9000 + i}"\ndata = "r{i}"\n'
-    return parse_config(text, Path("/cells/test/cell.toml"))
-
-
-class Solo:
-    """A cell of one replica that serves; its disk finishes at once, and the test sets its clock."""
-
-    def __init__(self, core: str) -> None:
-        self.cell = cell_of(1)
-        self.replica = load_core(core).Replica(replica_config(self.cell, "r1", seed=1))
-        self.commands = Commands(self.replica, self.cell, "r1", lambda: None, lambda seconds, then: then())
-        self.now = 0
-        self.replica.start(0, WALL_MS)
-        for _ in range(TURNS_MAX):
-            if self.replica.status()["serving"]:
-                break
-            self.now = max(self.now, self.replica.wakeup())
-            self.turn()
-        assert self.replica.status()["serving"]
-        self.open(1)
-
-    def turn(self) -> None:
-        wall = WALL_MS + self.now // 1000
-        self.replica.clock(self.now, wall)
-        self.replica.turn(self.now, wall)
-        while group := self.replica.drain_disk():
-            position, data, _ = group
-            self.replica.durable(position + len(data))
-            self.replica.turn(self.now, wall)
-
-    def open(self, conn: int) -> None:
-        self.replica.open_client(conn)
-        self.commands.on_open(conn, f"127.0.0.1:{50000 + conn}")
-
-    def send(self, data: bytes, conn: int = 1) -> bytes:
-        """Return the reply to whole requests."""
-        self.replica.feed_client(conn, data)
-        reply = b""
-        for _ in range(TURNS_MAX):
-            self.turn()
-            for caller, args in self.replica.drain_calls():
-                self.replica.answer(caller, *self.commands.handle(caller, args))
-            out = self.replica.drain_client(conn)
-            if not out and reply:
-                break
-            reply += out
-        return reply
-
-    def ask(self, line: str, conn: int = 1) -> bytes:
-        """Return the reply to one request whose arguments have no spaces."""
-        return self.send(request(*line.encode().split(b" ")), conn)
 
 
 @pytest.fixture(params=["cython", "python"])
@@ -625,10 +566,10 @@ def test_more_clients_than_can_be_listed(solo: Solo) -> None:
 
 
 def test_a_mistake_in_a_handler_is_one_clients_error(solo: Solo, monkeypatch: pytest.MonkeyPatch) -> None:
-    def full(_: object) -> str:
+    def full(*_: object) -> str:
         raise OSError(24, "Too many open files")
 
-    monkeypatch.setattr(solo.commands.context.cluster, "nodes", full)
+    monkeypatch.setattr(Cluster, "nodes", full)
     with capture_logs() as logs:
         assert solo.ask("CLUSTER NODES") == b"-ERR internal error\r\n"
     assert [(line["event"], line["command"], line["exc_info"]) for line in logs] == [

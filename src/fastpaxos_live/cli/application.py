@@ -19,7 +19,7 @@ from typer.exceptions import TyperException
 
 from .. import __version__
 from ..text import InputError, escape, hide_passwords
-from .failure import CommandFailed
+from .errors import CommandFailed
 
 # Modules of this package, each with a function of the same name. Only the requested one is imported: a replica starts
 # in half the time without the dependencies of the simulator and of the other commands' clients.

@@ -18,13 +18,12 @@ from ..client import code_of
 from ..disk.snapshots import Entry
 from ..spec.limits import VALUE_BYTES_MAX
 from ..text import STANDARD, Address, InputError, escape, is_url, parse_addresses, parse_url, read_text
-from .asking import Asker, members_of
-from .bar import progress
 from .entries import request_of
-from .failure import CommandFailed
-from .reach import ADDRESS_HELP, answering
+from .errors import CommandFailed
+from .query import ADDRESS_HELP, Asker, answering, members_of
 from .sources import files, server
 from .sources.tally import PASSED, Tally, shown
+from .terminal import progress
 
 BATCH_KEYS = 500
 BATCH_BYTES = 1 << 20

@@ -22,7 +22,7 @@ from ..server.access.secret import make_secret
 from ..server.config import CellConfig, ConfigError, FsyncPolicy, config_file_text, load_config
 from ..server.files import OsDirectory, kernel_boot_id
 from ..text import escape
-from .failure import CommandFailed
+from .errors import CommandFailed
 from .files import sync
 
 CONFIG = "cell.toml"

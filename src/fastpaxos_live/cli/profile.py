@@ -1,12 +1,15 @@
 """`fastpaxos-live profile`: where the replicas' loops spend their time."""
 
 import json
+import os
 import shutil
+import socket
 import subprocess
+import sysconfig
 import tempfile
 import time
 from collections.abc import Iterable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -15,12 +18,11 @@ from rich.table import Table
 
 from ..server.admin.profile import difference
 from ..text import Address, escape, parse_address
-from .asking import Asker, fetch, members_of, report
 from .choices import seconds_option
-from .failure import CommandFailed
-from .flame import check_process, find_py_spy, record
-from .status import DEFAULT
-from .table import output
+from .errors import CommandFailed
+from .query import Asker, fetch, members_of
+from .status import DEFAULT, report
+from .terminal import output
 
 MEASURES = {  # histograms of the edge, with labels for people
     "durable_us": "disk wait, us: a group handed to the writer -> durable",
@@ -31,6 +33,9 @@ MEASURES = {  # histograms of the edge, with labels for people
 }
 WARM_UP_S = 0.5  # of load before the first reading
 ASKED_MIN = 100  # with fewer requests in that time there is no load
+
+ACCEPT_S = 2.0  # for the replica to accept a connection
+POLL_S = 0.02
 
 
 def profile(
@@ -204,3 +209,60 @@ def plot(result: dict[str, Any], file: Path) -> None:
         figure.savefig(file)
     except OSError as error:
         raise CommandFailed(f"can't write {file}: {error.strerror}") from None
+
+
+def find_py_spy() -> str:
+    """Return the path of py-spy. Raises CommandFailed.
+
+    pip puts it next to this program, and that directory is in PATH only while the environment is activated.
+    """
+    found = shutil.which("py-spy", path=sysconfig.get_path("scripts")) or shutil.which("py-spy")
+    if found is None:
+        raise CommandFailed("--flame needs py-spy (pip install 'fastpaxos-live[bench]')")
+    return found
+
+
+def check_process(pid: int, admin: Address) -> None:
+    """Raise CommandFailed unless the process with this id here is the one that answers at this address.
+
+    A replica knows its id only in its own pid namespace. On another machine or outside of its container, that id
+    belongs to a stranger, or to another replica. So the process must hold the other end of a new connection.
+    """
+    try:
+        with socket.create_connection(admin, ACCEPT_S) as sock:
+            deadline = time.monotonic() + ACCEPT_S
+            while Path(f"/proc/{pid}").exists() and time.monotonic() < deadline:
+                if _holds(pid, admin.port, sock.getsockname()[1]):
+                    return
+                time.sleep(POLL_S)
+    except PermissionError:
+        raise CommandFailed(
+            f"--flame: process {pid} belongs to another user; run it as root, where the master runs") from None
+    except OSError as error:
+        raise CommandFailed(f"--flame: {error.filename or admin}: {error.strerror or error}") from None
+    raise CommandFailed(
+        f"--flame: process {pid} here is not the master at {admin}; run it on the master's machine, in its container")
+
+
+def _holds(pid: int, port: int, other_port: int) -> bool:
+    # Returns whether a process has a descriptor for a TCP connection between these ports: see proc_net(5).
+    names = set()
+    for descriptor in Path(f"/proc/{pid}/fd").iterdir():
+        with suppress(FileNotFoundError):  # it was closed meanwhile
+            names.add(os.readlink(descriptor))
+    for table in Path(f"/proc/{pid}/net").glob("tcp*"):
+        for _, local, remote, *rest in map(str.split, table.read_text().splitlines()[1:]):
+            if (local[-4:], remote[-4:]) == (f"{port:04X}", f"{other_port:04X}") and f"socket:[{rest[6]}]" in names:
+                return True
+    return False
+
+
+def record(pid: int, seconds: float, file: Path) -> None:
+    """Record a flame graph of this process, its C functions included. Raises CommandFailed."""
+    command = [find_py_spy(), "record", "--native", "--format", "flamegraph", f"--output={file}"]
+    done = subprocess.run(
+        [*command, "--duration", str(max(1, round(seconds))), "--pid", str(pid)],
+        capture_output=True, text=True, errors="replace",
+    )  # fmt: skip
+    if done.returncode:
+        raise CommandFailed(f"py-spy failed: {done.stderr.strip()}")

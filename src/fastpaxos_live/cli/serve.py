@@ -13,7 +13,7 @@ import typer
 from .._select import CORES
 from ..server.config import CellConfig, ConfigError, load_config
 from .choices import Core, LogLevel
-from .failure import CommandFailed
+from .errors import CommandFailed
 
 PR_SET_PDEATHSIG = 1
 

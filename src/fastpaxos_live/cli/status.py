@@ -1,15 +1,27 @@
 """`fastpaxos-live status`: the cell as its replicas see it."""
 
 import json
+from collections.abc import Sequence
 from contextlib import closing
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
+from rich.cells import cell_len
+from rich.console import Console, ConsoleOptions, Group, RenderResult
+from rich.table import Table
+from rich.text import Text
 
-from .asking import Asker, members_of, report
-from .table import cell_table, output
+from ..text import escape
+from .query import Asker, Info, Member, find_master, members_of
+from .terminal import number_text, output
 
 DEFAULT = "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003"  # the default addresses of `up`
+LAG_INSTANCES = 1000  # a replica that lags the master by more than this is a problem
+
+ROLE_STYLES = {"master": "bold green", "candidate": "yellow", "down": "bold red"}
+AT_LEFT = ("name", "client", "role", "votes")
+EXPENDABLE = ("number", "lease", "epoch", "committed", "votes", "applied")  # a narrow terminal loses them in this order
+GAP = 2  # between two columns
 
 
 def status(
@@ -31,3 +43,158 @@ def status(
         print(json.dumps(result, indent=2))
     else:
         output().print(cell_table(result))
+
+
+def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -> dict[str, Any]:
+    """Return the JSON of `status`: the cell, its replicas, and its problems."""
+    problems = []
+    answers: list[Info | None] = []
+    for member, info in zip(members, infos, strict=True):
+        if info is None:
+            problems.append(f"{member.name} ({member.client}) does not answer")
+        elif (str(info["cell"]), str(info["replica"])) != (cell, member.name):
+            problems.append(
+                f"{member.client} is replica {info['replica']} of cell {info['cell']}, "
+                f"not {member.name} of {cell}"
+            )
+            info = None
+        answers.append(info)
+    master = find_master([info for info in answers if info])
+    tolerated = int(master["failures_tolerated"]) if master else 0
+    configured = (len(members) - 1) // 2
+    if master is None:
+        problems.append("no replica serves as master")
+    elif tolerated < configured:
+        problems.append(f"tolerates {tolerated} failures of {configured} configured")
+    problems += [
+        problem
+        for member, info in zip(members, answers, strict=True)
+        if info
+        for problem in replica_problems(member, info, master)
+    ]
+    return {
+        "cell": cell,
+        "master": str(master["replica"]) if master else None,
+        "failures_tolerated": tolerated,
+        "failures_configured": configured,
+        "problems": problems,
+        "replicas": [
+            replica_row(member, info, master)
+            for member, info in zip(members, answers, strict=True)
+        ],
+    }
+
+
+def replica_problems(member: Member, info: Info, master: Info | None) -> list[str]:
+    problems = []
+    if info.get("clients_full"):
+        problems.append(f"{member.name} takes no more clients: it has `clients_max` of them")
+    if not info.get("incarnation", 1):  # replicas of the first release always count
+        problems.append(f"{member.name} has a new disk, and does not count until it has learned everything"
+                        f"{rebuild_progress(info, master)}")
+    elif not info["voting"]:
+        problems.append(f"{member.name} does not vote (yet)")
+    if master:
+        if len({master["cell_id"], info["cell_id"]} - {None}) > 1:
+            problems.append(f"{member.name} has another cell id than {master['replica']}")
+        lag = master["instance_committed"] - info["instance_applied"]
+        if lag > LAG_INSTANCES:
+            problems.append(f"{member.name} lags by {lag} instances")
+        if member.name not in master["heard"].split(","):
+            problems.append(f"{master['replica']} does not hear {member.name}")
+    return problems
+
+
+def rebuild_progress(info: Info, master: Info | None) -> str:
+    """Return how far a replica is that learns everything anew, and how long the rest may take."""
+    there = info["instance_applied"]
+    if master is None or not 0 < there < master["instance_committed"] or info["uptime_in_seconds"] is None:
+        return ""
+    left = master["instance_committed"] - there
+    return f": {100 * there // (there + left)} %, {info['uptime_in_seconds'] * left // there + 1} s left"
+
+
+def replica_row(member: Member, info: Info | None, master: Info | None) -> dict[str, Any]:
+    row: dict[str, Any] = {
+        "name": member.name,
+        "client": str(member.client),
+        "peer": member.peer,
+        "admin": member.admin,
+    }
+    if info is None:
+        keys = ("sequence_number", "epoch", "instance_committed", "instance_applied")
+        nothing = dict.fromkeys((*keys, "lease_ms_left", "operations"))
+        return {**row, "pid": None, "role": "down", "voting": False, **nothing}
+    role = info["replica_role"]
+    if role == "master" and info is not master:
+        role = "candidate" if not info["serving"] else "replica"
+    return {
+        **row,
+        "pid": info["process_id"],
+        "role": role,
+        "voting": bool(info["voting"]),
+        "sequence_number": info["sequence_number"],
+        "epoch": info["epoch"],
+        "instance_committed": info["instance_committed"],
+        "instance_applied": info["instance_applied"],
+        "lease_ms_left": info["lease_ms_left"],
+        "operations": info["operations_applied"] + info["reads_answered"],
+    }
+
+
+class Columns:
+    """A table that leaves out whole columns to fit the width of a console, and never a part of a value."""
+
+    def __init__(self, columns: dict[str, list[Text]]) -> None:
+        self._columns = columns
+
+    def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
+        widths = {
+            heading: max(cell_len(str(cell)) for cell in (heading, *cells)) for heading, cells in self._columns.items()
+        }
+        for heading in EXPENDABLE:
+            if sum(widths.values()) + GAP * (len(widths) - 1) > options.max_width:
+                del widths[heading]
+        table = Table(box=None, padding=(0, GAP // 2), pad_edge=False)
+        for heading in widths:
+            table.add_column(heading, justify="left" if heading in AT_LEFT else "right", overflow="fold")
+        for cells in zip(*(self._columns[heading] for heading in widths), strict=True):
+            table.add_row(*cells)
+        yield table
+
+
+def cell_table(report: dict[str, Any], rates: dict[str, float] | None = None) -> Group:
+    """Return the report of `asking.report` as a table; `rates` are operations/s by replica name."""
+    tolerated, configured = report["failures_tolerated"], report["failures_configured"]
+    title = (
+        f"cell {report['cell']}: master {report['master'] or 'none'}, "
+        f"tolerates {tolerated} of {configured} failures"
+    )
+    columns: dict[str, list[Text]] = {}
+    for row in report["replicas"]:
+        for heading, value in _values(row, rates).items():
+            style = ROLE_STYLES.get(row["role"], "") if heading == "role" else ""
+            columns.setdefault(heading, []).append(Text(text(value), style))
+    problems = [Text(f"! {text(problem)}", "yellow") for problem in report["problems"]]
+    return Group(Text(text(title)), Columns(columns), *problems)
+
+
+def _values(row: dict[str, Any], rates: dict[str, float] | None) -> dict[str, object]:
+    values = {
+        "name": row["name"],
+        "client": row["client"],
+        "role": row["role"],
+        "number": number_text(row["sequence_number"]),
+        "epoch": row["epoch"],
+        "committed": row["instance_committed"],
+        "applied": row["instance_applied"],
+        "lease": f"{row['lease_ms_left']}ms" if row["lease_ms_left"] else None,
+    }
+    if rates is not None:
+        values["op/s"] = f"{rates[row['name']]:,.0f}" if row["name"] in rates else None
+    return {**values, "votes": "yes" if row["voting"] else "no"}
+
+
+def text(value: object) -> str:
+    """Return a value for a terminal. It may be anything that the other end of a connection sent."""
+    return "-" if value is None else escape(str(value))

@@ -1,7 +1,11 @@
 """`fastpaxos-live up`: a local cell with a process for each replica."""
 
 import math
+import os
+import re
 import select
+import signal
+import subprocess
 import sys
 import time
 from collections.abc import Iterator
@@ -12,16 +16,16 @@ from typing import Annotated, Any
 import typer
 from rich.live import Live
 
+from ..server.again import AGAIN, STAY_DOWN
 from ..server.config import CellConfig, parse_fsync
 from ..text import escape
-from .asking import Asker, Member, report
-from .child import Child
 from .choices import Core
-from .failure import CommandFailed
+from .errors import CommandFailed
 from .local import lock_directory, open_cell
+from .query import Asker, Member
 from .serve import choose_core
-from .signals import Signals
-from .table import cell_table, output
+from .status import cell_table, report
+from .terminal import output
 
 POLL_S = 0.1  # until the cell is ready
 PATIENCE_S = 5.0  # after that time problems are printed; with a master, silent replicas are waited for that long
@@ -29,6 +33,15 @@ HEAD_START_S = 0.5  # of the first replica, so that it is usually the master: cl
 REFRESH_S = 1.0  # between two looks at a cell that is ready
 STOP_S = 10.0  # a replica that has not stopped by then is killed
 ASK_TIMEOUT_S = 1.0
+
+STEADY_S = 10.0  # a replica that ran for so long is restarted at once; else there is a pause, ...
+PAUSE_S = 0.1  # ... which begins with this, and doubles each time ...
+PAUSE_MAX_S = 5.0  # ... up to this
+REFUSED_S = 10.0  # the pause after a process that could not start: the reason may be gone by then
+TAIL_BYTES = 4096
+FATAL = re.compile(r""" event=(['"])FATAL (?P<message>.*)\1$""")
+
+STOPS = frozenset({signal.SIGINT, signal.SIGTERM, signal.SIGHUP})
 
 
 def up(
@@ -71,6 +84,172 @@ def takes_output() -> bool:
     later instead.
     """
     return bool(select.select([], [sys.stdout], [], 0)[1])
+
+
+def message_of(line: str) -> str:
+    """Return the message in the last line of a replica's output, which is an error or an entry of the log."""
+    logged = FATAL.search(line)
+    return logged["message"] if logged else line.removeprefix("fastpaxos-live: ")
+
+
+def signal_name(number: int) -> str:
+    """Return the name of a signal; most real-time signals only have a number."""
+    return signal.Signals(number).name if number in set(signal.Signals) else f"signal {number}"
+
+
+class Child:
+    """One `fastpaxos-live serve`, whose output goes to a file in the cell's directory."""
+
+    def __init__(self, config: Path, name: str, directory: Path, core: str | None) -> None:
+        self.name = name
+        self.log = directory / f"{name}.log"
+        self.answered = False  # since its last start
+        self.trouble = ""  # how it ended, one line, until it answers again
+        self.due = math.inf  # when to restart it (monotonic)
+        self._command = [sys.executable, "-m", "fastpaxos_live", "serve", "--with-parent"]
+        self._command += ["--config", str(config), "--name", name]
+        if core:
+            self._command += ["--core", core]
+        self._process: subprocess.Popen[bytes] | None = None
+        self._log_start = 0  # where the output of the last start begins
+        self._refused = False
+        self._started = 0.0
+        self._pause = 0.0  # before its last restart
+
+    @property
+    def pid(self) -> int | None:
+        return self._process.pid if self._process else None
+
+    def start(self) -> None:
+        """Start the process in a new session, so that Ctrl-C at the terminal reaches only `up`. Raises OSError."""
+        with self.log.open("ab") as log:
+            self._log_start = log.tell()
+            self._process = subprocess.Popen(
+                self._command,
+                stdin=subprocess.PIPE,  # its end says that `up` is gone: see `serve`
+                stdout=log,
+                stderr=subprocess.STDOUT,
+                start_new_session=True,
+            )
+        self.answered = False
+        self.due = math.inf
+        self._started = time.monotonic()
+
+    def restart(self) -> None:
+        """Start the process again. If that fails, as for lack of memory, try once more after a pause."""
+        try:
+            self.start()
+        except OSError as error:
+            where = f"{error.filename} " if error.filename else ""
+            self.trouble = f"{self.name} can't be started: {where}{error.strerror}"
+            self._delay()
+
+    def _delay(self) -> None:
+        self._pause = min(PAUSE_MAX_S, max(PAUSE_S, 2 * self._pause))
+        self.due = time.monotonic() + self._pause
+
+    def answers(self) -> None:
+        """Note that the running process has answered."""
+        self.answered = True
+        self.trouble = ""
+
+    def is_running(self) -> bool:
+        return self._process is not None
+
+    def has_ended(self) -> bool:
+        """Return True once for each end of the process; `trouble` then says how it ended."""
+        if self._process is None or (code := self._process.poll()) is None:
+            return False
+        self._close_pipe()
+        self._process = None
+        if code < 0:
+            how = f"was ended by {signal_name(-code)}"
+        else:
+            how = f"ended with code {code}: {self.last_line()}"
+        self.trouble = f"{self.name} {how}"
+        self._refused = code not in (0, AGAIN, STAY_DOWN) and code > 0 and not self.answered
+        if self._refused:
+            self.due = time.monotonic() + REFUSED_S
+        elif code != STAY_DOWN:
+            if time.monotonic() - self._started < STEADY_S:
+                self._delay()
+            else:
+                self._pause, self.due = 0.0, time.monotonic()
+        return True
+
+    def _close_pipe(self) -> None:
+        assert self._process is not None and self._process.stdin is not None
+        self._process.stdin.close()
+
+    def refused(self) -> bool:
+        """Return whether the process failed before it ever answered, so that another start may fail as well."""
+        return self._refused
+
+    def is_due(self) -> bool:
+        """Return whether it is time to restart the process."""
+        return self.due <= time.monotonic()
+
+    def last_line(self) -> str:
+        """Return the last line that the process has printed since its start."""
+        try:
+            with self.log.open("rb") as log:
+                size = log.seek(0, os.SEEK_END)
+                log.seek(max(self._log_start, size - TAIL_BYTES))
+                lines = log.read().decode(errors="replace").splitlines()
+        except OSError as error:
+            return f"{self.log} can't be read: {error.strerror}"
+        said = [line for line in lines if line.strip()]
+        return message_of(said[-1]) if said else f"it said nothing{self._silenced()}"
+
+    def _silenced(self) -> str:
+        # Explains an empty log: perhaps the file can't be written.
+        try:
+            with self.log.open("ab") as log:
+                log.write(b"\n")
+        except OSError as error:
+            return f", for {self.log.name} can't be written: {error.strerror}"
+        return ""
+
+    def terminate(self) -> None:
+        """Send SIGTERM if the process runs."""
+        if self._process:
+            self._process.terminate()
+
+    def wait(self, deadline: float) -> None:
+        """Wait for the process to end until `deadline` (monotonic), then kill it."""
+        if self._process is None:
+            return
+        try:
+            self._process.wait(max(0.0, deadline - time.monotonic()))
+        except subprocess.TimeoutExpired:
+            self._process.kill()
+            self._process.wait()
+        self._close_pipe()
+
+
+class Signals:
+    """Wakes the main thread when the process is asked to stop, or when one of its children has ended.
+
+    Python writes the number of each signal into a pipe. A handler that sets a `threading.Event` could run while the
+    same thread holds the event's lock in `wait`, and block forever.
+    """
+
+    def __init__(self) -> None:
+        self._stopping = False
+        self._reader, self._writer = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
+        signal.set_wakeup_fd(self._writer, warn_on_full_buffer=False)
+        for number in (*STOPS, signal.SIGCHLD):
+            signal.signal(number, lambda *_: None)  # without a handler, nothing is written
+
+    def wake(self) -> None:
+        """End the present or the next `wait`. Any thread may call this."""
+        os.write(self._writer, b"\0")
+
+    def wait(self, seconds: float) -> bool:
+        """Wait for the next signal or `wake`, for at most that long. Return whether a stop was requested."""
+        if not self._stopping and select.select([self._reader], [], [], seconds)[0]:
+            self._stopping = not STOPS.isdisjoint(os.read(self._reader, 4096))
+        return self._stopping
 
 
 class Supervisor:

@@ -32,8 +32,8 @@ from ..spec.limits import (
 )
 from ..spec.operations import LAST
 from ..text import Address, InputError, did_you_mean, parse_address, parse_duration, read_text
+from ..text.toml import check_keys, convert, explain, read_toml
 from .memory import SHARE, data_limit, memory_bytes
-from .tables import check_keys, convert, explain, read_toml
 
 FILE_BYTES_MAX = 1 << 20  # of a configuration
 # A generous bound on the rate error of a clock, in either direction. The master's lease by the slowest clock must be

@@ -6,11 +6,11 @@ else of the project.
 
 from .addresses import Address, Url, is_url, parse_address, parse_addresses, parse_url
 from .files import STANDARD, Stream, open_bytes, read_text, unpacked
-from .showing import InputError, did_you_mean, escape, hide_passwords
+from .messages import InputError, did_you_mean, escape, hide_passwords, quoted
 from .units import parse_duration, parse_size
 
 __all__ = [
     "STANDARD", "Address", "InputError", "Stream", "Url", "did_you_mean", "escape", "hide_passwords", "is_url",
-    "open_bytes", "parse_address", "parse_addresses", "parse_duration", "parse_size", "parse_url", "read_text",
-    "unpacked",
+    "open_bytes", "parse_address", "parse_addresses", "parse_duration", "parse_size", "parse_url", "quoted",
+    "read_text", "unpacked",
 ]  # fmt: skip

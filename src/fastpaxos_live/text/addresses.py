@@ -5,7 +5,7 @@ from ipaddress import IPv6Address
 from typing import NamedTuple
 from urllib.parse import parse_qsl, unquote
 
-from .showing import InputError, hide_passwords, quoted
+from .messages import InputError, hide_passwords, quoted
 
 REDIS_PORT = 6379  # of a URL without a port
 SCHEMES = {"redis": "redis", "valkey": "redis", "rediss": "rediss", "valkeys": "rediss", "unix": "unix"}

@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager
 from importlib import import_module
 from typing import Any
 
-from .showing import InputError
+from .messages import InputError
 
 STANDARD = "-"  # the name of standard input or output
 HEAD_BYTES = 512  # enough to recognize any format

@@ -3,7 +3,7 @@
 import re
 from fractions import Fraction
 
-from .showing import InputError, quoted
+from .messages import InputError, quoted
 
 # As in redis.conf, 1k is 1000 bytes and 1kb is 1024. The forms of the IEC (KiB) and of Kubernetes (Ki) agree with that.
 SIZE_UNITS = {"b": 1, "byte": 1, "bytes": 1} | {

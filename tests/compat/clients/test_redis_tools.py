@@ -6,8 +6,8 @@ import time
 from pathlib import Path
 
 import pytest
-from tests.compat.clients.tools import require_tool
 from tests.compat.redis_server.witness import redis_server
+from tests.kit.programs import require_tool
 from tests.kit.terminal import Terminal
 
 from fastpaxos_live.testing import HOST, Cell

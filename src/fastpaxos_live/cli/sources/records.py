@@ -8,8 +8,7 @@ from itertools import chain, islice
 from typing import Any
 
 from ...disk.snapshots import Entry
-from ...text import InputError, did_you_mean
-from ...text.showing import quoted
+from ...text import InputError, did_you_mean, quoted
 from ..entries import DECODER, FIELDS, entry_of
 from .tally import Tally, shown
 

@@ -21,7 +21,7 @@ from ...codec.ops import DEADLINE_MAX
 from ...disk.snapshots import Entry
 from ...spec.limits import DATABASES_MAX
 from ...text import Address, InputError, Url, parse_address
-from ..failure import CommandFailed
+from ..errors import CommandFailed
 from .tally import TOO_LONG, Tally, now_ms, shown
 
 STEP_KEYS = 500

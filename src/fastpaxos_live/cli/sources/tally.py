@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from ...disk.snapshots import Entry
 from ...spec.limits import DATABASES_MAX
-from ...text.showing import quoted
+from ...text import quoted
 
 DEADLINE_MIN = 10**12  # ms since 1970: September 2001. In seconds it is 30,000 years ahead, as a duration 31 years
 PASSED = "deadline has passed"

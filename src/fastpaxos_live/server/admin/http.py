@@ -13,28 +13,116 @@ import socket
 import time
 from collections.abc import Callable
 from http import HTTPStatus
-from typing import Any
+from typing import Any, NamedTuple
+from urllib.parse import unquote, urlsplit
 
+import h11
 import structlog
 
 from ..._api import Replica
-from ...disk.files import Directory
+from ...disk.files import Directory, File
+from ...disk.snapshots import snapshot_name, snapshots
 from ..commands.info import failures_tolerated, shown_sum
 from ..config import CellConfig
 from ..edge.interface import EdgeFailed
+from ..logging import lines_dropped
 from ..sockets import Listener, is_ip_address
-from ..stderr import lines_dropped
-from .download import send_snapshot
-from .request import BadRequest, Request, read_request
+
+log = structlog.get_logger()
+
+HEAD_BYTES_MAX = 8 << 10  # of a request with its headers
+
+_END = re.compile(rb"[^\r\n]\r?\n\r?\n")  # an empty line, but not one before the request
+
+PART_BYTES = 256 << 10
+PART_S = 30.0  # for the client to take one
+NONE = b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
 
 CONNECTIONS_MAX = 32
 REQUEST_S = 5.0  # from the connection to the end of the reply
 DOWNLOAD = "/snapshot"
 METHODS = ("GET", "HEAD", "OPTIONS")  # HAProxy checks with OPTIONS, so that has the status of GET
 
-log = structlog.get_logger()
-
 Answer = tuple[int, str]  # status and text; JSON if it begins with a brace
+
+
+class BadRequest(Exception):
+    """The request is answered with this status and text."""
+
+    def __init__(self, status: int, text: str) -> None:
+        super().__init__(text)
+        self.status = status
+
+
+class Request(NamedTuple):
+    """The parts of a request that its answer depends on."""
+
+    method: str
+    path: str  # decoded, without the query
+    authorities: list[str]  # "host:port" or "host", from the Host header and from an absolute target
+
+
+async def read_request(loop: asyncio.AbstractEventLoop, sock: socket.socket) -> Request:
+    """Read up to the end of the headers. Raises BadRequest, OSError."""
+    head = b""
+    while not _END.search(head, 0, HEAD_BYTES_MAX):
+        if len(head) > HEAD_BYTES_MAX:
+            raise BadRequest(431, f"a request has at most {HEAD_BYTES_MAX} bytes")
+        if not (part := await loop.sock_recv(sock, HEAD_BYTES_MAX)):
+            break
+        head += part
+    return parse_request(head)
+
+
+def parse_request(head: bytes) -> Request:
+    """Parse a request line and its headers. Raises BadRequest."""
+    # RFC 9112, 2.2 lets empty lines come first. Health checks often say HTTP/1.1 and send no Host, which h11 allows
+    # only in HTTP/1.0; the versions differ in nothing else for one request on a connection.
+    parser = h11.Connection(h11.SERVER)
+    parser.receive_data(head.lstrip(b"\r\n").replace(b" HTTP/1.1", b" HTTP/1.0", 1))
+    try:
+        event = parser.next_event()
+        if isinstance(event, h11.Request) and event.http_version.startswith(b"1."):
+            authorities = [value.decode("latin-1") for name, value in event.headers if name == b"host"]
+            path = event.target.decode().partition("?")[0]
+            if not path.startswith("/"):
+                url = urlsplit(path)
+                path, authorities = url.path or "/", [*authorities, url.netloc]
+            return Request(event.method.decode(), unquote(path), [each for each in authorities if each])
+    except (h11.RemoteProtocolError, ValueError):
+        pass
+    raise BadRequest(400, "this is no request of HTTP/1.1")
+
+
+async def send_snapshot(loop: asyncio.AbstractEventLoop, sock: socket.socket, directory: Directory) -> None:
+    """Send the whole reply. The disk works at most half of the time for this. Raises OSError, TimeoutError.
+
+    The file may be removed meanwhile: it lasts as long as it is open.
+    """
+    opened = await asyncio.to_thread(_open_newest, directory)
+    if opened is None:
+        await loop.sock_sendall(sock, NONE)
+        return
+    file, size = opened
+    try:
+        head = f"HTTP/1.1 200 OK\r\nContent-Type: application/octet-stream\r\nContent-Length: {size}\r\n"
+        await loop.sock_sendall(sock, f"{head}Connection: close\r\n\r\n".encode())
+        for offset in range(0, size, PART_BYTES):
+            began = time.monotonic()
+            part = await asyncio.to_thread(file.pread, PART_BYTES, offset)
+            rest = time.monotonic() - began
+            async with asyncio.timeout(PART_S):
+                await loop.sock_sendall(sock, part)
+            await asyncio.sleep(rest)
+    finally:
+        await asyncio.to_thread(file.close)
+
+
+def _open_newest(directory: Directory) -> tuple[File, int] | None:
+    for instance in snapshots(directory):
+        name = snapshot_name(instance)
+        return directory.open(name), directory.size(name)
+    return None
 
 
 class Admin:

@@ -4,8 +4,7 @@ import time
 from collections.abc import Iterable
 
 from .arguments import SYNTAX, c_text, option, parse_integer, parse_name, text
-from .client import Client
-from .context import Args, Context
+from .context import Args, Client, Context
 from .info import VERSION_OF_REDIS
 from .reply import OK, CommandError, NotQueued, Simple, Verbatim
 

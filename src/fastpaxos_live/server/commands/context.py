@@ -1,30 +1,141 @@
-"""State that the handlers of one replica share."""
+"""The state that the handlers of one replica share: its clients, its counters, and the replica itself."""
 
+import time
+from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass, field
+from secrets import token_hex
+from typing import Protocol
 
 import structlog
 
+from ..._api import Counts as CoreCounts
 from ..._api import Replica
-from ..complaints import Few
 from ..config import CellConfig
+from ..logging import RateLimit
 from ..saving import Saving
-from .client import Client, Timer
-from .hints import Hints
-from .info import Counters
 from .reply import LATER, CommandError, encode, encode_error
 from .settings import Settings
-from .topology import Cluster
 
 log = structlog.get_logger()
+
+MIDDLE = (
+    " sub=0 psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 "
+    "events=r cmd="
+)  # of a line: parts of Redis's that do not exist here
 
 Args = list[bytes]
 """A request, from the command's name on."""
 
-Later = Callable[[float, Callable[[], None]], Timer | None]
 
 LOOK_S = 0.01  # between two looks for a heartbeat, ...
 LOOKS_MAX = 20  # ... of which `Context.current` makes no more: tools wait for a second
+
+
+class Timer(Protocol):
+    """A call that was planned."""
+
+    def cancel(self) -> object: ...
+
+
+Later = Callable[[float, Callable[[], None]], Timer | None]
+
+
+@dataclass(slots=True)
+class Client:
+    """One connection, and its line in CLIENT LIST."""
+
+    conn: int  # the edge's id, reused after the connection closes
+    id: int  # never reused while this process runs
+    address: str
+    local: str  # where it is connected to
+    since: float = field(default_factory=time.monotonic)
+    last: str = ""  # the last command that Python answered
+    name: str = ""
+    lib_name: str = ""
+    lib_version: str = ""
+    resp: int = 2
+    redirect: bool = False
+    readonly: bool = False
+    container: str = ""  # the container of `last`, if that is a subcommand
+    sleep: Timer | None = None  # until then it waits for its reply
+    muted: bool = False  # since CLIENT REPLY OFF
+    ends: bool = False  # after its next reply
+    head: str = ""  # parts of `line`, which seldom change
+    flags: str = ""
+    tail: str = ""
+
+    def rename(self) -> None:
+        """Build the parts of `line` anew. Call this when any field except `last` has changed."""
+        self.head = f"id={self.id} addr={self.address} laddr={self.local} fd=-1 name={self.name} age="
+        self.flags = f" flags={'r' if self.readonly else 'N'} db="
+        self.tail = f" user=default redir=-1 resp={self.resp} lib-name={self.lib_name} lib-ver={self.lib_version}\n"
+
+    def line(self, now: float, seen: tuple[str, int, int, int]) -> str:
+        """Return the line of CLIENT LIST. It has all of Redis's fields, since client libraries expect them."""
+        command, idle_us, database, queued = seen
+        if command == self.container:
+            command = self.last
+        line = (
+            f"{self.head}{int(now - self.since)} idle={idle_us // 1_000_000}{self.flags}{database}{MIDDLE}"
+            f"{command or 'NULL'}{self.tail}"
+        )
+        return line if queued < 0 else _with_transaction(line, queued)
+
+
+def _with_transaction(line: str, queued: int) -> str:
+    # Returns the line of a client that has queued this number of commands since MULTI.
+    line = line.replace(" multi=-1 ", f" multi={queued} ")
+    return line.replace(" flags=N ", " flags=x ").replace(" flags=r ", " flags=xr ")
+
+
+@dataclass(slots=True)
+class Counters:
+    """Counters outside of the core, and the core's counters at the last CONFIG RESETSTAT."""
+
+    started: float = field(default_factory=time.monotonic)
+    run_id: str = field(default_factory=lambda: token_hex(20))
+    connections: int = 0
+    rejected: int = 0  # connections
+    memory_faults: int = 0  # found by earlier processes of this replica
+    # Of commands that Python answers, as the core's counters have them for others. Subcommands count separately.
+    calls: Counter[str] = field(default_factory=Counter)
+    rejected_calls: Counter[str] = field(default_factory=Counter)
+    failed_calls: Counter[str] = field(default_factory=Counter)
+    base: CoreCounts | None = None
+    base_connections: int = 0
+
+    def reset(self, counts: CoreCounts) -> None:
+        """Reset the counters for CONFIG RESETSTAT. The numbering of connections continues."""
+        self.base = counts
+        self.base_connections = self.connections
+        self.rejected = 0
+        for counter in (self.calls, self.rejected_calls, self.failed_calls):
+            counter.clear()
+
+    def since(self, counts: CoreCounts) -> CoreCounts:
+        """Return the core's counters since the last reset."""
+        base = self.base
+        if base is None:
+            return counts
+        now = CoreCounts(**counts)
+        now["requests"] -= base["requests"]
+        now["hits"] -= base["hits"]
+        now["misses"] -= base["misses"]
+        now["expired"] -= base["expired"]
+        now["bytes_in"] -= base["bytes_in"]
+        now["bytes_out"] -= base["bytes_out"]
+        now["calls"] = _less(counts["calls"], base["calls"])
+        now["rejected"] = _less(counts["rejected"], base["rejected"])
+        now["failed"] = _less(counts["failed"], base["failed"])
+        now["errors"] = _less(counts["errors"], base["errors"])
+        return now
+
+
+def _less(counts: dict[str, int], base: dict[str, int]) -> dict[str, int]:
+    # A call that is refused later does not count any more.
+    return {name: more for name, count in counts.items() if (more := count - base.get(name, 0)) > 0}
 
 
 class Context:
@@ -40,12 +151,10 @@ class Context:
         self.cell = cell
         self.me = cell.replica(name)
         self.settings = Settings(cell, self.me, replica)
-        self.cluster = Cluster(cell, self.me)
         self.counters = Counters()
         self.saving = Saving()
-        self.hints = Hints()
-        self.messages = Few("more messages of clients")
-        self.failures = Few("more requests failed")
+        self.messages = RateLimit("more messages of clients")
+        self.failures = RateLimit("more requests failed")
         self.clients: dict[int, Client] = {}
         self.numbered: dict[int, Client] = {}  # the same clients, by CLIENT ID, until they are cut
 
@@ -73,7 +182,7 @@ class Context:
 
     def failed(self, client: Client) -> CommandError:
         """Log the exception of a client's request, and return the reply. There are not too many such lines."""
-        if self.failures.may_tell():
+        if self.failures.allows():
             log.exception("a request failed", command=client.last)
         return CommandError("ERR internal error")
 

@@ -10,26 +10,50 @@ for long: expensive replies are built once and cached, and lists have a maximum 
 from collections.abc import Callable
 from types import FunctionType
 
+import structlog
+
 from ..._api import Replica
 from ...reference.commands.dispatch import unknown
-from ...spec.commands import COMMANDS, Command
+from ...spec.commands import COMMANDS, HINTS, Command
 from ..config import CellConfig
-from . import cluster, connection, introspection, scripting, server
+from . import cluster, connection, debug, introspection, scripting, server
 from .arguments import c_text, text
-from .client import Client
-from .context import Args, Context, Later
-from .hints import hint_of
+from .context import Args, Client, Context, Later
 from .info import statm
 from .introspection import described, documented, help_lines, lookup
 from .reply import LATER, CommandError, NotQueued, encode, encode_error
 
+log = structlog.get_logger()
+
+HINTED_MAX = 1000  # (host, sentence) pairs that are remembered; after that nothing more is logged
+
 Handler = Callable[[Context, Client, Args], object]
 HANDLERS: dict[str, Handler] = {
     name: one
-    for group in (connection, introspection, server, scripting, cluster)
+    for group in (connection, introspection, server, debug, scripting, cluster)
     for name, one in vars(group).items()
     if isinstance(one, FunctionType) and one.__module__ == group.__name__
 }
+
+
+def hint_of(name: str) -> str | None:
+    """Return the sentence for the command of that name."""
+    return next((text for names, text in HINTS.items() if name.upper() in names.split()), None)
+
+
+class Hints:
+    """Logs each sentence once for each host."""
+
+    def __init__(self) -> None:
+        self._told: set[tuple[str, str]] = set()
+
+    def tell(self, address: str, name: str, text: str | None) -> None:
+        """Log `text` for the client at `address`, which asked for `name`."""
+        told = (address.rpartition(":")[0], text or "")
+        if text is None or told in self._told or len(self._told) >= HINTED_MAX:
+            return
+        self._told.add(told)
+        log.warning("a client asks for what isn't here", client=address, command=name, hint=text)
 
 
 class NoCommand(CommandError):
@@ -47,6 +71,7 @@ class Commands:
         self, replica: Replica, cell: CellConfig, name: str, touch: Callable[[], None], later: Later
     ) -> None:
         self.context = Context(replica, cell, name, touch, later)
+        self._hints = Hints()
         statm()
         self._local = str(self.context.me.client)
         for command in COMMANDS.values():  # fill the caches before a client waits for them
@@ -77,7 +102,7 @@ class Commands:
         counters = self.context.counters
         try:
             if (hint := hint_of(text(args[0]))) is not None:
-                self.context.hints.tell(client.address, text(args[0]), hint)
+                self._hints.tell(client.address, text(args[0]), hint)
             command = find(args)
             client.last, client.container = command.name, command.name.partition("|")[0]
             counters.calls[command.name] += 1

@@ -6,10 +6,8 @@ import resource
 import sys
 import time
 from collections import Counter
-from dataclasses import dataclass, field
 from functools import cache
 from hashlib import sha256
-from secrets import token_hex
 from typing import NamedTuple
 
 from ... import __version__
@@ -17,9 +15,10 @@ from ..._api import Checks, Memory, Status
 from ..._api import Counts as CoreCounts
 from ...spec.commands import COMMANDS
 from ..config import CellConfig, ReplicaConfig
+from ..logging import lines_dropped
 from ..saving import Saving
-from ..stderr import lines_dropped
-from .topology import shard_id
+from .cluster import shard_id
+from .context import Counters
 
 VERSION_OF_REDIS = "7.2.5"  # the version whose commands and texts this program follows
 UNKNOWN = "unknown"  # for fields that only the master knows
@@ -47,54 +46,6 @@ def shown_sum(status: Status) -> int:
 def statm() -> int:
     """Open the kernel's memory figures of this process, once, so that INFO works when no descriptor is left."""
     return os.open("/proc/self/statm", os.O_RDONLY | os.O_CLOEXEC)
-
-
-@dataclass(slots=True)
-class Counters:
-    """Counters outside of the core, and the core's counters at the last CONFIG RESETSTAT."""
-
-    started: float = field(default_factory=time.monotonic)
-    run_id: str = field(default_factory=lambda: token_hex(20))
-    connections: int = 0
-    rejected: int = 0  # connections
-    memory_faults: int = 0  # found by earlier processes of this replica
-    # Of commands that Python answers, as the core's counters have them for others. Subcommands count separately.
-    calls: Counter[str] = field(default_factory=Counter)
-    rejected_calls: Counter[str] = field(default_factory=Counter)
-    failed_calls: Counter[str] = field(default_factory=Counter)
-    base: CoreCounts | None = None
-    base_connections: int = 0
-
-    def reset(self, counts: CoreCounts) -> None:
-        """Reset the counters for CONFIG RESETSTAT. The numbering of connections continues."""
-        self.base = counts
-        self.base_connections = self.connections
-        self.rejected = 0
-        for counter in (self.calls, self.rejected_calls, self.failed_calls):
-            counter.clear()
-
-    def since(self, counts: CoreCounts) -> CoreCounts:
-        """Return the core's counters since the last reset."""
-        base = self.base
-        if base is None:
-            return counts
-        now = CoreCounts(**counts)
-        now["requests"] -= base["requests"]
-        now["hits"] -= base["hits"]
-        now["misses"] -= base["misses"]
-        now["expired"] -= base["expired"]
-        now["bytes_in"] -= base["bytes_in"]
-        now["bytes_out"] -= base["bytes_out"]
-        now["calls"] = _less(counts["calls"], base["calls"])
-        now["rejected"] = _less(counts["rejected"], base["rejected"])
-        now["failed"] = _less(counts["failed"], base["failed"])
-        now["errors"] = _less(counts["errors"], base["errors"])
-        return now
-
-
-def _less(counts: dict[str, int], base: dict[str, int]) -> dict[str, int]:
-    # A call that is refused later does not count any more.
-    return {name: more for name, count in counts.items() if (more := count - base.get(name, 0)) > 0}
 
 
 def failures_tolerated(status: Status) -> int | None:

@@ -6,8 +6,7 @@ from functools import cache
 from ...spec.commands import COMMANDS, Command
 from ...spec.syntax import Argument, parse
 from .arguments import SYNTAX, matcher, option, text
-from .client import Client
-from .context import Args, Context
+from .context import Args, Client, Context
 from .reply import CommandError, Encoded, Members, Simple, encode
 
 CATEGORIES = {  # of the ACL, by group

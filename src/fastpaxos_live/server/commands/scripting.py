@@ -2,8 +2,7 @@
 
 from ...codec.rdb import seal
 from .arguments import c_text, option
-from .client import Client
-from .context import Args, Context
+from .context import Args, Client, Context
 from .reply import OK, CommandError
 
 

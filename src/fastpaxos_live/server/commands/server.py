@@ -1,54 +1,15 @@
-"""CONFIG, DEBUG, INFO, ROLE, TIME and WAIT: the settings and the state of the server."""
+"""CONFIG, INFO, SAVE, ROLE, TIME and WAIT: the settings and the state of the server."""
 
 from time import time_ns
 
-import structlog
-
-from .arguments import BAD_INTEGER, SYNTAX, c_text, matcher, option, parse_integer, text
-from .client import Client
-from .context import Args, Context
-from .info import View, info_text, shown_sum
+from .arguments import BAD_INTEGER, SYNTAX, matcher, parse_integer, text
+from .cluster import Cluster
+from .context import Args, Client, Context
+from .info import View, info_text
 from .reply import LATER, OK, CommandError, Simple, Verbatim
-from .samples import sample
-
-log = structlog.get_logger()
 
 PATTERNS_MAX = 16  # in one request
-SLEEP_S_MAX = 3600.0  # of a client that wants its reply later
 GLOB_BYTES = frozenset(b"*?[")  # a name of CONFIG GET with one of these is a pattern
-RELOADS = (b"MERGE", b"NOFLUSH", b"NOSAVE")  # options of DEBUG RELOAD
-LOGGED_BYTES_MAX = 1024  # of a text for the log
-DEBUG_HELP = (
-    "DEBUG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-    "DIGEST",
-    "    Returns a number that is another one after each change of the data, in 40 digits.",
-    "DIGEST-VALUE <key> [<key> ...]",
-    "    Returns a checksum of each value.",
-    "ERROR <string>",
-    "    Returns that error.",
-    "LOADAOF",
-    "    Has no effect: every write is in the log.",
-    "LOG <message>",
-    "    Writes the message to the replica's log.",
-    "OBJECT <key>",
-    "    Describes a value. Its address stays the same while the key exists.",
-    "PAUSE-CRON <0|1>",
-    "    Has no effect: work that is due is not put off.",
-    "POPULATE <count> [<prefix>] [<size>]",
-    "    Creates the keys key:0, key:1 and so on, unless they exist.",
-    "PROTOCOL <type>",
-    "    Returns a reply of that type, to test the parser of a client.",
-    "RELOAD [option ...]",
-    "    Has no effect, as LOADAOF.",
-    "SDSLEN <key>",
-    "    Returns the lengths of a key and its value.",
-    "SET-ACTIVE-EXPIRE <0|1>",
-    "    Has no effect: keys expire at the same moment on all replicas.",
-    "SLEEP <seconds>",
-    "    Replies after that time. All other clients are served.",
-    "HELP",
-    "    Lists the subcommands.",
-)
 
 
 def config_get(context: Context, client: Client, args: Args) -> object:
@@ -97,49 +58,6 @@ def info(context: Context, client: Client, args: Args) -> object:
 def time(context: Context, client: Client, args: Args) -> object:
     seconds, microseconds = divmod(time_ns() // 1000, 1_000_000)
     return [str(seconds), str(microseconds)]
-
-
-def debug(context: Context, client: Client, args: Args) -> object:
-    """Reply as a redis-server does if what the client wants does no harm, or is so anyway.
-
-    The core answers DIGEST-VALUE, OBJECT, POPULATE and SDSLEN. RELOAD and LOADAOF show that no write is lost in a
-    restart: each one is in the log before its reply. SET-ACTIVE-EXPIRE has no effect, since keys expire at the same
-    moment on all replicas.
-    """
-    match option(args[1]), len(args):
-        case (b"SLEEP", 3):  # only this client waits
-            client.sleep = context.later(_sleep_s(args[2]), lambda: context.answer(client, OK))
-            return LATER
-        case (b"RELOAD", _):
-            if not all(option(word) in RELOADS for word in args[2:]):
-                raise CommandError("ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.")
-            return OK
-        case (b"PROTOCOL", 3):
-            return sample(args[2], client.resp)
-        case (b"LOADAOF", _) | (b"SET-ACTIVE-EXPIRE" | b"PAUSE-CRON", 3):
-            return OK
-        case (b"DIGEST", 2):
-            return context.current(client, lambda: Simple(f"{shown_sum(context.replica.status()):040x}"))
-        case (b"DIGEST-VALUE", 2):
-            return []
-        case (b"LOG", 3):
-            if context.messages.may_tell():
-                log.info("a client's message", client=client.address, text=text(args[2][:LOGGED_BYTES_MAX]))
-            return OK
-        case (b"ERROR", 3):
-            raise CommandError(text(args[2]))
-        case (b"HELP", 2):
-            return [Simple(line) for line in DEBUG_HELP]
-    name = c_text(args[1][:128])
-    raise CommandError(f"ERR unknown subcommand or wrong number of arguments for '{name}'. Try DEBUG HELP.")
-
-
-def _sleep_s(argument: bytes) -> float:
-    try:
-        seconds = float(argument)
-    except ValueError:
-        return 0.0  # as in Redis
-    return min(seconds, SLEEP_S_MAX) if seconds > 0 else 0.0
 
 
 def bgsave(context: Context, client: Client, args: Args) -> object:
@@ -204,7 +122,7 @@ def role(context: Context, client: Client, args: Args) -> object:
                 if other.id != context.me.id and other.id in status["heard"]
             ],
         ]
-    master = context.cluster.master(status)
+    master = Cluster(context.cell, context.me).master(status)
     state = "connected" if status["master"] else "connect"
     return ["slave", master.client.host, master.client.port, state, offset]
 

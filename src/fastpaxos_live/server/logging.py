@@ -1,26 +1,40 @@
-"""The stderr of a replica: a bounded queue before the descriptor, so that a reader that stops does not stop it.
+"""The log lines of a replica: a bounded queue in front of stderr, rate limits, and the debug trace of transitions.
 
 A write blocks if a pipe is not read, a terminal is suspended, or a file's disk hangs. So only a thread writes. The
 queue takes the place of `sys.stderr`, and thus also has warnings and tracebacks. When it is full the oldest lines go,
 since the last ones say why a process ended. A line in their place gives their number.
 """
 
+import asyncio
 import atexit
 import io
+import logging
 import os
 import select
 import sys
+import time
 from collections import deque
 from collections.abc import Callable
 from datetime import UTC, datetime
 from threading import Condition, Thread
 from typing import Any
 
+import structlog
+
+from .._api import COMPLAINTS, Replica
+
+log = structlog.get_logger()
+
 QUEUE_BYTES = 1 << 20
 WRITE_S = 0.01  # a line that finds the queue empty is waited for that long: a crash may follow it
 DRAIN_S = 1.0  # at the exit, for all lines; ...
 LAST_S = 2.0  # ... then for ...
 LAST_BYTES = 2 << 10  # ... only the last ones, which a slow reader can take in that time
+
+LINES_MAX = 20  # in each PERIOD_S
+PERIOD_S = 60.0
+
+DRAIN_S = 0.02  # a replica keeps only its latest rows, so they are drained often
 
 
 class LineQueue(io.RawIOBase):
@@ -131,3 +145,72 @@ def drain_stderr() -> None:
 def lines_dropped() -> int:
     """Return the number of lines that stderr did not take."""
     return _queue.dropped if _queue is not None else 0
+
+
+class RateLimit:
+    """The rate limit for log lines of one kind."""
+
+    def __init__(self, more: str) -> None:
+        """Set the text `more`, which is logged with the number of suppressed lines."""
+        self._more = more
+        self._since = float("-inf")
+        self._lines = self._left_out = 0
+
+    def allows(self) -> bool:
+        """Return whether the next line may be logged. Call this before each line."""
+        now = time.monotonic()
+        if now - self._since > PERIOD_S:
+            if self._left_out:
+                log.warning(self._more, count=self._left_out)
+            self._since, self._lines, self._left_out = now, 0, 0
+        if self._lines == LINES_MAX:
+            self._left_out += 1
+            return False
+        self._lines += 1
+        return True
+
+
+class DisconnectLog:
+    """The log lines about connections that were closed because of their client's behavior."""
+
+    def __init__(self, address: Callable[[int], str]) -> None:
+        """Set `address`, a function that returns the address of a connection."""
+        self._address = address
+        self._few = RateLimit("more connections were ended")
+
+    def tell(self, conn: int, what: int) -> None:
+        """Log that a connection was ended; `what` is the index of the reason in COMPLAINTS."""
+        if self._few.allows():
+            log.warning("a connection was ended", address=self._address(conn), reason=COMPLAINTS[what])
+
+
+class RowLog:
+    """Logs the rows while it runs. At any other log level it does nothing, and the replica records no rows."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, replica: Replica) -> None:
+        self._loop = loop
+        self._replica = replica
+        self._timer: asyncio.TimerHandle | None = None
+
+    def start(self) -> None:
+        """Start logging. Call this before the replica starts, so that no row is missed."""
+        if logging.getLogger().isEnabledFor(logging.DEBUG):
+            self._replica.trace_rows(True)
+            self._again()
+
+    def stop(self) -> None:
+        """Stop, and log the remaining rows."""
+        if self._timer is not None:
+            self._timer.cancel()
+            self._drain()
+
+    def _again(self) -> None:
+        self._timer = self._loop.call_later(DRAIN_S, self._tick)
+
+    def _tick(self) -> None:
+        self._drain()
+        self._again()
+
+    def _drain(self) -> None:
+        for boot_us, row, message, changed in self._replica.drain_rows():
+            log.debug("row", boot_us=boot_us, row=row, message=message, changed=changed)

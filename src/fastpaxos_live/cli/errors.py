@@ -1,4 +1,4 @@
-"""The exception with which a command fails."""
+"""How a command fails."""
 
 from importlib import import_module
 from types import ModuleType

@@ -8,8 +8,8 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec import Struct, inspect
 
-from ..text import InputError, did_you_mean, hide_passwords, parse_duration, parse_size
-from ..text.showing import quoted
+from .messages import InputError, did_you_mean, hide_passwords, quoted
+from .units import parse_duration, parse_size
 
 T = TypeVar("T", bound=Struct)
 

@@ -7,8 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from fastpaxos_live.server import stderr
-from fastpaxos_live.server.stderr import LineQueue
+from fastpaxos_live.server import logging
+from fastpaxos_live.server.logging import LineQueue
 
 LINES = 3000
 
@@ -45,19 +45,19 @@ def assert_all_counted(lines: list[bytes]) -> None:
 
 @pytest.fixture(autouse=True)
 def no_waiting(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stderr, "WRITE_S", 0.0)
+    monkeypatch.setattr(logging, "WRITE_S", 0.0)
 
 
 @pytest.mark.parametrize("blocking", [True, False])
 def test_the_oldest_lines_go_and_are_counted(monkeypatch: pytest.MonkeyPatch, blocking: bool) -> None:
-    monkeypatch.setattr(stderr, "QUEUE_BYTES", 10_000)
+    monkeypatch.setattr(logging, "QUEUE_BYTES", 10_000)
     queue, reader = flooded(blocking)
     assert queue._bytes <= 10_000 and queue.dropped > LINES // 2
     assert_all_counted(lines_until(reader, b"FATAL\n"))
 
 
 def test_an_exit_writes_all_lines_for_a_reader(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stderr, "DRAIN_S", 60.0)
+    monkeypatch.setattr(logging, "DRAIN_S", 60.0)
     queue, reader = flooded()
     with ThreadPoolExecutor() as pool:
         lines = pool.submit(lines_until, reader, b"FATAL\n")
@@ -67,8 +67,8 @@ def test_an_exit_writes_all_lines_for_a_reader(monkeypatch: pytest.MonkeyPatch) 
 
 
 def test_an_exit_gives_up_without_one_and_keeps_the_last_lines_longest(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stderr, "DRAIN_S", 0.0)
-    monkeypatch.setattr(stderr, "LAST_S", 0.0)
+    monkeypatch.setattr(logging, "DRAIN_S", 0.0)
+    monkeypatch.setattr(logging, "LAST_S", 0.0)
     queue, reader = flooded()
     queue.drain()
     lines = lines_until(reader, b"FATAL\n")
@@ -77,7 +77,7 @@ def test_an_exit_gives_up_without_one_and_keeps_the_last_lines_longest(monkeypat
 
 
 def test_lines_that_fail_are_counted(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stderr, "WRITE_S", 60.0)
+    monkeypatch.setattr(logging, "WRITE_S", 60.0)
     reader, writer = os.pipe()
     descriptor = os.open("/dev/full", os.O_WRONLY)
     queue = LineQueue(descriptor, lambda count: f"dropped {count}\n")

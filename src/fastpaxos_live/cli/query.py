@@ -1,4 +1,4 @@
-"""Queries the replicas of a cell, and combines their answers."""
+"""Queries to the replicas of a cell, by INFO or admin HTTP."""
 
 import json
 import re
@@ -14,10 +14,9 @@ from redis.retry import Retry
 
 from ..spec.limits import REPLICAS_MAX
 from ..text import Address, parse_address, parse_addresses
-from .failure import CommandFailed
+from .errors import CommandFailed
 
 TIMEOUT_S = 2.0
-LAG_INSTANCES = 1000  # a replica that lags the master by more than this is a problem
 
 NAMES = {"cell", "replica", "heard", "cell_id"}  # fields of INFO that stay text, even if they look like numbers
 NUMBER = re.compile("-?[0-9]+")
@@ -25,6 +24,8 @@ ADMIN_URL = re.compile(r"\s*http://([^/]*)(?:/status|/)?\s*", re.IGNORECASE)
 CLIENTS_FULL = "max number of clients reached"
 
 Info = dict[str, Any]
+
+ADDRESS_HELP = "A replica's client address. Of several with commas, the first that answers is used."
 
 
 class Member(NamedTuple):
@@ -218,104 +219,22 @@ def members_of(info: Info) -> list[Member]:
     return members
 
 
-def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -> dict[str, Any]:
-    """Return the JSON of `status`: the cell, its replicas, and its problems."""
-    problems = []
-    answers: list[Info | None] = []
-    for member, info in zip(members, infos, strict=True):
-        if info is None:
-            problems.append(f"{member.name} ({member.client}) does not answer")
-        elif (str(info["cell"]), str(info["replica"])) != (cell, member.name):
-            problems.append(
-                f"{member.client} is replica {info['replica']} of cell {info['cell']}, "
-                f"not {member.name} of {cell}"
-            )
-            info = None
-        answers.append(info)
-    master = find_master([info for info in answers if info])
-    tolerated = int(master["failures_tolerated"]) if master else 0
-    configured = (len(members) - 1) // 2
-    if master is None:
-        problems.append("no replica serves as master")
-    elif tolerated < configured:
-        problems.append(f"tolerates {tolerated} failures of {configured} configured")
-    problems += [
-        problem
-        for member, info in zip(members, answers, strict=True)
-        if info
-        for problem in replica_problems(member, info, master)
-    ]
-    return {
-        "cell": cell,
-        "master": str(master["replica"]) if master else None,
-        "failures_tolerated": tolerated,
-        "failures_configured": configured,
-        "problems": problems,
-        "replicas": [
-            replica_row(member, info, master)
-            for member, info in zip(members, answers, strict=True)
-        ],
-    }
-
-
 def find_master(infos: Sequence[Info]) -> Info | None:
     """Return the serving master; of two the later one, since the earlier one has not noticed its successor yet."""
     masters = [info for info in infos if info["replica_role"] == "master" and info["serving"]]
     return max(masters, key=lambda info: info["sequence_number"], default=None)
 
 
-def replica_problems(member: Member, info: Info, master: Info | None) -> list[str]:
-    problems = []
-    if info.get("clients_full"):
-        problems.append(f"{member.name} takes no more clients: it has `clients_max` of them")
-    if not info.get("incarnation", 1):  # replicas of the first release always count
-        problems.append(
-            f"{member.name} has a new disk, and does not count until it has learned everything{progress(info, master)}")
-    elif not info["voting"]:
-        problems.append(f"{member.name} does not vote (yet)")
-    if master:
-        if len({master["cell_id"], info["cell_id"]} - {None}) > 1:
-            problems.append(f"{member.name} has another cell id than {master['replica']}")
-        lag = master["instance_committed"] - info["instance_applied"]
-        if lag > LAG_INSTANCES:
-            problems.append(f"{member.name} lags by {lag} instances")
-        if member.name not in master["heard"].split(","):
-            problems.append(f"{master['replica']} does not hear {member.name}")
-    return problems
+def answering(text: str) -> Address:
+    """Return the first address in the text at which a replica answers; a single one is returned unasked.
 
-
-def progress(info: Info, master: Info | None) -> str:
-    """Return how far a replica is that learns everything anew, and how long the rest may take."""
-    there = info["instance_applied"]
-    if master is None or not 0 < there < master["instance_committed"] or info["uptime_in_seconds"] is None:
-        return ""
-    left = master["instance_committed"] - there
-    return f": {100 * there // (there + left)} %, {info['uptime_in_seconds'] * left // there + 1} s left"
-
-
-def replica_row(member: Member, info: Info | None, master: Info | None) -> dict[str, Any]:
-    row: dict[str, Any] = {
-        "name": member.name,
-        "client": str(member.client),
-        "peer": member.peer,
-        "admin": member.admin,
-    }
-    if info is None:
-        keys = ("sequence_number", "epoch", "instance_committed", "instance_applied")
-        nothing = dict.fromkeys((*keys, "lease_ms_left", "operations"))
-        return {**row, "pid": None, "role": "down", "voting": False, **nothing}
-    role = info["replica_role"]
-    if role == "master" and info is not master:
-        role = "candidate" if not info["serving"] else "replica"
-    return {
-        **row,
-        "pid": info["process_id"],
-        "role": role,
-        "voting": bool(info["voting"]),
-        "sequence_number": info["sequence_number"],
-        "epoch": info["epoch"],
-        "instance_committed": info["instance_committed"],
-        "instance_applied": info["instance_applied"],
-        "lease_ms_left": info["lease_ms_left"],
-        "operations": info["operations_applied"] + info["reads_answered"],
-    }
+    Raises InputError, CommandFailed.
+    """
+    addresses = parse_addresses(text)
+    if len(addresses) == 1:
+        return addresses[0]
+    with closing(Asker()) as asker:
+        for address in addresses:
+            if asker.ask(address) is not None:
+                return address
+    raise CommandFailed(asker.no_answer(*addresses))

@@ -1,0 +1,132 @@
+"""DEBUG: the subcommands that the core does not answer."""
+
+import structlog
+
+from .arguments import c_text, option, text
+from .context import Args, Client, Context
+from .info import shown_sum
+from .reply import LATER, OK, CommandError, Encoded, Simple, Verbatim, encode
+
+log = structlog.get_logger()
+
+SLEEP_S_MAX = 3600.0  # of a client that wants its reply later
+RELOADS = (b"MERGE", b"NOFLUSH", b"NOSAVE")  # options of DEBUG RELOAD
+LOGGED_BYTES_MAX = 1024  # of a text for the log
+DEBUG_HELP = (
+    "DEBUG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
+    "DIGEST",
+    "    Returns a number that is another one after each change of the data, in 40 digits.",
+    "DIGEST-VALUE <key> [<key> ...]",
+    "    Returns a checksum of each value.",
+    "ERROR <string>",
+    "    Returns that error.",
+    "LOADAOF",
+    "    Has no effect: every write is in the log.",
+    "LOG <message>",
+    "    Writes the message to the replica's log.",
+    "OBJECT <key>",
+    "    Describes a value. Its address stays the same while the key exists.",
+    "PAUSE-CRON <0|1>",
+    "    Has no effect: work that is due is not put off.",
+    "POPULATE <count> [<prefix>] [<size>]",
+    "    Creates the keys key:0, key:1 and so on, unless they exist.",
+    "PROTOCOL <type>",
+    "    Returns a reply of that type, to test the parser of a client.",
+    "RELOAD [option ...]",
+    "    Has no effect, as LOADAOF.",
+    "SDSLEN <key>",
+    "    Returns the lengths of a key and its value.",
+    "SET-ACTIVE-EXPIRE <0|1>",
+    "    Has no effect: keys expire at the same moment on all replicas.",
+    "SLEEP <seconds>",
+    "    Replies after that time. All other clients are served.",
+    "HELP",
+    "    Lists the subcommands.",
+)
+TEXT = "Some real reply following the "
+NUMBER = b"1234567999999999999999999999999999999"
+ERR_TYPE = (
+    "ERR Wrong protocol type name. Please use one of the following: "
+    "string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false"
+)
+
+
+def debug(context: Context, client: Client, args: Args) -> object:
+    """Reply as a redis-server does if what the client wants does no harm, or is so anyway.
+
+    The core answers DIGEST-VALUE, OBJECT, POPULATE and SDSLEN. RELOAD and LOADAOF show that no write is lost in a
+    restart: each one is in the log before its reply. SET-ACTIVE-EXPIRE has no effect, since keys expire at the same
+    moment on all replicas.
+    """
+    match option(args[1]), len(args):
+        case (b"SLEEP", 3):  # only this client waits
+            client.sleep = context.later(_sleep_s(args[2]), lambda: context.answer(client, OK))
+            return LATER
+        case (b"RELOAD", _):
+            if not all(option(word) in RELOADS for word in args[2:]):
+                raise CommandError("ERR DEBUG RELOAD only supports the MERGE, NOFLUSH and NOSAVE options.")
+            return OK
+        case (b"PROTOCOL", 3):
+            return sample(args[2], client.resp)
+        case (b"LOADAOF", _) | (b"SET-ACTIVE-EXPIRE" | b"PAUSE-CRON", 3):
+            return OK
+        case (b"DIGEST", 2):
+            return context.current(client, lambda: Simple(f"{shown_sum(context.replica.status()):040x}"))
+        case (b"DIGEST-VALUE", 2):
+            return []
+        case (b"LOG", 3):
+            if context.messages.allows():
+                log.info("a client's message", client=client.address, text=text(args[2][:LOGGED_BYTES_MAX]))
+            return OK
+        case (b"ERROR", 3):
+            raise CommandError(text(args[2]))
+        case (b"HELP", 2):
+            return [Simple(line) for line in DEBUG_HELP]
+    name = c_text(args[1][:128])
+    raise CommandError(f"ERR unknown subcommand or wrong number of arguments for '{name}'. Try DEBUG HELP.")
+
+
+def _sleep_s(argument: bytes) -> float:
+    try:
+        seconds = float(argument)
+    except ValueError:
+        return 0.0  # as in Redis
+    return min(seconds, SLEEP_S_MAX) if seconds > 0 else 0.0
+
+
+def sample(name: bytes, resp: int) -> object:
+    """Return the reply of that type, or what RESP2 has in its place. Raises CommandError."""
+    new = resp == 3
+    match name.lower():
+        case b"string":
+            return "Hello World"
+        case b"integer":
+            return 12345
+        case b"double":
+            return Encoded(b",3.141\r\n") if new else "3.141"
+        case b"bignum":
+            return Encoded(b"(%b\r\n" % NUMBER) if new else NUMBER
+        case b"null":
+            return None
+        case b"array":
+            return [0, 1, 2]
+        case b"set":
+            return frozenset((0, 1, 2))
+        case b"map":
+            return {0: False, 1: True, 2: False}
+        case b"attrib":
+            said = f"{TEXT}attribute"
+            return _after(b"|1\r\n", "key-popularity", ["key:123", 90], said) if new else said
+        case b"push" if new:
+            return _after(b">2\r\n", "server-cpu-usage", 42, f"{TEXT}push reply")
+        case b"push":
+            raise CommandError("ERR RESP2 is not supported by this command")
+        case b"verbatim":
+            return Verbatim("This is a verbatim\nstring")
+        case b"true" | b"false":
+            return name.lower() == b"true"
+    raise CommandError(ERR_TYPE)
+
+
+def _after(head: bytes, *parts: object) -> Encoded:
+    return Encoded(head + b"".join(encode(part, 3) for part in parts))

@@ -1,0 +1,68 @@
+"""A replica with the commands that Python answers, without sockets or files."""
+
+from pathlib import Path
+
+from fastpaxos_live._select import load_core
+from fastpaxos_live.server.commands.dispatch import Commands
+from fastpaxos_live.server.config import CellConfig, parse_config, replica_config
+from fastpaxos_live.testing import request
+
+WALL_MS = 1_800_000_000_000
+TURNS_MAX = 1000
+
+
+def cell_of(replicas: int, more: str = "") -> CellConfig:
+    text = f'[cell]\nname = "test"\nid = 5\n{more}\n'
+    for i in range(1, replicas + 1):
+        text += f'[[replica]]\nname = "r{i}"\nclient = "127.0.0.1:{7000 + i}"\n'
+        text += f'peer = "127.0.0.1:{8000 + i}"\nadmin = "127.0.0.1:{9000 + i}"\ndata = "r{i}"\n'
+    return parse_config(text, Path("/cells/test/cell.toml"))
+
+
+class Solo:
+    """A cell of one replica that serves; its disk finishes at once, and the test sets its clock."""
+
+    def __init__(self, core: str) -> None:
+        self.cell = cell_of(1)
+        self.replica = load_core(core).Replica(replica_config(self.cell, "r1", seed=1))
+        self.commands = Commands(self.replica, self.cell, "r1", lambda: None, lambda seconds, then: then())
+        self.now = 0
+        self.replica.start(0, WALL_MS)
+        for _ in range(TURNS_MAX):
+            if self.replica.status()["serving"]:
+                break
+            self.now = max(self.now, self.replica.wakeup())
+            self.turn()
+        assert self.replica.status()["serving"]
+        self.open(1)
+
+    def turn(self) -> None:
+        wall = WALL_MS + self.now // 1000
+        self.replica.clock(self.now, wall)
+        self.replica.turn(self.now, wall)
+        while group := self.replica.drain_disk():
+            position, data, _ = group
+            self.replica.durable(position + len(data))
+            self.replica.turn(self.now, wall)
+
+    def open(self, conn: int) -> None:
+        self.replica.open_client(conn)
+        self.commands.on_open(conn, f"127.0.0.1:{50000 + conn}")
+
+    def send(self, data: bytes, conn: int = 1) -> bytes:
+        """Return the reply to whole requests."""
+        self.replica.feed_client(conn, data)
+        reply = b""
+        for _ in range(TURNS_MAX):
+            self.turn()
+            for caller, args in self.replica.drain_calls():
+                self.replica.answer(caller, *self.commands.handle(caller, args))
+            out = self.replica.drain_client(conn)
+            if not out and reply:
+                break
+            reply += out
+        return reply
+
+    def ask(self, line: str, conn: int = 1) -> bytes:
+        """Return the reply to one request whose arguments have no spaces."""
+        return self.send(request(*line.encode().split(b" ")), conn)
