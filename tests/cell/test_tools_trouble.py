@@ -342,7 +342,7 @@ def test_no_backup_of_another_cell(
     """A replica is reached through a tunnel, and another cell has its addresses on this machine."""
     other = Cell(tmp_path / "other", 1)
     other.config.write_text(other.config.read_text().replace("id = 4711", "id = 4712"))
-    asking = import_module("fastpaxos_live.cli.asking")
+    asking = import_module("fastpaxos_live.cli.query")
     parse_info = asking.parse_info
 
     def tunneled(text: bytes, **_: object) -> object:

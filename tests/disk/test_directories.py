@@ -17,7 +17,7 @@ from tests.disk.test_snapshots import MEMBERS
 from tests.kit.hand import CELL_ID
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.failure import CommandFailed
+from fastpaxos_live.cli.errors import CommandFailed
 from fastpaxos_live.cli.local import open_cell
 from fastpaxos_live.cli.recover import later_generation
 from fastpaxos_live.cli.replay import parse_moment

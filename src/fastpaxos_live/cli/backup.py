@@ -17,13 +17,13 @@ from ..disk.files import LACKS, UNFINISHED
 from ..disk.snapshots import BadSnapshot, Handle, cell_of, check_snapshot, keys_in, snapshot_name
 from ..server.files import OsDirectory
 from ..text import STANDARD, Address, InputError, escape, parse_size
-from .bar import progress
 from .choices import number_or
-from .failure import CommandFailed
+from .errors import CommandFailed
 from .files import file_name, placed, read, unwinding
-from .reach import ADDRESS_HELP, answering
+from .query import ADDRESS_HELP, answering
 from .replay import time_text
 from .snapshot import NotTaken, Taken, take
+from .terminal import progress
 
 PART_BYTES = 1 << 20
 TIMEOUT_S = 30.0

@@ -14,7 +14,7 @@ from ..check import run
 from ..check.run import Found
 from ..check.scopes import SCOPES
 from .choices import seconds_option
-from .failure import CommandFailed, from_source_tree
+from .errors import CommandFailed, from_source_tree
 
 
 def check(

@@ -11,8 +11,7 @@ from typing import Any
 
 from ..disk.snapshots import Entry
 from ..spec.limits import DATABASES_MAX
-from ..text import did_you_mean
-from ..text.showing import quoted
+from ..text import did_you_mean, quoted
 from .sources.tally import check_deadline
 
 FIELDS = ("key", "value", "expires_ms", "database", "key_base64", "value_base64")

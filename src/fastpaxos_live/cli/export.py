@@ -11,9 +11,9 @@ from ..disk.snapshots import cell_of, entries_in
 from ..text import STANDARD, InputError, escape
 from .backup import fetched
 from .entries import Format, lines_of
-from .failure import CommandFailed
+from .errors import CommandFailed
 from .files import file_name, read
-from .reach import answering
+from .query import answering
 
 
 def export(

@@ -18,7 +18,7 @@ from ..disk.snapshots import BadSnapshot, snapshot_name, snapshots
 from ..server.files import OsDirectory
 from ..spec.formats import SEGMENT_MAGIC, SNAPSHOT_MAGIC
 from ..text import STANDARD, InputError, Stream, unpacked
-from .failure import CommandFailed
+from .errors import CommandFailed
 
 # The beginnings of a dump.rdb, of an append-only file and of its manifest.
 REDIS_FILE = re.compile(rb"REDIS[0-9]{4}|VALKEY[0-9]{3}|(#TS:[0-9]+\r\n)?\*[0-9]+\r\n\$|file .+ seq [0-9]+ type ")

@@ -15,10 +15,10 @@ from ..disk.segments import BadSegment
 from ..disk.tools.inspect import Fields, log_groups, snapshot_fields
 from ..server.files import ReadOnlyDirectory
 from ..text import escape
-from .failure import CommandFailed
+from .errors import CommandFailed
 from .files import file_name, read
 from .replay import time_text
-from .table import number_text
+from .terminal import number_text
 
 
 class Kind(StrEnum):

@@ -21,8 +21,8 @@ from ..peers.notes import RANDOM_BITS
 from ..server.config import CellConfig, ReplicaConfig, load_config
 from ..server.files import OsDirectory, ReadOnlyDirectory, kernel_boot_id
 from ..text import escape
-from .failure import CommandFailed
-from .table import number_text
+from .errors import CommandFailed
+from .terminal import number_text
 
 DAY_S = 86_400
 IN_USE = "current"  # the name of the log that was not set aside

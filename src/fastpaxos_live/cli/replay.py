@@ -16,11 +16,11 @@ from ..disk.snapshots import Entry, entries_in
 from ..disk.tools.replay import Moment, Past, TooEarly, differences, entries, replay_until, write_snapshot
 from ..spec.limits import DATABASES_MAX, INSTANCE_MAX, SESSIONS_AT
 from ..text import InputError, escape, parse_duration
-from .bar import progress
 from .entries import Format, fields_of, json_line, lines_of
-from .failure import CommandFailed
+from .errors import CommandFailed
 from .files import placed, read
 from .recover import opened
+from .terminal import progress
 
 TIME_MS_MAX = 253_402_300_799_000  # the end of the year 9999
 DOUBT = "the last write until then may be missing: the next start finds out whether it was chosen"

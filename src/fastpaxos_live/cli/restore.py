@@ -41,12 +41,12 @@ from ..server.config import (
 )
 from ..server.files import OsDirectory
 from ..text import escape
-from .bar import progress
-from .failure import CommandFailed
+from .errors import CommandFailed
 from .files import ReadFile, file_name, of_redis, read, unwinding
 from .local import CONFIG, RESTORED, SECRET, config_text, is_empty, lock_directory, remove_unused, write
 from .recover import DAY_S, identity_of, opened
 from .replay import time_text
+from .terminal import progress
 
 PART_BYTES = 4 << 20
 BACKUPS = 1 << 20  # generations that the backups restored on one day are spread over

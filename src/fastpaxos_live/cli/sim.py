@@ -16,7 +16,7 @@ from ..sim.runs.case import Case, check_settings, parse_names, parse_setting
 from ..sim.runs.shrink import ShrinkFailed, shrink
 from ..sim.runs.workers import SpreadFailed, spread
 from .choices import Core, Plan, seconds_option
-from .failure import CommandFailed, from_source_tree
+from .errors import CommandFailed, from_source_tree
 from .sim_report import counting, print_campaign, print_catches, print_shrunk, story
 
 if TYPE_CHECKING:

@@ -8,10 +8,9 @@ import redis
 import typer
 
 from ..server.config import Address, parse_address
-from .asking import Asker, Info, members_of
-from .bar import progress
-from .failure import CommandFailed
-from .reach import ADDRESS_HELP, answering
+from .errors import CommandFailed
+from .query import ADDRESS_HELP, Asker, Info, answering, members_of
+from .terminal import progress
 
 POLL_S = 0.1
 ATTEMPTS = 4  # the cause of a failure may pass, and a busy replica of an earlier release gives snapshots up

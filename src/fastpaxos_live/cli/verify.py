@@ -13,10 +13,10 @@ from ..disk.snapshots import BadSnapshot, cell_of, check_snapshot
 from ..disk.tools.verify import Verified
 from ..disk.tools.verify import verify as verify_directory
 from ..text import STANDARD, escape
-from .bar import progress
-from .failure import CommandFailed
+from .errors import CommandFailed
 from .files import file_name, read
 from .recover import opened
+from .terminal import progress
 
 
 def verify(

@@ -27,11 +27,11 @@ from ..disk.startup import REFUSALS, start_up
 from ..disk.storage import Storage
 from ..peers.handshake import COUNTER_SHIFT, Greeter
 from ..spec.limits import REPLAY_WORK_MAX
+from ..text import escape
 from .access.secret import cell_secret
 from .admin.http import Admin
 from .again import AGAIN
 from .commands.dispatch import Commands
-from .complaints import Complaints
 from .config import CellConfig, ReplicaConfig, cell_terms, replica_config
 from .edge.interface import EdgeFailed, Hooks, boot_us, load_edge, wall_ms
 from .faults import Faults
@@ -39,19 +39,17 @@ from .files import OsDirectory, kernel_boot_id
 from .full_memory import FullMemory
 from .headroom import Headroom
 from .histories import TwoHistories
-from .lines import one_line
 from .links import Links
+from .logging import DisconnectLog, RowLog, drain_stderr, queue_stderr
 from .memory import give_back, settle
 from .noting import Noting, notes_of
 from .read_pace import ReadPace
 from .rebuild import Rebuild, tell_if_lost
-from .row_log import RowLog
 from .signals import survive_signals
 from .slow_disk import SlowDisk
 from .snapshot_files import SnapshotFiles
 from .snapshots import Snapshots
 from .sockets import Listener, address_text, raise_file_limit
-from .stderr import drain_stderr, queue_stderr
 from .transfers import Transfers
 from .turns import Turns
 
@@ -119,7 +117,7 @@ def run(config: CellConfig, name: str, *, new: bool, core: str, log_level: str =
         log.info("stopped before it served")
     except (ServeError, *REFUSALS) as error:
         advice = "; `fastpaxos-live recover` shows how much is left" if isinstance(error, LostState) else ""
-        print(f"fastpaxos-live: {one_line(str(error))}{advice}", file=sys.stderr)
+        print(f"fastpaxos-live: {escape(str(error))}{advice}", file=sys.stderr)
         return AGAIN if isinstance(error, NoRoomToStart) else 1
     return 0
 
@@ -283,7 +281,7 @@ class Process:
         notes = notes_of(data_dir, replica)
         self.noting = Noting(self.loop, data_dir, notes)
         greeter = Greeter(cell_terms(config, secret), me.id, data_dir.meta.incarnation, notes)
-        self.complaints = Complaints(self._address)
+        self.complaints = DisconnectLog(self._address)
         counter = (data_dir.meta.boots + 1) << COUNTER_SHIFT
         peers: list[tuple[str, int]] = [member.peer for member in config.replicas]
         try:

@@ -18,9 +18,9 @@ from .._api import Replica, Status
 from ..disk.datadir import DataDir
 from ..disk.snapshots import KEPT, BadSnapshot, Handle, SnapshotWriter, read_handle, snapshot_name, snapshots
 from ..spec.formats import SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE
+from ..text import escape
 from .edge.interface import boot_us, wall_ms
 from .headroom import Headroom
-from .lines import one_line
 from .pace import EASY, FULL, LOOP_PAUSE, URGENT, ease, log_pressure
 from .saving import CANCELLED, Saving
 from .snapshot_files import WAIT_S, SnapshotFiles, is_outdated
@@ -181,7 +181,7 @@ class Snapshots:
             except Exception as error:  # a bug here: the replica goes on, and the next attempt may succeed
                 log.exception("snapshots failed")
                 if self._saving.began is not None:
-                    self._saving.end(0, one_line(repr(error)))
+                    self._saving.end(0, escape(repr(error)))
 
     async def _try(self) -> None:
         began, self._late_at = time.monotonic(), self._loop.time() + self._period_s
@@ -208,7 +208,7 @@ class Snapshots:
             self._woken.set()
 
     def _note_failure(self, reason: str) -> None:
-        reason = CANCELLED if self._saving.cancelled else one_line(reason)
+        reason = CANCELLED if self._saving.cancelled else escape(reason)
         (log.info if self._saving.cancelled else log.warning)("no snapshot was taken", reason=reason)
         self._since, self._failed_at = self._cost(), self._loop.time()
         self._late_at = min(self._late_at, self._failed_at + RETRY_S)

@@ -5,17 +5,17 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from fastpaxos_live.disk.offline import learned_group, members_value
 from tests.core.replica.test_replies import started
 from tests.core.store.test_steps import SEED, T, apply, set_operation
 from tests.kit.hand import CELL_ID, config
-from tests.server.test_commands import Solo
+from tests.kit.solo import Solo
 
 from fastpaxos_live import _probe
 from fastpaxos_live._api import Replica
 from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.codec.ops import op_encode, op_place
-from fastpaxos_live.disk.offline import learned_group, members_value
 from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.reference.store.snapshot import state_decode, state_encode
 from fastpaxos_live.spec.formats import (

@@ -8,7 +8,7 @@ from tests.core.commands.test_multiop import told
 from tests.core.store.test_snapshot import load, snapshot
 from tests.core.store.test_steps import SEED, T, apply
 from tests.kit.hand import Cell
-from tests.server.test_commands import Solo
+from tests.kit.solo import Solo
 
 from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.codec.reply import ERR_NO_SESSION

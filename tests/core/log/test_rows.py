@@ -9,7 +9,7 @@ import pytest
 from fastpaxos_live._api import Config, Replica
 from fastpaxos_live._select import load_core
 from fastpaxos_live.server import row_log as rows
-from fastpaxos_live.server.row_log import RowLog
+from fastpaxos_live.server.logging import RowLog
 from fastpaxos_live.spec.limits import TRANSITIONS_MAX
 
 LEASE_US = 600_000

@@ -9,7 +9,7 @@ from tests.kit import ROOT
 from tests.kit.cells import DEFAULTS, request
 
 from fastpaxos_live.reference.commands.dispatch import unknown
-from fastpaxos_live.server.commands.hints import HINTED_MAX, Hints, hint_of
+from fastpaxos_live.server.commands.dispatch import HINTED_MAX, Hints, hint_of
 from fastpaxos_live.spec.commands import HINTS
 
 LEASE_MS = DEFAULTS["lease_us"] // 1000

@@ -17,8 +17,7 @@ from ...codec.real import add_reals, format_real, parse_real
 from ...disk.snapshots import Entry
 from ...spec.limits import BULK_BYTES_MAX
 from ...text import InputError
-from .checksum import extend
-from .rdb import Rdb
+from .rdb import Rdb, extend
 from .tally import Other, check_deadline, now_ms, shown
 
 # Commands that may create a key of another type: the type, and the place of that key among the arguments.
