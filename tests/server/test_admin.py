@@ -83,6 +83,7 @@ def test_what_is_answered() -> None:
     async def test(served: Served) -> None:
         status, body = await served.get("/status")
         assert (status, json.loads(body)["replica"], json.loads(body)["master"]) == (200, "r1", None)
+        assert json.loads(body)["instance_compacted"] == json.loads(body)["log_begins"] == 12
         status, body = await served.get("/profile?x=1")
         assert (status, json.loads(body)["rounds"], json.loads(body)["operations"]) == (200, 7, 11)
         assert await served.get("/healthz") == (503, "no master\n")

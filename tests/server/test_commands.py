@@ -358,7 +358,7 @@ def test_info_of_the_master() -> None:
     fields = info_fields(status, 3)
     assert fields["role"] == "master"
     assert fields["master"] == "r1"
-    assert fields["heard"] == "r1,r3"
+    assert fields["active_replicas"] == fields["heard"] == "r1,r3"
     assert (fields["failures_tolerated"], fields["failures_configured"]) == ("0", "1")
     assert (fields["lease_held"], fields["lease_ms_left"]) == ("1", "400")
     assert fields["slave0"] == "ip=127.0.0.1,port=7003,state=online,offset=4,lag=1"

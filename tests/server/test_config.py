@@ -10,6 +10,8 @@ from fastpaxos_live.server.config import (
     CellConfig,
     ConfigError,
     FsyncPolicy,
+    Lease,
+    Limits,
     cell_terms,
     load_config,
     parse_address,
@@ -124,7 +126,7 @@ def test_settings_of_a_replica(tmp_path: Path) -> None:
         ('"/data/two"', '"a\\u0000b"', ["[[replica]] 2 data", "a\\x00b"]),
         ("boost_ms = 60000", "master_ms = 952", ["[lease] master_ms", "952", "at most 951"]),
         ("replica_ms = 1000", "replica_ms = 250\nmaster_ms = 600", ["[lease] master_ms"]),
-        ("boost_ms = 60000", "beat_ms = 476", ["[lease] beat_ms", "half"]),
+        ("boost_ms = 60000", "heartbeat_ms = 476", ["[lease] heartbeat_ms", "half"]),
         ("boost_ms = 60000", "boost_ms = 999", ["[lease] boost_ms", "milliseconds from 1000"]),
         ("boost_ms = 60000", "boost_ms = 86400001", ["[lease] boost_ms", "to 86400000"]),
         ("[cell]", "[cell", ["line 2"]),
@@ -134,6 +136,9 @@ def test_settings_of_a_replica(tmp_path: Path) -> None:
         ("window = 4", 'batch_bytes = "1s"', ["[limits] batch_bytes", "not a size"]),
         ("window = 4", 'past_s = "500ms"', ["[limits] past_s", "whole number of seconds"]),
         ("window = 4", "beat_ms = 4", ["`beat_ms` belongs in `[lease]`"]),
+        ("window = 4", "heartbeat_ms = 4", ["`heartbeat_ms` belongs in `[lease]`"]),
+        ("window = 4", "past_s = 4\nretention_s = 4", ["[limits]", "`past_s` is the old name of `retention_s`"]),
+        ("window = 4", "retension_s = 4", ["did you mean 'retention_s'"]),
         ("[cell]", "snapshot_s = 4\n[cell]", ["`snapshot_s` belongs in `[limits]`"]),
         ("name = ", "NAME = ", ["did you mean 'name'"]),
         ('"test"', "\u201ctest\u201d", ["straight quotes"]),
@@ -300,6 +305,16 @@ def test_sizes_and_durations_with_units(tmp_path: Path) -> None:
     assert (cell.lease.patience_ms, str(cell.fsync)) == (1000, "interval:1000")
 
 
+def test_renamed_settings_have_both_names(tmp_path: Path) -> None:
+    text = ONE + "[limits]\n{} = 1\n{} = 2\n[lease]\n{} = 3\n{} = 4\n{} = 5\n"
+    old = "past_s", "past_log_bytes", "beat_ms", "patience_ms", "election_ms"
+    new = "retention_s", "retention_log_bytes", "heartbeat_ms", "election_timeout_ms", "election_jitter_ms"
+    for keys in (old, new):
+        cell = load(tmp_path, text.format(*keys))
+        assert cell.limits == Limits(past_s=1, past_log_bytes=2)
+        assert cell.lease == Lease(beat_ms=3, patience_ms=4, election_ms=5)
+
+
 def test_a_replica_with_one_pair_of_brackets(tmp_path: Path) -> None:
     for text in (ONE, GOOD):
         with pytest.raises(ConfigError, match="needs two pairs of brackets"):
@@ -330,7 +345,7 @@ def test_hosts_may_have_the_same_directory(tmp_path: Path) -> None:
     ("given", "times"),
     [
         ("master_ms = 500", (555, 500, 25)), ("master_ms = 20", (250, 20, 2)), ("replica_ms = 100", (100, 90, 25)),
-        ("replica_ms = 20", (20, 18, 2)), ("beat_ms = 250", (555, 500, 250)), ("master_ms = 237", (250, 237, 25)),
+        ("replica_ms = 20", (20, 18, 2)), ("heartbeat_ms = 250", (555, 500, 250)), ("master_ms = 237", (250, 237, 25)),
         ("replica_ms = 600\nbeat_ms = 200", (600, 400, 200)), ("replica_ms = 237", (237, 225, 25)),
     ],
 )

@@ -1,7 +1,8 @@
 """The cell's configuration: one TOML file for all of its replicas.
 
 Every error in it raises a `ConfigError`, whose text is one line that names the file, the place and the remedy.
-docs/operations.md describes every key.
+docs/configuration.md is made from the descriptions of the settings. Where a setting's key differs from its attribute,
+the attribute is its key in an earlier release, and files may use either.
 """
 
 import os
@@ -13,7 +14,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import Annotated, Any, Literal, NamedTuple
 
-from msgspec import Meta, Struct
+from msgspec import Meta, Struct, field
 from msgspec.structs import replace
 
 from .._api import Config
@@ -59,68 +60,128 @@ class FsyncPolicy(NamedTuple):
 
 
 NAME = r"\A[A-Za-z0-9._-]{1,64}\Z"
-Name = Annotated[str, Meta(pattern=NAME, description="1 to 64 letters, digits, `.`, `_`, `-` in quotes")]
+Name = Annotated[str, Meta(pattern=NAME, extra={"expected": "1 to 64 letters, digits, `.`, `_`, `-` in quotes"})]
+
+
+def _within(least: int, most: int, description: str) -> Meta:
+    return Meta(ge=least, le=most, description=description)
 
 
 class Limits(Struct, frozen=True):
-    """The table `[limits]`: sizes in bytes, times in milliseconds."""
+    """The table `[limits]`."""
 
-    value_bytes_max: Annotated[int, Meta(ge=1024, le=32 << 20)] = VALUE_BYTES_MAX
-    request_bytes_max: Annotated[int, Meta(ge=1 << 20, le=33 << 20)] = 16 << 20
-    clients_max: Annotated[int, Meta(ge=1, le=1_000_000)] = 10_000
-    client_bytes_max: Annotated[int, Meta(ge=64 << 20, le=16 << 30)] = CLIENT_BYTES_MAX
-    clients_bytes_max: Annotated[int, Meta(ge=0, le=1 << 50)] = 0  # 0: 1/SHARE of the memory
-    memory_bytes_max: Annotated[int, Meta(ge=0, le=1 << 50)] = 0  # for data; 0: this replica's part of the rest
-    window: Annotated[int, Meta(ge=1, le=WINDOW_MAX)] = 1
-    batch_bytes: Annotated[int, Meta(ge=4096, le=16 << 20)] = BATCH_BYTES
-    wait_master_ms: Annotated[int, Meta(ge=1, le=3_600_000)] = 5_000
-    write_timeout_ms: Annotated[int, Meta(ge=1, le=3_600_000)] = 10_000
-    # Size of a log file, fixed when a directory is formatted. Each file is first filled with zeros.
-    segment_bytes: Annotated[int, Meta(ge=1 << 16, le=1 << 30, multiple_of=4096)] = 64 << 20
-    # A snapshot is taken whenever the log has grown by this much, and by SIZES times the last one; 0: never.
-    snapshot_log_bytes: Annotated[int, Meta(ge=0, le=1 << 50)] = 32 << 20
-    snapshot_s: Annotated[int, Meta(ge=0, le=366 * 86_400)] = 0  # also after this time with a write; 0: never
-    past_s: Annotated[int, Meta(ge=0, le=10 * 366 * 86_400)] = 0  # that can be replayed, at least
-    past_log_bytes: Annotated[int, Meta(ge=0, le=1 << 50)] = 1 << 30  # unless the log is longer than this
+    value_bytes_max: Annotated[int, _within(
+        1024, 32 << 20, "The largest argument of a request, and the longest value that APPEND, SETRANGE, SETBIT and "
+        "BITFIELD may produce. A larger one gets an error, and the connection stays open.")] = VALUE_BYTES_MAX
+    request_bytes_max: Annotated[int, _within(
+        1 << 20, 33 << 20, "The largest request as received, with at most 524,288 keys. A request may always be 1 MiB "
+        "larger than `value_bytes_max`. A larger one gets an error, and the connection stays open.")] = 16 << 20
+    clients_max: Annotated[int, _within(
+        1, 1_000_000, "Client connections. The process raises its limit of open files to match.")] = 10_000
+    client_bytes_max: Annotated[int, _within(
+        64 << 20, 16 << 30, "The requests buffered for a client that does not read its replies. Beyond that its "
+        "connection is closed.")] = CLIENT_BYTES_MAX
+    clients_bytes_max: Annotated[int, _within(
+        0, 1 << 50, "The requests and replies buffered for all clients. Beyond that the connections that hold most are "
+        "closed. 0: a quarter of the memory of the machine or container.")] = 0
+    memory_bytes_max: Annotated[int, _within(
+        0, 1 << 50, "Memory for data; beyond that the master refuses writes that need more. 0: three quarters of the "
+        "replica's share of the machine or container, less on a small one. It may differ between machines; "
+        "`CONFIG SET maxmemory` changes it until the process ends.")] = 0
+    window: Annotated[int, _within(
+        1, WINDOW_MAX, "Instances in flight. More than one helps with a slow network and few clients.")] = 1
+    batch_bytes: Annotated[int, _within(
+        4096, 16 << 20, "A batch takes operations until it has this size.")] = BATCH_BYTES
+    wait_master_ms: Annotated[int, _within(
+        1, 3_600_000, "How long a request waits for a master that this replica can reach directly, before "
+        "`-CLUSTERDOWN`.")] = 5_000
+    write_timeout_ms: Annotated[int, _within(1, 3_600_000, "How long a write waits before `-UNKNOWN`.")] = 10_000
+    segment_bytes: Annotated[int, Meta(multiple_of=4096), _within(
+        1 << 16, 1 << 30, "The size of a log file, a multiple of 4096; fixed at the first start.")] = 64 << 20
+    snapshot_log_bytes: Annotated[int, _within(
+        0, 1 << 50, "A replica takes a snapshot when its log has grown by this much, and by twice the size of the last "
+        "snapshot. 0: the log's growth triggers none until the disk is half full.")] = 32 << 20
+    snapshot_s: Annotated[int, _within(
+        0, 366 * 86_400, "A replica also takes a snapshot when the last one is this old and there was a write since; "
+        "after a failure, again in 5 minutes. 0: never.")] = 0
+    past_s: Annotated[int, _within(
+        0, 10 * 366 * 86_400, "How far back point-in-time recovery (`replay`) can go: up to four more snapshots are "
+        "kept, and the log since the oldest. 0: to the older of two snapshots.")] = field(name="retention_s", default=0)
+    past_log_bytes: Annotated[int, _within(
+        0, 1 << 50, "The most log that `retention_s` keeps. At this size, about the older half is removed.",
+    )] = field(name="retention_log_bytes", default=1 << 30)
 
 
 class Lease(Struct, frozen=True):
     """The table `[lease]`, in milliseconds of CLOCK_BOOTTIME."""
 
-    replica_ms: Annotated[int, Meta(ge=20, le=LEASE_MS_MAX)] = 250
-    master_ms: Annotated[int, Meta(ge=10, le=600_000)] = 225
-    patience_ms: Annotated[int, Meta(ge=1, le=SPAN_US_MAX // 1000)] = 600  # at least replica_ms, or it counts as that
-    beat_ms: Annotated[int, Meta(ge=1, le=60_000)] = 25
-    election_ms: Annotated[int, Meta(ge=1, le=600_000)] = 200
-    boost_ms: Annotated[int, Meta(ge=1_000, le=86_400_000)] = 300_000
+    replica_ms: Annotated[int, _within(
+        20, LEASE_MS_MAX, "How long a replica that has heard from the master votes for no other (the master's setting, "
+        "if longer), and how long it does not vote after a start. It can be changed one replica at a time.")] = 250
+    master_ms: Annotated[int, _within(
+        10, 600_000, "How long the master relies on that lease: shorter, so that each clock's rate may be off by "
+        "2.5 %.")] = 225
+    patience_ms: Annotated[int, _within(
+        1, LEASE_MS_MAX, "How long the master may be silent before others replace it; `replica_ms` if that is longer. "
+        "A master that hears from no majority resigns after twice this time.",
+    )] = field(name="election_timeout_ms", default=600)
+    beat_ms: Annotated[int, _within(
+        1, 60_000, "The heartbeat interval; at most half of `master_ms`.")] = field(name="heartbeat_ms", default=25)
+    election_ms: Annotated[int, _within(
+        1, 600_000, "The longest random delay after `election_timeout_ms` before a replica asks for votes.",
+    )] = field(name="election_jitter_ms", default=200)
+    boost_ms: Annotated[int, _within(
+        1_000, 86_400_000, "How often the master takes a higher sequence number (PML 5.2), so that a number promised "
+        "elsewhere does not depose it.")] = 300_000
 
 
 class _Cell(Struct, frozen=True):
     """The table `[cell]` as written in the file."""
 
-    name: Name
-    id: int | str
-    fsync: str = "always"
-    core: Literal["cython", "python"] | None = None
-    redirect: Literal["auto", "moved", "forward"] = "auto"
-    reads: Literal["lease", "quorum"] = "lease"
-    align: Literal[64, 4096] = 64
-    secret: str | None = None
-    insecure: bool = False
+    name: Annotated[Name, Meta(description="Shown in INFO and `status`: letters, digits, `.`, `_`, `-`.")]
+    id: Annotated[int | str, Meta(
+        description="A random integer or hexadecimal string, 1 to 2^64-1. Connections and files of a cell with another "
+        "id are refused.")]
+    fsync: Annotated[str, Meta(description='`"always"`, `"interval:MS"` (1 to 60000) or `"never"`.')] = "always"
+    core: Annotated[Literal["cython", "python"] | None, Meta(
+        description='`"cython"` or `"python"`. Without it FASTPAXOS_CORE decides, or else `"cython"`.')] = None
+    redirect: Annotated[Literal["auto", "moved", "forward"], Meta(
+        description='What a follower does with requests. `"moved"` answers MOVED, `"forward"` forwards them, `"auto"` '
+        "answers MOVED only to connections that sent CLUSTER, READONLY or READWRITE. Requests without keys, and reads "
+        "after READONLY, are always forwarded.")] = "auto"
+    reads: Annotated[Literal["lease", "quorum"], Meta(
+        description='`"lease"`: the master answers reads alone while its lease lasts, which relies on clock rates. '
+        '`"quorum"`: it first checks with a majority, which adds a round trip; for machines with unreliable clocks, or '
+        "that may be paused and resumed as images.")] = "lease"
+    align: Annotated[Literal[64, 4096], Meta(
+        description="Log writes are padded to a multiple of this: 64, or 4096 for disks on which a power failure may "
+        "destroy the sectors next to a write (some 512e disks). It may change between starts.")] = 64
+    secret: Annotated[str | None, Meta(
+        description="The file with the secret that peers prove to each other. Without it peers are not authenticated, "
+        "and each start logs a warning.")] = None
+    insecure: Annotated[bool, Meta(
+        description="Allow addresses other than loopback. Clients are not authenticated: whoever reaches the client "
+        "port can read and write everything. Without a secret, the peer port is open as well.")] = False
 
 
 class _Replica(Struct, frozen=True):
     """One `[[replica]]` table as written in the file."""
 
-    name: Name
-    client: str
-    peer: str
-    admin: str
-    data: str
+    name: Annotated[Name, Meta(description="Unique in the cell: letters, digits, `.`, `_`, `-`.")]
+    client: Annotated[str, Meta(description="`host:port` for clients (IPv6: `[::1]:7001`).")]
+    peer: Annotated[str, Meta(description="`host:port` for the other replicas.")]
+    admin: Annotated[str, Meta(description="`host:port` for admin HTTP.")]
+    data: Annotated[str, Meta(
+        description="The data directory, relative to this file. Replicas on different hosts may use the same path.")]
 
 
-TABLES: dict[str, type[Struct]] = {"[[replica]]": _Replica, "[cell]": _Cell, "[limits]": Limits, "[lease]": Lease}
-HOMES = {key: table for table, kind in TABLES.items() for key in kind.__struct_fields__}
+TABLES: dict[str, type[Struct]] = {"[cell]": _Cell, "[[replica]]": _Replica, "[limits]": Limits, "[lease]": Lease}
+# The table in which each key belongs.
+HOMES = {
+    key: table
+    for table, kind in reversed(TABLES.items())
+    for key in (*kind.__struct_fields__, *kind.__struct_encode_fields__)
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -375,20 +436,22 @@ def parse_lease(table: Any) -> Lease:
     A time that is not given has its default if that fits the given ones. Otherwise it follows from them, in the
     proportion of the defaults.
     """
-    lease, usual = convert(table, Lease, "[lease]", HOMES), Lease()
+    lease, defaults = convert(table, Lease, "[lease]", HOMES), Lease()
+    has_heartbeat = "heartbeat_ms" in table or "beat_ms" in table
     if "master_ms" not in table:
-        shortest_ms = 2 * lease.beat_ms if "beat_ms" in table else 0
-        master_ms = usual.master_ms
+        shortest_ms = 2 * lease.beat_ms if has_heartbeat else 0
+        master_ms = defaults.master_ms
         if master_ms > longest_master_ms(lease.replica_ms):
-            master_ms = lease.replica_ms * usual.master_ms // usual.replica_ms
+            master_ms = lease.replica_ms * defaults.master_ms // defaults.replica_ms
         master_ms = max(master_ms, shortest_ms)
         if "replica_ms" in table:
             master_ms = min(master_ms, longest_master_ms(lease.replica_ms))
         lease = replace(lease, master_ms=master_ms)
     if "replica_ms" not in table and lease.master_ms > longest_master_ms(lease.replica_ms):
-        lease = replace(lease, replica_ms=min(lease.master_ms * usual.replica_ms // usual.master_ms, LEASE_MS_MAX))
-    if "beat_ms" not in table and 2 * lease.beat_ms > lease.master_ms:
-        lease = replace(lease, beat_ms=lease.master_ms * usual.beat_ms // usual.master_ms)
+        replica_ms = lease.master_ms * defaults.replica_ms // defaults.master_ms
+        lease = replace(lease, replica_ms=min(replica_ms, LEASE_MS_MAX))
+    if not has_heartbeat and 2 * lease.beat_ms > lease.master_ms:
+        lease = replace(lease, beat_ms=lease.master_ms * defaults.beat_ms // defaults.master_ms)
     check_lease(lease)
     return lease
 
@@ -407,7 +470,7 @@ def check_lease(lease: Lease) -> None:
         )
     if lease.beat_ms * 2 > lease.master_ms:
         raise ConfigError(
-            f"[lease] beat_ms: {lease.beat_ms} must be at most half of master_ms "
+            f"[lease] heartbeat_ms: {lease.beat_ms} must be at most half of master_ms "
             f"({lease.master_ms}), or one lost heartbeat ends the lease"
         )
 

@@ -54,20 +54,26 @@ def explain(error: tomllib.TOMLDecodeError, text: str) -> str:
 def convert(table: Any, kind: type[T], where: str, homes: Mapping[str, str] | None = None) -> T:
     """Convert a table to a Struct. Sizes and durations may have units. `homes` is as for `check_keys`.
 
+    A field that the Struct renames is accepted under either name, but not under both.
     Raises InputError for unknown and missing keys, and for wrong types and values.
     """
     if not isinstance(table, dict):
         raise InputError(f"{where} must be a table, with one pair of brackets")
-    check_keys(table, list(kind.__struct_fields__), where, homes)
+    fields = msgspec.structs.fields(kind)
+    keys = {field.name: field.encode_name for field in fields}
+    check_keys({keys.get(key, key): table[key] for key in table}, list(keys.values()), where, homes)
     values = {}
-    for field in msgspec.structs.fields(kind):
-        if field.name in table:
+    for field in fields:
+        key = field.name if field.name in table else field.encode_name
+        if key != field.encode_name and field.encode_name in table:
+            raise InputError(f"{where}: `{key}` is the old name of `{field.encode_name}`: set only one of them")
+        if key in table:
             try:
-                values[field.name] = _value(field.name, table[field.name], field.type)
+                values[field.name] = _value(key, table[key], field.type)
             except InputError as error:
-                raise InputError(f"{where} {field.name}: {error}") from None
+                raise InputError(f"{where} {key}: {error}") from None
         elif field.required:
-            raise InputError(f"{where}: the key {field.name!r} is missing")
+            raise InputError(f"{where}: the key {key!r} is missing")
     return kind(**values)
 
 
@@ -96,8 +102,8 @@ def _value(key: str, written: Any, annotation: Any) -> Any:
 
 def _form(kind: inspect.Type, unit: str) -> str:
     match kind:
-        case inspect.Metadata(extra_json_schema={"description": str(description)}):
-            return description
+        case inspect.Metadata():
+            return (kind.extra or {}).get("expected") or _form(kind.type, unit)
         case inspect.UnionType():
             return " or ".join(_form(each, unit) for each in kind.types if not isinstance(each, inspect.NoneType))
         case inspect.LiteralType():

@@ -22,7 +22,7 @@ import structlog
 from ..._api import Replica
 from ...disk.files import Directory, File
 from ...disk.snapshots import snapshot_name, snapshots
-from ..commands.info import failures_tolerated, shown_sum
+from ..commands.info import ALIASES, failures_tolerated, shown_sum
 from ..config import CellConfig
 from ..edge.interface import EdgeFailed
 from ..logging import lines_dropped
@@ -250,7 +250,7 @@ class Admin:
         """Return the replica's status, with names instead of ids."""
         status = self.replica.status()
         replicas = self.cell.replicas
-        return {
+        fields: dict[str, Any] = {
             **status,
             "state_sum": shown_sum(status),
             "cell": self.cell.name,
@@ -272,6 +272,7 @@ class Admin:
             "uptime_in_seconds": int(time.monotonic() - self._began),
             "log_lines_dropped": lines_dropped(),
         }
+        return fields | {name: fields[alias] for name, alias in ALIASES.items() if alias in fields}
 
 
 def _response(answer: Answer, allowed: tuple[str, ...] = METHODS, with_body: bool = True) -> bytes:

@@ -1,4 +1,7 @@
-"""INFO: one replica and its cell, in Redis's form. docs/operations.md explains each field."""
+"""INFO: one replica and its cell, in Redis's form.
+
+SECTIONS defines each field, with its value and its description. The reply and docs/info.md are both made from it.
+"""
 
 import os
 import platform
@@ -6,7 +9,9 @@ import resource
 import sys
 import time
 from collections import Counter
-from functools import cache
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import cache, cached_property
 from hashlib import sha256
 from typing import NamedTuple
 
@@ -23,10 +28,12 @@ from .context import Counters
 VERSION_OF_REDIS = "7.2.5"  # the version whose commands and texts this program follows
 UNKNOWN = "unknown"  # for fields that only the master knows
 STATM_BYTES_MAX = 256
+AS_IN_REDIS = "As in Redis."
+CONSTANT = "Constant, for monitors that expect Redis's fields."
 
 CONTAINERS = {name for name, command in COMMANDS.items() if command.subcommands and not command.core}
 
-GIVES_UP = {
+MAY_LOSE = {
     "always": "nothing",
     "interval": "what a majority of machines acknowledged within the interval before they crash",
     "never": "what a majority of machines has not written back when they crash",
@@ -58,8 +65,9 @@ def failures_tolerated(status: Status) -> int | None:
     return max(0, len(status["heard"]) - len(status["lagging"]) - status["quorum"]) if status["serving"] else 0
 
 
-class View(NamedTuple):
-    """The data from which the sections are made."""
+@dataclass
+class View:
+    """The readings from which one reply is made."""
 
     status: Status
     counts: CoreCounts
@@ -71,38 +79,72 @@ class View(NamedTuple):
     checks: Checks
     memory: Memory
 
+    @cached_property
+    def resident(self) -> int:
+        return int(os.pread(statm(), STATM_BYTES_MAX, 0).split()[1]) * resource.getpagesize()
+
+    @cached_property
+    def uptime_s(self) -> int:
+        return int(time.monotonic() - self.counters.started)
+
+    @property
+    def is_master(self) -> bool:
+        return self.status["role"] == "master"
+
+    @property
+    def master(self) -> ReplicaConfig | None:
+        return self.cell.replicas[self.status["master"] - 1] if self.status["master"] else None
+
 
 Fields = dict[str, object]
 
 
-def server_section(view: View) -> Fields:
-    up_s = int(time.monotonic() - view.counters.started)
-    return {
-        "redis_version": VERSION_OF_REDIS,
-        "redis_build_id": __version__,
-        "redis_mode": "cluster",
-        "fastpaxos_version": __version__,
-        "os": f"{platform.system()} {platform.release()} {platform.machine()}",
-        "arch_bits": 64 if sys.maxsize > 1 << 32 else 32,
-        "process_id": os.getpid(),
-        "run_id": view.counters.run_id,
-        "tcp_port": view.me.client.port,
-        "server_time_usec": time.time_ns() // 1000,
-        "uptime_in_seconds": up_s,
-        "uptime_in_days": up_s // 86400,
-        "config_file": view.cell.path,
-        "log_lines_dropped": lines_dropped(),
-    }
+class Field(NamedTuple):
+    """A field of INFO, or a family of fields such as `slaveN`."""
+
+    name: str
+    value: Callable[[View], object]  # None omits the field; a family returns the `Fields` of its members
+    description: str
+    alias: str = ""  # the name in an earlier release, which INFO shows as well
+    is_of_follower: bool = False  # the master omits it
 
 
-def clients_section(view: View) -> Fields:
-    return {
-        "connected_clients": view.status["clients"],
-        "maxclients": view.cell.limits.clients_max,
-        "blocked_clients": 0,  # no command blocks
-        "tracking_clients": 0,
-        "clients_in_timeout_table": 0,
-    }
+class Section:
+    """A section of INFO. Calling it returns the values of its fields."""
+
+    def __init__(self, title: str, *fields: Field) -> None:
+        self.title, self.fields = title, fields
+
+    def __call__(self, view: View) -> Fields:
+        values: Fields = {}
+        for field in self.fields:
+            value = None if field.is_of_follower and view.is_master else field.value(view)
+            if isinstance(value, dict):
+                values |= value
+            elif value is not None:
+                values[field.name] = value
+                if field.alias:
+                    values[field.alias] = value
+        return values
+
+
+def _constants(**values: object) -> list[Field]:
+    def constant(name: str) -> Field:
+        return Field(name, lambda _: values[name], CONSTANT)
+
+    return [constant(name) for name in values]
+
+
+def _of_follower(*fields: Field) -> list[Field]:
+    return [field._replace(is_of_follower=True) for field in fields]
+
+
+def _size(name: str, value: Callable[[View], int], description: str) -> tuple[Field, Field]:
+    return Field(name, value, description), Field(f"{name}_human", lambda v: human(value(v)), description)
+
+
+def _cpu(name: str, who: int, attribute: str) -> Field:
+    return Field(name, lambda _: f"{getattr(resource.getrusage(who), attribute):.6f}", AS_IN_REDIS)
 
 
 def human(size: int) -> str:
@@ -113,153 +155,23 @@ def human(size: int) -> str:
     return f"{size / (1 << 10 * unit):.2f}{' KMGTP'[unit]}"
 
 
-def memory_section(view: View) -> Fields:
-    resident = int(os.pread(statm(), STATM_BYTES_MAX, 0).split()[1]) * resource.getpagesize()
-    peak = max(resident, resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024)
-    total = os.sysconf("SC_PHYS_PAGES") * resource.getpagesize()
-    memory = view.memory
-    used = memory["used"]
-    return {
-        "used_memory": used,
-        "used_memory_human": human(used),
-        "used_memory_rss": resident,
-        "used_memory_rss_human": human(resident),
-        "used_memory_rss_peak": peak,
-        "used_memory_peak": memory["peak"],
-        "used_memory_peak_human": human(memory["peak"]),
-        "used_memory_peak_perc": f"{100 * used / memory['peak']:.2f}%",
-        "used_memory_overhead": used - memory["entries"],
-        "used_memory_dataset": memory["entries"],
-        "used_memory_dataset_perc": f"{100 * memory['entries'] / used:.2f}%",
-        "total_system_memory": total,
-        "total_system_memory_human": human(total),
-        "maxmemory": memory["limit"],
-        "maxmemory_human": human(memory["limit"]),
-        "maxmemory_policy": "noeviction",
-        "maxmemory_refused": memory["refused"],
-        "mem_not_counted_for_evict": memory["log"] + memory["clients"],
-        "mem_clients_normal": memory["clients"],
-        "mem_fragmentation_ratio": f"{resident / used:.2f}",
-        "mem_fragmentation_bytes": resident - used,
-    }
+def _followers(view: View) -> list[ReplicaConfig]:
+    active = view.status["heard"] if view.is_master else []
+    return [other for other in view.cell.replicas if other.id in active and other.id != view.me.id]
 
 
-def persistence_section(view: View) -> Fields:
-    return {
-        "loading": 0,
-        "async_loading": 0,
-        "rdb_changes_since_last_save": view.counts["changes"] - view.saving.covers,
-        "rdb_bgsave_in_progress": int(view.saving.busy),
-        "rdb_last_save_time": view.saving.last,
-        "rdb_last_bgsave_status": "err" if view.saving.failed else "ok",
-        "rdb_last_bgsave_time_sec": view.saving.seconds,
-        "rdb_current_bgsave_time_sec": view.saving.elapsed(),
-        "rdb_saves": view.saving.taken,
-        "snapshot_error": view.saving.error.replace(",", ";").replace("=", " "),  # clients would see a list of fields
-        "snapshot_instance": view.saving.instance,
-        "snapshot_kept_percent": view.status["snapshot_kept_percent"],
-        "aof_enabled": 1,
-        "aof_rewrite_in_progress": int(view.saving.busy),
-        "aof_rewrite_scheduled": 0,
-        "aof_last_rewrite_time_sec": -1,
-        "aof_current_rewrite_time_sec": -1,
-        "aof_last_bgrewrite_status": "ok",
-        "aof_last_write_status": "err" if view.status["disk_full"] else "ok",
-        "log_position": view.status["log_position"],
-        "log_begins": view.status["log_begins"],
-        "disk_full": int(view.status["disk_full"]),
-    }
-
-
-def stats_section(view: View) -> Fields:
-    counts = view.counts
-    return {
-        "total_connections_received": view.counters.connections - view.counters.base_connections,
-        "total_commands_processed": counts["requests"],
-        "instantaneous_ops_per_sec": counts["requests_per_s"],
-        "total_net_input_bytes": counts["bytes_in"],
-        "total_net_output_bytes": counts["bytes_out"],
-        "total_forks": view.saving.begun,
-        "rejected_connections": view.counters.rejected,
-        "sync_full": 0,
-        "sync_partial_ok": 0,
-        "sync_partial_err": 0,
-        "expired_keys": counts["expired"],
-        "expired_stale_perc": "0.00",
-        "expired_time_cap_reached_count": 0,
-        "evicted_keys": 0,
-        "keyspace_hits": counts["hits"],
-        "keyspace_misses": counts["misses"],
-        "pubsub_channels": 0,
-        "pubsub_patterns": 0,
-        "latest_fork_usec": 0,
-        "migrate_cached_sockets": 0,
-        "slave_expires_tracked_keys": 0,
-        "active_defrag_hits": 0,
-        "active_defrag_misses": 0,
-        "active_defrag_key_hits": 0,
-        "active_defrag_key_misses": 0,
-        "unexpected_error_replies": 0,
-        "total_error_replies": sum(counts["errors"].values()),
-    }
-
-
-def replication_section(view: View) -> Fields:
-    status = view.status
-    offset = status["instance_applied"]
-    if status["role"] == "master":
-        heard = [other for other in view.cell.replicas if other.id in status["heard"] and other.id != view.me.id]
-        fields: dict[str, object] = {"role": "master", "connected_slaves": len(heard)}
-        for number, other in enumerate(heard):
-            durable, ago_us = status["followers"][other.id]
-            fields[f"slave{number}"] = (
-                f"ip={other.client.host},port={other.client.port},state=online,offset={min(durable, offset)},"
-                f"lag={ago_us // 1_000_000}"
-            )
-    else:
-        up = bool(status["master"])
-        fields = {"role": "slave"}
-        if up:
-            master = view.cell.replicas[status["master"] - 1]
-            fields["master_host"] = master.client.host
-            fields["master_port"] = master.client.port
-        fields["master_link_status"] = "up" if up else "down"
-        fields["master_last_io_seconds_ago"] = 0 if up else -1
-        fields["master_sync_in_progress"] = 0
-        fields["slave_read_repl_offset"] = status["instance_committed"]
-        fields["slave_repl_offset"] = offset
-        fields["slave_priority"] = 100
-        fields["slave_read_only"] = 1
-        fields["replica_announced"] = 1
-        fields["connected_slaves"] = 0
-    fields["master_failover_state"] = "no-failover"
-    fields["master_replid"] = shard_id(view.cell)
-    fields["master_replid2"] = "0" * 40
-    fields["master_repl_offset"] = offset
-    fields["second_repl_offset"] = -1
-    fields["repl_backlog_active"] = 0
-    fields["repl_backlog_size"] = 0
-    fields["repl_backlog_first_byte_offset"] = 0
-    fields["repl_backlog_histlen"] = 0
-    fields["frames_dropped"] = ",".join(f"{reason}={count}" for reason, count in view.drops.items())
+def _slaves(view: View) -> Fields:
+    fields: Fields = {}
+    for number, other in enumerate(_followers(view)):
+        durable, ago_us = view.status["followers"][other.id]
+        fields[f"slave{number}"] = (
+            f"ip={other.client.host},port={other.client.port},state=online,"
+            f"offset={min(durable, view.status['instance_applied'])},lag={ago_us // 1_000_000}"
+        )
     return fields
 
 
-def cpu_section(view: View) -> Fields:
-    own, children = resource.getrusage(resource.RUSAGE_SELF), resource.getrusage(resource.RUSAGE_CHILDREN)
-    return {
-        "used_cpu_sys": f"{own.ru_stime:.6f}",
-        "used_cpu_user": f"{own.ru_utime:.6f}",
-        "used_cpu_sys_children": f"{children.ru_stime:.6f}",
-        "used_cpu_user_children": f"{children.ru_utime:.6f}",
-    }
-
-
-def modules_section(view: View) -> Fields:
-    return {}
-
-
-def commandstats_section(view: View) -> Fields:
+def _commandstats(view: View) -> Fields:
     # The duration of single commands isn't measured. The core counts all requests that Python answers as well, but not
     # by their subcommands. DEBUG is answered by both.
     counts, python = view.counts, view.counters
@@ -276,94 +188,239 @@ def _commandstat(calls: int, rejected: int, failed: int) -> str:
     return f"calls={calls},usec=0,usec_per_call=0.00,rejected_calls={rejected},failed_calls={failed}"
 
 
-def errorstats_section(view: View) -> Fields:
-    return {f"errorstat_{code}": f"count={n}" for code, n in sorted(view.counts["errors"].items()) if n}
+def _keyspace(view: View) -> Fields:
+    databases = view.status["databases"].items()
+    return {f"db{number}": f"keys={keys},expires={expiring},avg_ttl=0" for number, (keys, expiring) in databases}
 
 
-def cluster_section(view: View) -> Fields:
-    return {"cluster_enabled": 1}
-
-
-def keyspace_section(view: View) -> Fields:
+def _members(view: View) -> Fields:
     return {
-        f"db{number}": f"keys={keys},expires={expiring},avg_ttl=0"
-        for number, (keys, expiring) in view.status["databases"].items()
+        f"member{member.id}": f"name={member.name},client={member.client},peer={member.peer},admin={member.admin}"
+        for member in view.cell.replicas
     }
 
 
-def cell_section(view: View) -> Fields:
-    tolerated = failures_tolerated(view.status)
-    lagging = [view.cell.replicas[member - 1].name for member in view.status["lagging"]]
-    heard = [view.cell.replicas[member - 1].name for member in sorted(view.status["heard"])]
-    master = view.status["master"]
-    fields: dict[str, object] = {
-        "cell": view.cell.name,
-        "cell_id": f"{view.cell.id:#018x}",
-        "master": view.cell.replicas[master - 1].name if master else "",
-        "members": len(view.cell.replicas),
-        "quorum": view.status["quorum"],
-        "fsync": view.cell.fsync,
-        "fsync_gives_up": GIVES_UP[view.cell.fsync.kind],
-        "failures_configured": len(view.cell.replicas) - view.cell.quorum,
-        "failures_tolerated": UNKNOWN if tolerated is None else tolerated,
-        "heard": ",".join(heard) if view.status["role"] == "master" else UNKNOWN,
-        "lagging": ",".join(lagging) if view.status["role"] == "master" else UNKNOWN,
-    }
-    for member in view.cell.replicas:
-        fields[f"member{member.id}"] = (
-            f"name={member.name},client={member.client},peer={member.peer},admin={member.admin}"
-        )
-    return fields
+def _names(view: View, ids: list[int]) -> str:
+    return ",".join(view.cell.replicas[id - 1].name for id in sorted(ids)) if view.is_master else UNKNOWN
 
 
-def replica_section(view: View) -> Fields:
-    return {
-        "replica": view.me.name,
-        "replica_role": view.status["role"],
-        "serving": int(view.status["serving"]),
-        "voting": int(view.status["voting"]),
-        "incarnation": view.status["incarnation"],
-        "epoch": view.status["epoch"],
-        "sequence_number": view.status["sequence_number"],
-        "promised": view.status["promised"],
-        "instance_committed": view.status["instance_committed"],
-        "instance_applied": view.status["instance_applied"],
-        "lease_held": int(view.status["lease_us_left"] > 0),
-        "lease_ms_left": view.status["lease_us_left"] // 1000,
-        "elections_won": view.status["elections"],
-        "clock_refused_ms": view.status["clock_refused_ms"],
-        "disk_stalled_ms": view.status["disk_stalled_ms"],
-        "disk_sync_us": view.status["disk_sync_us"],
-        "operations_applied": view.status["operations"],
-        "reads_answered": view.status["reads"],
-        "sessions": view.status["sessions"],
-        "state_sum": shown_sum(view.status),
-        "states_compared": view.checks["compared"],
-        "state_doubted": view.checks["doubted"],
-        "memory_sweeps": view.checks["sweeps"],
-        "memory_entries_checked": view.checks["entries"],
-        "memory_faults": view.counters.memory_faults,
-        "time_ms": view.status["time_ms"],
-    }
-
+server_section = Section(
+    "Server",
+    Field("redis_version", lambda _: VERSION_OF_REDIS, "The version of Redis whose commands and replies are followed."),
+    Field("redis_build_id", lambda _: __version__, "This program's version."),
+    Field("redis_mode", lambda _: "cluster", "Always `cluster`: a cell looks like a Redis Cluster of one shard."),
+    Field("fastpaxos_version", lambda _: __version__, "This program's version."),
+    Field("os", lambda _: f"{platform.system()} {platform.release()} {platform.machine()}", AS_IN_REDIS),
+    Field("arch_bits", lambda _: 64 if sys.maxsize > 1 << 32 else 32, AS_IN_REDIS),
+    Field("process_id", lambda _: os.getpid(), AS_IN_REDIS),
+    Field("run_id", lambda v: v.counters.run_id, AS_IN_REDIS),
+    Field("tcp_port", lambda v: v.me.client.port, AS_IN_REDIS),
+    Field("server_time_usec", lambda _: time.time_ns() // 1000, AS_IN_REDIS),
+    Field("uptime_in_seconds", lambda v: v.uptime_s, AS_IN_REDIS),
+    Field("uptime_in_days", lambda v: v.uptime_s // 86400, AS_IN_REDIS),
+    Field("config_file", lambda v: v.cell.path, AS_IN_REDIS),
+    Field("log_lines_dropped", lambda _: lines_dropped(), "Log lines dropped because stderr was blocked."),
+)
+clients_section = Section(
+    "Clients",
+    Field("connected_clients", lambda v: v.status["clients"], "Clients connected here, even if they are forwarded."),
+    Field("maxclients", lambda v: v.cell.limits.clients_max, "`[limits] clients_max`."),
+    *_constants(blocked_clients=0, tracking_clients=0, clients_in_timeout_table=0),
+)
+memory_section = Section(
+    "Memory",
+    *_size("used_memory", lambda v: v.memory["used"],
+           "Memory for data, log and clients. The program itself needs about 40 MB more."),
+    *_size("used_memory_rss", lambda v: v.resident, "Resident memory of the process."),
+    Field("used_memory_rss_peak", lambda v: max(v.resident, resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024),
+          "The highest `used_memory_rss` since the start."),
+    *_size("used_memory_peak", lambda v: v.memory["peak"], "The highest `used_memory` since the start."),
+    Field("used_memory_peak_perc", lambda v: f"{v.memory['used'] / v.memory['peak']:.2%}", AS_IN_REDIS),
+    Field("used_memory_overhead", lambda v: v.memory["used"] - v.memory["entries"], AS_IN_REDIS),
+    Field("used_memory_dataset", lambda v: v.memory["entries"], "Memory for keys, values and sessions."),
+    Field("used_memory_dataset_perc", lambda v: f"{v.memory['entries'] / v.memory['used']:.2%}", AS_IN_REDIS),
+    *_size("total_system_memory", lambda _: os.sysconf("SC_PHYS_PAGES") * resource.getpagesize(), AS_IN_REDIS),
+    *_size("maxmemory", lambda v: v.memory["limit"],
+           "The limit for `used_memory` minus `mem_not_counted_for_evict`; 0: none."),
+    Field("maxmemory_policy", lambda _: "noeviction", "Always `noeviction`."),
+    Field("maxmemory_refused", lambda v: v.memory["refused"], "Requests refused for lack of memory since the start."),
+    Field("mem_not_counted_for_evict", lambda v: v.memory["log"] + v.memory["clients"], "Memory for log and clients."),
+    Field("mem_clients_normal", lambda v: v.memory["clients"], "Memory for clients."),
+    Field("mem_fragmentation_ratio", lambda v: f"{v.resident / v.memory['used']:.2f}",
+          "`used_memory_rss` divided by `used_memory`. With little data it is high, because of the program itself."),
+    Field("mem_fragmentation_bytes", lambda v: v.resident - v.memory["used"], AS_IN_REDIS),
+)  # fmt: skip
+persistence_section = Section(
+    "Persistence",
+    *_constants(loading=0, async_loading=0),  # a replica listens only after it has replayed its log
+    Field("rdb_changes_since_last_save", lambda v: v.counts["changes"] - v.saving.covers,
+          "Changes of the data since this replica's last snapshot began."),
+    Field("rdb_bgsave_in_progress", lambda v: int(v.saving.busy), "1 while this replica takes a snapshot."),
+    Field("rdb_last_save_time", lambda v: v.saving.last, AS_IN_REDIS),
+    Field("rdb_last_bgsave_status", lambda v: "err" if v.saving.failed else "ok", AS_IN_REDIS),
+    Field("rdb_last_bgsave_time_sec", lambda v: v.saving.seconds, AS_IN_REDIS),
+    Field("rdb_current_bgsave_time_sec", lambda v: v.saving.elapsed(), AS_IN_REDIS),
+    Field("rdb_saves", lambda v: v.saving.taken, AS_IN_REDIS),
+    # Clients would parse a text with commas and equals signs as a list of fields.
+    Field("snapshot_error", lambda v: v.saving.error.replace(",", ";").replace("=", " "),
+          "Why the last snapshot failed; empty if it succeeded."),
+    Field("snapshot_instance", lambda v: v.saving.instance, "The last instance in the newest snapshot; 0: none."),
+    Field("snapshot_cow_percent", lambda v: v.status["snapshot_kept_percent"],
+          "Copy-on-write memory of the snapshot in progress, in percent of its budget.", "snapshot_kept_percent"),
+    *_constants(aof_enabled=1),
+    Field("aof_rewrite_in_progress", lambda v: int(v.saving.busy), "1 while this replica takes a snapshot."),
+    *_constants(aof_rewrite_scheduled=0, aof_last_rewrite_time_sec=-1, aof_current_rewrite_time_sec=-1,
+                aof_last_bgrewrite_status="ok"),
+    Field("aof_last_write_status", lambda v: "err" if v.status["disk_full"] else "ok", "`err` while `disk_full` is 1."),
+    Field("log_position", lambda v: v.status["log_position"], "Bytes written to the log since it was created."),
+    Field("instance_compacted", lambda v: v.status["log_begins"],
+          "The log is compacted up to this instance: those entries are only in snapshots.", "log_begins"),
+    Field("disk_full", lambda v: int(v.status["disk_full"]),
+          "1 while the next log file can't be created: writes are refused, or soon will be."),
+)  # fmt: skip
+stats_section = Section(
+    "Stats",
+    Field("total_connections_received", lambda v: v.counters.connections - v.counters.base_connections, AS_IN_REDIS),
+    Field("total_commands_processed", lambda v: v.counts["requests"], "Requests of clients connected here."),
+    Field("instantaneous_ops_per_sec", lambda v: v.counts["requests_per_s"], "Such requests in the last full second."),
+    Field("total_net_input_bytes", lambda v: v.counts["bytes_in"], "Bytes from clients connected here."),
+    Field("total_net_output_bytes", lambda v: v.counts["bytes_out"], "Bytes to clients connected here."),
+    Field("total_forks", lambda v: v.saving.begun, "Snapshots begun since the start; Redis forks for each."),
+    Field("rejected_connections", lambda v: v.counters.rejected, AS_IN_REDIS),
+    *_constants(sync_full=0, sync_partial_ok=0, sync_partial_err=0),
+    Field("expired_keys", lambda v: v.counts["expired"], AS_IN_REDIS),
+    *_constants(expired_stale_perc="0.00", expired_time_cap_reached_count=0, evicted_keys=0),
+    Field("keyspace_hits", lambda v: v.counts["hits"], "As in Redis; forwarded requests count at the master."),
+    Field("keyspace_misses", lambda v: v.counts["misses"], "As in Redis; forwarded requests count at the master."),
+    *_constants(pubsub_channels=0, pubsub_patterns=0, latest_fork_usec=0, migrate_cached_sockets=0,
+                slave_expires_tracked_keys=0, active_defrag_hits=0, active_defrag_misses=0, active_defrag_key_hits=0,
+                active_defrag_key_misses=0, unexpected_error_replies=0),
+    Field("total_error_replies", lambda v: sum(v.counts["errors"].values()),
+          "As in Redis; forwarded requests count at the master."),
+)  # fmt: skip
+replication_section = Section(
+    "Replication",
+    Field("role", lambda v: "master" if v.is_master else "slave", "`master` or `slave`."),
+    *_of_follower(
+        Field("master_host", lambda v: v.master and v.master.client.host, "The master's host, if one is known."),
+        Field("master_port", lambda v: v.master and v.master.client.port, "The master's port, if one is known."),
+        Field("master_link_status", lambda v: "up" if v.master else "down", "`up` while a master is known."),
+        Field("master_last_io_seconds_ago", lambda v: 0 if v.master else -1,
+              "0 while this replica grants the master a lease, else -1."),
+        *_constants(master_sync_in_progress=0),
+        Field("slave_read_repl_offset", lambda v: v.status["instance_committed"], "The same as `instance_committed`."),
+        Field("slave_repl_offset", lambda v: v.status["instance_applied"], "The same as `instance_applied`."),
+        *_constants(slave_priority=100, slave_read_only=1, replica_announced=1),
+    ),
+    Field("connected_slaves", lambda v: len(_followers(v)), "Followers that answered the master within one lease."),
+    Field("slaveN", _slaves,
+          "One of these. `offset`: its disk has all instances up to this one. `lag`: seconds since it answered."),
+    *_constants(master_failover_state="no-failover"),
+    Field("master_replid", lambda v: shard_id(v.cell), "The id of the cell's only shard."),
+    *_constants(master_replid2="0" * 40),
+    Field("master_repl_offset", lambda v: v.status["instance_applied"], "The same as `instance_applied`."),
+    *_constants(second_repl_offset=-1, repl_backlog_active=0, repl_backlog_size=0, repl_backlog_first_byte_offset=0,
+                repl_backlog_histlen=0),
+    Field("frames_dropped", lambda v: ",".join(f"{reason}={count}" for reason, count in v.drops.items()),
+          "Frames from or to peers that this replica has dropped since the start, by reason."),
+)  # fmt: skip
+cpu_section = Section(
+    "CPU",
+    _cpu("used_cpu_sys", resource.RUSAGE_SELF, "ru_stime"),
+    _cpu("used_cpu_user", resource.RUSAGE_SELF, "ru_utime"),
+    _cpu("used_cpu_sys_children", resource.RUSAGE_CHILDREN, "ru_stime"),
+    _cpu("used_cpu_user_children", resource.RUSAGE_CHILDREN, "ru_utime"),
+)
+modules_section = Section("Modules")
+commandstats_section = Section(
+    "Commandstats",
+    Field("cmdstat_X", _commandstats,
+          "`calls` by clients connected here, also within MULTI; `rejected_calls` with a wrong number of arguments; "
+          "`failed_calls`, counted where the reply is made; `usec` is always 0. Plain INFO omits this section."),
+)  # fmt: skip
+errorstats_section = Section(
+    "Errorstats",
+    Field("errorstat_X",
+          lambda v: {f"errorstat_{code}": f"count={n}" for code, n in sorted(v.counts["errors"].items()) if n},
+          "Error replies with this code, also within the replies to EXEC and FPL.MULTIOP."),
+)  # fmt: skip
+cluster_section = Section("Cluster", *_constants(cluster_enabled=1))
+keyspace_section = Section(
+    "Keyspace", Field("dbN", _keyspace, "The keys of each database that is not empty, and those with an expiry time.")
+)
+cell_section = Section(
+    "Cell",
+    Field("cell", lambda v: v.cell.name, "The cell's name."),
+    Field("cell_id", lambda v: f"{v.cell.id:#018x}", "The cell's id."),
+    Field("master", lambda v: v.master.name if v.master else "", "The master's name; empty while none is known."),
+    Field("members", lambda v: len(v.cell.replicas), "The number of replicas."),
+    Field("quorum", lambda v: v.status["quorum"], "The number of replicas in a majority."),
+    Field("fsync", lambda v: v.cell.fsync, "The fsync policy."),
+    Field("fsync_may_lose", lambda v: MAY_LOSE[v.cell.fsync.kind],
+          "The acknowledged writes that may be lost under this policy.", "fsync_gives_up"),
+    Field("failures_configured", lambda v: len(v.cell.replicas) - v.cell.quorum,
+          "How many replicas may fail if all are healthy."),
+    Field("failures_tolerated", lambda v: failures_tolerated(v.status) if v.is_master else UNKNOWN,
+          "How many more replicas may fail right now. `unknown` except at the master."),
+    Field("active_replicas", lambda v: _names(v, v.status["heard"]),
+          "The master, and the followers that answered it within one lease. `unknown` except at the master.", "heard"),
+    Field("lagging", lambda v: _names(v, v.status["lagging"]),
+          "Active followers that lack entries committed more than two seconds and eight leases ago; they do not count "
+          "in `failures_tolerated`. `unknown` except at the master."),
+    Field("memberN", _members, "The name and addresses of each replica."),
+)  # fmt: skip
+replica_section = Section(
+    "Replica",
+    Field("replica", lambda v: v.me.name, "This replica's name."),
+    Field("replica_role", lambda v: v.status["role"], "`master`, `candidate` or `replica`."),
+    Field("serving", lambda v: int(v.status["serving"]), "1 at the master once it has applied its epoch's entry."),
+    Field("voting", lambda v: int(v.status["voting"]),
+          "0 for one lease after a start (the longest one that it may have granted), else 1."),
+    Field("incarnation", lambda v: v.status["incarnation"],
+          "1, plus one for each rebuild or late first start. 0: the replica is rebuilding, and does not vote yet."),
+    Field("epoch", lambda v: v.status["epoch"], "The database's epoch, which grows with each change of master."),
+    Field("sequence_number", lambda v: v.status["sequence_number"], "The number at which it leads or follows."),
+    Field("promised", lambda v: v.status["promised"], "The highest sequence number that it has promised."),
+    Field("instance_committed", lambda v: v.status["instance_committed"],
+          "The commit index: all instances up to this one are known to be chosen."),
+    Field("instance_applied", lambda v: v.status["instance_applied"], "The last instance applied to the database."),
+    Field("lease_held", lambda v: int(v.status["lease_us_left"] > 0), "1 while it holds the master lease."),
+    Field("lease_ms_left", lambda v: v.status["lease_us_left"] // 1000, "The time left of that lease."),
+    Field("elections_won", lambda v: v.status["elections"], "How often this process has become master."),
+    Field("clock_skew_ms", lambda v: v.status["clock_refused_ms"],
+          "How far a voter's clock was ahead when this process last became master, if too far to be trusted; else 0. "
+          "Then one replica's clock is wrong.", "clock_refused_ms"),
+    Field("disk_stalled_ms", lambda v: v.status["disk_stalled_ms"],
+          "The age of a disk write that has hung for more than a second and four leases; else 0. The replica then "
+          "neither votes nor runs for election, and a master resigns if the others have a majority."),
+    Field("disk_sync_us", lambda v: v.status["disk_sync_us"],
+          "The smoothed time until a write is durable. Above a sixth of `[lease] replica_ms`, elections may fail."),
+    Field("operations_applied", lambda v: v.status["operations"], "Logged operations applied since the start."),
+    Field("reads_answered", lambda v: v.status["reads"], "Reads answered since the start."),
+    Field("sessions", lambda v: v.status["sessions"], "Open client sessions (`FPL.SESSION`)."),
+    Field("state_checksum", lambda v: shown_sum(v.status),
+          "A checksum of the whole state; equal on all replicas at the same instance.", "state_sum"),
+    Field("states_compared", lambda v: v.checks["compared"],
+          "Heartbeats since the start whose state checksum matched this replica's."),
+    Field("state_diverged_instance", lambda v: v.checks["doubted"],
+          "A peer's state differs after this instance, and no majority has settled which is right; else 0.",
+          "state_doubted"),
+    Field("memory_sweeps", lambda v: v.checks["sweeps"], "Full passes of the memory scrubber since the start."),
+    Field("memory_entries_checked", lambda v: v.checks["entries"], "Entries that the scrubber has checked."),
+    Field("memory_faults", lambda v: v.counters.memory_faults,
+          "Memory faults found by earlier processes of this replica, up to 8."),
+    Field("time_ms", lambda v: v.status["time_ms"], "The log time in Unix milliseconds; it decides when keys expire."),
+)  # fmt: skip
 
 SECTIONS = {
-    "server": server_section,
-    "clients": clients_section,
-    "memory": memory_section,
-    "persistence": persistence_section,
-    "stats": stats_section,
-    "replication": replication_section,
-    "cpu": cpu_section,
-    "modules": modules_section,
-    "commandstats": commandstats_section,
-    "errorstats": errorstats_section,
-    "cluster": cluster_section,
-    "keyspace": keyspace_section,
-    "cell": cell_section,
-    "replica": replica_section,
-}
-TITLES = {"cpu": "CPU"}
+    section.title.lower(): section
+    for section in (
+        server_section, clients_section, memory_section, persistence_section, stats_section, replication_section,
+        cpu_section, modules_section, commandstats_section, errorstats_section, cluster_section, keyspace_section,
+        cell_section, replica_section,
+    )
+}  # fmt: skip
+ALIASES = {field.name: field.alias for section in SECTIONS.values() for field in section.fields if field.alias}
 ALL = {"all", "everything"}
 NOT_BY_DEFAULT = {"commandstats"}
 
@@ -378,7 +435,7 @@ def info_text(view: View, sections: list[str]) -> str:
     parts = []
     for name, section in SECTIONS.items():
         if name in wanted:
-            lines = [f"# {TITLES.get(name, name.capitalize())}"]
+            lines = [f"# {section.title}"]
             lines += [f"{key}:{value}" for key, value in section(view).items()]
             parts.append("".join(line + "\r\n" for line in lines))
     return "\r\n".join(parts)
