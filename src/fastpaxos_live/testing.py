@@ -8,7 +8,6 @@
 Replicas are named by their id, 1..n. The kit needs redis-py (`pip install redis`).
 """
 
-import json
 import os
 import random
 import signal
@@ -23,6 +22,7 @@ from types import TracebackType
 from typing import Any, Self, TypeVar
 
 import redis
+import tomli_w
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
@@ -238,26 +238,18 @@ class Cell:
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
         self._begun: set[int] = set()  # replicas that were started before
         self.directory.mkdir(parents=True, exist_ok=True)
-        self.config.write_text(self._toml(fsync, limits or {}, lease or {}, secret))
-
-    def _toml(self, fsync: str, limits: Mapping[str, int], lease: Mapping[str, int], secret: bool) -> str:
-        lines = ["[cell]", 'name = "test"', "id = 4711", f"fsync = {json.dumps(fsync)}"]
-        lines += ['secret = "secret"'] if secret else []
-        # Small log files: a test cell is formatted quickly, and its log crosses file boundaries.
-        limits = {"segment_bytes": 4 << 20, **limits}
-        for name, table in (("limits", limits), ("lease", lease)):
-            lines += ["", f"[{name}]", *(f"{key} = {value}" for key, value in table.items())]
-        for i in self.ids:
-            lines += [
-                "",
-                "[[replica]]",
-                f'name = "r{i}"',
-                f'client = "{HOST}:{self.ports[i]}"',
-                f'peer = "{HOST}:{self.peer_ports[i]}"',
-                f'admin = "{HOST}:{self.admin_ports[i]}"',
-                f"data = {json.dumps(str(self.data(i)))}",
-            ]
-        return "\n".join(lines) + "\n"
+        kinds = {"client": self.ports, "peer": self.peer_ports, "admin": self.admin_ports}
+        tables = {
+            "cell": {"name": "test", "id": 4711, "fsync": fsync, **({"secret": "secret"} if secret else {})},
+            # Small log files: a test cell is formatted quickly, and its log crosses file boundaries.
+            "limits": {"segment_bytes": 4 << 20, **(limits or {})},
+            "lease": dict(lease or {}),
+            "replica": [
+                {"name": f"r{i}", **{key: f"{HOST}:{of[i]}" for key, of in kinds.items()}, "data": str(self.data(i))}
+                for i in self.ids
+            ],
+        }
+        self.config.write_text(tomli_w.dumps(tables), encoding="utf-8")
 
     def data(self, i: int) -> Path:
         """Return the directory of replica i's files."""

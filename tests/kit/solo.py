@@ -1,22 +1,22 @@
 """A replica with the commands that Python answers, without sockets or files."""
 
+from dataclasses import replace
 from pathlib import Path
 
 from fastpaxos_live._select import load_core
+from fastpaxos_live.cli.local import config_text
 from fastpaxos_live.server.commands.dispatch import Commands
-from fastpaxos_live.server.config import CellConfig, parse_config, replica_config
+from fastpaxos_live.server.config import CellConfig, FsyncPolicy, parse_config, replica_config
 from fastpaxos_live.testing import request
 
 WALL_MS = 1_800_000_000_000
 TURNS_MAX = 1000
 
 
-def cell_of(replicas: int, more: str = "") -> CellConfig:
-    text = f'[cell]\nname = "test"\nid = 5\n{more}\n'
-    for i in range(1, replicas + 1):
-        text += f'[[replica]]\nname = "r{i}"\nclient = "127.0.0.1:{7000 + i}"\n'
-        text += f'peer = "127.0.0.1:{8000 + i}"\nadmin = "127.0.0.1:{9000 + i}"\ndata = "r{i}"\n'
-    return parse_config(text, Path("/cells/test/cell.toml"))
+def cell_of(replicas: int) -> CellConfig:
+    """Return the configuration of a cell whose client ports begin at 7001."""
+    text = config_text(replicas, 7001, FsyncPolicy("always"), cell_id=5)
+    return replace(parse_config(text, Path("/cells/test/cell.toml")), name="test", secret=None)
 
 
 class Solo:

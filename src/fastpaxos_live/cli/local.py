@@ -13,6 +13,8 @@ import sys
 from contextlib import ExitStack, closing
 from pathlib import Path
 
+import tomli_w
+
 from ..disk.datadir import DataDirError, Identity, check_owner, disown, has_crashed, lock, open_data_dir, read_meta
 from ..disk.files import LostState
 from ..disk.names import is_of_volume
@@ -187,25 +189,15 @@ def create_cell(directory: Path, replicas: int, port: int, fsync: FsyncPolicy) -
 
 def config_text(replicas: int, port: int, fsync: FsyncPolicy, cell_id: int = 0) -> str:
     """Return the configuration of a new cell, with a random id if none is given."""
-    lines = [
-        "# A local cell, made by `fastpaxos-live up`. docs/operations.md explains each key.",
-        "[cell]",
-        'name = "local"',
-        f'id = "{cell_id or secrets.randbelow((1 << 64) - 1) + 1:#018x}"',
-        f'fsync = "{fsync}"',
-        f'secret = "{SECRET}"',
+    cell_id = cell_id or secrets.randbelow((1 << 64) - 1) + 1
+    cell = {"name": "local", "id": f"{cell_id:#018x}", "fsync": str(fsync), "secret": SECRET}
+    ports = {"client": port, "peer": port + PEER_OFFSET, "admin": port + ADMIN_OFFSET}
+    members = [
+        {"name": f"r{i + 1}", **{key: f"{HOST}:{first + i}" for key, first in ports.items()}, "data": f"r{i + 1}"}
+        for i in range(replicas)
     ]
-    for i in range(1, replicas + 1):
-        lines += [
-            "",
-            "[[replica]]",
-            f'name = "r{i}"',
-            f'client = "{HOST}:{port + i - 1}"',
-            f'peer = "{HOST}:{port + PEER_OFFSET + i - 1}"',
-            f'admin = "{HOST}:{port + ADMIN_OFFSET + i - 1}"',
-            f'data = "r{i}"',
-        ]
-    return "\n".join(lines) + "\n"
+    comment = "# A local cell, created by `fastpaxos-live up`. docs/configuration.md explains each key.\n"
+    return comment + tomli_w.dumps({"cell": cell, "replica": members})
 
 
 def remove_unused(directory: Path, *, elsewhere: bool = False) -> None:
