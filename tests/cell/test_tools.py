@@ -170,7 +170,7 @@ def places(data: Path) -> list[Path]:
     return [replica.data for replica in load_config(data / "cell.toml").replicas]
 
 
-STEPS = ["write", "restore_replica", "restore_replica", "restore_replica", "write", "write", "rmdir", "rmdir"]
+STEPS = ["write", "write_replica", "write_replica", "write_replica", "write", "write", "rmdir", "rmdir"]
 EFFECT = 5  # the first step after the change of cell.toml
 
 

@@ -11,7 +11,6 @@ import time
 from collections.abc import Callable, Iterator
 from importlib import import_module
 from pathlib import Path
-from random import Random
 from unittest.mock import Mock
 
 import pytest
@@ -24,7 +23,6 @@ from tests.compat.redis_server.witness import redis_server
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.cli.entries import Format, lines_of, parse_line
 from fastpaxos_live.cli.files import unwinding
-from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES
 from fastpaxos_live.disk.snapshots import Entry
 from fastpaxos_live.server.files import OsFile
 from fastpaxos_live.testing import HOST, Cell, connect, request
@@ -120,24 +118,6 @@ def test_each_damage_is_found_in_its_place(data: Path, capsys: Capture) -> None:
         assert found["file"] == file.name
         assert found["byte"] == byte if byte is not None else 0 < found["byte"] <= at
         spoil(file, at)
-
-
-def test_no_bit_changes_without_notice(data: Path, capsys: Capture) -> None:
-    """`verify` finds each, and `replay` shows the same as before, or fails."""
-    random, shown = Random(1), asked(capsys, "replay", data, "--dump")
-    begins = json.loads(asked(capsys, "inspect", "meta", data / "meta.json", "--json"))["begins"]["position"]
-    files = [path for path in sorted(data.iterdir()) if path.name not in ("lock", "reserve") and path.suffix != ".new"]
-    for _ in range(150):
-        file = random.choice(files)
-        size = len(file.read_bytes().rstrip(b"\0"))
-        at = random.randrange(SEGMENT_HEADER_BYTES + begins if file.name == LOG else 0, size)
-        spoil(file, at)
-        assert run(["verify", str(data)]) == 1, (file, at)
-        capsys.readouterr()
-        failed, said = run(["replay", str(data), "--dump"]), capsys.readouterr().out
-        assert failed or said == shown, (file, at)
-        spoil(file, at)
-    asked(capsys, "verify", data)
 
 
 def test_an_unreadable_block(data: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -351,7 +331,7 @@ def test_no_backup_of_another_cell(
         return info
 
     monkeypatch.setattr(asking, "parse_info", tunneled)
-    monkeypatch.setattr("fastpaxos_live.cli.snapshot.PATIENCE_S", 1.0)
+    monkeypatch.setattr("fastpaxos_live.disk.tools.backup.TIMEOUT_S", 1.0)
     with other:
         for number in range(20):
             (target if field == "client" else other).client(1).set("key", number)

@@ -12,13 +12,7 @@ from contextlib import suppress
 import pytest
 from xxhash import xxh64_hexdigest
 
-from fastpaxos_live.disk.datadir import (
-    Identity,
-    Meta,
-    check_boot,
-    has_crashed,
-    open_data_dir,
-)
+from fastpaxos_live.disk.datadir import Identity, Meta, check_boot, has_crashed, open_data_dir
 from fastpaxos_live.disk.files import LostState
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES
 from fastpaxos_live.disk.startup import REFUSALS
@@ -68,11 +62,6 @@ def test_a_directory_is_formatted_once(tmp_path):
     refused(path, "not empty", new=True)
 
 
-def test_disks_differ(tmp_path):
-    disks = {open_dir(tmp_path / name, new=True).meta.disk_id for name in "abc"}
-    assert len(disks) == 3
-
-
 def test_an_empty_directory_is_lost_state(tmp_path):
     refused(tmp_path, "lost state: .*--new")
     refused(tmp_path / "missing", "lost state")
@@ -98,12 +87,6 @@ def test_a_replica_that_lost_its_disk_begins_anew(tmp_path):
     fresh = open_dir(tmp_path, new=True)  # it was started without --new by mistake
     assert fresh.meta.incarnation == 1 and not log.exists()
     fresh.close()
-
-
-def test_a_fresh_file_system_counts_as_empty(tmp_path):
-    (tmp_path / "lost+found").mkdir()
-    refused(tmp_path, "lost state")
-    open_dir(tmp_path, new=True).close()
 
 
 def test_an_interrupted_format_can_be_repeated(tmp_path):

@@ -6,12 +6,12 @@ missing, and none destroys a byte that no snapshot replaces.
 
 from copy import deepcopy
 from errno import ENOMEM
-from functools import cache
+from functools import cache, partial
 from random import Random
 from typing import NamedTuple
 
 import pytest
-from tests.disk.test_recover import die_after
+from tests.disk.test_recover import interrupted, recovery
 from tests.disk.test_replay import state_of
 from tests.kit.hand import CELL_ID, Cell, config
 
@@ -22,15 +22,14 @@ from fastpaxos_live.disk.files import ARRIVING, LostState
 from fastpaxos_live.disk.groups import records
 from fastpaxos_live.disk.names import is_aside, snapshot_name, snapshots
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES, file_name, file_number, pieces
-from fastpaxos_live.disk.snapshots import Handle, SnapshotWriter, load_snapshot, read_handle
+from fastpaxos_live.disk.snapshots import load_snapshot, read_handle
 from fastpaxos_live.disk.startup import REFUSALS, start_up
 from fastpaxos_live.disk.storage import Storage
 from fastpaxos_live.disk.tools.recover import forgive, salvage
-from fastpaxos_live.disk.tools.replay import Moment, replay_until
+from fastpaxos_live.disk.tools.replay import Moment, replay_until, save
 from fastpaxos_live.disk.tools.survey import survey, survey_all
 from fastpaxos_live.disk.tools.verify import verify
-from fastpaxos_live.sim.cell.disk import Died, Disk, SimFile
-from fastpaxos_live.spec.formats import SNAPSHOT_MORE
+from fastpaxos_live.sim.cell.disk import Disk, SimFile
 from fastpaxos_live.spec.limits import SEAL_US
 
 SEGMENT = 8192
@@ -61,20 +60,6 @@ def start(disk, replicas=1):
     return data_dir, start_up(data_dir, "boot", make, load=load_snapshot)
 
 
-def save(replica, disk):
-    handle = Handle._make((*replica.begin_snapshot(), replica.members()))
-    writer = SnapshotWriter(disk, CELL_ID, handle)
-    writer.begin()
-    state = SNAPSHOT_MORE
-    while state == SNAPSHOT_MORE:
-        state, *chunk = replica.step_snapshot()
-        if chunk[-1]:
-            writer.add(*chunk)
-    replica.end_snapshot()
-    writer.finish()
-    return handle
-
-
 @cache
 def lived(saves, filler=b"v"):
     """Return a life with a snapshot after each of these writes; the log begins after the older of two."""
@@ -90,7 +75,7 @@ def lived(saves, filler=b"v"):
         expected[b"key%d" % (number % 40)] = value
         states[replica.glance()[0]] = expected.copy()
         if number in saves:
-            handles.append(save(replica, disk))
+            handles.append(save(replica, disk, CELL_ID))
     cell.run(3 * SEAL_US)
     groups, highest = [], 0
     for position, data in cell.groups[1]:
@@ -289,23 +274,13 @@ def test_a_recovery_of_a_damaged_log_may_be_interrupted(instance, replicas):
     wanted = least(life, first)
     if replicas > 1:
         assert start(first, replicas)[0].lost
-    for passes in range(1000):
-        disk = deepcopy(first)
-        left = survey(disk, _core.Replica)
-        die_after(disk, passes)
-        try:
-            salvage(disk, left, 99, "boot")
-            break
-        except Died:
-            disk.trouble = None
-            disk.power_cut(Random(passes))
+    for disk in interrupted(first, recovery, 10):
         if replicas > 1:
             data_dir, _ = start(disk, replicas)
             assert data_dir.lost or not data_dir.meta.incarnation or data_dir.meta.generation == 99
         salvage(disk, survey(disk, _core.Replica), 100, "boot")
-        assert state_of(start(disk)[1].replica) == life.states[wanted], passes
+        assert state_of(start(disk)[1].replica) == life.states[wanted]
         assert_kept(life, flipped(life, instance), disk)
-    assert 10 < passes < 999
 
 
 def test_a_torn_first_group_after_a_crash_that_was_forgiven():
@@ -328,16 +303,7 @@ def test_an_interrupted_installation_proves_no_loss():
     first.put(name + ARRIVING, bytes(source.files[name].data))
     handle = read_handle(source, CELL_ID, snapshots(source)[0])
     begins, ends = Beginning(0, handle.instance, handle.history, handle.members.hex()), set()
-    for passes in range(12):
-        disk = deepcopy(first)
-        data_dir = opened(disk, 3)
-        die_after(disk, passes)
-        try:
-            data_dir.install(begins, counts=True)
-        except Died:
-            disk.trouble = None
-            disk.power_cut(Random(passes))
-        disk.trouble = None
+    for disk in interrupted(first, lambda disk: partial(opened(disk, 3).install, begins, counts=True), 5):
         for _ in range(2):
             data_dir, started = start(disk, 3)
             assert not data_dir.lost and (name if started.snapshot else name + ARRIVING) in disk.files
@@ -354,7 +320,7 @@ def test_files_that_were_set_aside_stay_until_a_newer_snapshot():
     assert data_dir.keep_newest()
     assert data_dir.cut(beginning_after(started.replica, read_handle(disk, CELL_ID, snapshots(disk)[0])))
     assert any(map(is_aside, disk.files))
-    assert data_dir.cut(beginning_after(started.replica, save(started.replica, disk)))
+    assert data_dir.cut(beginning_after(started.replica, save(started.replica, disk, CELL_ID)))
     assert not any(map(is_aside, disk.files))
 
 

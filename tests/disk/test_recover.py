@@ -1,7 +1,9 @@
 """The last copy of a log survives, wherever a recovery or a tidying is interrupted."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from copy import deepcopy
+from functools import partial
+from itertools import count
 from random import Random
 
 import pytest
@@ -31,8 +33,8 @@ def left_on(disk: Disk) -> Left:
     return left
 
 
-def recover(disk: Disk) -> None:
-    salvage(disk, left_on(disk), 1 << 40, "boot")
+def recovery(disk: Disk) -> Callable[[], None]:
+    return partial(salvage, disk, left_on(disk), 99, "boot")
 
 
 def rebuild(disk: Disk) -> None:
@@ -50,7 +52,7 @@ def learn_little(disk: Disk) -> None:
     assert started(disk, 1).lost
     disk.release()
     data_dir = opened(disk, 1)
-    data_dir.adopt(1 << 30)
+    data_dir.adopt(50)
     storage = Storage(disk, data_dir.segment_header(), fresh=True)
     log = LogDisk(CELL_ID, 1, 0)
     value = value_encode(CELL_ID, 1, 0, 0, NOOP, b"")
@@ -63,13 +65,27 @@ def learn_little(disk: Disk) -> None:
     disk.release()
 
 
-def die_after(disk: Disk, passes: int) -> None:
-    def trouble(_: str) -> Exception | None:
-        nonlocal passes
-        passes -= 1
-        return Died() if passes < 0 else None
+def interrupted(first: Disk, prepare: Callable[[Disk], Callable[[], object]], least: int) -> Iterator[Disk]:
+    """Yield copies of the disk after a power cut at each operation of some work, and last after all of the work.
 
-    disk.trouble = trouble
+    `prepare` returns that work, which must have more than `least` operations.
+    """
+    for passes in count():
+        disk, operations = deepcopy(first), count()
+        work = prepare(disk)
+        disk.trouble = lambda _, passes=passes, done=operations: Died() if next(done) >= passes else None
+        try:
+            work()
+            is_done = True
+        except Died:
+            is_done = False
+            disk.power_cut(Random(passes))
+        disk.trouble = None
+        disk.release()
+        yield disk
+        if is_done:
+            assert passes > least
+            return
 
 
 @pytest.mark.parametrize("before", [None, rebuild, learn_little])
@@ -83,26 +99,13 @@ def test_a_recovery_that_is_interrupted_can_be_repeated(
     if before:
         before(first)
     assert left_on(first).instances == instances
-    done, passes = False, 0
-    while not done:
-        disk = deepcopy(first)
-        left = left_on(disk)
-        die_after(disk, passes)
-        try:
-            salvage(disk, left, 1 << 40, "boot")
-            done = True
-        except Died:
-            disk.trouble = None
-            disk.power_cut(Random(passes))
-        disk.trouble = None
+    for disk in interrupted(first, recovery, 10):
         if starts:
             started(disk, 1)
-        assert left_on(disk).instances >= instances, passes
-        recover(disk)
+        assert left_on(disk).instances >= instances
+        recovery(disk)()
         state = started(disk, 1)
         assert not state.lost and state.highest > instances
-        passes += 1
-    assert passes > 10
 
 
 def test_the_log_survives_while_old_files_are_removed(disks: dict[int, Disk]) -> None:
@@ -113,28 +116,14 @@ def test_the_log_survives_while_old_files_are_removed(disks: dict[int, Disk]) ->
             first.files[f"lost.{name}"] = deepcopy(first.files[name])
     first.put(snapshot_name(1), b"newer")
     first.sync()
-    done, passes = False, 0
-    while not done:
-        disk = deepcopy(first)
-        data_dir = opened(disk, 1)
-        die_after(disk, passes)
-        try:
-            discard(data_dir.directory)
-            done = True
-        except Died:
-            disk.trouble = None
-            disk.power_cut(Random(passes))
-        disk.trouble = None
-        disk.release()
+    for disk in interrupted(first, lambda disk: partial(discard, disk), 3):
         disk.lose([META])  # the next start finds that something is lost, and sets the log aside
         assert started(disk, 1).lost
-        assert left_on(disk).instances == instances, passes
-        passes += 1
-    assert passes > 3
+        assert left_on(disk).instances == instances
 
 
 def test_a_recovered_log_is_newer_than_any_other(disks: dict[int, Disk]) -> None:
     """Or the next recovery would take the log of a replica that has not begun anew yet."""
     chosen, other = deepcopy(disks[1]), deepcopy(disks[2])
-    recover(chosen)
+    recovery(chosen)()
     assert left_on(chosen).rank > left_on(other).rank

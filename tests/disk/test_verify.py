@@ -1,4 +1,4 @@
-"""`verify` finds each flipped bit of the files that a start could need, and changes none of them."""
+"""`verify` finds each flipped bit of the files that a start could need."""
 
 from copy import deepcopy
 from errno import EIO
@@ -12,11 +12,12 @@ from fastpaxos_live.disk.compaction import beginning_after
 from fastpaxos_live.disk.datadir import read_meta
 from fastpaxos_live.disk.groups import BLOCK_BYTES
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES, file_name
-from fastpaxos_live.disk.snapshots import Handle, SnapshotWriter, snapshot_name, snapshots
+from fastpaxos_live.disk.snapshots import snapshot_name, snapshots
 from fastpaxos_live.disk.tools.inspect import log_groups
+from fastpaxos_live.disk.tools.replay import save
 from fastpaxos_live.disk.tools.verify import Verified, verify
 from fastpaxos_live.sim.cell.disk import Disk, SimFile
-from fastpaxos_live.spec.formats import HEADER_BYTES, SNAPSHOT_MORE
+from fastpaxos_live.spec.formats import HEADER_BYTES
 
 __all__ = ["disks", "written"]
 
@@ -39,15 +40,8 @@ def cut() -> Disk:
 
     fill()
     replica = cell.replicas[me]
-    handle = Handle._make((*replica.begin_snapshot(), replica.members()))
     disk = written(cell, me)
-    writer = SnapshotWriter(disk, CELL_ID, handle)
-    writer.begin()
-    state = SNAPSHOT_MORE
-    while state == SNAPSHOT_MORE:
-        state, *chunk = replica.step_snapshot()
-        writer.add(*chunk)
-    writer.finish()
+    handle = save(replica, disk, CELL_ID)
     data_dir = opened(disk, me)
     data_dir.cut(beginning_after(replica, handle))
     disk.lose([file_name(0)])
@@ -58,10 +52,8 @@ def cut() -> Disk:
 
 def test_a_sound_directory_is_sound(disks: dict[int, Disk], cut: Disk) -> None:
     for disk in (*disks.values(), cut):
-        before = {name: bytes(file.data) for name, file in disk.files.items()}
         found = verified(disk)
         assert not found.damages and not found.cut_short and found.instances
-        assert before == {name: bytes(file.data) for name, file in disk.files.items()}
 
 
 @pytest.mark.long

@@ -14,7 +14,8 @@ from typing import Annotated
 import typer
 
 from ..disk.files import LACKS, UNFINISHED
-from ..disk.snapshots import BadSnapshot, Handle, cell_of, check_snapshot, keys_in, snapshot_name
+from ..disk.snapshots import BadSnapshot, Handle, keys_in, snapshot_name
+from ..disk.tools.backup import OtherCell, check_download
 from ..server.files import OsDirectory
 from ..text import STANDARD, Address, InputError, escape, parse_size
 from .choices import number_or
@@ -139,9 +140,9 @@ def fetch(taken: Taken, directory: OsDirectory, limit: float | None = None) -> H
             if response.length:
                 raise CommandFailed(f"{taken.replica} closed the connection before the end: try again")
         copy.sync()
-        if cell_of(copy) != taken.cell_id:
-            raise CommandFailed(f"another cell answers here at {taken.admin}, the admin address of {taken.replica}")
-        handle = check_snapshot(copy, taken.cell_id)
+        handle = check_download(copy, taken.cell_id, taken.instance)
+    except OtherCell:
+        raise CommandFailed(f"another cell answers at {taken.admin}, the admin address of {taken.replica}") from None
     except HTTPException as error:
         raise CommandFailed(f"{taken.admin}: {error!r}") from None
     except (ConnectionError, TimeoutError) as error:
@@ -149,7 +150,5 @@ def fetch(taken: Taken, directory: OsDirectory, limit: float | None = None) -> H
     finally:
         connection.close()
         copy.close()
-    if handle.instance < taken.instance:
-        raise BadSnapshot("it is older than the one that was just taken")
     directory.rename(name, snapshot_name(handle.instance))
     return handle

@@ -3,7 +3,7 @@
 import json
 import secrets
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
@@ -15,16 +15,14 @@ from .._select import load_core
 from ..disk.datadir import DataDirError, Identity, lock
 from ..disk.files import LostState
 from ..disk.names import LOCK, META, is_aside, is_data
-from ..disk.tools.recover import salvage
+from ..disk.tools.recover import next_generation, recover_cell
 from ..disk.tools.survey import Left, survey, survey_all
-from ..peers.notes import RANDOM_BITS
 from ..server.config import CellConfig, ReplicaConfig, load_config
 from ..server.files import OsDirectory, ReadOnlyDirectory, kernel_boot_id
 from ..text import escape
 from .errors import CommandFailed
 from .terminal import number_text
 
-DAY_S = 86_400
 IN_USE = "current"  # the name of the log that was not set aside
 
 
@@ -51,10 +49,8 @@ def recover(
         if not logs:
             raise CommandFailed(str(useless[0][1]) if useless else f"{directory}: nothing is left of the log")
         left = logs[0] if log is None else named(logs, log)
-        if yes:  # the other replicas may have the generation and the epoch of any of these logs
-            salvage(
-                files, left._replace(epoch=max(each.epoch for each in logs)),
-                later_generation(max(each.meta.generation for each in logs)), kernel_boot_id())
+        if yes:
+            go_on(files, left, logs)
     others = [describe(other) for other in logs if other is not left]
     unusable = [{"log": log_name(prefix), "reason": str(error)} for prefix, error in useless]
     if as_json:
@@ -144,17 +140,14 @@ def survey_left(directory: OsDirectory) -> Left | None:
     return survey(directory, load_core("cython").Replica)
 
 
-def go_on(directory: OsDirectory, left: Left) -> None:
-    """Begin the next generation of the cell with this log."""
-    salvage(directory, left, later_generation(left.meta.generation), kernel_boot_id())
+def go_on(directory: OsDirectory, left: Left, others: Sequence[Left] = ()) -> None:
+    """Begin the next generation of the cell with this log; `others` are the other logs of its directory."""
+    recover_cell(directory, left, others, time.time(), secrets.randbits(64), kernel_boot_id())
 
 
 def later_generation(generation: int = 0) -> int:
-    """Return the generation of a recovery, after that one. If two replicas are recovered, the later one counts."""
-    now = time.time()
-    # The time of a restored generation is the end of its day.
-    begins = max(int(now * 1000), (generation >> RANDOM_BITS) + 1 + int(now) % DAY_S)
-    return begins << RANDOM_BITS | 1 + secrets.randbelow((1 << RANDOM_BITS) - 1)
+    """Return the generation of a recovery that happens now, after that one."""
+    return next_generation(generation, time.time(), secrets.randbits(64))
 
 
 def describe(left: Left) -> dict[str, Any]:

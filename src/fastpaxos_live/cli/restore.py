@@ -11,24 +11,21 @@ import json
 import os
 import re
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager
+from collections.abc import Sequence
+from contextlib import ExitStack, closing
 from itertools import count
 from pathlib import Path
-from typing import Annotated, NamedTuple
+from typing import Annotated
 
 import typer
 
 from .._select import load_core
-from ..disk.datadir import DataDirError, Identity, check_owner
-from ..disk.files import Directory, File
+from ..disk.datadir import DataDirError
+from ..disk.files import Directory
 from ..disk.names import META, is_of_volume
-from ..disk.removal import log_sets
-from ..disk.snapshots import OF_DATABASES, Handle, cell_of, check_snapshot, keys_in
-from ..disk.tools.restore import fill as fill_directory
-from ..disk.tools.restore import restore_replica, restored_disks
-from ..disk.tools.survey import EPOCHS, Left, survey_all
-from ..peers.notes import RANDOM_BITS, is_restored
+from ..disk.snapshots import keys_in
+from ..disk.tools.restore import Refused, Restore, lock_empty
+from ..peers.notes import RANDOM_BITS
 from ..server.access.secret import make_secret, read_secret
 from ..server.config import (
     CellConfig,
@@ -42,26 +39,14 @@ from ..server.config import (
 from ..server.files import OsDirectory
 from ..text import escape
 from .errors import CommandFailed
-from .files import ReadFile, file_name, of_redis, read, unwinding
+from .files import file_name, of_redis, read, unwinding
 from .local import CONFIG, RESTORED, SECRET, config_text, is_empty, lock_directory, remove_unused, write
-from .recover import DAY_S, identity_of, opened
+from .recover import identity_of, opened
 from .replay import time_text
 from .terminal import progress
 
-PART_BYTES = 4 << 20
-BACKUPS = 1 << 20  # generations that the backups restored on one day are spread over
 GENERATION_MAX = 1 << 46
 DATA = re.compile(r"""^([ \t]*data[ \t]*=[ \t]*)("([^"\\\n]|\\.)*"|'[^'\n]*')""", re.M)  # a comment may follow
-
-
-class Backup(NamedTuple):
-    """A backup that was checked, and how the operator wants it to be restored."""
-
-    file: ReadFile
-    cell_id: int
-    handle: Handle
-    discard_newer: bool
-    generation: int | None  # as the command prints it
 
 
 def restore(
@@ -100,14 +85,18 @@ def restore(
     if any(os.path.exists(file / inside) for inside in ("dump.rdb", "appendonlydir", "appendonly.aof")):
         raise of_redis(str(file), "directory")
     with unwinding(), read(file) as source:
-        cell_id = cell_of(source)
-        handle = check_snapshot(source, cell_id, wanted=OF_DATABASES)
-        backup = Backup(source, cell_id, handle, discard_newer, generation)
-        made = restore_cell(backup, data, replicas, port) if one is None else restore_one(backup, cell, one)
-        keys = keys_in(source, handle)
+        job = Restore(source, time.time(), discard_newer=discard_newer, generation=generation)
+        try:
+            if one is None:
+                restore_cell(job, source.size, data, replicas, port)
+            else:
+                restore_one(job, source.size, cell, one)
+        except Refused as error:
+            raise CommandFailed(str(error)) from None
+        keys = keys_in(source, job.handle)
     said = {
-        "data": str(data), "keys": keys, "instance": handle.instance, "time": time_text(handle.time_ms),
-        "generation": made >> RANDOM_BITS,
+        "data": str(data), "keys": keys, "instance": job.handle.instance, "time": time_text(job.handle.time_ms),
+        "generation": job.generation >> RANDOM_BITS,
     }  # fmt: skip
     if as_json:
         print(json.dumps(said, indent=2))
@@ -118,60 +107,53 @@ def restore(
         print(f"This is generation {said['generation']}. Restore the others to the same one first (--generation).")
 
 
-def restore_one(backup: Backup, cell: CellConfig, replica: ReplicaConfig) -> int:
-    """Restore one replica in its directory, and return the generation. Raises CommandFailed, ConfigError."""
-    if cell.id != backup.cell_id:
+def restore_one(job: Restore, size: int, cell: CellConfig, replica: ReplicaConfig) -> None:
+    """Restore one replica in its directory, from a backup of `size` bytes. Raises CommandFailed, ConfigError."""
+    if cell.id != job.cell_id:
         raise CommandFailed(
-            f'{cell.path} has cell {cell.id:#x}, and the backup is of another one: set id = "{backup.cell_id:#018x}"')
+            f'{cell.path} has cell {cell.id:#x}, and the backup is of another one: set id = "{job.cell_id:#018x}"')
     with opened(replica.data, changes=True, make=True) as directory:
-        logs, unknown = logs_in(directory, cell, replica)
-        weigh_logs(logs, unknown, backup)
+        job.examine(directory, identity_of(cell, replica), load_core("cython").Replica)
+        job.decide(whole_cell=False)
         if cell.secret is not None:
             if replica.id == 1:  # the machines must not each make their own
                 make_secret(cell.secret)
             read_secret(cell.secret)
-        # A repetition on this machine must lead to the same generation as on the others.
-        used = [left for left in logs if left.meta.lives or not is_restored(left.meta.generation)]
-        generation = generation_after(used, backup)
-        with copying(backup, 1) as copy:
-            fill_directory(directory, *arguments(backup, cell, replica, copy, generation, logs))
-    return generation
+        write_replica(job, size, cell, replica, directory)
 
 
-def restore_cell(backup: Backup, data: Path, replicas: int | None, port: int | None) -> int:
-    """Restore all replicas of the cell of a directory, and return the generation. Raises CommandFailed, ConfigError."""
+def restore_cell(job: Restore, size: int, data: Path, replicas: int | None, port: int | None) -> None:
+    """Restore all replicas of the cell in a directory. Raises CommandFailed, ConfigError."""
     with ExitStack() as stack:
         stack.callback(os.close, lock_directory(data))
         locks = stack.enter_context(ExitStack())
-        path, before, logs = data / CONFIG, "", list[Left]()
+        path, before = data / CONFIG, ""
         if path.exists():
             cell = load_config(path)
             check_options(cell, replicas, port)
-            if cell.id != backup.cell_id:
+            if cell.id != job.cell_id:
                 raise CommandFailed(
-                    f"{data} has cell {cell.id:#x}, and the backup is of cell {backup.cell_id:#x}: choose another "
-                    "--data")
-            logs = weigh(cell, backup, locks)
-            remove_unused(data)
+                    f"{data} has cell {cell.id:#x}, and the backup is of cell {job.cell_id:#x}: choose another --data")
+            examine_cell(job, cell, locks)
             before = config_file_text(path)
+        job.decide(whole_cell=True)
+        remove_unused(data)
+        if before:
             text = moved(cell, before)
         else:
-            remove_unused(data)
             refuse_others(data)
-            text = config_text(replicas or 3, port or 7001, FsyncPolicy("always"), backup.cell_id)
-        generation = generation_after(logs, backup)
+            text = config_text(replicas or 3, port or 7001, FsyncPolicy("always"), job.cell_id)
         try:
             write(data / RESTORED, text)
-            fill(parse_config(text, path), backup, generation, logs)
+            fill(job, size, parse_config(text, path))
             write(path, text)
             if before:
-                write(data / RESTORED, before)  # only now are the old directories there to be removed
+                write(data / RESTORED, before)  # only now may the old directories be removed
         except OSError as error:
             raise CommandFailed(f"{error.filename or data}: {error.strerror}") from None
         finally:
             locks.close()
             remove_unused(data, elsewhere=True)
-    return generation
 
 
 def refuse_others(data: Path) -> None:
@@ -225,115 +207,35 @@ def check_options(cell: CellConfig, replicas: int | None, port: int | None) -> N
             raise ConfigError(f"{cell.path} was made with {option} {there}, not {wanted}")
 
 
-def weigh(cell: CellConfig, backup: Backup, locks: ExitStack) -> list[Left]:
-    """Lock the replicas' directories, and return their logs. Raises CommandFailed unless they may be replaced."""
-    logs, unknown = list[Left](), ""
+def examine_cell(job: Restore, cell: CellConfig, locks: ExitStack) -> None:
+    """Lock the directories of all replicas, and show them to the restore. Raises CommandFailed."""
     for replica in cell.replicas:
         if not replica.data.exists() or is_empty(replica.data):
-            unknown = f"{replica.data} is empty or missing, so what {replica.name} had is unknown"
-            continue
-        found, doubt = logs_in(locks.enter_context(opened(replica.data, changes=True, make=True)), cell, replica)
-        logs, unknown = logs + found, doubt or unknown
-    weigh_logs(logs, unknown, backup)
-    return logs
+            job.doubt = f"{replica.data} is empty or missing, so what {replica.name} had is unknown"
+        else:
+            directory = locks.enter_context(opened(replica.data, changes=True, make=True))
+            job.examine(directory, identity_of(cell, replica), load_core("cython").Replica)
 
 
-def logs_in(directory: Directory, cell: CellConfig, replica: ReplicaConfig) -> tuple[list[Left], str]:
-    """Return the logs in a replica's locked directory, and why it may have had more.
-
-    Raises DataDirError if it is another replica's directory.
-    """
-    identity = identity_of(cell, replica)
-    check_owner(directory, identity)
-    if not any(log_sets(directory).values()):
-        return [], ""
-    logs, lost = survey_all(directory, load_core("cython").Replica, identity)
-    doubts = [str(error) for _, error in lost]
-    doubts += [f"{replica.data} may have had more: {left.damage}" for left in logs if left.damage]
-    return logs, doubts[0] if doubts else ""
-
-
-def weigh_logs(logs: list[Left], unknown: str, backup: Backup) -> None:
-    """Raise CommandFailed if these logs have, or may have had, values that the backup lacks and must not be lost."""
-    if backup.discard_newer:
-        return
-    handle = backup.handle
-    logs = [left for left in logs if not is_only_restored(left, handle)]
-    instances = max((left.instances for left in logs), default=0)
-    if instances > handle.instance:  # whatever they are: the last one may be a write that was acknowledged
-        seconds = max(0, max(left.time_ms for left in logs) - handle.time_ms) / 1000
-        raise CommandFailed(
-            f"the cell has {instances - handle.instance} more instances than the backup, from the {seconds:.0f} s "
-            "after it: --discard-newer gives them up")
-    if logs and max(left.epoch for left in logs) // EPOCHS != handle.epoch // EPOCHS:
-        raise CommandFailed(
-            "the backup is from before or after another `restore` or `recover`, so the cell may have values that it "
-            "lacks: --discard-newer gives them up")
-    if unknown:
-        raise CommandFailed(f"{unknown}; if there is nothing newer, use --discard-newer")
-
-
-def is_only_restored(left: Left, handle: Handle) -> bool:
-    """Return whether a log has only this backup and the two values of a restore."""
-    begins = left.meta.begins
-    return (
-        is_restored(left.meta.generation) and (begins.instance, begins.history) == (handle.instance, handle.history)
-        and left.instances <= handle.instance + 2)
-
-
-def generation_after(logs: list[Left], backup: Backup) -> int:
-    """Return the generation of the restored cell, after those of these logs. Raises CommandFailed.
-
-    Each machine that restores this backup on the same day (UTC) finds the same one. Its time is the end of that day, so
-    that it is later than each recovery so far.
-    """
-    latest = max((left.meta.generation >> RANDOM_BITS for left in logs), default=0)
-    if backup.generation is None:
-        midnight = (int(time.time()) // DAY_S + 1) * DAY_S * 1000
-        return max(midnight, latest + 1) + backup.handle.history % BACKUPS << RANDOM_BITS
-    if backup.generation <= latest:
-        raise CommandFailed(f"the cell has had generation {latest} already: give all replicas a higher --generation")
-    return backup.generation << RANDOM_BITS
-
-
-@contextmanager
-def copying(backup: Backup, copies: int) -> Iterator[Callable[[File], None]]:
-    """Yield a function that copies the backup to a file, and show the progress of that many copies."""
-    with progress(size=True) as bar:
-        task = bar.add_task("copies", total=backup.file.size * copies)
-
-        def copy(file: File) -> None:
-            for at in range(0, backup.file.size, PART_BYTES):
-                part = backup.file.pread(PART_BYTES, at)
-                file.pwrite(part, at)
-                bar.advance(task, len(part))
-
-        yield copy
-
-
-def arguments(
-    backup: Backup, cell: CellConfig, replica: ReplicaConfig, copy: Callable[[File], None], generation: int,
-    logs: list[Left],
-) -> tuple[Identity, dict[int, int], Handle, Callable[[File], None], int, int, str, int, int]:
-    """Return the arguments of `restore_replica` after the directory. The epoch is later than those of these logs."""
-    handle = backup.handle
-    disks = restored_disks(handle, generation, [each.id for each in cell.replicas])
-    # The backup may have been restored elsewhere, or before. The time makes the epochs of each restored cell its own.
-    epoch = max(handle.epoch, int(time.time()) * EPOCHS, *(left.epoch for left in logs)) + EPOCHS
-    return (
-        identity_of(cell, replica), disks, handle, copy, generation, handle.epoch + EPOCHS, str(cell.fsync),
-        cell.limits.segment_bytes, epoch)
-
-
-def fill(cell: CellConfig, backup: Backup, generation: int, logs: list[Left]) -> None:
+def fill(job: Restore, size: int, cell: CellConfig) -> None:
     """Make the directory of each replica. Raises CommandFailed."""
     if cell.secret is not None:
         make_secret(cell.secret)
-    with copying(backup, len(cell.replicas)) as copy:
-        for replica in cell.replicas:
-            try:
-                restore_replica(OsDirectory(replica.data), *arguments(backup, cell, replica, copy, generation, logs))
-            except DataDirError as error:
-                raise CommandFailed(str(error)) from None
-            except OSError as error:
-                raise CommandFailed(f"{replica.data}: {error.strerror}") from None
+    for replica in cell.replicas:
+        try:
+            with closing(OsDirectory(replica.data)) as directory:
+                lock_empty(directory)
+                write_replica(job, size, cell, replica, directory)
+        except DataDirError as error:
+            raise CommandFailed(str(error)) from None
+        except OSError as error:
+            raise CommandFailed(f"{replica.data}: {error.strerror}") from None
+
+
+def write_replica(job: Restore, size: int, cell: CellConfig, replica: ReplicaConfig, directory: Directory) -> None:
+    """Fill the locked directory of a replica, with a progress bar."""
+    with progress(size=True) as bar:
+        task = bar.add_task(replica.name, total=size)
+        job.write(
+            directory, identity_of(cell, replica), [each.id for each in cell.replicas], str(cell.fsync),
+            cell.limits.segment_bytes, lambda copied: bar.advance(task, copied))

@@ -19,7 +19,7 @@ from .snapshots import KEPT, BadSnapshot, Handle, read_handle, snapshots
 SPACES = 2  # retained snapshots are at least this fraction of `time_ms`, or of `log_bytes`, apart
 TIME_MAX = (1 << 63) - 1
 
-U64 = Annotated[int, msgspec.Meta(ge=0)]
+U64 = Annotated[int, msgspec.Meta(ge=0)]  # msgspec's bounds end at 2^63
 
 
 class Beginning(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -11,18 +11,17 @@ that is left.
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, closing, nullcontext, suppress
+from contextlib import AbstractContextManager, ExitStack, closing, nullcontext, suppress
 from errno import EAGAIN, EINVAL, ENOENT, ENOSYS
-from typing import Annotated, Any, NamedTuple, NoReturn
+from typing import Annotated, Any, NamedTuple
 
 import msgspec
 from xxhash import xxh64_hexdigest
 
 from ..spec.formats import HEADER_BYTES
 from ..spec.limits import GROUP_ALIGN, MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX, SEGMENT_BYTES
-from .compaction import Beginning
+from .compaction import U64, Beginning
 from .files import ARRIVING, LACKS, PASSES, UNFINISHED, Directory, File, LostState
-from .names import ASIDE as ASIDE
 from .names import (
     FAULTS,
     LOCK,
@@ -80,8 +79,6 @@ class Identity(NamedTuple):
     replica_id: int
     replica: str
 
-U64 = Annotated[int, msgspec.Meta(ge=0)]  # `_check` finds values that are too large: msgspec's bounds end at 2^63
-
 class Meta(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The contents of `meta.json`."""
 
@@ -105,6 +102,10 @@ class Meta(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     lease_us: Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1)] = 0
     begins: Beginning = Beginning()  # of the log
 
+    def segment_header(self, number: int = 0) -> SegmentHeader:
+        """Return the header of the log's file with that number."""
+        return SegmentHeader(self.cell_id, self.replica_id, self.disk_id, number, self.segment_bytes)
+
 class DataDir:
     """The locked directory of a running replica, made by `open_data_dir`."""
 
@@ -122,8 +123,7 @@ class DataDir:
 
     def segment_header(self) -> SegmentHeader:
         """Return the header of the log's first file."""
-        meta = self.meta
-        return SegmentHeader(meta.cell_id, meta.replica_id, meta.disk_id, 0, meta.segment_bytes)
+        return self.meta.segment_header()
 
     def renew(self, lost: LostState) -> None:
         """Set everything aside, and begin anew as a replica that has lost its disk. Raises `lost` if that can't be."""
@@ -142,14 +142,14 @@ class DataDir:
 
     def count(self) -> None:
         """Note that the replica counts again."""
-        self._save_anyway(incarnation=1)
+        self._save(incarnation=1)
 
     def adopt(self, generation: int) -> None:
         """Make durable to which generation of the cell this disk belongs.
 
         Call this before the replica takes anything from others. It grants no leases yet, so `keep_span` is not called.
         """
-        self._save_anyway(generation=generation)
+        self._save(generation=generation)
 
     def cut(self, begins: Beginning) -> bool:
         """Make durable where the log begins: nothing before that is used by any later start.
@@ -261,7 +261,7 @@ class DataDir:
         `highest` is the last instance in the log.
         """
         with making_room(self.directory):
-            self._save_anyway(
+            self._save(
                 format=FORMAT, fsync=fsync, boot_id=boot_id, clean=False, lives=self.lives(highest),
                 boots=self.meta.boots + 1,
                 lease_us=max(lease_us, self.meta.lease_us),
@@ -269,21 +269,21 @@ class DataDir:
 
     def amend(self, boot_id: str) -> None:
         """Make durable that the log is about to be written to before `begin`, so that a torn group proves no loss."""
-        self._save_anyway(clean=False, boot_id=boot_id)
+        self._save(clean=False, boot_id=boot_id)
 
     def keep_span(self, lease_us: int) -> None:
         """Make durable that grants last at most `lease_us`. Never call this during `begin` or `end`."""
-        self._save_anyway(lease_us=lease_us)
+        self._save(lease_us=lease_us)
 
     def end(self) -> None:
         """Make durable that everything was synced. A process that stops cleanly does this last."""
-        self._save_anyway(clean=True)
+        self._save(clean=True)
 
     def close(self) -> None:
         """Release the lock."""
         self.directory.close()
 
-    def _save_anyway(self, **changes: Any) -> None:
+    def _save(self, **changes: Any) -> None:
         # Works on a full disk, too: the new meta.json takes the room of the reserve, and the old one becomes the
         # reserve. So no block is freed that another program could take before the next start or end.
         with self._saving:
@@ -295,7 +295,8 @@ class DataDir:
             self.meta = meta
             return
         self._spend_reserve()
-        self._save(**changes)
+        write_meta(self.directory, meta)
+        self.meta = meta
         try:
             self._keep_reserve()
         except OSError as error:
@@ -327,24 +328,17 @@ class DataDir:
         return True
 
     def _keep_reserve(self) -> None:
-        file = self.directory.create(RESERVE)
-        try:
-            file.pwrite(bytes(_RESERVE_BYTES), 0)
-            file.sync()
-        except OSError:
-            self._spend_reserve()
-            raise
-        finally:
-            file.close()
+        with closing(self.directory.create(RESERVE)) as file:
+            try:
+                file.pwrite(bytes(_RESERVE_BYTES), 0)
+                file.sync()
+            except OSError:
+                self._spend_reserve()
+                raise
 
     def _spend_reserve(self) -> None:
         with suppress(FileNotFoundError):
             remove_unfinished(self.directory, RESERVE)
-
-    def _save(self, **changes: Any) -> None:
-        meta = msgspec.structs.replace(self.meta, **changes)
-        write_meta(self.directory, meta)
-        self.meta = meta
 
 def open_data_dir(
     directory: Directory, identity: Identity, *, new: bool, replicas: int = 0, fsync: str, disk_id: int,
@@ -357,36 +351,29 @@ def open_data_dir(
     (random) and `segment_bytes` count only then. `saving` is a lock, for callers with several threads. Raises
     DataDirError, or LostState.
     """
-    meta = Meta(
+    fresh = Meta(
         format=FORMAT, **identity._asdict(), disk_id=disk_id, incarnation=int(new), segment_bytes=segment_bytes,
-        fsync=fsync, boots=0, boot_id="", clean=True, generation=int(new),
-    )
+        fsync=fsync, boots=0, boot_id="", clean=True, generation=int(new))
+    anew = replicas > 1 and not new
     try:
-        meta, fresh, lost = _open(directory, identity, meta, new, replicas > 1 and not new)
+        _enter(directory, make=new)
+        with ExitStack() as on_error:
+            on_error.callback(directory.close)
+            lock(directory)
+            meta, lost = _format(directory, identity, fresh) if new else _resume(directory, identity, fresh, anew)
+            on_error.pop_all()
     except OSError as error:
         kind = NoRoomToStart if error.errno in LACKS else DataDirError
         raise kind(f"data directory {directory.path}: {error.strerror or error}") from None
-    return DataDir(directory, meta, fresh, lost, replicas == 1, saving or nullcontext())
+    return DataDir(directory, meta, fresh if anew else None, lost, replicas == 1, saving or nullcontext())
 
-def _open(
-    directory: Directory, identity: Identity, fresh: Meta, new: bool, anew: bool
-) -> tuple[Meta, Meta | None, str]:
-    # Returns the contents of meta.json, those with which the replica can begin anew, and why it just did.
-    path = directory.path
+def _enter(directory: Directory, *, make: bool) -> None:
     try:
-        directory.enter(make=new)
+        directory.enter(make=make)
     except FileNotFoundError:
         raise DataDirError(
-            f"lost state: data directory {path} is missing; --new makes one for a new cell, and on an empty one "
-            "a replica learns everything from the others"
-        ) from None
-    try:
-        lock(directory)
-        meta, lost = _format(directory, identity, fresh) if new else _resume(directory, identity, fresh, anew)
-        return meta, fresh if anew else None, lost
-    except BaseException:
-        directory.close()
-        raise
+            f"lost state: data directory {directory.path} is missing; --new makes one for a new cell, and on an empty "
+            "one a replica learns everything from the others") from None
 
 def lock(directory: Directory) -> None:
     """Lock a directory that is about to be changed. Raises DataDirError, before it makes a file in a stranger's."""
@@ -410,7 +397,9 @@ def _resume(directory: Directory, identity: Identity, fresh: Meta, anew: bool) -
     # Returns the contents of meta.json, and why the replica has just begun anew.
     if not any(map(is_data, directory.names())):
         if not anew:
-            _refuse_lost_state(directory.path)
+            raise DataDirError(
+                f"lost state: data directory {directory.path} is empty, and no majority of others has the data; "
+                "--new begins a new cell")
         check_owner(directory, identity)
         _begin(directory, fresh)
         return fresh, "the data directory was empty"
@@ -490,11 +479,6 @@ def check_boot(data_dir: DataDir, boot_id: str) -> None:
             "so this replica may have forgotten its promises"
         )
 
-def _refuse_lost_state(path: str) -> NoReturn:
-    raise DataDirError(
-        f"lost state: data directory {path} is empty, and no majority of others has the data; --new begins a new cell"
-    )
-
 def _is_aside(directory: Directory) -> bool:
     return any(map(is_aside, directory.names()))
 
@@ -529,11 +513,8 @@ def _is_unused(directory: Directory, found: set[str], identity: Identity) -> boo
     if found != {META, file_name(0)} or read_meta(directory).incarnation:
         return False
     check_owner(directory, identity)
-    file = directory.open(file_name(0))
-    try:
+    with closing(directory.open(file_name(0))) as file:
         return not any(file.pread(HEADER_BYTES, SEGMENT_HEADER_BYTES))
-    finally:
-        file.close()
 
 def _remove_leftovers(directory: Directory) -> None:
     # Removes the rest of unfinished writes and removals. The mark of `DataDir.install` stays until the log is judged.
@@ -569,12 +550,9 @@ def _fill(file: File, text: bytes, *sizes: int) -> None:
 
 def _write_file(directory: Directory, name: str, content: bytes, *sizes: int) -> None:
     # `sizes`: see _fill.
-    file = directory.create(name + UNFINISHED)
-    try:
+    with closing(directory.create(name + UNFINISHED)) as file:
         _fill(file, content, *(sizes or (0,)))
         file.sync()
-    finally:
-        file.close()
     directory.rename(name + UNFINISHED, name)
     directory.sync()
 

@@ -98,11 +98,8 @@ def reader_of(
         parts = []
         for piece in pieces(position, size, segment_bytes):
             name = names[piece.number]
-            file = directory.open(name)
-            try:
+            with closing(directory.open(name)) as file:
                 parts.append(_read_around(file, piece.offset, piece.size, partial(missed, name)))
-            finally:
-                file.close()
         return b"".join(parts)
 
     return read

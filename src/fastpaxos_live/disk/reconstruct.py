@@ -50,6 +50,14 @@ Load = Callable[[R, int], Callable[[], bool]]
 """Loads the snapshot with this instance, and returns the check that the log leads to it. Raises BadSnapshot."""
 
 
+class Damage(NamedTuple):
+    """Something that is not as it was written."""
+
+    file: str
+    byte: int  # where that was noticed, 0 if it concerns all of the file
+    what: str
+
+
 class LogFiles(NamedTuple):
     """A log with its snapshots. They may have been set aside."""
 
@@ -58,13 +66,10 @@ class LogFiles(NamedTuple):
     snapshots: dict[int, str]  # the prefix of each, by instance
     prefix: str = ""  # of their set (`removal.py`)
 
-
-class Damage(NamedTuple):
-    """Something that is not as it was written."""
-
-    file: str
-    byte: int  # where that was noticed, 0 if it concerns all of the file
-    what: str
+    def damage_at(self, position: int, what: str) -> Damage:
+        """Return a damage at that position of the log."""
+        piece = pieces(position, 1, self.meta.segment_bytes)[0]
+        return Damage(self.names.get(piece.number, file_name(piece.number)), piece.offset, what)
 
 
 class Reconstruction(NamedTuple, Generic[R]):
@@ -330,7 +335,8 @@ class _Search(Generic[R]):
         meta, found, corrupt = self._meta, Recovery(position, end, "torn", last), ""
         is_empty = position // meta.segment_bytes not in self._files.names and position == last
         try:
-            found = Recovery(position, *judge(self._read, position, 0 if is_empty else end, *self._owner()), last)
+            tail = judge(self._read, position, 0 if is_empty else end, meta.cell_id, meta.replica_id)
+            found = Recovery(position, *tail, last)
         except LogCorrupt as error:
             if self._is_strict:
                 raise
@@ -339,11 +345,11 @@ class _Search(Generic[R]):
         if unreadable is not None:
             self._note(self._unreadable[unreadable], named=False)
         elif corrupt:
-            self._note(self._at(position, corrupt))
+            self._note(self._files.damage_at(position, corrupt))
         elif is_empty and meta.boots or max(self._files.names, default=0) > end // meta.segment_bytes:
             self._note(Damage(file_name(end // meta.segment_bytes), 0, "it is missing"), named=False)
         elif meta.clean and found.tail == "torn" and not stray_bytes(self._read, found):
-            self._note(self._at(
+            self._note(self._files.damage_at(
                 position, f"lost state: the last group of replica {meta.replica_id}, at position {position}, lacks "
                 "some sectors, and no crash explains that"))
         return found
@@ -359,12 +365,12 @@ class _Search(Generic[R]):
         had = max([meta.begins.instance, *(instance for _, instance in meta.lives[-1:])])
         if highest < had and not self._missing:
             what = f"lost state: the log of replica {meta.replica_id} had instance {had}, and ends with {highest}"
-            self._note(self._at(position, what))
+            self._note(self._files.damage_at(position, what))
         return best._replace(missing=self._missing, unreadable=list(self._unreadable.values()))
 
     def _note_ahead(self, instance: int, position: int) -> None:
         if not self._missing:
-            self._note(self._at(
+            self._note(self._files.damage_at(
                 position, f"lost state: the log of replica {self._meta.replica_id} ends at position {position}, before "
                 f"the values of {snapshot_name(instance)}"))
 
@@ -382,13 +388,6 @@ class _Search(Generic[R]):
         assert number is not None
         position = number * self._meta.segment_bytes + max(0, byte - SEGMENT_HEADER_BYTES)
         self._unreadable.setdefault(position, Damage(name, byte, what))
-
-    def _at(self, position: int, what: str) -> Damage:
-        piece = pieces(position, 1, self._meta.segment_bytes)[0]
-        return Damage(self._files.names.get(piece.number, file_name(piece.number)), piece.offset, what)
-
-    def _owner(self) -> tuple[int, int]:
-        return self._meta.cell_id, self._meta.replica_id
 
     def _handle(self, instance: int) -> Handle:
         return read_handle(self._directory, self._meta.cell_id, instance, self._files.snapshots[instance])

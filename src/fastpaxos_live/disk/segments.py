@@ -19,8 +19,6 @@ from xxhash import xxh64_intdigest
 
 from ..spec.formats import SEGMENT_HEADER_BYTES, SEGMENT_MAGIC, SEGMENT_VERSION, SegmentHead, packing
 
-SEGMENT_BYTES_MIN = 4096
-
 RESERVE_BYTES_MAX = 1 << 20
 
 _HEADER = packing(SegmentHead)

@@ -10,7 +10,7 @@ the older one (compaction.py).
 """
 
 from collections.abc import Callable, Collection, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from errno import ENOMEM
 from functools import partial
 from typing import NamedTuple, Protocol
@@ -200,11 +200,8 @@ class SnapshotWriter:
         self.size += len(data)
         self._unsynced += len(data)
         if self._unsynced >= self.sync_bytes:
-            self._sync(self._file)
-
-    def _sync(self, file: File) -> None:
-        file.sync()
-        self._unsynced = 0
+            self._file.sync()
+            self._unsynced = 0
 
     def add(self, section: int, database: int, count: int, payload: bytes) -> None:
         """Write the next chunk, as `_api.Replica.step_snapshot` returns it."""
@@ -226,7 +223,7 @@ class SnapshotWriter:
         assert self._file is not None
         if self._unread is None:
             self.add(SECTION_END, 0, 0, self._digest.intdigest().to_bytes(8, "little"))
-            self._sync(self._file)
+            self._file.sync()
             self._unread = _chunks(self._file, self._cell_id, self._handle)
         self._go_on()
         size = 0
@@ -271,11 +268,8 @@ def sync_log(directory: Directory) -> None:
     """Make all of the log durable that is written. Under a relaxed policy it may be in the page cache only."""
     for name in directory.names():
         if file_number(name) is not None:
-            file = directory.open(name)
-            try:
+            with closing(directory.open(name)) as file:
                 file.sync()
-            finally:
-                file.close()
 
 
 class _Chunk(NamedTuple):
@@ -358,11 +352,8 @@ def _chunks(
 @contextmanager
 def _opened(directory: Directory, name: str) -> Iterator[File]:
     try:
-        file = directory.open(name)
-        try:
+        with closing(directory.open(name)) as file:
             yield file
-        finally:
-            file.close()
     except MemoryError:
         raise OSError(ENOMEM, "Cannot allocate memory") from None
     except OSError as error:

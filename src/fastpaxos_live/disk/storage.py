@@ -14,7 +14,7 @@ Appending (`write`, `sync`) and reading (`read`) may run in two threads, but eac
 """
 
 from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, closing, nullcontext
 from errno import EAGAIN, ENOMEM, ENOSPC
 from math import inf
 
@@ -270,11 +270,8 @@ class Storage:
         self._made, self._open = self._made | self._open, {}  # the compiled writer never uses them, nor closes them
         self._dirty.clear()
         for number in range(self.first, self.files):
-            file = self.directory.open(file_name(number))
-            try:
+            with closing(self.directory.open(file_name(number))) as file:
                 file.sync()
-            finally:
-                file.close()
 
     def _cut(self, position: int, dirty: int) -> None:
         piece = pieces(position, dirty - position, self.segment_bytes)[0]

@@ -32,7 +32,6 @@ OPERATION_NAMES = {code: name[3:] for name, code in vars(operations).items() if 
 KEYS_SHOWN = 8  # of a value
 
 
-
 def snapshot_fields(file: Readable) -> Fields:
     """Check all of a snapshot, and return its handle. Raises BadSnapshot, OSError."""
     cell_id = cell_of(file)

@@ -8,19 +8,39 @@ the cell keeps out those that return with their old logs.
 Nothing is removed: other logs, and each file with bytes that are given up, are set aside.
 """
 
+from collections.abc import Sequence
 from contextlib import closing
 
 import msgspec
 
+from ...peers.notes import RANDOM_BITS
 from ..datadir import Meta, read_meta, write_meta
 from ..files import UNFINISHED, Directory
 from ..groups import learned_group, members_value, read_file
 from ..names import META, snapshot_instance, split_name
 from ..recovery import Recovery
 from ..removal import log_sets, move, set_aside, set_single_aside, single_name
-from ..segments import SEGMENT_HEADER_BYTES, SegmentHeader, encode_header, file_name, pieces
+from ..segments import SEGMENT_HEADER_BYTES, encode_header, file_name, pieces
 from ..storage import Storage
 from .survey import EPOCHS, Left
+
+DAY_S = 86_400
+
+
+def next_generation(after: int, now_s: float, random_bits: int) -> int:
+    """Return the generation of a recovery at that Unix time. If two replicas are recovered, the later one wins."""
+    # The time of a restored generation is the end of its day.
+    begins = max(int(now_s * 1000), (after >> RANDOM_BITS) + 1 + int(now_s) % DAY_S)
+    return begins << RANDOM_BITS | 1 + random_bits % ((1 << RANDOM_BITS) - 1)
+
+
+def recover_cell(
+    directory: Directory, chosen: Left, others: Sequence[Left], now_s: float, random_bits: int, boot_id: str
+) -> None:
+    """Begin the next generation of the cell with the chosen log of a locked directory. Raises OSError, LostState."""
+    logs = chosen, *others  # the other replicas may have the generation and the epoch of any of them
+    generation = next_generation(max(log.meta.generation for log in logs), now_s, random_bits)
+    salvage(directory, chosen._replace(epoch=max(log.epoch for log in logs)), generation, boot_id)
 
 
 def salvage(directory: Directory, left: Left, generation: int, boot_id: str) -> None:
@@ -31,9 +51,8 @@ def salvage(directory: Directory, left: Left, generation: int, boot_id: str) -> 
     # The generation changes before the log does, so that a log without its end never counts in the old one.
     meta = msgspec.structs.replace(left.meta, generation=generation, lives=())
     _put_in_use(directory, left, meta)
-    header = SegmentHeader(meta.cell_id, meta.replica_id, meta.disk_id, 0, meta.segment_bytes)
-    _repair(directory, left, header)
-    storage = Storage(directory, header, fresh=True, begins=meta.begins.position)
+    _repair(directory, left)
+    storage = Storage(directory, meta.segment_header(), fresh=True, begins=meta.begins.position)
     storage.settle(Recovery(left.position, storage.end, "torn", left.last), left.last)
     incarnation = left.incarnation + 1
     value = members_value(meta.cell_id, left.epoch + EPOCHS, incarnation, {meta.replica_id: meta.disk_id})
@@ -68,9 +87,9 @@ def _put_in_use(directory: Directory, left: Left, meta: Meta) -> None:
     directory.sync()
 
 
-def _repair(directory: Directory, left: Left, header: SegmentHeader) -> None:
+def _repair(directory: Directory, left: Left) -> None:
     # Makes the files of the log such as a start wants them. Those with bytes that are given up are kept as well.
-    size = header.segment_bytes
+    size = left.meta.segment_bytes
     first, last = left.meta.begins.position // size, left.position // size
     for number in sorted(left.names, reverse=True):
         name = file_name(number)
@@ -83,7 +102,7 @@ def _repair(directory: Directory, left: Left, header: SegmentHeader) -> None:
         data, is_read = read_file(directory, name)
         if not is_read:  # errors come and go, and none may put zeros into the part that was replayed
             data = _with_replayed(directory, left, number, data)
-        head = encode_header(header._replace(number=number))
+        head = encode_header(left.meta.segment_header(number))
         is_sound = is_read and data.startswith(head) and len(data) == SEGMENT_HEADER_BYTES + size
         if not is_sound or number == last and left.damage:
             _write(directory, name, data.rstrip(b"\0"), single_name(directory, name))

@@ -6,6 +6,7 @@ proposed it.
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from itertools import zip_longest
 from typing import NamedTuple
@@ -205,36 +206,46 @@ def entries(replica: Replica, time_ms: int, *, sessions: bool = False) -> Iterat
     With `sessions` these come, too. This takes a snapshot, as `write_snapshot` does; a replica that only replays its
     log can take one.
     """
-    assert replica.begin_snapshot() is not None
-    try:
-        state = SNAPSHOT_MORE
-        while state == SNAPSHOT_MORE:
-            state, section, database, count, chunk = replica.step_snapshot()
+    with _snapshot(replica) as (_, chunks):
+        for section, database, count, chunk in chunks:
             if section == SECTION_ENTRIES:
                 yield from living(database, count, chunk, time_ms, sessions=sessions)
-    finally:
-        replica.end_snapshot()
 
 
 def write_snapshot(past: Past, directory: Directory) -> Handle:
     """Write that state to a directory as a snapshot. Raises OSError, BadSnapshot."""
-    replica = past.replica
-    begun = replica.begin_snapshot()
-    assert begun is not None
-    handle = Handle._make((*begun, replica.members()))
-    writer = SnapshotWriter(directory, past.meta.cell_id, handle)
-    try:
-        writer.begin()
+    return save(past.replica, directory, past.meta.cell_id)
+
+
+def save(replica: Replica, directory: Directory, cell_id: int) -> Handle:
+    """Write a snapshot of a replica in one go. Raises OSError, BadSnapshot."""
+    with _snapshot(replica) as (handle, chunks):
+        writer = SnapshotWriter(directory, cell_id, handle)
+        try:
+            writer.begin()
+            for chunk in chunks:
+                writer.add(*chunk)
+            writer.finish()
+        finally:
+            writer.discard()
+    return handle
+
+
+@contextmanager
+def _snapshot(replica: Replica) -> Iterator[tuple[Handle, Iterator[tuple[int, int, int, bytes]]]]:
+    def chunks() -> Iterator[tuple[int, int, int, bytes]]:
         state = SNAPSHOT_MORE
         while state == SNAPSHOT_MORE:
             state, section, database, count, chunk = replica.step_snapshot()
             if chunk:
-                writer.add(section, database, count, chunk)
-        writer.finish()
+                yield section, database, count, chunk
+
+    begun = replica.begin_snapshot()
+    assert begun is not None, "no other snapshot is in progress"
+    try:
+        yield Handle._make((*begun, replica.members())), chunks()
     finally:
         replica.end_snapshot()
-        writer.discard()
-    return handle
 
 
 Place = tuple[int, bytes]

@@ -10,39 +10,133 @@ log has it in a second value that is only accepted, at a number of its replica. 
 
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import closing, suppress
+from functools import partial
 
 from xxhash import xxh64_intdigest
 
 from ...codec.frames import members_decode
+from ...peers.notes import RANDOM_BITS, is_restored
 from ...spec.limits import SEGMENT_BYTES
 from ..compaction import Beginning
-from ..datadir import FORMAT, DataDirError, Identity, Meta, lock, write_meta
-from ..files import UNFINISHED, Directory, File
+from ..datadir import FORMAT, DataDirError, Identity, Meta, check_owner, lock, write_meta
+from ..files import UNFINISHED, Directory, File, Readable
 from ..groups import learned_group, members_value
 from ..removal import log_sets, remove_unfinished, set_aside
-from ..segments import SegmentHeader
-from ..snapshots import Handle, check_snapshot, snapshot_name
+from ..snapshots import OF_DATABASES, Handle, cell_of, check_snapshot, snapshot_name
 from ..storage import Storage
+from .recover import DAY_S
+from .survey import EPOCHS, Left, MakeReplica, survey_all
+
+COPY_BYTES = 4 << 20  # at a time
+BACKUPS = 1 << 20  # generations that the backups restored on one day are spread over
 
 
-def restored_disks(handle: Handle, generation: int, replicas: Iterable[int]) -> dict[int, int]:
-    """Return the id of each replica's disk in that generation of the cell that begins with this snapshot."""
-    return {replica: xxh64_intdigest(b"%d %d" % (generation, replica), handle.history) or 1 for replica in replicas}
+class Refused(Exception):
+    """The restore must not go on; the text is one line for the operator."""
+
+
+class Restore:
+    """One run of `restore`: `examine` each directory that it replaces, then `decide`, then `write` each replica."""
+
+    def __init__(self, file: Readable, now_s: float, *, discard_newer: bool, generation: int | None = None) -> None:
+        """Check all of the backup. `generation` is the operator's, as the command prints it. Raises BadSnapshot."""
+        self.cell_id = cell_of(file)
+        self.handle = check_snapshot(file, self.cell_id, wanted=OF_DATABASES)
+        self.generation = 0  # of the restored cell, after `decide`
+        self.doubt = ""  # why the old cell may have had more than its logs show
+        self._file = file
+        self._now_s = int(now_s)
+        self._discard_newer = discard_newer
+        self._wanted = generation
+        self._logs: list[Left] = []
+
+    def examine(self, directory: Directory, identity: Identity, make: MakeReplica) -> None:
+        """Note the logs in a replica's locked directory. Raises DataDirError if it is another replica's."""
+        check_owner(directory, identity)
+        if any(log_sets(directory).values()):
+            logs, unusable = survey_all(directory, make, identity)
+            doubts = [str(error) for _, error in unusable]
+            doubts += [f"{directory.path} may have had more: {log.damage}" for log in logs if log.damage]
+            self._logs += logs
+            self.doubt = doubts[0] if doubts else self.doubt
+
+    def decide(self, *, whole_cell: bool) -> None:
+        """Choose a generation after those of the old logs. Raises Refused, also if writes might be lost unasked.
+
+        Each machine that restores this backup on the same day (UTC) finds the same generation. Its time is the end of
+        that day, so that it is later than each recovery so far.
+        """
+        if not self._discard_newer:
+            self._check_nothing_is_lost()
+        # A repetition on one machine must lead to the same generation as on the others.
+        used = [log.meta for log in self._logs if whole_cell or log.meta.lives or not is_restored(log.meta.generation)]
+        latest = max((meta.generation >> RANDOM_BITS for meta in used), default=0)
+        if self._wanted is not None and self._wanted <= latest:
+            raise Refused(f"the cell has had generation {latest} already: give all replicas a higher --generation")
+        midnight = (self._now_s // DAY_S + 1) * DAY_S * 1000
+        self.generation = (self._wanted or max(midnight, latest + 1) + self.handle.history % BACKUPS) << RANDOM_BITS
+
+    def _check_nothing_is_lost(self) -> None:
+        handle = self.handle
+        logs = [log for log in self._logs if not self._has_only_this_backup(log)]
+        instances = max((log.instances for log in logs), default=0)
+        if instances > handle.instance:  # whatever they are: the last one may be a write that was acknowledged
+            seconds = max(0, max(log.time_ms for log in logs) - handle.time_ms) / 1000
+            raise Refused(
+                f"the cell has {instances - handle.instance} more instances than the backup, from the {seconds:.0f} s "
+                "after it: --discard-newer gives them up")
+        if logs and max(log.epoch for log in logs) // EPOCHS != handle.epoch // EPOCHS:
+            raise Refused(
+                "the backup is from before or after another `restore` or `recover`, so the cell may have values that "
+                "it lacks: --discard-newer gives them up")
+        if self.doubt:
+            raise Refused(f"{self.doubt}; if there is nothing newer, use --discard-newer")
+
+    def _has_only_this_backup(self, log: Left) -> bool:
+        # A restore adds two entries.
+        begins, handle = log.meta.begins, self.handle
+        return (
+            is_restored(log.meta.generation) and (begins.instance, begins.history) == (handle.instance, handle.history)
+            and log.instances <= handle.instance + 2)
+
+    def write(
+        self, directory: Directory, identity: Identity, replicas: Iterable[int], fsync: str, segment_bytes: int,
+        copied: Callable[[int], None] = lambda size: None,
+    ) -> None:
+        """Restore one of the `replicas` in its locked directory; `copied` counts bytes. Raises as `fill` does."""
+        assert self.generation, "`decide` comes first"
+        handle = self.handle
+        disks = {each: xxh64_intdigest(b"%d %d" % (self.generation, each), handle.history) or 1 for each in replicas}
+        # The backup may have been restored elsewhere, or before. The time gives each restored cell its own epochs.
+        own_epoch = max(handle.epoch, self._now_s * EPOCHS, *(log.epoch for log in self._logs)) + EPOCHS
+        fill(
+            directory, identity, disks, handle, partial(self._copy, copied), self.generation, handle.epoch + EPOCHS,
+            fsync, segment_bytes, own_epoch)
+
+    def _copy(self, copied: Callable[[int], None], file: File) -> None:
+        at = 0
+        while part := self._file.pread(COPY_BYTES, at):
+            file.pwrite(part, at)
+            at += len(part)
+            copied(len(part))
+
+
+def lock_empty(directory: Directory) -> None:
+    """Lock a directory for a new replica, and create it if it is missing. Raises DataDirError unless it is empty."""
+    directory.enter(make=True)
+    lock(directory)
+    if any(log_sets(directory).values()):
+        raise DataDirError(f"data directory {directory.path} is not empty, so it can't be formatted")
 
 
 def restore_replica(
     directory: Directory, identity: Identity, disks: Mapping[int, int], handle: Handle, copy: Callable[[File], None],
     generation: int, epoch: int, fsync: str, segment_bytes: int = SEGMENT_BYTES, own_epoch: int = 0,
 ) -> None:
-    """Fill a directory for a replica of the new cell; see `fill`. Raises DataDirError, too, unless it is empty."""
-    try:
-        directory.enter(make=True)
-        lock(directory)
-        if any(log_sets(directory).values()):
-            raise DataDirError(f"data directory {directory.path} is not empty, so it can't be formatted")
+    """Fill an empty or missing directory for a replica of the new cell; see `lock_empty` and `fill`."""
+    with closing(directory):
+        lock_empty(directory)
         fill(directory, identity, disks, handle, copy, generation, epoch, fsync, segment_bytes, own_epoch)
-    finally:
-        directory.close()
 
 
 def fill(
@@ -77,8 +171,7 @@ def fill(
     number = (handle.opened >> 24) + 1 << 24 | meta.replica_id << 16 | incarnation
     chosen = [(handle.instance + 1, members_value(meta.cell_id, epoch, incarnation, disks))]
     accepted = members_value(meta.cell_id, own_epoch, incarnation, disks) if own_epoch else b""
-    header = SegmentHeader(meta.cell_id, meta.replica_id, meta.disk_id, 0, segment_bytes)
-    with closing(Storage(directory, header, fresh=True)) as storage:
+    with closing(Storage(directory, meta.segment_header(), fresh=True)) as storage:
         storage.write(0, learned_group(meta, incarnation, 0, number, chosen, accepted))
         storage.sync()
     write_meta(directory, meta)  # last: without it no start takes the directory for a member's

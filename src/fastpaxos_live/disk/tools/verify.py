@@ -22,11 +22,9 @@ from ..recovery import LogCorrupt, Recovery, judge, stray_bytes
 from ..segments import (
     SEGMENT_HEADER_BYTES,
     BadSegment,
-    SegmentHeader,
     check_header,
     file_name,
     file_number,
-    pieces,
 )
 from ..snapshots import BadSnapshot, Handle, check_snapshot
 
@@ -126,14 +124,14 @@ def _check_log(
     for block in best.unreadable:
         unreadable.add(*block)
     damages = {damage[:2]: damage for damage in reversed(best.damages) if damage not in best.unreadable}
+    files = files_in_use(directory, meta)
 
     def note(position: int, what: str) -> None:
-        piece = pieces(position, 1, meta.segment_bytes)[0]
-        damage = Damage(file_name(piece.number), piece.offset, what)
+        damage = files.damage_at(position, what)
         damages.setdefault(damage[:2], damage)
 
     found: Recovery | None = best.found
-    read = reader_of(directory, files_in_use(directory, meta).names, meta.segment_bytes, unreadable.add)
+    read = reader_of(directory, files.names, meta.segment_bytes, unreadable.add)
     if best.damages:  # the reconstruction needs only some of the groups after the first one
         end = (numbers[-1] + 1) * meta.segment_bytes if numbers else 0
         found = _go_on(ReadAhead(read, end, progress), best.sound, end, meta, note)
@@ -164,14 +162,13 @@ def _check_headers(
     directory: Directory, meta: Meta, damages: list[Damage], unreadable: _Unreadable
 ) -> list[int]:
     # Returns the numbers of the log's files up to the first one that is missing.
-    header = SegmentHeader(meta.cell_id, meta.replica_id, meta.disk_id, 0, meta.segment_bytes)
     known = {number for number in map(file_number, directory.names()) if number is not None}
     number, numbers = meta.begins.position // meta.segment_bytes, []
     while number in known:
         name = file_name(number)
         file = directory.open(name)
         try:
-            check_header(file.pread(SEGMENT_HEADER_BYTES, 0), header._replace(number=number))
+            check_header(file.pread(SEGMENT_HEADER_BYTES, 0), meta.segment_header(number))
         except BadSegment as error:
             damages.append(Damage(name, 0, str(error)))
         except OSError as error:
