@@ -18,6 +18,7 @@ MOVED = {
     "cli.child": "cli.up",
     "cli.failure": "cli.errors",
     "cli.import_": "_former",
+    "cli.restore": "cli.restore",
     "cli.signals": "cli.up",
     "cli.table": "cli.status cli.terminal",
     "db": "",
@@ -170,6 +171,7 @@ MOVED = {
 # For modules of MOVED: names of a release, and today's.
 RENAMED = {
     "cli.asking": {"progress": "rebuild_progress"},
+    "cli.restore": {"weigh": "examine_cell"},
     "disk.beginning": {"next_begin": "next_compaction"},
     "disk.retention": {"Mark": "RecoveryPoint", "past_begins": "retention_start", "readable": "readable_snapshots"},
     "reference.log_frame": {

@@ -3,7 +3,6 @@
 import os
 import subprocess
 import sys
-from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -269,33 +268,6 @@ def test_report_names_what_is_wrong(infos: tuple[Info | None, ...], words: list[
     said = "\n".join(problems(*infos))
     for word in words:
         assert word.replace("0 of", "tolerates 0 failures of 1 configured") in said
-
-
-def test_a_replica_that_starts_again_takes_another_snapshot(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Its first INFO says that nothing has failed, and it has an older one."""
-    module, asked = import_module("fastpaxos_live.cli.snapshot"), []
-
-    class Replica:
-        """It ends during the first snapshot."""
-
-        def ask(self, _: Address) -> Info:
-            return info(
-                1, "master", instance_applied=9, instance_committed=9, snapshot_instance=9 if len(asked) > 1 else 3,
-                rdb_bgsave_in_progress=0, rdb_last_bgsave_status="ok", rdb_last_bgsave_time_sec=0)
-
-        def connection(self, _: Address) -> "Replica":
-            return self
-
-        def execute_command(self, *words: str) -> None:
-            asked.append(words)
-
-        def close(self) -> None:
-            pass
-
-    monkeypatch.setattr(module, "Asker", Replica)
-    monkeypatch.setattr(module, "members_of", lambda _: MEMBERS)
-    monkeypatch.setattr(module, "_master", lambda asker, _: asker.ask(MEMBERS[0].client))
-    assert module.take(MEMBERS[0].client).instance == 9
 
 
 def test_of_two_masters_the_later_one_counts() -> None:

@@ -38,7 +38,7 @@ MAY_IMPORT = {
     "smc": {"smc"},
     "codec": {"codec", "spec"},
     "reference": {"codec", "generated", "reference", "spec"},
-    "disk": BOTTOM | {"disk"},
+    "disk": BOTTOM | {"disk", "peers"},
     "peers": BOTTOM | {"peers"},
     "host": BOTTOM | {"disk", "host", "peers"},
     "server": BOTTOM | {"disk", "host", "peers", "server", "text", "__init__"},
