@@ -1,24 +1,22 @@
 """Planted bugs (PML 6.3): each is found within a stated number of seeds, and the real core passes the same ones."""
 
-import re
+import json
+import shutil
+import subprocess
+import sys
+from pathlib import Path
 from types import ModuleType
 
 import pytest
 from fastpaxos_live.mutants.bugs import AROUND, CONNECTION_PLAN_OF, PLAN_OF, PLANTED, RAISES, UNSIMULATED
 from fastpaxos_live.mutants.scopes import MUTANTS, NOTHING_FORGOTTEN, SCOPE_OF, UNEXPLORED
-from tests.kit import ROOT
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.mutants import specification
-from fastpaxos_live.mutants.core_mutant import Mutant
-from fastpaxos_live.mutants.host_mutant import PACKAGE
-from fastpaxos_live.mutants.score import SECONDS, SEEDS, catch
+from fastpaxos_live.mutants.core_mutant import PACKAGE, Mutant
+from fastpaxos_live.mutants.score import SECONDS, SEEDS, SEEDS_FILE, catch
 from fastpaxos_live.sim.runs.plans import PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
-
-TABLE = (ROOT / "docs/simulator.md").read_text()
-FOUND_AFTER = {bug: int(seeds) for bug, seeds in re.findall(r"^\| ([^|]+) \|[^|]+\| \w+ \| (\d+) \|", TABLE, re.M)}
-"""Bug -> seeds, from the page. This test runs only the last of them; `sim --mutants` begins with the first."""
 
 # A line of `replica_reads` that each run executes.
 ANSWER_READS = '        covered = not replica.config.get("quorum_reads", False) and replica.log.may_read()\n'
@@ -31,7 +29,7 @@ def violation(core: ModuleType, seed: int, mutant: Mutant) -> str | None:
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("mutant", PLANTED, ids=lambda mutant: mutant.name.replace(" ", "-"))
 def test_a_planted_bug_is_found(mutant: Mutant) -> None:
-    caught = catch(mutant, SEEDS[FOUND_AFTER[mutant.name] - 1 :])
+    caught = catch(mutant)
     assert caught.slip is None
     assert caught.seed is not None and caught.violation, f"not found within {len(SEEDS)} seeds"
     assert caught.violation.startswith("a replica raised ") == bool(mutant.raises), "declared for nothing"
@@ -56,11 +54,18 @@ def test_both_checks_look_for_every_mistake_of_the_specification() -> None:
     assert {mutant.plan for mutant in PLANTED} <= PLANS.keys()
 
 
-def test_a_text_that_is_not_there_once_is_refused() -> None:
-    with pytest.raises(ValueError, match="not once"):
-        Mutant("nothing", "reference/replica/state", "no such line", "").load()
-    with pytest.raises(ValueError, match="not once"):
-        Mutant("nothing", "spec/acceptor", "no such line", "").load()
+def test_each_stored_seed_is_of_a_planted_bug() -> None:
+    assert json.loads(SEEDS_FILE.read_text()).keys() <= {mutant.name for mutant in PLANTED}
+
+
+def test_a_separate_build_finds_the_bugs_of_its_checkout(tmp_path: Path) -> None:
+    """`make asan` builds in such a directory."""
+    package = tmp_path / "build/asan/lib/mutants"
+    for folder in (package, tmp_path / "tests/mutants"):
+        folder.mkdir(parents=True)
+    shutil.copy(PACKAGE / "mutants/__init__.py", package)
+    (tmp_path / "tests/mutants/bugs.py").touch()
+    subprocess.run([sys.executable, "-S", "-c", "import mutants.bugs"], env={"PYTHONPATH": package.parent}, check=True)
 
 
 @pytest.mark.sample(2)

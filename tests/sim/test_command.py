@@ -17,7 +17,7 @@ import pytest
 from fastpaxos_live.mutants.bugs import PLANTED
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.mutants.score import Catch, catch, catch_all
+from fastpaxos_live.mutants.score import Catch, catch, catch_all, seeds_for
 from fastpaxos_live.sim.runs.campaign import COUNTED
 from fastpaxos_live.sim.runs.case import Case
 from fastpaxos_live.sim.runs.plans import FAULTS
@@ -185,6 +185,16 @@ def test_how_strong_it_is(capsys: pytest.CaptureFixture[str], monkeypatch: pytes
     assert found["name"] == MUTANT.name
     assert found["caught_by"].startswith("seed ") and f" of plan {MUTANT.plan}: " in found["caught_by"]
     assert found["seconds"] > 0
+
+
+def test_a_stored_seed_is_tried_first(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    found = Catch(MUTANT.name, MUTANT.plan, 7, "a violation", 0.1)
+    monkeypatch.setattr("fastpaxos_live.mutants.score.SEEDS_FILE", tmp_path / "seeds.json")
+    monkeypatch.setattr("fastpaxos_live.mutants.score.catch_all", lambda mutants, jobs: iter([found]))
+    ran(capsys, 0, "sim", "--mutants", "--store-seeds")
+    assert seeds_for(MUTANT)[:9] == [7, 0, 1, 2, 3, 4, 5, 6, 8]
 
 
 def test_a_bug_that_is_not_found(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:

@@ -17,7 +17,7 @@ from fastpaxos_live._generate import GENERATED
 from fastpaxos_live.check import run
 from fastpaxos_live.check.scopes import BEYOND, ONE_CONNECTION, PAPER, SCOPES, SNAPSHOT_MISTAKES, Scope
 from fastpaxos_live.cli import application as cli
-from fastpaxos_live.mutants import noticed as catching
+from fastpaxos_live.mutants import model_check as catching
 from fastpaxos_live.mutants.spec_mutant import SpecMutant
 from fastpaxos_live.testing import wait_until
 
@@ -184,7 +184,7 @@ def test_an_unknown_scope_is_an_error(capsys: pytest.CaptureFixture[str]) -> Non
 @pytest.fixture
 def escaped(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     caught = [catching.Caught("one", "static check", "x", 0.1), catching.Caught("two", "", "", 0.1)]
-    monkeypatch.setattr("fastpaxos_live.mutants.noticed.catch_all", lambda jobs: iter(caught))
+    monkeypatch.setattr("fastpaxos_live.mutants.model_check.catch_all", lambda jobs: iter(caught))
     yield
 
 

@@ -77,7 +77,7 @@ def _print(found: list[Found], rows: bool) -> None:
 
 
 def _mutants(jobs: int, charts: bool, as_json: bool) -> None:
-    catching = from_source_tree("mutants.noticed")
+    catching = from_source_tree("mutants.model_check")
     caught = []
     with Progress(console=Console(stderr=True), transient=True) as progress:
         task = progress.add_task("mutants", total=catching.COUNT)

@@ -3,19 +3,21 @@
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
+from enum import StrEnum
 from itertools import count
 from pathlib import Path
 from random import SystemRandom
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from ..sim.judge.outcome import Outcome
 from ..sim.runs.campaign import Campaign
 from ..sim.runs.case import Case, check_settings, parse_names, parse_setting
+from ..sim.runs.plans import PLANS
 from ..sim.runs.shrink import ShrinkFailed, shrink
 from ..sim.runs.workers import SpreadFailed, spread
-from .choices import Core, Plan, seconds_option
+from .choices import Core, seconds_option
 from .errors import CommandFailed, from_source_tree
 from .sim_report import counting, print_campaign, print_catches, print_shrunk, story
 
@@ -28,11 +30,13 @@ SEEDS_TEXT_MAX = 100
 SECONDS_MAX = 100_000.0
 FIRST_SEEDS = 1 << 32  # a soak starts at a random seed below this
 
+Plan = StrEnum("Plan", list(map(str.upper, PLANS)))  # type: ignore[misc]
+
 
 def sim(
     seeds: Annotated[str, typer.Option(metavar="A:B", help="Run the seeds A to B-1.")] = SEEDS,
     seed: Annotated[int | None, typer.Option(min=0, help="Run this seed only.")] = None,
-    plan: Annotated[Plan, typer.Option(help="What the runs are made of.")] = Plan.SWARM,
+    plan: Annotated[Plan, typer.Option(help="What the runs are made of.")] = Plan["SWARM"],
     core: Annotated[Core, typer.Option(help="Which core to run.")] = Core.CYTHON,
     mutant: Annotated[str, typer.Option(metavar="NAME", help="Run the core with this planted bug.")] = "",
     seconds: Annotated[float, seconds_option("Virtual time of each run.", 1.0, SECONDS_MAX)] = 10.0,
@@ -46,6 +50,9 @@ def sim(
     smaller: Annotated[bool, typer.Option("--shrink", help="Make a failing run small (with --seed).")] = False,
     soak: Annotated[bool, typer.Option("--soak", help="Run new seeds until Ctrl-C.")] = False,
     mutants: Annotated[bool, typer.Option("--mutants", help="Plant known bugs: is each found?")] = False,
+    store_seeds: Annotated[
+        bool, typer.Option("--store-seeds", help="With --mutants, rewrite tests/mutants/seeds.json.")
+    ] = False,
     jobs: Annotated[int, typer.Option(min=1, help="Worker processes.")] = 1,
     dask: Annotated[str | None, typer.Option(metavar="ADDRESS", help="Run on the Dask cluster there.")] = None,
     coverage: Annotated[bool, typer.Option("--coverage", help="Print which rows and faults there were.")] = False,
@@ -56,8 +63,10 @@ def sim(
     """Simulate cells with faults, and check every reply. The same seed gives the same run."""
     modes = {"--trace": trace, "--shrink": smaller, "--soak": soak, "--mutants": mutants}
     _check_modes([name for name, given in modes.items() if given], seed, rows)
+    if store_seeds and not mutants:
+        raise typer.BadParameter("needs --mutants", param_hint="--store-seeds")
     if mutants:
-        _mutants(jobs, as_json)
+        _mutants(jobs, store_seeds, as_json)
         return
     if seed is not None and seeds != SEEDS:
         raise typer.BadParameter("--seed and --seeds exclude each other", param_hint="--seed")
@@ -180,20 +189,17 @@ def _shrink(case: Case, as_json: bool) -> None:
     raise CommandFailed(_headline(shrunk.case, shrunk.outcome))
 
 
-def _planted() -> tuple[Any, ...]:
-    planted: tuple[Any, ...] = from_source_tree("mutants.bugs").PLANTED
-    return planted
-
-
-def _mutants(jobs: int, as_json: bool) -> None:
-    planted = _planted()
+def _mutants(jobs: int, store_seeds: bool, as_json: bool) -> None:
+    planted, score = from_source_tree("mutants.bugs").PLANTED, from_source_tree("mutants.score")
     catches: list[Catch] = []
     with counting("not found: {task.fields[escaped]}") as progress:
         task = progress.add_task("mutants", total=len(planted), escaped=0)
-        for one in from_source_tree("mutants.score").catch_all(planted, jobs):
+        for one in score.catch_all(planted, jobs):
             catches.append(one)
             progress.update(task, advance=1, escaped=sum(not one.caught_by for one in catches))
     print_catches(catches, as_json)
+    if store_seeds:
+        score.store_seeds(catches)
     slips = [one.name for one in catches if one.slip]
     escaped = [one.name for one in catches if not (one.caught_by or one.slip)]
     wrong = [("planted wrong", slips), ("not found", escaped)]

@@ -1,23 +1,24 @@
-"""Planted bugs: the reference core, a specification or the host with one line changed (PML 6.3).
-
-They measure which bugs the simulator finds.
-"""
+"""Plants a bug for the simulator: the reference core, a specification or the host with one place changed (PML 6.3)."""
 
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
+from functools import partial
 from importlib import import_module
 from importlib.util import module_from_spec, spec_from_file_location
 from itertools import count
 from pathlib import Path
-from types import ModuleType
+from types import CodeType, FunctionType, ModuleType
 
 from .. import reference
+from ..reference.api import replica
 from ..smc.emit_python import emit_python
 from ..smc.emit_steps import emit_steps
 from ..spec import CONNECTION, compiled_with
-from .host_mutant import PACKAGE, host_mutant
-from .spec_mutant import SpecMutant
+from .spec_mutant import SpecMutant, changed_source
 
+PACKAGE = Path(__file__).parents[1]
 SPEC = "spec/"
 REFERENCE = "reference/"
 _numbers = count(1)
@@ -40,39 +41,71 @@ class Mutant:
 
 
 def load_mutant(old: str, new: str, module: str) -> ModuleType:
-    """Copy the package `reference`, with `new` instead of `old` in `module`, and return the copy's `api.replica`.
+    """Return a core like the reference core, with `new` instead of `old` in `module`. The real core stays as it is.
 
-    `old` must occur exactly once. A changed specification is compiled, and becomes the copy's `log.machines` or
-    `replica.connection`. Raise ValueError if `old` does not occur once, SpecError if the changed specification is
-    invalid. The real package stays as it is.
+    Raises ValueError if `old` does not occur exactly once, and SpecError if a changed specification is invalid.
     """
-    folder = Path(reference.__file__).parent
-    if not module.startswith((SPEC, REFERENCE)):
-        return host_mutant(_changed(PACKAGE / f"{module}.py", old, new), module)
     if module.startswith(SPEC):
         name = module.removeprefix(SPEC)
         files = compiled_with(name)
         unit = SpecMutant("", name, old, new).unit(files)
-        emit, module = (emit_steps, "replica/connection") if files is CONNECTION else (emit_python, "log/machines")
-        source = emit(unit)
-    else:
-        source = _changed(PACKAGE / f"{module}.py", old, new)
-    package = f"{reference.__name__}_mutant_{next(_numbers)}"
-    spec = spec_from_file_location(
-        package, folder / "__init__.py", submodule_search_locations=[str(folder)]
-    )
+        if files is CONNECTION:
+            return _reference_mutant(emit_steps(unit), "replica/connection")
+        return _reference_mutant(emit_python(unit), "log/machines")
+    source = changed_source(PACKAGE / f"{module}.py", old, new)
+    if module.startswith(REFERENCE):
+        return _reference_mutant(source, module.removeprefix(REFERENCE))
+    return host_mutant(source, module)
+
+
+def _reference_mutant(source: str, module: str) -> ModuleType:
+    # Imports the package `reference` again under another name, with this source for one of its modules.
+    folder, package = PACKAGE / REFERENCE, f"{reference.__name__}_mutant_{next(_numbers)}"
+    spec = spec_from_file_location(package, folder / "__init__.py", submodule_search_locations=[str(folder)])
     assert spec is not None
     sys.modules[package] = module_from_spec(spec)
-    name = f"{package}.{module.removeprefix(REFERENCE).replace('/', '.')}"
-    changed = ModuleType(name)
-    changed.__package__ = name.rpartition(".")[0]
-    sys.modules[name] = changed
-    exec(compile(source, f"<mutant of {module}.py>", "exec"), changed.__dict__)
+    changed = ModuleType(f"{package}.{module.replace('/', '.')}")
+    sys.modules[changed.__name__] = changed
+    _execute(source, changed)
     return import_module(f"{package}.api.replica")
 
 
-def _changed(path: Path, old: str, new: str) -> str:
-    source = path.read_text(encoding="utf-8")
-    if source.count(old) != 1:
-        raise ValueError(f"{path.name} has {source.count(old)} times, not once: {old!r}")
-    return source.replace(old, new)
+def host_mutant(source: str, module: str) -> ModuleType:
+    """Return a core like the reference core, whose simulations run `source` instead of the code of `module`.
+
+    Only functions, methods and properties are replaced, not constants.
+    """
+    original = import_module(f"..{module.replace('/', '.')}", __package__)
+    changed = ModuleType(original.__name__)
+    _execute(source, changed)
+    codes = {name: function.__code__ for name, function in _functions(changed).items()}
+    core = ModuleType(replica.__name__)
+    core.__dict__.update(Replica=replica.Replica, around=partial(_replaced, _functions(original), codes))
+    return core
+
+
+def _execute(source: str, module: ModuleType) -> None:
+    module.__package__ = module.__name__.rpartition(".")[0]
+    exec(compile(source, f"<mutant of {module.__name__}>", "exec"), vars(module))
+
+
+def _functions(module: ModuleType) -> dict[str, FunctionType]:
+    classes = [one for one in vars(module).values() if isinstance(one, type) and one.__module__ == module.__name__]
+    members = [one for place in (module, *classes) for one in vars(place).values()]
+    members += [one.fget for one in members if isinstance(one, property)]
+    return {
+        one.__qualname__: one for one in members if isinstance(one, FunctionType) and one.__module__ == module.__name__
+    }
+
+
+@contextmanager
+def _replaced(functions: dict[str, FunctionType], codes: dict[str, CodeType]) -> Iterator[None]:
+    # Other modules have imported these functions already, so each keeps its identity.
+    usual = {name: functions[name].__code__ for name in codes}
+    try:
+        for name, code in codes.items():
+            functions[name].__code__ = code
+        yield
+    finally:
+        for name, code in usual.items():
+            functions[name].__code__ = code

@@ -1,17 +1,21 @@
 """The strength of the simulator: which planted bugs it finds, and how (PML 6.3)."""
 
+import json
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from pathlib import Path
 from time import monotonic
 
 from ..check.run import in_workers
 from ..sim.judge.outcome import Outcome
 from ..sim.runs.plans import PLANS
 from ..sim.runs.simulation import Simulation
+from . import bugs  # type: ignore[attr-defined]
 from .core_mutant import Mutant
 
 SEEDS = range(0, 60)  # of the mutant's plan; the first one that finds the bug ends the search
 SECONDS = 6.0  # length of each run
+SEEDS_FILE = Path(bugs.__file__).with_name("seeds.json")  # by name, the seed that found a bug last, unless that is 0
 
 
 @dataclass(slots=True)
@@ -39,7 +43,19 @@ def is_slip(mutant: Mutant, outcome: Outcome) -> bool:
     return bool(outcome.raised) and outcome.raised != mutant.raises
 
 
-def catch(mutant: Mutant, seeds: Iterable[int] = SEEDS) -> Catch:
+def seeds_for(mutant: Mutant) -> list[int]:
+    """Return SEEDS, beginning with the one that found this bug last. A change of the protocol may need another one."""
+    stored = json.loads(SEEDS_FILE.read_text()).get(mutant.name)
+    return sorted(SEEDS, key=lambda seed: seed != stored)
+
+
+def store_seeds(catches: Iterable[Catch]) -> None:
+    """Rewrite SEEDS_FILE."""
+    seeds = {one.name: one.seed for one in catches if one.seed}
+    SEEDS_FILE.write_text(json.dumps(seeds, indent=0, sort_keys=True) + "\n")
+
+
+def catch(mutant: Mutant, seeds: Iterable[int] | None = None) -> Catch:
     """Run the seeds until one finds the bug. Errors in the planted text do not raise: the result reports them."""
     begun = monotonic()
 
@@ -50,7 +66,7 @@ def catch(mutant: Mutant, seeds: Iterable[int] = SEEDS) -> Catch:
         core = mutant.load()
     except Exception as error:  # the text to replace has changed, or the result is not valid code
         return result(slip=f"{type(error).__name__}: {error}".splitlines()[0])
-    for seed in seeds:
+    for seed in seeds_for(mutant) if seeds is None else seeds:
         outcome = Simulation(seed, core, SECONDS, draw=PLANS[mutant.plan]).run()
         if outcome.violation:
             what = outcome.violation.splitlines()[0]

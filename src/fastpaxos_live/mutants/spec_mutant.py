@@ -1,4 +1,4 @@
-"""Mutants of a specification: one place changed, to see whether a check notices it (PML 6.3)."""
+"""Plants a bug in a specification (PML 6.3). The build imports this before anything is generated or installed."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -19,11 +19,16 @@ class SpecMutant:
     def unit(self, files: list[Path]) -> Unit:
         """Return the changed specification without static checks.
 
-        Raise ValueError if `old` does not occur exactly once, SpecError if the result is not a valid specification.
+        Raises ValueError if `old` does not occur exactly once, SpecError if the result is not a valid specification.
         """
         changed = next(path for path in files if path.stem == self.file)
-        text = changed.read_text()
-        if text.count(self.old) != 1:
-            raise ValueError(f"{changed.name} has {text.count(self.old)} times, not once: {self.old!r}")
-        text = text.replace(self.old, self.new)
+        text = changed_source(changed, self.old, self.new)
         return parse(files, lambda path: text if path == changed else path.read_text())
+
+
+def changed_source(path: Path, old: str, new: str) -> str:
+    """Return the text of a file with `new` instead of `old`. Raises ValueError unless `old` occurs exactly once."""
+    source = path.read_text(encoding="utf-8")
+    if source.count(old) != 1:
+        raise ValueError(f"{path.name} has {source.count(old)} times, not once: {old!r}")
+    return source.replace(old, new)

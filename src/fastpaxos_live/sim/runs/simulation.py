@@ -181,9 +181,9 @@ class Simulation:
         return outcome
 
     def _run(self) -> None:
+        self._format_disks()
         for node in self.nodes[1:]:
             self.after(int(self.random.random() * 5000), node.start)
-            node.format()
         for client in self.clients:
             self.after(int(self.random.random() * self.plan.lease_us), client.start)
         self.faults.start()
@@ -206,6 +206,10 @@ class Simulation:
             if node.replica is not None and not node.damage:
                 node.revive()
         self._check_answers()
+
+    def _format_disks(self) -> None:
+        for node in self.nodes[1:]:
+            node.format()
 
     def _heal(self) -> None:
         # Faults stop. Everything broken is repaired within a moment, except for a minority that stays broken in some
@@ -273,22 +277,25 @@ class Simulation:
         return None
 
     def _check_answers(self) -> None:
-        # The witness decides; the search is a second opinion, if it finishes.
+        # The replay of the log decides; the search is a second opinion, if it finishes.
+        log, history = self._applied_log(), list(possible(self.history))
+        problem = check_answers(history, log, self._clocks()) or check_scans(history, log)
+        if problem := problem or self._check_state(log.model) or self._search(history):
+            raise Violation(problem)
+
+    def _applied_log(self) -> Log:
         try:
             values = chosen_values(self.written, self.check.values)
         except KeyError as instance:
             raise Violation(f"instance {instance} was applied, but no replica wrote its value") from None
-        log = Log(values, self.check.applied_at)
-        history = list(possible(self.history))
-        problem = check_answers(history, log, self._clocks())
-        problem = problem or check_scans(history, log) or self._check_state(log.model)
-        if problem is None and self.seed % SEARCH_EVERY == 0:
-            try:
-                problem = check_history(history, self._expiry_error_us())
-            except GaveUp:
-                self.outcome.searches_given_up += 1
-        if problem:
-            raise Violation(problem)
+        return Log(values, self.check.applied_at)
+
+    def _search(self, history: list[Request]) -> str | None:
+        try:
+            return check_history(history, self._expiry_error_us()) if self.seed % SEARCH_EVERY == 0 else None
+        except GaveUp:
+            self.outcome.searches_given_up += 1
+            return None
 
     def _check_state(self, model: Model) -> str | None:
         # Each replica that applied the whole log must hold the same as the model. Their state sums agree, so a few

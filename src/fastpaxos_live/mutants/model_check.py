@@ -1,4 +1,4 @@
-"""The check of known mistakes: which are noticed, and by which test. Only the source tree has it, like the mistakes."""
+"""`check --mutants`: which planted bugs the static check and the model check find, or else the simulator."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -6,15 +6,13 @@ from time import monotonic
 
 from ..check.run import explore, explore_connection, in_workers
 from ..check.scopes import ONE_CONNECTION, SCOPES
-from ..sim.runs.plans import PLANS
-from ..sim.runs.simulation import Simulation
 from ..smc.ir import SpecError, Unit
 from ..smc.lint import lint
 from ..spec import compiled_with
+from . import score
 from .bugs import AROUND, RAISES
 from .core_mutant import Mutant
 from .scopes import MUTANTS, OF_CONNECTION, Known
-from .score import SECONDS, SEEDS, is_slip
 
 KNOWN = MUTANTS + OF_CONNECTION
 COUNT = len(KNOWN) + len(AROUND)
@@ -38,8 +36,7 @@ def catch(number: int) -> Caught:
     and the exploration are both tried; if neither finds anything, simulations run.
     """
     if number > len(KNOWN):
-        mutant = AROUND[number - len(KNOWN) - 1]
-        return _simulated(mutant) or Caught(mutant.name, "", "", 0.0)
+        return _simulated(AROUND[number - len(KNOWN) - 1])
     known = KNOWN[number - 1]
     begun = monotonic()
     try:
@@ -58,8 +55,7 @@ def catch(number: int) -> Caught:
             found = Caught(known.mutant.name, "static check", text, 0.0)
     if found is None:
         m = known.mutant
-        planted = Mutant(m.name, f"spec/{m.file}", m.old, m.new, raises=RAISES.get(m.name, ""))
-        found = _simulated(planted) or Caught(m.name, "", "", 0.0)
+        found = _simulated(Mutant(m.name, f"spec/{m.file}", m.old, m.new, raises=RAISES.get(m.name, "")))
     found.seconds = round(monotonic() - begun, 2)
     return found
 
@@ -76,18 +72,10 @@ def _explored(number: int, known: Known, unit: Unit) -> Caught | None:
     return Caught(known.mutant.name, by, found.violation, 0.0, found.chart)
 
 
-def _simulated(mutant: Mutant) -> Caught | None:
-    begun = monotonic()
-    try:
-        core = mutant.load()
-    except Exception as error:  # as above, or the planted text is not valid code
-        return Caught(mutant.name, "", f"{type(error).__name__}: {error}", 0.0)
-    for seed in SEEDS:
-        outcome = Simulation(seed, core, SECONDS, draw=PLANS[mutant.plan]).run()
-        if outcome.violation:
-            by = "" if is_slip(mutant, outcome) else f"simulation, plan {mutant.plan}, seed {seed}"
-            return Caught(mutant.name, by, outcome.violation.splitlines()[0], round(monotonic() - begun, 2))
-    return None
+def _simulated(mutant: Mutant) -> Caught:
+    found = score.catch(mutant)
+    by = f"simulation, plan {mutant.plan}, seed {found.seed}" if found.violation else ""
+    return Caught(mutant.name, by, found.violation or found.slip or "", round(found.seconds, 2))
 
 
 def catch_all(jobs: int) -> Iterator[Caught]:
