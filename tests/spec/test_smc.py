@@ -12,6 +12,7 @@ from types import ModuleType
 
 import pytest
 from tests.kit import ROOT
+from tests.spec.bad_specs import BAD
 
 from fastpaxos_live.smc.__main__ import main
 from fastpaxos_live.smc.compile import compile_files
@@ -23,7 +24,6 @@ from fastpaxos_live.spec import SPECS
 
 CORPUS = ROOT / "tests/data/smc"
 GOOD = [path for path in sorted((CORPUS / "good").glob("*.py")) if not path.name.startswith("_")]
-BAD = sorted((CORPUS / "bad").glob("*.py"))
 EMITTERS = {"python.txt": emit_python, "cython.txt": emit_cython, "md": emit_docs}
 REWRITE = os.environ.get("FPL_REWRITE", "0") not in ("", "0")
 
@@ -166,31 +166,26 @@ def test_own_specifications_have_no_finding() -> None:
 
 
 # --- bad ones
-@pytest.mark.parametrize("path", BAD, ids=lambda path: path.stem)
-def test_bad_is_told(path: Path) -> None:
-    """The first lines of a bad file list the expected errors: `# expect: LINE: how the text starts`, one for each."""
-    wanted = re.findall(r"^# expect: (.*)$", path.read_text(), re.MULTILINE)
+def errors(folder: Path, name: str) -> list[str]:
+    path = folder / f"{name}.py"
+    path.write_text(re.sub("  # error: .*", "", BAD[name]))
     with pytest.raises(SpecError) as caught:
         compile_files([path])
-    found = [line.removeprefix(f"{path}:") for line in str(caught.value).splitlines()]
-    assert wanted and len(found) == len(wanted), found
-    for text, start in zip(found, wanted, strict=True):
-        assert text.startswith(start), found
+    return [line.removeprefix(f"{path}:") for line in str(caught.value).splitlines()]
 
 
-def test_a_witness_shows_the_smallest_values() -> None:
-    with pytest.raises(SpecError) as caught:
-        compile_files([CORPUS / "bad/overlap.py"])
-    assert "rows near and far can both take (on, Ping) when a.high=0, m.number=1:" in str(caught.value)
+@pytest.mark.parametrize("name", BAD)
+def test_a_mistake_is_reported_at_its_line(tmp_path: Path, name: str) -> None:
+    lines = enumerate(BAD[name].splitlines(), 1)
+    wanted = sorted(f"{number}: {start}" for number, line in lines for start in line.split("  # error: ")[1:])
+    found = sorted(errors(tmp_path, name))
+    assert len(found) == len(wanted) and all(map(str.startswith, found, wanted)), found
 
 
-def test_findings_are_the_same_each_time() -> None:
-    texts = set()
-    for _ in range(2):
-        with pytest.raises(SpecError) as caught:
-            compile_files([CORPUS / "bad/overlap.py"])
-        texts.add(str(caught.value))
-    assert len(texts) == 1
+def test_an_overlap_is_shown_with_the_smallest_values_each_time(tmp_path: Path) -> None:
+    first, again = errors(tmp_path, "overlap"), errors(tmp_path, "overlap")
+    assert "rows near and far can both take (on, Ping) when a.high=0, m.number=1:" in first[0]
+    assert first == again
 
 
 # --- the command line
@@ -213,8 +208,9 @@ def one_error(capsys: pytest.CaptureFixture[str]) -> str:
 
 
 def test_findings_are_lines_on_stderr(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
-    assert main([str(CORPUS / "bad/exit.py"), "--emit", "python"]) == 1
-    assert one_error(capsys).startswith(f"{CORPUS}/bad/exit.py:")
+    (tmp_path / "exit.py").write_text(BAD["exit"])
+    assert main([str(tmp_path / "exit.py"), "--emit", "python"]) == 1
+    assert one_error(capsys).startswith(f"{tmp_path}/exit.py:")
     assert main([str(tmp_path / "none.py")]) == 1
     assert one_error(capsys) == f"{tmp_path}/none.py:1: can't be read: No such file or directory\n"
     (tmp_path / "broken.py").write_text("def (:\n")

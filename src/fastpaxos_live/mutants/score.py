@@ -10,7 +10,7 @@ from ..check.run import in_workers
 from ..sim.judge.outcome import Outcome
 from ..sim.runs.plans import PLANS
 from ..sim.runs.simulation import Simulation
-from . import bugs  # type: ignore[attr-defined]
+from . import bugs
 from .core_mutant import Mutant
 
 SEEDS = range(0, 60)  # of the mutant's plan; the first one that finds the bug ends the search
