@@ -8,8 +8,7 @@ import pytest
 from fastpaxos_live.codec.frames import frame_encode
 from fastpaxos_live.reference.log.disk import LogDisk
 from fastpaxos_live.sim.judge import linear
-from fastpaxos_live.sim.judge.chosen import Chosen
-from fastpaxos_live.sim.judge.invariants import CellCheck, Violation
+from fastpaxos_live.sim.judge.invariants import CellCheck, Chosen, Violation
 from fastpaxos_live.sim.judge.linear import GaveUp, Operation, after, check_history, check_key
 from fastpaxos_live.sim.judge.requests import FOREVER, OK, Kind, Request
 from fastpaxos_live.spec.formats import ACCEPT, ACK, ENTRY, HEARTBEAT, HEARTBEAT_ACK, LEARN, PROMISE, PROMISED, PROPOSE

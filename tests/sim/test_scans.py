@@ -4,8 +4,7 @@ import pytest
 from tests.sim.test_witness import EXACT, MS, batch, request
 
 from fastpaxos_live.sim.judge.requests import OK, Kind, Request
-from fastpaxos_live.sim.judge.scans import check_scans
-from fastpaxos_live.sim.judge.witness import Log, check_answers
+from fastpaxos_live.sim.judge.witness import Log, check_answers, check_scans
 
 PUT = request(Kind.MSET, b"r1 r2 r3", 10, 20, OK, b"1 2 3")
 ELSEWHERE = request(Kind.SET, b"r4", 10, 20, OK, b"4", database=7)

@@ -1,5 +1,7 @@
 """The faults of a world, with one module for each part that fails. `KINDS` has all of them."""
 
+from typing import NamedTuple
+
 from .aimed import KINDS as AIMED
 from .disk import DAMAGE as DAMAGING
 from .disk import KINDS as DISK
@@ -14,3 +16,25 @@ KINDS: dict[str, Fault] = {
     fault.__name__: fault for fault in PROCESS + NETWORK + OPERATOR + AIMED + DISK + PEER + MEMORY
 }
 DAMAGE = tuple(fault.__name__ for fault in DAMAGING)
+
+
+class Unhandled(NamedTuple):
+    """Damage that no replica can detect, and that is therefore never injected."""
+
+    damage: str
+    effect: str
+    why: str
+
+
+UNHANDLED = {
+    "unseen_old_disk": Unhandled(
+        "a disk is put back to an earlier state, and all that know more of it are down",
+        "the replica goes on from there and has forgotten what came later",
+        "only others can know; the first restored copy of etcd issue 13509 goes unnoticed for the same reason",
+    ),
+    "unseen_copy": Unhandled(
+        "two processes run on copies of one directory, and no replica meets both",
+        "each counts as the same replica, so two majorities need not overlap",
+        "no message leads from one side to the other",
+    ),
+}

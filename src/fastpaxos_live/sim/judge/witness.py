@@ -34,7 +34,7 @@ from ...codec.ops import op_decode
 from ...spec.formats import ACCEPT, EPOCH, HEADER_BYTES, LEARN
 from ...spec.limits import SHOWN_AHEAD_MS
 from .model import Entry, Model
-from .requests import EPOCH_PLACE, FOREVER, OK, Kind, Request, without_tests
+from .requests import EPOCH_PLACE, FOREVER, OK, Kind, Request, database_of, without_tests
 
 NEVER = 1 << 62  # a place after all others
 SLACK_MS = 50  # rounding, and the time from a candidate's promises, which give its clock, to its mastership
@@ -405,3 +405,33 @@ def shown(kind: Kind, entries: list[Entry | None]) -> object:
 def check_answers(history: list[Request], log: Log, clocks: Clocks) -> str | None:
     """Return None if the log explains all answers of the history, else the first one that it does not."""
     return Witness(history, log, clocks).run()
+
+
+class Iteration(NamedTuple):
+    """The keys listed so far."""
+
+    first: int  # it began at this place in the log, or later
+    keys: frozenset[bytes]
+
+
+def check_scans(history: list[Request], log: Log) -> str | None:
+    """Check that a complete SCAN lists each key that exists from its beginning to its end; return the first miss.
+
+    A client's cursor outlives its connection and the master. `check_answers` must have found the places of the reads.
+    """
+    under_way: dict[tuple[int, int, int], Iteration] = {}  # by client, database and cursor
+    for request in sorted(history, key=lambda request: request.answered):
+        if request.kind != Kind.SCAN or request.answered == FOREVER or not isinstance(request.reply, list):
+            continue
+        at = request.client, request.database
+        before = under_way[*at, request.number] if request.number else Iteration(request.place, frozenset())
+        now = before._replace(keys=before.keys | frozenset(request.shown_places()))
+        if cursor := int(request.reply[0]):
+            under_way[*at, cursor] = now
+            continue
+        last = log.last_place(request.answered)
+        there = [key for key in sorted(log.states) if database_of(key) == request.database]
+        missed = [key for key in there if key not in now.keys and log.stays(key, now.first, last)]
+        if missed:
+            return f"{request}: the iteration missed {missed[0]!r}, there from place {now.first} to {last}"
+    return None

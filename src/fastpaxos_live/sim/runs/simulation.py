@@ -27,9 +27,8 @@ from ..judge.linear import GaveUp, check_history
 from ..judge.model import Model
 from ..judge.outcome import Happened, Outcome
 from ..judge.requests import FOREVER, Request
-from ..judge.scans import check_scans
 from ..judge.trace import Trace
-from ..judge.witness import Clocks, Log, check_answers, chosen_values
+from ..judge.witness import Clocks, Log, check_answers, check_scans, chosen_values
 from ..load.eager import new_client
 from ..load.selection import possible
 from .plans import draw_plan
