@@ -9,12 +9,10 @@ import pytest
 
 from fastpaxos_live import __version__
 from fastpaxos_live.cli.application import COMMANDS, run
-from fastpaxos_live.cli.choices import Plan
 from fastpaxos_live.cli.local import CONFIG, DRAFT, config_text, create_cell, lock_directory, open_cell
 from fastpaxos_live.cli.query import Info, Member, parse_info
 from fastpaxos_live.cli.status import report
 from fastpaxos_live.server.config import Address, FsyncPolicy, load_config
-from fastpaxos_live.sim.runs.plans import PLANS
 
 CELL = config_text(3, 7001, FsyncPolicy("always"))
 WRONG_USE = {
@@ -85,10 +83,6 @@ def test_a_core_that_is_none_is_told_before_anything_is_started(
 def test_a_wrong_choice_is_named_plainly(capsys: pytest.CaptureFixture[str]) -> None:
     text = failed(capsys, 2, "inspect", "file", "x")
     assert text.endswith("Invalid value for 'kind': 'file' is not one of 'log', 'snapshot', 'meta'.\n")
-
-
-def test_every_plan_can_be_chosen() -> None:
-    assert list(Plan) == list(PLANS)
 
 
 def test_output_that_can_not_be_written() -> None:

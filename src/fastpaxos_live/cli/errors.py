@@ -17,4 +17,4 @@ def from_source_tree(name: str) -> ModuleType:
     try:
         return import_module(f"..{name}", __package__)
     except ModuleNotFoundError:
-        raise CommandFailed("planted bugs are not installed: build in the source tree, with `make build`") from None
+        raise CommandFailed("planted bugs are not installed: they need a checkout, built with `make build`") from None

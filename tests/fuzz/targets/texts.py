@@ -6,6 +6,7 @@ from pathlib import Path
 
 from tests.fuzz.target import Target, one_line
 from tests.kit import ROOT
+from tests.spec.bad_specs import BAD
 
 from fastpaxos_live.cli.local import config_text
 from fastpaxos_live.server.config import ConfigError, FsyncPolicy, cell_terms, parse_config, replica_config
@@ -58,9 +59,8 @@ class Specifications(Target):
     cost = 100
 
     def seeds(self) -> list[bytes]:
-        folder = ROOT / "tests/data/smc"
-        good, bad = sorted(folder.glob("good/[a-z]*.py")), sorted(folder.glob("bad/*.py"))[::8]
-        return [path.read_bytes() for path in (*good, *bad)]
+        good = sorted(ROOT.glob("tests/data/smc/good/[a-z]*.py"))
+        return [*(path.read_bytes() for path in good), *(text.encode() for text in list(BAD.values())[::8])]
 
     def check(self, data: bytes) -> Hashable:
         main = ROOT / "tests/data/smc/good/fuzzed.py"
