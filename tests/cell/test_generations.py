@@ -63,7 +63,7 @@ def test_a_disk_that_was_not_restored_follows_the_majority(tmp_path, capsys):
 
 
 def test_a_cell_of_one_grows_to_three(tmp_path, capsys):
-    """Until another replica counts, the first one is the only member, as after a recovery: a backup waits for none."""
+    """Until another replica votes, the first one is the only member, as after a recovery: a backup waits for none."""
     with Cell(tmp_path, 1) as small:
         small.client(1).set("k", "v")
         assert small.stop(1) == 0

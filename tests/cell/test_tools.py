@@ -69,11 +69,11 @@ def test_a_damaged_backup_is_refused(left: tuple[Cell, Path], capsys: Capture, t
         for command in (["export", damaged], ["restore", damaged, "--data", tmp_path / "cell"]):
             assert str(damaged) in asked(capsys, *command, code=1)
     os.mkfifo(tmp_path / "pipe")
-    assert "no snapshot" in asked(capsys, "restore", tmp_path / "pipe", "--data", tmp_path / "cell", code=1)
+    assert "not a snapshot" in asked(capsys, "restore", tmp_path / "pipe", "--data", tmp_path / "cell", code=1)
     assert not (tmp_path / "cell" / "cell.toml").exists()
 
 
-def test_the_past(left: tuple[Cell, Path], capsys: Capture, tmp_path: Path) -> None:
+def test_point_in_time_recovery(left: tuple[Cell, Path], capsys: Capture, tmp_path: Path) -> None:
     cell, backup = left
     one, other = cell.data(1), cell.data(2)
     instance = json.loads(asked(capsys, "inspect", "snapshot", backup, "--json"))["instance"]
@@ -95,7 +95,7 @@ def test_a_name_that_is_no_text(left: tuple[Cell, Path], tmp_path: Path) -> None
     subprocess.run(["cp", "-r", left[0].data(1), name], check=True)
     command = [sys.executable, "-m", "fastpaxos_live", "verify", name]
     done = subprocess.run(command, env={**os.environ, "PYTHONIOENCODING": "utf-8:strict"}, capture_output=True)
-    assert done.returncode == 0 and b"all is as it was written" in done.stdout
+    assert done.returncode == 0 and b"no damage found" in done.stdout
 
 
 def test_a_look_into_the_log(left: tuple[Cell, Path], capsys: Capture) -> None:
@@ -118,14 +118,14 @@ def test_a_restored_cell_replaces_a_lost_disk(left: tuple[Cell, Path], capsys: C
     command = [sys.executable, "-m", "fastpaxos_live", "up", "--data", data, "--plain"]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL) as up:
         try:
-            wait_until(lambda: connect(first + 2).info()["incarnation"], "a new disk that counts")
+            wait_until(lambda: connect(first + 2).info()["incarnation"], "a rebuilt replica that votes")
             assert connect(first + 2).get("key 1") == b"later"
         finally:
             up.terminate()
 
 
 def test_a_restored_cell(left: tuple[Cell, Path], capsys: Capture, tmp_path: Path) -> None:
-    """All its replicas count at once, and writes are taken, also with one of them gone."""
+    """All its replicas vote at once, and writes are taken, also with one of them gone."""
     _, backup = left
     first = free_ports(3, (0, 1000, 2000))[0]
     asked(capsys, "restore", backup, "--data", tmp_path / "new", "--port", first)
@@ -263,13 +263,13 @@ def test_a_copy_of_an_interrupted_restore(left: tuple[Cell, Path], tmp_path: Pat
     assert all(place.exists() for place in places(data)) and not (data / "cell.toml.restored").exists()
 
 
-def test_a_backup_of_another_history(left: tuple[Cell, Path], capsys: Capture, tmp_path: Path) -> None:
-    """It may have more instances than the cell, and lack its values all the same."""
+def test_a_backup_of_a_diverged_log(left: tuple[Cell, Path], capsys: Capture, tmp_path: Path) -> None:
+    """It may have more instances than the cell, and lack its writes all the same."""
     cell, backup = left
     data, later = copied(cell, tmp_path / "all"), tmp_path / "later"
     asked(capsys, "replay", places(data)[0], "--save", later)
     asked(capsys, "restore", backup, "--data", data, "--discard-newer")
-    assert "may have values that it lacks" in asked(capsys, "restore", later, "--data", data, code=1)
+    assert "may have writes that it lacks" in asked(capsys, "restore", later, "--data", data, code=1)
     asked(capsys, "restore", later, "--data", data, "--discard-newer")
     assert asked(capsys, "replay", places(data)[0], "--get", "key 1") == "later\n"
 

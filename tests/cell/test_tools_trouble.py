@@ -99,7 +99,7 @@ def test_no_old_state_is_taken_for_the_last_one(data: Path, capsys: Capture, dam
     if damage is not gone:
         assert asked(capsys, "replay", data, "--until", instance, "--get", "key") == "first\n"
         assert "may have been more" in asked(capsys, "recover", data)
-    for backup in ("early", "late"):  # the cell may have had later values, which can't be read
+    for backup in ("early", "late"):  # the cell may have had later entries, which can't be read
         assert "--discard-newer" in asked(capsys, "restore", data.parent / backup, "--data", data.parent, code=1)
 
 
@@ -121,7 +121,7 @@ def test_each_damage_is_found_in_its_place(data: Path, capsys: Capture) -> None:
 
 
 def test_an_unreadable_block(data: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It is no end of the log, and the values before it are not lost."""
+    """It is no end of the log, and the entries before it are not lost."""
     max(data.glob("snapshot.*")).unlink()  # or the block would not be needed
     bad = (data / LOG).read_bytes().index(b"large 3") & ~4095
     pread = OsFile.pread
@@ -161,7 +161,7 @@ def test_nothing_is_changed_where_a_command_only_reads(data: Path, capsys: Captu
 def test_a_backup_in_a_wrong_place(data: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch) -> None:
     assert "must have no other files" in asked(capsys, "replay", data, "--save", data / "backup", code=1)
     (data.parent / "text").write_text("text")
-    assert "no snapshot" in asked(capsys, "restore", data.parent / "text", "--data", data.parent / "new", code=1)
+    assert "not a snapshot" in asked(capsys, "restore", data.parent / "text", "--data", data.parent / "new", code=1)
     assert not (data.parent / "new").exists()
     assert "there is no file" in asked(capsys, "export", data.parent / "missing", code=1)
 
@@ -273,7 +273,7 @@ def test_keys_do_not_control_the_terminal() -> None:
 def test_keys_that_had_expired_by_then(
     left: Path, data: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """No value in the log says so, if nothing was written since."""
+    """No entry in the log says so, if nothing was written since."""
     assert asked(capsys, "replay", data, "--get", "brief") == "x\n"
     now = time.time()
     monkeypatch.setattr(time, "time", lambda: now + 3600)
@@ -352,7 +352,7 @@ def test_a_backup_of_a_full_disk(tmp_path: Path, capsys: Capture, lacking: str) 
         if lacking == "log":
             disks.strike(no_new_logs(errno.ENOSPC))
             write_until_refused(cell.client(1), keys)
-            assert len(asked(capsys, "export", address).splitlines()) == len(keys)  # a snapshot still has room
+            assert len(asked(capsys, "export", address).splitlines()) == len(keys)  # a snapshot still fits
         disks.strike(Fault(SNAPSHOTS, Call.WRITE, errno.ENOSPC))
         assert "replay" not in asked(capsys, "snapshot", address, code=1)
         said = asked(capsys, "backup", address, backup, code=1)

@@ -22,7 +22,7 @@ LOG, META = file_name(0), "meta.json"
 
 
 class State(NamedTuple):
-    """What a replica has after its start, and why it began anew."""
+    """What a replica has after its start, and why it rebuilds."""
 
     lost: str
     highest: int
@@ -64,7 +64,7 @@ def disks() -> dict[int, Disk]:
 
 
 def check(disk: Disk, sound: State, what: str) -> bool:
-    """Start on a copy of the disk; return whether the replica began anew."""
+    """Start on a copy of the disk; return whether the replica rebuilds."""
     state = started(deepcopy(disk), 1)
     assert state.lost and state.highest == 0 or state == sound, (what, state)
     return bool(state.lost)
@@ -133,7 +133,7 @@ def test_sectors_of_the_last_write_that_are_zero(core: str, align: int, size: in
         assert started(damaged, 1).lost, at
     sealed = sum(map(len, cell.records(1)))
     cell.run(10 * SEAL_US)
-    assert sum(map(len, cell.records(1))) == sealed  # a log that rests does not grow
+    assert sum(map(len, cell.records(1))) == sealed  # an idle log does not grow
 
 
 @pytest.mark.sample(1)

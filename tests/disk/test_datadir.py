@@ -68,7 +68,7 @@ def test_an_empty_directory_is_lost_state(tmp_path):
     assert not (tmp_path / "missing").exists()
 
 
-def test_a_replica_that_lost_its_disk_begins_anew(tmp_path):
+def test_a_replica_that_lost_its_disk_rebuilds(tmp_path):
     first = open_dir(tmp_path, replicas=3)
     assert first.meta.incarnation == 0
     Storage(first.directory, first.segment_header(), fresh=True).close()
@@ -130,7 +130,7 @@ def test_a_refusal_releases_the_lock(path):
         ({"replica": "r2x"}, "another replica: replica mismatch: got r2, want r2x"),
     ],
 )
-def test_a_directory_of_somebody_else(path, change, text):
+def test_a_directory_of_another_owner(path, change, text):
     refused(path, text, identity=ME._replace(**change))
 
 
@@ -237,7 +237,7 @@ def test_a_disk_that_is_full_gives_no_block_back(path, monkeypatch):
 def test_what_an_end_leaves_is_kept_for_the_next_start(path, monkeypatch):
     """A clean stop leaves a file that the next start can use.
 
-    The disk has room for two of these files, other processes take all remaining space whenever they can, and names
+    The disk has space for two of these files, other processes take all remaining space whenever they can, and names
     can't be exchanged.
     """
     create = OsDirectory.create
@@ -317,7 +317,7 @@ def with_log(path):
     return path
 
 
-def test_a_replica_of_a_larger_cell_begins_anew_and_keeps_what_is_left(path):
+def test_a_replica_of_a_larger_cell_rebuilds_and_keeps_what_is_left(path):
     with_log(path)
     log = (path / "log.00000000").read_bytes()
     damaged(path)

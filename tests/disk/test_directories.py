@@ -69,7 +69,7 @@ def only(named, *starts):
 
 
 OTHER_CELL, OTHER_REPLICA = ME._replace(cell_id=CELL_ID + 1), ME._replace(replica_id=2, replica="r2")
-STRANGERS = {
+FOREIGN = {
     "another cell": lambda: of(OTHER_CELL),
     "another cell's, empty so far": lambda: of(OTHER_CELL, new=False),
     "another cell's log": lambda: only(of(OTHER_CELL), "log."),
@@ -155,11 +155,11 @@ REMOVERS = {
 }
 
 
-@pytest.mark.parametrize("kind", STRANGERS)
+@pytest.mark.parametrize("kind", FOREIGN)
 @pytest.mark.parametrize("writer", WRITERS | REMOVERS)
-def test_a_strangers_directory_stays_as_it_is(tmp_path, backup, kind, writer):
+def test_a_foreign_directory_stays_as_it_is(tmp_path, backup, kind, writer):
     home = configure(tmp_path / "cell").parent
-    before = seen(put(home / "r1", STRANGERS[kind]()))
+    before = seen(put(home / "r1", FOREIGN[kind]()))
     assert not (WRITERS | REMOVERS)[writer](home)
     assert seen(home / "r1") == before
     assert "thesis.txt" not in before or "meta.json" in before or not (home / "r1" / "lock").exists()
@@ -180,7 +180,7 @@ def test_the_rest_of_a_directory_is_kept(tmp_path, backup, kind, writer):
 
 
 @pytest.mark.parametrize("writer", ["serve", "serve --new", "restore --name", "restore --data", "up"])
-def test_the_files_of_a_volume_do_not_count(tmp_path, backup, writer):
+def test_the_files_of_a_volume_are_ignored(tmp_path, backup, writer):
     home = tmp_path / "cell"
     if writer in ("restore --data", "up"):
         volume = put(home, VOLUME)

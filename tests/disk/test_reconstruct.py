@@ -1,6 +1,6 @@
 """A directory is damaged anywhere, and each tool runs on it.
 
-No tool gives less than the newest sound snapshot and the sound log after it, none reports success when values are
+No tool gives less than the newest sound snapshot and the sound log after it, none reports success when entries are
 missing, and none destroys a byte that no snapshot replaces.
 """
 
@@ -37,7 +37,7 @@ ME = Identity(CELL_ID, "cell", 1, "r1")
 WRITES = 60
 
 
-class Life(NamedTuple):
+class Run(NamedTuple):
     """The directory of a cell of one that stopped cleanly, and what the cell did."""
 
     disk: Disk
@@ -62,7 +62,7 @@ def start(disk, replicas=1):
 
 @cache
 def lived(saves, filler=b"v"):
-    """Return a life with a snapshot after each of these writes; the log begins after the older of two."""
+    """Return a run with a snapshot after each of these writes; the log begins after the older of two."""
     cell = Cell("cython", 1, segment_bytes=SEGMENT).start()
     replica, disk, random = cell.replicas[cell.master()], Disk("r1"), Random(1)
     data_dir = opened(disk, new=True)
@@ -88,7 +88,7 @@ def lived(saves, filler=b"v"):
         storage.drop_before(data_dir.meta.begins.position)
     data_dir.end()
     assert highest == max(states)
-    return Life(disk, states, groups)
+    return Run(disk, states, groups)
 
 
 def contents(disk):
@@ -132,17 +132,17 @@ def is_intact(disk, position, data):
     return found == data
 
 
-def sound_snapshot(life, disk):
+def sound_snapshot(run, disk):
     """Return the instance of the newest snapshot that is as it was written, or 0."""
     whole = {name: file.data for name, file in disk.files.items() if file.unreadable < 0}
-    names = {instance: snapshot_name(instance) for instance in snapshots(life.disk)}
-    return max((at for at, name in names.items() if whole.get(name) == life.disk.files[name].data), default=0)
+    names = {instance: snapshot_name(instance) for instance in snapshots(run.disk)}
+    return max((at for at, name in names.items() if whole.get(name) == run.disk.files[name].data), default=0)
 
 
-def least(life, disk):
+def least(run, disk):
     """Return the last instance of the newest sound snapshot and the sound log after it."""
-    reached = snapshot = sound_snapshot(life, disk)
-    for position, data, highest in life.groups:
+    reached = snapshot = sound_snapshot(run, disk)
+    for position, data, highest in run.groups:
         if highest > snapshot or not snapshot:
             if not is_intact(disk, position, data):
                 break
@@ -150,39 +150,39 @@ def least(life, disk):
     return reached
 
 
-def is_earlier_log(life, disk, instance):
+def is_earlier_log(run, disk, instance):
     """Return whether the log is just as it once was after this instance. No file proves such a loss."""
     log = b"".join(
         disk.files[name].data[SEGMENT_HEADER_BYTES:] for name in sorted(disk.files) if file_number(name) is not None)
-    first = read_meta(life.disk).begins.position // SEGMENT * SEGMENT
-    ends = [position + len(data) - first for position, data, highest in life.groups if highest == instance]
-    return instance >= max(snapshots(life.disk), default=0) and any(
+    first = read_meta(run.disk).begins.position // SEGMENT * SEGMENT
+    ends = [position + len(data) - first for position, data, highest in run.groups if highest == instance]
+    return instance >= max(snapshots(run.disk), default=0) and any(
         len(log[end:]) - log[end:].count(0) <= 4 for end in ends)
 
 
-def assert_kept(life, before, after):
+def assert_kept(run, before, after):
     """Check that the newest sound snapshot, and each sound group after it, is still in some file."""
-    snapshot, files = sound_snapshot(life, before), contents(after).values()
+    snapshot, files = sound_snapshot(run, before), contents(after).values()
     assert not snapshot or before.files[snapshot_name(snapshot)].data in files
-    for position, data, highest in life.groups:
+    for position, data, highest in run.groups:
         if highest > snapshot and is_intact(before, position, data):
             for piece in pieces(position, len(data), SEGMENT):
                 part = before.files[file_name(piece.number)].data[piece.offset : piece.offset + piece.size]
                 assert any(part.rstrip(b"\0") in file for file in files), position
 
 
-def check_tools(life, disk):
-    last, wanted, unchanged = max(life.states), least(life, disk), contents(disk)
+def check_tools(run, disk):
+    last, wanted, unchanged = max(run.states), least(run, disk), contents(disk)
     verified = verify(disk, _core.LogMember)
     logs, _ = survey_all(disk, _core.Replica, ME)
     reached = logs[0].instances if logs else 0
     assert reached >= wanted
-    is_whole = reached == last or is_earlier_log(life, disk, reached)
+    is_whole = reached == last or is_earlier_log(run, disk, reached)
     assert is_whole or verified.damages and not verified.is_complete and (not logs or logs[0].damage)
     try:
         past = replay_until(disk, _core.Replica, _core.LogMember, Moment())
         assert is_whole and past.instance + past.undecided == reached
-        assert state_of(past.replica) == life.states[past.instance]
+        assert state_of(past.replica) == run.states[past.instance]
     except LostState:
         assert verified.damages and (verified.meta is None or not verified.is_complete)
     assert contents(disk) == unchanged
@@ -195,52 +195,52 @@ def check_tools(life, disk):
             continue
         assert data_dir.lost or is_whole and started.replica.highest() == reached
         assert not data_dir.lost or verified.damages
-        assert_kept(life, disk, copy)
+        assert_kept(run, disk, copy)
         if logs:
-            check_recovery(life, disk, copy, reached)
+            check_recovery(run, disk, copy, reached)
     if logs:
-        check_recovery(life, disk, deepcopy(disk), reached)
+        check_recovery(run, disk, deepcopy(disk), reached)
 
 
-def check_recovery(life, before, disk, reached):
+def check_recovery(run, before, disk, reached):
     left = survey(disk, _core.Replica, ME)
     assert left.instances == reached
     salvage(disk, left, 99, "boot")
-    assert_kept(life, before, disk)
-    assert state_of(start(disk)[1].replica) == life.states[reached]
+    assert_kept(run, before, disk)
+    assert state_of(start(disk)[1].replica) == run.states[reached]
 
 
 @pytest.mark.parametrize("seeds", [range(25), pytest.param(range(25, 2000), marks=pytest.mark.long)])
 @pytest.mark.parametrize("saves", [(), (30,), (20, 45), (3, WRITES)])
 def test_any_damage(saves, seeds):
-    life = lived(saves)
+    run = lived(saves)
     for seed in seeds:
-        random, disk = Random(f"{saves} {seed}"), deepcopy(life.disk)
+        random, disk = Random(f"{saves} {seed}"), deepcopy(run.disk)
         done = [damage(disk, random) for _ in range(random.choice((1, 1, 2, 3)))]
         try:
-            check_tools(life, disk)
+            check_tools(run, disk)
         except REFUSALS as error:
-            assert "no file says" in str(error) and not least(life, disk), (seed, done)
+            assert "no file says" in str(error) and not least(run, disk), (seed, done)
         except AssertionError as error:
             error.add_note(f"seed {seed}: {done}")
             raise
 
 
-def flipped(life, instance):
+def flipped(run, instance):
     """Return a copy of the directory with one bit changed in the record of this instance."""
-    disk = deepcopy(life.disk)
-    position = next(position for position, _, highest in life.groups if highest == instance)
+    disk = deepcopy(run.disk)
+    position = next(position for position, _, highest in run.groups if highest == instance)
     piece = pieces(position + 150, 1, SEGMENT)[0]
     disk.files[file_name(piece.number)].flip(piece.offset, 1)
     return disk
 
 
-def test_damage_before_a_sound_snapshot_costs_no_value():
-    life = lived((20, 45))
-    disk, last = flipped(life, 30), max(life.states)
+def test_damage_before_a_sound_snapshot_costs_no_entry():
+    run = lived((20, 45))
+    disk, last = flipped(run, 30), max(run.states)
     verified = verify(disk, _core.LogMember)
     assert len(verified.damages) == 1 and verified.is_complete and verified.instances == last
-    assert state_of(replay_until(disk, _core.Replica, _core.LogMember, Moment()).replica) == life.states[last]
+    assert state_of(replay_until(disk, _core.Replica, _core.LogMember, Moment()).replica) == run.states[last]
     assert replay_until(disk, _core.Replica, _core.LogMember, Moment(25)).instance == 25
     with pytest.raises(LostState, match="log corrupt"):
         replay_until(disk, _core.Replica, _core.LogMember, Moment(35))
@@ -250,14 +250,14 @@ def test_damage_before_a_sound_snapshot_costs_no_value():
 
 @pytest.mark.parametrize("proof", ["a snapshot", "a clean stop", "a later start"])
 def test_zeros_at_the_end_that_are_a_loss(proof):
-    life = lived((3, WRITES) if proof == "a snapshot" else ())
-    disk = deepcopy(life.disk)
+    run = lived((3, WRITES) if proof == "a snapshot" else ())
+    disk = deepcopy(run.disk)
     if proof != "a clean stop":
         data_dir, started = start(disk)
         data_dir.begin("always", "boot", 1, started.replica.highest() if proof == "a later start" else 0)
-    position = next(position for position, data, at in life.groups if at > WRITES - 6 and len(data) > 700)
+    position = next(position for position, data, at in run.groups if at > WRITES - 6 and len(data) > 700)
     position += 512 - position % 512 if proof == "a clean stop" else 0  # it looks torn, or like the end
-    for piece in pieces(position, life.groups[-1][0] + len(life.groups[-1][1]) - position, SEGMENT):
+    for piece in pieces(position, run.groups[-1][0] + len(run.groups[-1][1]) - position, SEGMENT):
         disk.files[file_name(piece.number)].pwrite(bytes(piece.size), piece.offset)
     before = contents(disk)
     assert verify(disk, _core.LogMember).damages
@@ -269,9 +269,9 @@ def test_zeros_at_the_end_that_are_a_loss(proof):
 @pytest.mark.parametrize("instance", [30, 55])
 @pytest.mark.parametrize("replicas", [1, 3])
 def test_a_recovery_of_a_damaged_log_may_be_interrupted(instance, replicas):
-    life = lived((20, 45))
-    first = flipped(life, instance)
-    wanted = least(life, first)
+    run = lived((20, 45))
+    first = flipped(run, instance)
+    wanted = least(run, first)
     if replicas > 1:
         assert start(first, replicas)[0].lost
     for disk in interrupted(first, recovery, 10):
@@ -279,8 +279,8 @@ def test_a_recovery_of_a_damaged_log_may_be_interrupted(instance, replicas):
             data_dir, _ = start(disk, replicas)
             assert data_dir.lost or not data_dir.meta.incarnation or data_dir.meta.generation == 99
         salvage(disk, survey(disk, _core.Replica), 100, "boot")
-        assert state_of(start(disk)[1].replica) == life.states[wanted]
-        assert_kept(life, flipped(life, instance), disk)
+        assert state_of(start(disk)[1].replica) == run.states[wanted]
+        assert_kept(run, flipped(run, instance), disk)
 
 
 def test_a_torn_first_group_after_a_crash_that_was_forgiven():
@@ -325,12 +325,12 @@ def test_files_that_were_set_aside_stay_until_a_newer_snapshot():
 
 
 def test_no_log_replaces_one_that_was_set_aside():
-    life = lived((20, 45))
-    disk = flipped(life, 55)
+    run = lived((20, 45))
+    disk = flipped(run, 55)
     for _ in range(2):
         assert start(disk, 3)[0].lost
         disk.lose([file_name(0)])
-        for name, data in contents(flipped(life, 50)).items():
+        for name, data in contents(flipped(run, 50)).items():
             disk.put(name, data)
     logs, _ = survey_all(disk, _core.Replica)
     assert [(left.prefix, left.instances) for left in logs] == [("lost.", 54), ("", 49), ("lost.2.", 49)]

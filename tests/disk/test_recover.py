@@ -1,4 +1,4 @@
-"""The last copy of a log survives, wherever a recovery or a tidying is interrupted."""
+"""The last copy of a log survives, wherever a recovery or a clean-up is interrupted."""
 
 from collections.abc import Callable, Iterator
 from copy import deepcopy
@@ -16,7 +16,7 @@ from fastpaxos_live.disk.names import snapshot_name
 from fastpaxos_live.disk.removal import discard
 from fastpaxos_live.disk.storage import Storage
 from fastpaxos_live.disk.tools.recover import salvage
-from fastpaxos_live.disk.tools.survey import Left, survey
+from fastpaxos_live.disk.tools.survey import FoundLog, survey
 from fastpaxos_live.reference.log.disk import LogDisk
 from fastpaxos_live.sim.cell.disk import Died, Disk
 from fastpaxos_live.spec.formats import LEARN, NOOP
@@ -26,7 +26,7 @@ __all__ = ["disks", "written"]
 BEFORE = "before a crash of the machine"  # the kernel's boot id then
 
 
-def left_on(disk: Disk) -> Left:
+def left_on(disk: Disk) -> FoundLog:
     disk.release()
     left = survey(disk, load_core("cython").Replica)
     assert left is not None
@@ -38,14 +38,14 @@ def recovery(disk: Disk) -> Callable[[], None]:
 
 
 def rebuild(disk: Disk) -> None:
-    """Begin anew because meta.json is damaged, and stop before anything is learned."""
+    """Start a rebuild because meta.json is damaged, and stop before anything is learned."""
     disk.files[META].damage(b"?")
     assert started(disk, 1).lost
     disk.release()
 
 
 def learn_little(disk: Disk) -> None:
-    """Begin anew in a later generation of the cell, and learn one entry, while the old log is set aside."""
+    """Start a rebuild in a later generation of the cell, and learn one entry, while the old log is set aside."""
     newest = left_on(disk).newest
     opened(disk, 1).begin("never", BEFORE, 0, 0)
     disk.release()
@@ -123,7 +123,7 @@ def test_the_log_survives_while_old_files_are_removed(disks: dict[int, Disk]) ->
 
 
 def test_a_recovered_log_is_newer_than_any_other(disks: dict[int, Disk]) -> None:
-    """Or the next recovery would take the log of a replica that has not begun anew yet."""
+    """Or the next recovery would take the log of a replica that has not rebuilt yet."""
     chosen, other = deepcopy(disks[1]), deepcopy(disks[2])
     recovery(chosen)()
     assert left_on(chosen).rank > left_on(other).rank

@@ -1,4 +1,4 @@
-"""Replay, and the verdict about the tail of a log."""
+"""Replay, and the classification of the tail of a log."""
 
 from struct import Struct
 
@@ -225,14 +225,14 @@ def test_a_later_group_that_does_not_vouch_changes_nothing():
 
 
 @pytest.mark.parametrize("change", [{"replica": 3}, {"cell": 1}])
-def test_a_group_of_somebody_else_is_no_witness(change):
+def test_a_group_of_another_owner_says_nothing_about_durability(change):
     first = group(0, 0, b"a")
     stranger = group(len(first) + 64, len(first) + 64, b"b", **change)
     with pytest.raises(LogCorrupt, match="^lost state: the last group"):
         run(first + b"x".ljust(64, b"\0") + stranger)
 
 
-def test_a_misplaced_group_is_no_witness():
+def test_a_misplaced_group_says_nothing_about_durability():
     first = group(0, 0, b"a")
     elsewhere = group(len(first) + 2048, len(first) + 2048, b"b")
     found, _, _ = run(first + bytes(1024) + elsewhere)

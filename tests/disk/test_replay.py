@@ -25,7 +25,7 @@ def state_of(replica: Replica) -> State:
 
 @pytest.fixture(scope="module", params=["cython", "python"])
 def lived(request: pytest.FixtureRequest) -> tuple[str, Disk, dict[int, tuple[State, int]]]:
-    """Return a core, a disk that it wrote, and by instance the state and the time in force."""
+    """Return a core, a disk that it wrote, and by instance the state and the log time."""
     cell = Cell(request.param, segment_bytes=SEGMENT).start()
     master = cell.master()
     states: dict[int, tuple[State, int]] = {}
@@ -80,8 +80,8 @@ def test_sessions_belong_to_a_state() -> None:
     assert session.database == SESSIONS_AT
 
 
-def test_a_cell_that_begins_with_a_past_state(lived: tuple[str, Disk, dict[int, tuple[State, int]]]) -> None:
-    """Its replicas count, and have everything that was there, and nothing later."""
+def test_a_cell_that_begins_with_an_earlier_state(lived: tuple[str, Disk, dict[int, tuple[State, int]]]) -> None:
+    """Its replicas vote, and have everything that was there, and nothing later."""
     name, disk, states = lived
     core = load_core(name)
     instance = sorted(states)[10]

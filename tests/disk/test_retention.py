@@ -1,4 +1,4 @@
-"""The snapshots and the log that are kept lead to each moment of the wanted past, and to little more."""
+"""The snapshots and the log that are kept lead to each moment of the retention period, and to little more."""
 
 from random import Random
 
@@ -11,7 +11,7 @@ HOUR_MS = 3_600_000
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_the_past_is_there_as_long_as_wanted(seed: int) -> None:
+def test_the_retention_period_is_covered(seed: int) -> None:
     """Snapshots at random times; the log begins after the oldest one as soon as that is old enough."""
     random = Random(seed)
     retention = Retention(random.randrange(0, 48) * HOUR_MS, 1 << 40)
@@ -32,7 +32,7 @@ def test_the_past_is_there_as_long_as_wanted(seed: int) -> None:
 
 
 def test_a_log_that_reaches_its_limit_keeps_nearly_half_of_it() -> None:
-    """A snapshot each second, with one byte of log; the past that is wanted would be far longer."""
+    """A snapshot each second, with one byte of log; the retention period would be far longer."""
     retention, kept = Retention(72 * HOUR_MS, 100), list[int]()
     for instance in range(1, 400):
         kept.append(instance)
@@ -43,7 +43,7 @@ def test_a_log_that_reaches_its_limit_keeps_nearly_half_of_it() -> None:
         assert min(instance - 1, retention.log_bytes // 2) <= instance - kept[0] <= retention.log_bytes
 
 
-def test_a_long_log_ends_sooner() -> None:
+def test_a_long_log_shortens_the_retention() -> None:
     points = [RecoveryPoint(at, 10 * at, size) for at, size in enumerate((500, 300, 200, 100), 1)]
     assert retention_start(points, 50, Retention(45, 500)) == 5
     assert retention_start(points, 50, Retention(45, 300)) == 20

@@ -56,7 +56,7 @@ def test_a_header_is_one_page_and_checks():
     ("field", "value"),
     [("cell_id", 8), ("replica", 1), ("disk_id", 1), ("number", 4), ("segment_bytes", 4096)],
 )
-def test_a_stranger_is_named(field, value):
+def test_a_foreign_header_names_the_field(field, value):
     data = encode_header(HEADER._replace(**{field: value}))
     want = getattr(HEADER, field)
     with pytest.raises(BadSegment, match=f"{field} mismatch: got {value}, want {want}"):

@@ -146,7 +146,7 @@ class Fails:
 
 @pytest.mark.parametrize("error", [errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE])
 @pytest.mark.parametrize("operation", ["create", "pwrite", "fdatasync", "rename"])
-def test_want_of_room_is_no_end(storage, tmp_path, monkeypatch, operation, error):
+def test_a_full_disk_can_be_retried(storage, tmp_path, monkeypatch, operation, error):
     fails = Fails(storage, monkeypatch)
     fails.operations[operation] = error
     for _ in range(2):
@@ -187,7 +187,7 @@ def test_a_sync_that_failed_does_not_succeed_later(storage, monkeypatch):
         fails.operations.clear()
 
 
-def test_want_of_room_in_a_write_is_final(storage, monkeypatch):
+def test_a_full_disk_in_a_write_is_final(storage, monkeypatch):
     Fails(storage, monkeypatch).operations["pwrite"] = errno.ENOSPC
     with pytest.raises(OSError, match="No space") as raised:
         storage.write(0, pattern(64))
@@ -330,7 +330,7 @@ def test_a_file_of_another_size(storage, tmp_path):
 
 
 @pytest.mark.parametrize("field", ["cell_id", "replica", "disk_id"])
-def test_a_file_of_somebody_else(storage, tmp_path, field):
+def test_a_file_of_another_owner(storage, tmp_path, field):
     with pytest.raises(StorageError, match=rf"log.00000000: {field} mismatch"):
         open_storage(tmp_path, header=HEADER._replace(**{field: 1}))
 
@@ -397,7 +397,7 @@ def test_settling_syncs_what_a_killed_process_left(storage, tmp_path, monkeypatc
 
 @pytest.mark.parametrize("doubtful", [0, 100])
 def test_no_file_that_is_removed_stays_open(storage, tmp_path, doubtful):
-    """It would keep its room, also on a full disk."""
+    """It would keep its blocks, also on a full disk."""
     storage.prepare(1)
     storage.read(0, 100)
     storage.settle(SimpleNamespace(position=100, dirty=0), doubtful)
@@ -411,5 +411,5 @@ def test_a_file_that_shrinks_while_it_is_removed_is_no_loss(storage, tmp_path):
     storage.write(0, pattern(SEGMENT + 100))
     (tmp_path / snapshot_name(1)).touch()
     storage.drop_before(SEGMENT, lambda name: os.truncate(tmp_path / name, 0))
-    with pytest.raises(BlockingIOError, match="begins later"):
+    with pytest.raises(BlockingIOError, match="was compacted"):
         storage.read(0, 100)

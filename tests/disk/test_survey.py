@@ -1,4 +1,4 @@
-"""Which log of a directory counts, and what the tools make of its last values."""
+"""Which log of a directory ranks highest, and what the tools make of its last entries."""
 
 import asyncio
 import json
@@ -106,8 +106,8 @@ def test_a_full_disk_names_the_files_that_were_set_aside():
     assert [line["files"] for line in lines] == [f"{disk.path}/lost.*"]
 
 
-def test_a_replica_that_counts_again_says_so_without_a_restart():
-    """Otherwise it is no part of the majority that makes a restored disk begin anew."""
+def test_a_replica_that_votes_again_says_so_without_a_restart():
+    """Otherwise it is no part of the majority that makes a restored disk rebuild."""
     cell = Cell("cython", 3, segment_bytes=SEGMENT)
     cell.disks = {1: (11, 1), 2: (12, 1), 3: (13, 0)}
     cell.start()

@@ -94,7 +94,7 @@ def test_a_log_that_begins_later(cut: Disk) -> None:
 
 
 def test_another_length(cut: Disk) -> None:
-    """Blanks after the text of meta.json only keep room, and there may be fewer on a full disk."""
+    """Blanks after the text of meta.json only reserve space, and there may be fewer on a full disk."""
     for name in (META, snapshot_name(snapshots(cut)[0])):
         there = bytes(cut.files[name].data)
         written = len(there.rstrip(b" "))

@@ -37,7 +37,7 @@ def megabytes(text: str) -> float:
     except InputError as error:
         raise typer.BadParameter(str(error)) from None
     if not limit >= 0.1:
-        raise typer.BadParameter("the least is 0.1 megabytes in a second")
+        raise typer.BadParameter("the minimum is 0.1 megabytes a second")
     return limit
 
 
@@ -45,11 +45,11 @@ def backup(
     address: Annotated[str, typer.Argument(metavar="HOST:PORT", help=ADDRESS_HELP)],
     file: Annotated[
         Path, typer.Argument(
-            metavar="FILE", parser=file_name, help="Where to write it; there must be no such file. -: standard output.")
+            metavar="FILE", parser=file_name, help="Where to write it; it must not exist. -: standard output.")
     ],
     limit: Annotated[
         float | None,
-        typer.Option(parser=megabytes, metavar="SIZE", help="Most to read in a second: megabytes, or as in 500KB."),
+        typer.Option(parser=megabytes, metavar="SIZE", help="Limit in megabytes a second, or as in 500KB."),
     ] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
@@ -59,7 +59,7 @@ def backup(
     """
     is_piped = str(file) in (STANDARD, "/dev/stdout")
     if is_piped and sys.stdout.isatty():
-        raise CommandFailed("a backup is no text: send standard output to a file or a pipe, or use `export`")
+        raise CommandFailed("a backup is binary: send standard output to a file or a pipe, or use `export`")
     replica = answering(address)
     if is_piped:
         with fetched(replica, limit) as (path, handle), path.open("rb") as copy:

@@ -1,4 +1,4 @@
-"""`fastpaxos-live recover`: goes on with what one replica has left."""
+"""`fastpaxos-live recover`: restarts a cell from the log of one replica."""
 
 import json
 import secrets
@@ -16,7 +16,7 @@ from ..disk.datadir import DataDirError, Identity, lock
 from ..disk.files import LostState
 from ..disk.names import LOCK, META, is_aside, is_data
 from ..disk.tools.recover import next_generation, recover_cell
-from ..disk.tools.survey import Left, survey, survey_all
+from ..disk.tools.survey import FoundLog, survey, survey_all
 from ..server.config import CellConfig, ReplicaConfig, load_config
 from ..server.files import OsDirectory, ReadOnlyDirectory, kernel_boot_id
 from ..text import escape
@@ -28,15 +28,15 @@ IN_USE = "current"  # the name of the log that was not set aside
 
 def recover(
     directory: Annotated[Path, typer.Argument(metavar="DIR", help="The data directory of one replica.")],
-    yes: Annotated[bool, typer.Option("--yes", help="Do it; without this, only show the logs.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="Recover the cell; without this, only show the logs.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
     log: Annotated[
-        str | None, typer.Option(metavar="NAME", help="Which log of the directory; else that of the highest rank.")
+        str | None, typer.Option(metavar="NAME", help="Which log of the directory; by default the highest ranked.")
     ] = None,
     config: Annotated[Path | None, typer.Option(help="The cell's file, if meta.json is lost; with --name.")] = None,
     name: Annotated[str | None, typer.Option(help="Which replica of that file the directory belongs to.")] = None,
 ) -> None:
-    """Begin a cell anew with one replica's log, when a majority has lost its data.
+    """Restart a cell from one replica's log, when a majority has lost its data.
 
     Acknowledged writes that are only in other logs are lost for the cell. No file is removed.
     """
@@ -45,42 +45,42 @@ def recover(
     cell = None if config is None else load_config(config)
     identity = None if cell is None or name is None else identity_of(cell, cell.replica(name))
     with opened(directory, changes=yes) as files:
-        logs, useless = survey_all(files, load_core("cython").Replica, identity)
+        logs, unreadable = survey_all(files, load_core("cython").Replica, identity)
         if not logs:
-            raise CommandFailed(str(useless[0][1]) if useless else f"{directory}: nothing is left of the log")
-        left = logs[0] if log is None else named(logs, log)
+            raise CommandFailed(str(unreadable[0][1]) if unreadable else f"{directory}: it has no log entries")
+        chosen = logs[0] if log is None else named(logs, log)
         if yes:
-            go_on(files, left, logs)
-    others = [describe(other) for other in logs if other is not left]
-    unusable = [{"log": log_name(prefix), "reason": str(error)} for prefix, error in useless]
+            go_on(files, chosen, logs)
+    others = [describe(other) for other in logs if other is not chosen]
+    unusable = [{"log": log_name(prefix), "reason": str(error)} for prefix, error in unreadable]
     if as_json:
-        print(json.dumps({**describe(left), "others": others, "unusable": unusable, "recovered": yes}, indent=2))
+        print(json.dumps({**describe(chosen), "others": others, "unusable": unusable, "recovered": yes}, indent=2))
         return
-    for line in (*report(left, others), *(f"Log {each['log']} can't be used: {each['reason']}" for each in unusable)):
+    for line in (*report(chosen, others), *(f"Log {each['log']} can't be used: {each['reason']}" for each in unusable)):
         print(escape(line))
     if yes:
-        print("Start this replica first, then the others: they begin anew, and learn everything from this one.")
+        print("Start this replica first, then the others: they rebuild from this one.")
     else:
         print("Compare this with the other replicas' directories: the best log has the highest rank, read from left to "
-              "right (recoveries and restores, sequence number, instances). With --yes the cell goes on from here, and "
-              "writes that only other logs have are lost.")
+              "right (recoveries and restores, sequence number, instances). With --yes the cell restarts from this "
+              "log, and writes that only other logs have are lost.")
 
 
-def report(left: Left, others: list[dict[str, Any]]) -> Iterator[str]:
+def report(chosen: FoundLog, others: list[dict[str, Any]]) -> Iterator[str]:
     """Yield the lines about the chosen log, and about the others in its directory."""
     def end(said: dict[str, Any]) -> str:
         return (
-            f"sequence number {said['sequence_number']}, {said['instances']} instances, the last value of "
+            f"sequence number {said['sequence_number']}, {said['instances']} instances, the last entry written at "
             f"{said['time']}; rank {said['rank'][0]} / {said['sequence_number']} / {said['instances']}")
 
-    said = describe(left)
+    said = describe(chosen)
     yield f"{said['replica']} of cell {said['cell']}: {end(said)}"
-    if left.prefix:
+    if chosen.prefix:
         yield f"This is log {said['log']}, which was set aside."
-    if left.damage:
-        yield f"There may have been more: {left.damage}"
-    for damage in left.harmless:
-        yield f"No value is lost by the damage in {damage.file}, byte {damage.byte}: a later snapshot has them."
+    if chosen.damage:
+        yield f"There may have been more: {chosen.damage}"
+    for damage in chosen.harmless:
+        yield f"The damage in {damage.file}, byte {damage.byte}, costs no entry: a later snapshot covers it."
     for other in others:
         state = "in use" if other["log"] == IN_USE else "set aside"
         damage_text = f"; there may have been more: {other['damage']}" if other["damage"] else ""
@@ -92,12 +92,12 @@ def log_name(prefix: str) -> str:
     return prefix.removesuffix(".") or IN_USE
 
 
-def named(logs: list[Left], name: str) -> Left:
+def named(logs: list[FoundLog], name: str) -> FoundLog:
     """Return the log that a user names. Raises CommandFailed."""
-    for left in logs:
-        if log_name(left.prefix) == name.strip().rstrip(".*"):
-            return left
-    usable = ", ".join(log_name(left.prefix) for left in logs)
+    for log in logs:
+        if log_name(log.prefix) == name.strip().rstrip(".*"):
+            return log
+    usable = ", ".join(log_name(log.prefix) for log in logs)
     raise CommandFailed(f"there is no log {name!r} that can be used, only {usable}")
 
 
@@ -135,14 +135,14 @@ def opened(path: Path, *, changes: bool = False, make: bool = False) -> Iterator
         directory.close()
 
 
-def survey_left(directory: OsDirectory) -> Left | None:
+def survey_left(directory: OsDirectory) -> FoundLog | None:
     """Return the newest log in a locked directory, or None if it has no log. Raises DataDirError."""
     return survey(directory, load_core("cython").Replica)
 
 
-def go_on(directory: OsDirectory, left: Left, others: Sequence[Left] = ()) -> None:
+def go_on(directory: OsDirectory, chosen: FoundLog, others: Sequence[FoundLog] = ()) -> None:
     """Begin the next generation of the cell with this log; `others` are the other logs of its directory."""
-    recover_cell(directory, left, others, time.time(), secrets.randbits(64), kernel_boot_id())
+    recover_cell(directory, chosen, others, time.time(), secrets.randbits(64), kernel_boot_id())
 
 
 def later_generation(generation: int = 0) -> int:
@@ -150,11 +150,11 @@ def later_generation(generation: int = 0) -> int:
     return next_generation(generation, time.time(), secrets.randbits(64))
 
 
-def describe(left: Left) -> dict[str, Any]:
+def describe(chosen: FoundLog) -> dict[str, Any]:
     """Return the end of the log, for the operator."""
-    written = datetime.fromtimestamp(left.time_ms / 1000, UTC).isoformat(sep=" ", timespec="milliseconds")
-    said = {"cell": left.meta.cell, "replica": left.meta.replica}
+    written = datetime.fromtimestamp(chosen.time_ms / 1000, UTC).isoformat(sep=" ", timespec="milliseconds")
+    said = {"cell": chosen.meta.cell, "replica": chosen.meta.replica}
     return {
-        **said, "sequence_number": number_text(left.newest), "instances": left.instances, "time": written,
-        "damage": left.damage, "rank": list(left.rank), "log": log_name(left.prefix),
+        **said, "sequence_number": number_text(chosen.newest), "instances": chosen.instances, "time": written,
+        "damage": chosen.damage, "rank": list(chosen.rank), "log": log_name(chosen.prefix),
     }  # fmt: skip

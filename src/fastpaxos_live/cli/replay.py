@@ -1,4 +1,4 @@
-"""`fastpaxos-live replay`: the past of a stopped replica."""
+"""`fastpaxos-live replay`: point-in-time recovery from the files of a stopped replica."""
 
 import json
 import sys
@@ -13,7 +13,7 @@ import typer
 from .._select import load_core
 from ..disk.datadir import read_meta
 from ..disk.snapshots import Entry, entries_in
-from ..disk.tools.replay import Moment, Past, TooEarly, differences, entries, replay_until, write_snapshot
+from ..disk.tools.replay import Moment, PointInTime, TooEarly, differences, entries, replay_until, write_snapshot
 from ..spec.limits import DATABASES_MAX, INSTANCE_MAX, SESSIONS_AT
 from ..text import InputError, escape, parse_duration
 from .entries import Format, fields_of, json_line, lines_of
@@ -32,7 +32,7 @@ def replay(
     until: Annotated[
         str | None, typer.Option(
             metavar="INSTANCE|TIME", help="When: an instance, a time such as '2026-03-01 14:05', or an age such as "
-            "90s, 5m, 2h, 3d; without this, after the last value."),
+            "90s, 5m, 2h, 3d; without this, after the last entry."),
     ] = None,
     get: Annotated[str | None, typer.Option(metavar="KEY", help="Print the value that this key had.")] = None,
     database: Annotated[
@@ -40,7 +40,7 @@ def replay(
     ] = 0,
     dump: Annotated[bool, typer.Option("--dump", help="Print all keys, a line of JSON for each.")] = False,
     diff: Annotated[
-        Path | None, typer.Option(metavar="DIR", help="Print the keys that another replica had otherwise.")
+        Path | None, typer.Option(metavar="DIR", help="Print the keys that differ in another replica's directory.")
     ] = None,
     save: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Write a backup of that state, which `restore` takes.")
@@ -54,26 +54,26 @@ def replay(
     if (get is not None) + dump + (diff is not None) + (save is not None) > 1:
         raise typer.BadParameter("choose one of --get, --dump, --diff and --save")
     moment = parse_moment(until) if until is not None else Moment()
-    past = state_at(directory, moment)
+    point = state_at(directory, moment)
     try:
-        if past.instance < moment.instance != INSTANCE_MAX:
-            raise CommandFailed(f"{directory} leads only to the state after instance {past.instance}")
+        if point.instance < moment.instance != INSTANCE_MAX:
+            raise CommandFailed(f"{directory} leads only to the state after instance {point.instance}")
         if diff is not None:
-            compare(directory, past, diff)
+            compare(directory, point, diff)
         elif dump:
-            for line in lines_of(entries(past.replica, past.time_ms), Format.JSON):
+            for line in lines_of(entries(point.replica, point.time_ms), Format.JSON):
                 sys.stdout.buffer.write(line)
         elif get is not None:
-            show(past, get, database, as_json)
+            show(point, get, database, as_json)
         else:
-            summarize(past, save, as_json)
+            summarize(point, save, as_json)
     except CommandFailed as error:
-        raise CommandFailed(f"{error}; {DOUBT}" if past.undecided else str(error)) from None
-    for damage in past.damages:
+        raise CommandFailed(f"{error}; {DOUBT}" if point.undecided else str(error)) from None
+    for damage in point.damages:
         print(escape(f"{directory / damage.file} is damaged at byte {damage.byte}; this state does not depend on that"),
               file=sys.stderr)
-    if past.undecided or past.is_assumed:
-        print(DOUBT if past.undecided else ASSUMED, file=sys.stderr)
+    if point.undecided or point.is_assumed:
+        print(DOUBT if point.undecided else ASSUMED, file=sys.stderr)
 
 
 def put(data: bytes) -> None:
@@ -90,16 +90,16 @@ def parse_moment(text: str) -> Moment:
     try:
         if text.isdecimal():
             return Moment(instance=int(text))
-        if text[-1:].isalpha():  # a number alone is no age
+        if text[-1:].isalpha():  # a number alone is not an age
             with suppress(InputError):
                 return Moment(time_ms=int(1000 * time.time() - parse_duration(text.removesuffix(" ago"), "ms")))
         return Moment(time_ms=int(1000 * min(time.time(), datetime.fromisoformat(text).timestamp())))
     except (ValueError, OverflowError):
         raise typer.BadParameter(
-            f"{text[:40]!r} is no instance, no time such as '2026-03-01 14:05', and no age such as 5m") from None
+            f"{text[:40]!r} is not an instance, a time such as '2026-03-01 14:05', or an age such as 5m") from None
 
 
-def state_at(directory: Path, until: Moment) -> Past:
+def state_at(directory: Path, until: Moment) -> PointInTime:
     """Return the state of a replica at that moment. Raises CommandFailed."""
     core = load_core("cython")
     with opened(directory) as files, progress() as bar:
@@ -111,24 +111,25 @@ def state_at(directory: Path, until: Moment) -> Past:
         except TooEarly as error:
             raise CommandFailed(
                 f"the oldest state that {directory} leads to is that after instance {error.oldest.instance}, at "
-                f"{time_text(error.oldest.time_ms)}; `[limits] past_s` keeps more") from None
+                f"{time_text(error.oldest.time_ms)}; `[limits] past_s` sets the retention") from None
 
 
-def summarize(past: Past, save: Path | None, as_json: bool) -> None:
+def summarize(point: PointInTime, save: Path | None, as_json: bool) -> None:
     """Print which state it is, and write it to a file if that is wanted."""
     if save is not None:
         with placed(save) as files:
-            write_snapshot(past, files)
+            write_snapshot(point, files)
         with read(save.absolute()) as file:  # "-" is a file here
-            keys = sum(not 0 < entry.deadline <= past.time_ms for entry in entries_in(file, past.meta.cell_id))
+            keys = sum(not 0 < entry.deadline <= point.time_ms for entry in entries_in(file, point.meta.cell_id))
     else:
-        keys = sum(1 for _ in entries(past.replica, past.time_ms))
-    when = time_text(past.time_ms)
-    said = {"cell": past.meta.cell, "replica": past.meta.replica, "instance": past.instance, "time": when, "keys": keys}
+        keys = sum(1 for _ in entries(point.replica, point.time_ms))
+    when = time_text(point.time_ms)
+    meta = point.meta
+    said = {"cell": meta.cell, "replica": meta.replica, "instance": point.instance, "time": when, "keys": keys}
     if as_json:
-        print(json.dumps({**said, "undecided": past.undecided, "saved": str(save) if save else None}, indent=2))
+        print(json.dumps({**said, "undecided": point.undecided, "saved": str(save) if save else None}, indent=2))
         return
-    print(escape(f"{said['replica']} of cell {said['cell']} after instance {past.instance}, at {when}: {keys} keys"
+    print(escape(f"{said['replica']} of cell {said['cell']} after instance {point.instance}, at {when}: {keys} keys"
                  + (f"; saved as {save}" if save else "")))
 
 
@@ -141,37 +142,37 @@ def time_text(time_ms: int) -> str:
     return datetime.fromtimestamp(time_ms / 1000, UTC).isoformat(sep=" ", timespec="milliseconds")
 
 
-def show(past: Past, key: str, database: int, as_json: bool) -> None:
+def show(point: PointInTime, key: str, database: int, as_json: bool) -> None:
     """Print the value of a key. Raises CommandFailed if there is no such key."""
     wanted = database, key.encode("utf-8", "surrogateescape")
-    there = entries(past.replica, past.time_ms)
+    there = entries(point.replica, point.time_ms)
     found = next((entry for entry in there if (entry.database, entry.key) == wanted), None)
     if found is None:
-        raise CommandFailed(f"there was no key {key!r} after instance {past.instance}, at {time_text(past.time_ms)}")
+        raise CommandFailed(f"there was no key {key!r} after instance {point.instance}, at {time_text(point.time_ms)}")
     if as_json:
-        print(json.dumps({"instance": past.instance, "time": time_text(past.time_ms), **fields_of(found)}, indent=2))
+        print(json.dumps({"instance": point.instance, "time": time_text(point.time_ms), **fields_of(found)}, indent=2))
     else:
         put(found.value + b"\n")
 
 
-def compare(directory: Path, past: Past, other: Path) -> None:
-    """Print the keys and sessions that two replicas have otherwise, both after the last instance that both have."""
+def compare(directory: Path, point: PointInTime, other: Path) -> None:
+    """Print the keys and sessions that differ between two replicas, both after the last instance that both have."""
     with opened(other) as files:
-        if read_meta(files).cell_id != past.meta.cell_id:
+        if read_meta(files).cell_id != point.meta.cell_id:
             raise CommandFailed(f"{other} belongs to another cell than {directory}")
-    second = state_at(other, Moment(past.instance))
-    if second.instance < past.instance:
-        past = state_at(directory, Moment(second.instance))
+    second = state_at(other, Moment(point.instance))
+    if second.instance < point.instance:
+        point = state_at(directory, Moment(second.instance))
     count = 0
-    time_ms = max(past.time_ms, second.time_ms)  # one of them may be later than the last value
-    ours, theirs = (entries(each.replica, time_ms, sessions=True) for each in (past, second))
+    time_ms = max(point.time_ms, second.time_ms)  # one of them may be later than the last entry
+    ours, theirs = (entries(each.replica, time_ms, sessions=True) for each in (point, second))
     for place, here, there in differences(ours, theirs):
         count += 1
         said = {**name_of(*place), "here": without_key(here), "there": without_key(there)}
         print(json_line(said))
     if count:
-        raise CommandFailed(f"{count} keys differ after instance {past.instance}")
-    print(f"no key differs after instance {past.instance}", file=sys.stderr)
+        raise CommandFailed(f"{count} keys differ after instance {point.instance}")
+    print(f"no key differs after instance {point.instance}", file=sys.stderr)
 
 
 def name_of(database: int, key: bytes) -> dict[str, object]:

@@ -53,12 +53,12 @@ def restore(
     file: Annotated[Path, typer.Argument(
         metavar="FILE", parser=file_name, help="A backup, or a snapshot of a replica; - reads standard input.")],
     data: Annotated[Path | None, typer.Option(help="The cell's directory, for `up`; made if it is missing.")] = None,
-    replicas: Annotated[int | None, typer.Option(min=1, max=9, help="How many; 3 for a new cell.")] = None,
+    replicas: Annotated[int | None, typer.Option(min=1, max=9, help="Number of replicas; 3 for a new cell.")] = None,
     port: Annotated[
-        int | None, typer.Option(min=1, max=63_000, help="Of the first replica; 7001 for a new cell.")
+        int | None, typer.Option(min=1, max=63_000, help="Client port of the first replica; 7001 for a new cell.")
     ] = None,
     discard_newer: Annotated[
-        bool, typer.Option("--discard-newer", help="Give up what the cell there has besides the backup.")
+        bool, typer.Option("--discard-newer", help="Discard the existing cell's writes that the backup lacks.")
     ] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
     config: Annotated[Path | None, typer.Option(help="In place of --data: the cell's file, with --name.")] = None,

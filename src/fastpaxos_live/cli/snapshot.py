@@ -26,7 +26,7 @@ class Taken(NamedTuple):
 
 
 class NotTaken(CommandFailed):
-    """A replica that has all values up to `instance` could not write a snapshot."""
+    """A replica that has applied the log up to `instance` could not write a snapshot."""
 
     def __init__(self, info: Info, instance: int) -> None:
         why = info.get("snapshot_error") or ("its disk is full" if info["disk_full"] else "its log says why")
@@ -43,7 +43,7 @@ def snapshot(
     if as_json:
         print(json.dumps({"replica": taken.replica, "instance": taken.instance, "seconds": taken.seconds}, indent=2))
     else:
-        print(f"{taken.replica} has a snapshot with all up to instance {taken.instance}; it took {taken.seconds} s")
+        print(f"{taken.replica} has a snapshot up to instance {taken.instance}; it took {taken.seconds} s")
 
 
 class _Replica:

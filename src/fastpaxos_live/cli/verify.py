@@ -27,7 +27,7 @@ def verify(
 ) -> None:
     """Check every byte of a stopped replica or of a backup, and change nothing.
 
-    The exit code is 1 if anything is not as it was written.
+    The exit code is 1 if anything is damaged or missing.
     """
     is_replicas = str(directory) != STANDARD and directory.is_dir() and not any(directory.glob("*.manifest"))
     found = of_replica(directory) if is_replicas else of_backup(directory)
@@ -37,7 +37,7 @@ def verify(
         note = "; the last write was cut short by a crash, and the next start removes it" if found.cut_short else ""
         files = f"{found.files} files" if found.meta else "a backup"
         print(escape(
-            f"{directory}: {files}, {found.size} bytes, {found.instances} instances: all is as it was written{note}"))
+            f"{directory}: {files}, {found.size} bytes, {found.instances} instances: no damage found{note}"))
     if found.damages:
         sys.stdout.flush()
         first = found.damages[0]

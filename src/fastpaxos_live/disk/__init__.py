@@ -1,1 +1,1 @@
-"""A replica's directory on any file system: identity, log files, recovery."""
+"""A replica's directory on any file system: identity, log segments, snapshots, recovery."""

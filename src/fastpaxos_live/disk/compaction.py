@@ -26,9 +26,9 @@ class Beginning(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The beginning of a log, as `meta.json` has it. In a new log all fields are empty."""
 
     position: U64 = 0  # of the first write group
-    instance: U64 = 0  # all values up to this one are only in snapshots
-    history: U64 = 0  # hash over them
-    members: str = ""  # the value that names the members in force then, in hexadecimal digits
+    instance: U64 = 0  # all entries up to this one are only in snapshots
+    history: U64 = 0  # the log hash up to there
+    members: str = ""  # the membership entry in force then, in hexadecimal digits
 
 
 class Needs(Protocol):
@@ -42,9 +42,9 @@ class Needs(Protocol):
 def next_compaction(
     directory: Directory, cell_id: int, begins: Beginning, keep: int = KEPT, since_ms: int = TIME_MAX
 ) -> Handle | None:
-    """Return the handle of the oldest snapshot if the log can begin after it now, which it does not yet.
+    """Return the handle of the oldest snapshot if the log can be compacted up to it now, and has not been yet.
 
-    There must be `keep` of them, and it must show a time up to `since_ms`. Raises BadSnapshot, OSError.
+    There must be `keep` snapshots, and its log time must be at most `since_ms`. Raises BadSnapshot, OSError.
     """
     known = snapshots(directory)
     if len(known) < keep or known[-1] <= begins.instance:
@@ -54,7 +54,7 @@ def next_compaction(
 
 
 def log_end(replica: Needs) -> int:
-    """Return the position in the log up to which all values are applied and durable."""
+    """Return the position in the log up to which all entries are applied and durable."""
     return replica.needs_from(replica.delivered())
 
 
@@ -65,7 +65,7 @@ def beginning_after(replica: Needs, handle: Handle) -> Beginning:
 
 
 class Retention(NamedTuple):
-    """The past that an operator wants to keep; the shorter one counts."""
+    """How far back an operator wants to be able to replay; the tighter limit applies."""
 
     time_ms: int = 0
     log_bytes: int = 0
@@ -75,10 +75,10 @@ NOTHING = Retention()
 
 
 class RecoveryPoint(NamedTuple):
-    """A snapshot as a place in the past."""
+    """A snapshot from which a replay can begin."""
 
     instance: int
-    time_ms: int  # the time in force
+    time_ms: int  # its log time
     log_bytes: int  # of the log after it
 
 
@@ -94,7 +94,7 @@ def readable_snapshots(directory: Directory, cell_id: int) -> list[Handle]:
 
 
 def retention_start(points: Sequence[RecoveryPoint], now_ms: int, retention: Retention) -> int:
-    """Return the time since which each moment should be there. `points` has all snapshots, the oldest first."""
+    """Return the time since which `replay` should reach any moment. `points` has all snapshots, the oldest first."""
     fitting = [point.time_ms for point in points if point.log_bytes <= retention.log_bytes]
     if len(fitting) == len(points):
         return now_ms - retention.time_ms
@@ -112,7 +112,7 @@ def retained(points: Sequence[RecoveryPoint], since_ms: int, retention: Retentio
 
 
 def _are_apart(earlier: RecoveryPoint, later: RecoveryPoint, retention: Retention) -> bool:
-    # Either limit may end the past, which then begins at the next snapshot.
+    # Either limit may drop the oldest snapshot; retention then begins at the next one.
     return (
         later.time_ms - earlier.time_ms >= retention.time_ms // SPACES
         or earlier.log_bytes - later.log_bytes >= retention.log_bytes // SPACES)

@@ -4,9 +4,8 @@
 the lock file, a reserve block, the segment files of the log, and snapshots. Any other file is an error, since this
 program can't know whether it matters; only those of the volume are ignored (`names.py`).
 
-If the directory has lost something, its replica begins anew and learns everything from the others. The old files are
-set aside until it counts again and has a newer snapshot: if more replicas have lost something, these files may be all
-that is left.
+If the directory has lost data, its replica rebuilds from the others. The old files are set aside until it votes again
+and has a newer snapshot: if more replicas have lost data, these files may be the last copy.
 """
 
 import json
@@ -60,13 +59,13 @@ from .snapshots import BadSnapshot, cell_of, making_room, newest_sound, sync_log
 FORMAT = 4  # 1: the log names no members; 2: it always begins with the first instance; 3: epochs name no features
 
 _RESERVE_BYTES = 4096 + 2 * REPLICAS_MAX * MEMBER_TEXT_BYTES_MAX  # the texts of all members are there as hex digits
-LIVES_MAX = 8  # starts whose beginnings are kept
+RUNS_MAX = 8  # process runs that meta.json remembers
 
 class DataDirError(Exception):
     """The directory can't be used; the text is one line for the operator."""
 
 class NoRoomToStart(DataDirError):
-    """There is no room for meta.json. Another start may succeed."""
+    """The disk is too full for meta.json. Another start may succeed."""
 
 class InstallFailed(Exception):
     """A snapshot of another replica is here, but perhaps the next start will not use it. The text is one line."""
@@ -94,11 +93,11 @@ class Meta(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     boots: Annotated[int, msgspec.Meta(ge=0, lt=1 << 31)]  # starts so far; 0: formatted, and the log has no file yet
     boot_id: str  # of the kernel, at the last start
     clean: bool  # the last process synced everything before it ended
-    # Of the cell; it grows when a cell goes on without a majority's disks (`recover`). 0: that of the first peer met.
+    # Of the cell; it grows when a cell goes on without a majority's disks (`recover`). 0: adopt the first peer's.
     generation: U64 = 1
-    # The last of these starts, and the last instance in the log then (peers/notes.py).
+    # The latest process runs: the number of each, and the last instance in the log at its start (peers/notes.py).
     lives: tuple[tuple[U64, U64], ...] = ()
-    # The longest time for which a grant may outlive a process; 0: the version that wrote this did not record it.
+    # The longest time for which a lease grant may outlive a process; 0: the version that wrote this did not record it.
     lease_us: Annotated[int, msgspec.Meta(ge=0, le=(1 << 63) - 1)] = 0
     begins: Beginning = Beginning()  # of the log
 
@@ -110,52 +109,52 @@ class DataDir:
     """The locked directory of a running replica, made by `open_data_dir`."""
 
     def __init__(
-        self, directory: Directory, meta: Meta, anew: Meta | None, lost: str, alone: bool,
+        self, directory: Directory, meta: Meta, rebuild_meta: Meta | None, lost: str, alone: bool,
         saving: AbstractContextManager[object],
     ) -> None:
         self.directory = directory
         self.meta = meta
-        self.alone = alone  # there are no others
+        self.alone = alone  # the cell has no other replica
         self._saving = saving
-        self.lost = lost  # why the replica begins anew, "" if it does not
+        self.lost = lost  # why the replica rebuilds, "" if it does not
         self.aside = _is_aside(directory)  # files were set aside
-        self._anew = anew
+        self._rebuild_meta = rebuild_meta
 
     def segment_header(self) -> SegmentHeader:
         """Return the header of the log's first file."""
         return self.meta.segment_header()
 
     def renew(self, lost: LostState) -> None:
-        """Set everything aside, and begin anew as a replica that has lost its disk. Raises `lost` if that can't be."""
-        if self._anew is None:
+        """Set all files aside, and format the directory for a rebuild. Raises `lost` if there are no other replicas."""
+        if self._rebuild_meta is None:
             raise lost
         set_aside(self.directory)
-        self.meta = msgspec.structs.replace(self._anew, lease_us=self.meta.lease_us)
+        self.meta = msgspec.structs.replace(self._rebuild_meta, lease_us=self.meta.lease_us)
         write_meta(self.directory, self.meta)
         self.lost, self.aside = str(lost), True
 
     def disown(self) -> None:
-        """Make durable that the log has lost something, if the replica can begin anew: its next start does so."""
-        if self._anew is not None:
+        """Record that the log has lost data, so that the next start rebuilds, if there are other replicas."""
+        if self._rebuild_meta is not None:
             with self._saving:
                 disown(self.directory)
 
     def count(self) -> None:
-        """Note that the replica counts again."""
+        """Record that the replica votes again."""
         self._save(incarnation=1)
 
     def adopt(self, generation: int) -> None:
-        """Make durable to which generation of the cell this disk belongs.
+        """Record the generation of the cell that this disk belongs to.
 
         Call this before the replica takes anything from others. It grants no leases yet, so `keep_span` is not called.
         """
         self._save(generation=generation)
 
     def cut(self, begins: Beginning) -> bool:
-        """Make durable where the log begins: nothing before that is used by any later start.
+        """Record where the compacted log begins: no later start uses anything before that.
 
         Return False, and do nothing, if it begins there or later by now. Raises OSError, also if no snapshot has the
-        values before.
+        entries before.
         """
         self._sync_relaxed()
         with self._saving:
@@ -168,8 +167,8 @@ class DataDir:
         return True
 
     def _discard(self, instance: int) -> None:
-        # The snapshot with this instance replaces the files that were set aside, if the replica counts, and took or got
-        # it later. The list of starts begins anew with each log.
+        # The snapshot with this instance replaces the files that were set aside, if the replica votes, and took or
+        # received it later. A rebuild empties the list of process runs.
         meta = self.meta
         if meta.incarnation and meta.lives and instance >= meta.lives[0][1]:
             with suppress(OSError):  # the next snapshot removes the rest
@@ -179,15 +178,15 @@ class DataDir:
     def install(self, begins: Beginning, *, counts: bool) -> None:
         """Let the log begin after another replica's snapshot, which gets its name now.
 
-        A replica that does not count (`counts`) must not do so because its log seems to have begun. Raises OSError
+        A replica that does not vote (`counts`) must not start to just because its log is not empty. Raises OSError
         before anything has changed, and InstallFailed later: then the process must end.
         """
         name = snapshot_name(begins.instance)
         self._sync_relaxed()
-        with self._saving:  # until the manifest is written, the older snapshots are needed
+        with self._saving:  # until meta.json is written, the older snapshots are needed
             if begins.position < self.meta.begins.position:
-                raise OSError(EAGAIN, "the log was shortened meanwhile")
-            # Until the manifest names it, the snapshot is ahead of the log. This mark says that nothing was lost.
+                raise OSError(EAGAIN, "the log was compacted meanwhile")
+            # Until meta.json names it, the snapshot is ahead of the log. This marker file excuses that.
             self.directory.create(name + UNFINISHED).close()
             self.directory.sync()
             self.directory.rename(name + ARRIVING, name)
@@ -221,8 +220,8 @@ class DataDir:
         return sound > 0
 
     def lives(self, highest: int) -> tuple[tuple[int, int], ...]:
-        """Return the last starts, this one included, each with the last instance in the log then."""
-        return *self.meta.lives[1 - LIVES_MAX :], (self.meta.boots + 1, highest)
+        """Return the latest process runs, this one included, each with the last instance in the log at its start."""
+        return *self.meta.lives[1 - RUNS_MAX :], (self.meta.boots + 1, highest)
 
     def notes(self) -> dict[int, list[int]] | None:
         """Return the notes about other replicas (`peers.notes.Note`), or None if they are damaged."""
@@ -231,7 +230,7 @@ class DataDir:
         try:
             fields = _read_json(self.directory, NOTES)
             if fields.pop("generation") != self.meta.generation:
-                return {}  # the logs of that time do not count any more
+                return {}  # the logs of that generation were abandoned
             return {int(replica): list(map(int, note)) for replica, note in fields.items()}
         except (LostState, KeyError, ValueError, TypeError):
             return None
@@ -255,7 +254,7 @@ class DataDir:
         _write_file(self.directory, FAULTS, _sealed({"faults": faults}))
 
     def begin(self, fsync: str, boot_id: str, lease_us: int, highest: int) -> None:
-        """Make durable that a process runs with this policy on this kernel. Call this before the replica serves.
+        """Record that a process runs with this policy on this kernel. Call this before the replica serves.
 
         `lease_us` is the shortest lease that this process grants. Grants of earlier processes may last longer.
         `highest` is the last instance in the log.
@@ -268,15 +267,15 @@ class DataDir:
             )
 
     def amend(self, boot_id: str) -> None:
-        """Make durable that the log is about to be written to before `begin`, so that a torn group proves no loss."""
+        """Record that the log is about to be written to before `begin`, so that a torn group is no loss."""
         self._save(clean=False, boot_id=boot_id)
 
     def keep_span(self, lease_us: int) -> None:
-        """Make durable that grants last at most `lease_us`. Never call this during `begin` or `end`."""
+        """Record that lease grants last at most `lease_us`. Never call this during `begin` or `end`."""
         self._save(lease_us=lease_us)
 
     def end(self) -> None:
-        """Make durable that everything was synced. A process that stops cleanly does this last."""
+        """Record that everything was synced. A process that stops cleanly does this last."""
         self._save(clean=True)
 
     def close(self) -> None:
@@ -284,7 +283,7 @@ class DataDir:
         self.directory.close()
 
     def _save(self, **changes: Any) -> None:
-        # Works on a full disk, too: the new meta.json takes the room of the reserve, and the old one becomes the
+        # Works on a full disk, too: the new meta.json takes the blocks of the reserve, and the old one becomes the
         # reserve. So no block is freed that another program could take before the next start or end.
         with self._saving:
             self._change(**changes)
@@ -347,25 +346,26 @@ def open_data_dir(
     """Lock the directory and check its owner.
 
     `new` formats an empty or missing directory for a new cell. In a cell of several `replicas` an empty one, or one
-    that has lost something, is formatted for a replica that must learn everything from the others. `disk_id`
-    (random) and `segment_bytes` count only then. `saving` is a lock, for callers with several threads. Raises
-    DataDirError, or LostState.
+    that has lost data, is formatted for a rebuild. `disk_id` (random) and `segment_bytes` matter only then. `saving` is
+    a lock, for callers with several threads. Raises DataDirError, or LostState.
     """
     fresh = Meta(
         format=FORMAT, **identity._asdict(), disk_id=disk_id, incarnation=int(new), segment_bytes=segment_bytes,
         fsync=fsync, boots=0, boot_id="", clean=True, generation=int(new))
-    anew = replicas > 1 and not new
+    may_rebuild = replicas > 1 and not new
     try:
         _enter(directory, make=new)
         with ExitStack() as on_error:
             on_error.callback(directory.close)
             lock(directory)
-            meta, lost = _format(directory, identity, fresh) if new else _resume(directory, identity, fresh, anew)
+            if new:
+                _format(directory, identity, fresh)
+            meta, lost = (fresh, "") if new else _resume(directory, identity, fresh, may_rebuild)
             on_error.pop_all()
     except OSError as error:
         kind = NoRoomToStart if error.errno in LACKS else DataDirError
         raise kind(f"data directory {directory.path}: {error.strerror or error}") from None
-    return DataDir(directory, meta, fresh if anew else None, lost, replicas == 1, saving or nullcontext())
+    return DataDir(directory, meta, fresh if may_rebuild else None, lost, replicas == 1, saving or nullcontext())
 
 def _enter(directory: Directory, *, make: bool) -> None:
     try:
@@ -373,10 +373,10 @@ def _enter(directory: Directory, *, make: bool) -> None:
     except FileNotFoundError:
         raise DataDirError(
             f"lost state: data directory {directory.path} is missing; --new makes one for a new cell, and on an empty "
-            "one a replica learns everything from the others") from None
+            "one a replica rebuilds from the others") from None
 
 def lock(directory: Directory) -> None:
-    """Lock a directory that is about to be changed. Raises DataDirError, before it makes a file in a stranger's."""
+    """Lock a directory that is about to be changed. Raises DataDirError, before it adds a file to a foreign one."""
     if unknown := unknown_files(directory):
         raise DataDirError(f"data directory {directory.path} holds unknown files: {', '.join(unknown)}")
     try:
@@ -384,19 +384,18 @@ def lock(directory: Directory) -> None:
     except BlockingIOError:
         raise DataDirError(f"data directory in use: {directory.path}") from None
 
-def _format(directory: Directory, identity: Identity, fresh: Meta) -> tuple[Meta, str]:
+def _format(directory: Directory, identity: Identity, fresh: Meta) -> None:
     found = set(filter(is_data, directory.names()))
     if _is_aside(directory) or found and not _is_unused(directory, found, identity):
         raise DataDirError(f"data directory {directory.path} is not empty, so it can't be formatted")
     for name in sorted(found):
         remove_unused(directory, name)
     _begin(directory, fresh)
-    return fresh, ""
 
-def _resume(directory: Directory, identity: Identity, fresh: Meta, anew: bool) -> tuple[Meta, str]:
-    # Returns the contents of meta.json, and why the replica has just begun anew.
+def _resume(directory: Directory, identity: Identity, fresh: Meta, may_rebuild: bool) -> tuple[Meta, str]:
+    # Returns the contents of meta.json, and why the replica rebuilds, if it does.
     if not any(map(is_data, directory.names())):
-        if not anew:
+        if not may_rebuild:
             raise DataDirError(
                 f"lost state: data directory {directory.path} is empty, and no majority of others has the data; "
                 "--new begins a new cell")
@@ -407,7 +406,7 @@ def _resume(directory: Directory, identity: Identity, fresh: Meta, anew: bool) -
         meta = read_meta(directory)
         _check(directory, meta, identity)
     except LostState as error:
-        if not anew or not (_has_log_of(directory, identity) or _has_only_snapshots_of(directory, identity)):
+        if not may_rebuild or not (_has_log_of(directory, identity) or _has_only_snapshots_of(directory, identity)):
             raise
         _remove_leftovers(directory)
         with making_room(directory):
@@ -424,7 +423,7 @@ def _begin(directory: Directory, fresh: Meta) -> None:
         write_meta(directory, fresh)
 
 def disown(directory: Directory) -> None:
-    """Make durable that the log of a locked directory must not be used: its replica begins anew."""
+    """Record that the log of a locked directory must not be used, so that its replica rebuilds."""
     try:
         meta = read_meta(directory)
     except LostState:
@@ -509,7 +508,7 @@ def _has_only_snapshots_of(directory: Directory, identity: Identity) -> bool:
     return all(map(snapshot_instance, names)) and _owners(directory, names) == {(identity.cell_id, 0)}
 
 def _is_unused(directory: Directory, found: set[str], identity: Identity) -> bool:
-    # Did a replica begin here to learn from others, and learn nothing? Then it was started without --new by mistake.
+    # Did a rebuild begin here and receive nothing? Then the replica was started without --new by mistake.
     if found != {META, file_name(0)} or read_meta(directory).incarnation:
         return False
     check_owner(directory, identity)
@@ -517,7 +516,7 @@ def _is_unused(directory: Directory, found: set[str], identity: Identity) -> boo
         return not any(file.pread(HEADER_BYTES, SEGMENT_HEADER_BYTES))
 
 def _remove_leftovers(directory: Directory) -> None:
-    # Removes the rest of unfinished writes and removals. The mark of `DataDir.install` stays until the log is judged.
+    # Removes the rest of unfinished writes and removals. The marker of `DataDir.install` outlasts the replay.
     names = directory.names()
     for name in sorted(filter(is_leftover, names)):
         stem = name.removesuffix(UNFINISHED)
@@ -538,7 +537,7 @@ def write_meta(directory: Directory, meta: Meta) -> None:
     _write_file(directory, META, _text(meta), _RESERVE_BYTES, 0)  # padded, since it may become the reserve
 
 def _fill(file: File, text: bytes, *sizes: int) -> None:
-    # Writes the text, padded to the first of these sizes for which there is room.
+    # Writes the text, padded to the first of these sizes that fits on the disk.
     for size in sizes[:-1]:
         try:
             file.pwrite(text.ljust(size), 0)

@@ -7,17 +7,17 @@ were created, changed or removed are durable once `Directory.sync` has returned.
 from errno import EAGAIN, EDQUOT, EINTR, EMFILE, ENFILE, ENOMEM, ENOSPC
 from typing import Protocol
 
-LACKS = frozenset({ENOSPC, EDQUOT, EMFILE, ENFILE})  # there may be room again
+LACKS = frozenset({ENOSPC, EDQUOT, EMFILE, ENFILE})  # out of space or descriptors, perhaps not for long
 UNFINISHED = ".new"  # suffix of a file while it is written; after a crash such a file is removed
 OBSOLETE = ".obsolete"  # suffix of a large file while it is removed in steps; a start removes the rest
-ARRIVING = ".part"  # suffix of another replica's snapshot while it comes; the next process goes on with it
+ARRIVING = ".part"  # suffix of another replica's snapshot while it is received; the next process resumes it
 PASSES = frozenset({ENOMEM, EMFILE, ENFILE, EINTR, EAGAIN})  # a read may succeed later; after any other error it won't
 
 
 class LostState(Exception):
     """A replica's disk has lost something, or may have: its promises and acknowledgements can't be relied on.
 
-    The text is one line. A replica of a larger cell then learns everything from the others.
+    The text is one line. A replica of a larger cell then rebuilds from the others.
     """
 
 
@@ -60,7 +60,7 @@ class Directory(Protocol):
     def names(self) -> list[str]: ...
 
     def free(self) -> int:
-        """Return how many bytes there is room for."""
+        """Return the free space in bytes."""
 
     def size(self, name: str) -> int: ...
 

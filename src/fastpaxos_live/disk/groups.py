@@ -29,16 +29,16 @@ Missed = Callable[[str, int, str], None]  # (file, byte, reason) for a part that
 
 
 class Group(NamedTuple):
-    """The fields of a group header that matter here; docs/design.md has the table."""
+    """The fields of a group header (`spec.formats.GroupHead`) that recovery needs."""
 
     replica: int
     length: int  # with header and padding
     position: int
     frames: int  # bytes of frames
     durable: int
-    zeros: int  # sectors whose part of the group is rightly zero
-    sparse: int  # 1: one more may be, by damage
-    chosen: int  # the chosen mark
+    zeros: int  # sectors of the group that were written as zeros
+    sparse: int  # 1: a flipped bit could turn one more sector into zeros
+    chosen: int  # the commit index
 
 
 def group_header(data: bytes, at: int, cell_id: int) -> Group | None:
@@ -73,6 +73,15 @@ def is_whole(read: Read, position: int, end: int, cell_id: int, replica_id: int)
     except BadFrame:
         return False
     return group.length - last < GROUP_ALIGN_MAX and is_padding(data[last:])
+
+
+def whole_groups(read: Read, position: int, end: int, meta: Meta) -> Iterator[Group]:
+    """Yield the headers of the groups from that position on, up to the first one that is not whole."""
+    while position < end and is_whole(read, position, end, meta.cell_id, meta.replica_id):
+        group = group_header(read(position, HEADER_BYTES), 0, meta.cell_id)
+        assert group is not None
+        yield group
+        position += group.length
 
 
 def next_group(read: Read, position: int, end: int, cell_id: int) -> int:
@@ -120,7 +129,7 @@ def _read_around(file: File, offset: int, size: int, missed: Callable[[int, str]
             raise
         block = offset - offset % BLOCK_BYTES
         ends = range(block + BLOCK_BYTES, offset + size, BLOCK_BYTES)
-        if ends:  # perhaps only one block can't be read, and the groups before it count
+        if ends:  # perhaps only one block can't be read, and the groups before it are usable
             places = pairwise((offset, *ends, offset + size))
             return b"".join(_read_around(file, at, end - at, missed) for at, end in places)
         missed(block, f"it can't be read: {error.strerror}")
@@ -163,7 +172,7 @@ def records(groups: bytes, cell_id: int) -> Iterator[Frame]:
 
 
 def members_value(cell_id: int, epoch: int, incarnation: int, disks: Mapping[int, int]) -> bytes:
-    """Return a value after which only these replicas count, with these disks, and the epoch is at least that one."""
+    """Return a log entry after which only these replicas vote, with these disks, and the epoch is at least that one."""
     return members_encode(cell_id, epoch, (
         Member(peer, peer not in disks, incarnation, disks.get(peer, 0), b"") for peer in range(1, REPLICAS_MAX + 1)))
 
@@ -172,9 +181,9 @@ def learned_group(
     meta: Meta, incarnation: int, position: int, promised: int, values: Iterable[tuple[int, bytes]],
     accepted: bytes = b"",
 ) -> bytes:
-    """Return a write group for this position of a replica's log, with values that are chosen: instance and value.
+    """Return a write group for this position of a replica's log, with chosen entries as (instance, entry).
 
-    A value that is only `accepted` follows them.
+    An entry that is only `accepted` follows them.
     """
     disk = LogDisk(meta.cell_id, meta.replica_id, incarnation, GROUP_ALIGN_MAX)
     disk.base = disk.durable_position = position

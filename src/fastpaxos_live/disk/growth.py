@@ -1,8 +1,8 @@
-"""Lets a cell go on whose configuration has got more replicas (PML 5.4).
+"""Starts a replica whose configuration lists more replicas than the cell has members (PML 5.4).
 
-A new replica is a member that has lost its disk: a majority of the larger cell must decide that it counts. So the old
+A new replica joins like one that has lost its disk: a majority of the larger cell must decide that it votes. So the old
 replicas must be such a majority. One replica never is. But it is a majority of its old cell, so all that it has
-accepted is chosen, and it can choose one more value alone: the one that `recover` ends with, which leaves others out.
+accepted is chosen, and it can choose one more entry alone: as in `recover`, one that makes it the only member.
 """
 
 from typing import Protocol
@@ -35,9 +35,9 @@ def grow(replica: Grows, data_dir: DataDir, storage: Storage, found: Recovery, b
         return found
     meta, members = data_dir.meta, [member for member in members_decode(replica.members()) if not member.out]
     old = [member for member in members if member.text or member.disk_id]
-    if not old:  # a cell of one that stops at once has no later group that marks the naming of its member as chosen
+    if not old:  # a cell of one that stops at once has no later group that commits its membership entry
         old = _sole(data_dir, storage, found.last, found.position, b"")
-    elif not all(member.text for member in old):  # a value with texts has one for each replica of its cell
+    elif not all(member.text for member in old):  # an entry with addresses has them for each replica of its cell
         if len(old) > 1 or len(members) == 1:
             return found
         old = _sole(data_dir, storage, meta.begins.position, found.position, bytes.fromhex(meta.begins.members))
@@ -46,7 +46,7 @@ def grow(replica: Grows, data_dir: DataDir, storage: Storage, found: Recovery, b
     if [(member.replica, member.disk_id) for member in old] != [(meta.replica_id, meta.disk_id)]:
         raise DataDirError(
             f"data directory {data_dir.directory.path}: the cell has {len(old)} members, which are no majority of "
-            f"{len(members)}: grow it to at most {2 * len(old) - 1} first, and add the others when all of these count")
+            f"{len(members)}: grow it to at most {2 * len(old) - 1} first, and add the others when all of these vote")
     value = members_value(meta.cell_id, 0, replica.life(), {meta.replica_id: meta.disk_id})
     group = learned_group(meta, replica.life(), found.position, replica.newest(), [(replica.highest() + 1, value)])
     if replica.feed_log(group) != len(group):
@@ -61,7 +61,7 @@ def grow(replica: Grows, data_dir: DataDir, storage: Storage, found: Recovery, b
 
 
 def _sole(data_dir: DataDir, storage: Storage, position: int, end: int, named: bytes) -> list[Member]:
-    # Returns the member if the last value that names members, in this part of the log or else `named`, has only one.
+    # Returns the member if the last membership entry, in this part of the log or else `named`, has only one.
     cell_id, read = data_dir.meta.cell_id, ReadAhead(storage.read, end, None)
     while position < end and (group := group_header(read(position, HEADER_BYTES), 0, cell_id)) is not None:
         for frame in records(read(position, group.length), cell_id):

@@ -1,6 +1,6 @@
 """Evidence of faults in a replica's memory, next to its data (PML 6.2).
 
-The process that finds a fault ends. The next one makes its state again from the snapshot and the log, on other memory.
+The process that finds a fault ends. The next one reloads its state from the snapshot and the log, on other memory.
 If the others then have the same state, the memory was at fault, and not the disk.
 """
 
@@ -40,7 +40,7 @@ def text_of(fault: Fault, instance: int) -> str:
     what = _TEXTS[fault.what] if fault.what != FAULT_VALUE or fault.bit >= 0 else _OTHER
     text = what.format(
         database=fault.database, entry=f"key {key} of database {fault.database}", bit=_bit_text(fault))
-    kind = "another state" if fault.what in (FAULT_STATE, FAULT_START) else "memory fault"
+    kind = "state divergence" if fault.what in (FAULT_STATE, FAULT_START) else "memory fault"
     return f"{kind} after instance {instance}: {text}"
 
 
@@ -55,7 +55,7 @@ def _bit_text(fault: Fault) -> str:
 def keep_evidence(data_dir: DataDir, fault: Fault, instance: int, time_ms: int) -> bool:
     """Keep the evidence of a fault that ends this process; return whether another start may help. Raises OSError.
 
-    It does not if the disk has led to another state than a majority has, twice in a row. Only an operator can say
+    It does not if the state from the disk has diverged from a majority's twice in a row. Only an operator can say
     which one is right, so the disk stays as it is.
     """
     faults = data_dir.faults()
@@ -70,7 +70,7 @@ def keep_evidence(data_dir: DataDir, fault: Fault, instance: int, time_ms: int) 
 
 
 def is_open(data_dir: DataDir) -> bool:
-    """Return whether it is still to be found out if the memory was at fault, or the disk."""
+    """Return whether it is still unknown which caused the last fault, the memory or the disk."""
     faults = data_dir.faults()
     return bool(faults) and not faults[-1]["at_fault"]
 

@@ -9,7 +9,7 @@ META = "meta.json"
 NOTES = "peers.json"  # about the disks of the other replicas; it may be missing
 FAULTS = "faults.json"  # of the memory, see `memory_faults.py`; it may be missing
 LOCK = "lock"
-RESERVE = "reserve"  # room for meta.json on a full disk; it holds the previous one
+RESERVE = "reserve"  # reserves space for meta.json on a full disk; it holds the previous one
 ASIDE = "lost."  # prefix of files that were set aside (`removal.py`)
 
 _SNAPSHOT = "snapshot."
@@ -36,7 +36,7 @@ def snapshot_instance(name: str) -> int | None:
 
 
 def arriving_instance(name: str) -> int | None:
-    """Return the instance in the name of a snapshot that has come in part; None for any other name."""
+    """Return the instance in the name of a partly received snapshot; None for any other name."""
     return snapshot_instance(name.removesuffix(ARRIVING)) if name.endswith(ARRIVING) else None
 
 

@@ -6,7 +6,7 @@ log after it. Damage before that snapshot costs no entry: the log then begins ag
 Entries are, or may be, lost if
   * the bytes after the last sound group are damage (`recovery.py`), can't be read, or lie in a file that is missing;
   * the last group is cut short, though the replica stopped cleanly;
-  * the log ends before a snapshot, which gets its name only when the log on the disk has all of its values;
+  * the log ends before a snapshot, which gets its name only when the log on the disk has all of its entries;
   * the log ends before the instance that it had at the last start.
 """
 
@@ -21,7 +21,7 @@ from ..spec.limits import REPLICAS_MAX
 from .compaction import Beginning
 from .datadir import DataDirError, Meta
 from .files import UNFINISHED, Directory, LostState
-from .groups import BLOCK_BYTES, Progress, Read, ReadAhead, group_header, is_whole, next_group, reader_of, records
+from .groups import BLOCK_BYTES, Progress, Read, ReadAhead, group_header, next_group, reader_of, records, whole_groups
 from .names import snapshot_instance, snapshot_name, split_name
 from .recovery import LogCorrupt, Recovery, Replays, judge, replay, stray_bytes
 from .segments import SEGMENT_HEADER_BYTES, file_name, file_number, pieces
@@ -81,7 +81,7 @@ class Reconstruction(NamedTuple, Generic[R]):
     snapshot: int  # the last instance of the snapshot that was loaded, 0: none
     unused: list[str]  # why newer ones were not
     damages: list[Damage]  # of the log, the first one first; a replica must not go on with any
-    missing: str  # why there may have been more values; "": the damages, if any, cost none
+    missing: str  # why there may have been more entries; "": the damages, if any, cost none
     sound: int  # the position at which the log's sound beginning ends
     unreadable: list[Damage]  # each block that was met and could not be read
 
@@ -95,8 +95,8 @@ class Restored(NamedTuple, Generic[B, T]):
     unused: list[str]  # why newer ones were not
 
 
-class Follower:
-    """A member of a log that keeps no value, for a reconstruction that needs no keys."""
+class LogReader:
+    """Follows a log without applying its entries, for a reconstruction that needs no keys."""
 
     def __init__(self, member: LogMember) -> None:
         self._member = member
@@ -118,9 +118,9 @@ def replay_config(meta: Meta) -> Config:
 
 
 def foreign_log(directory: Directory, position: int) -> DataDirError:
-    """Return the error for a log that is whole, and has values at that position that are not the store's."""
+    """Return the error for a log that is whole, and has entries at that position that are not the store's."""
     return DataDirError(
-        f"{directory.path}: the log has values at position {position} that this command can't use: values before them "
+        f"{directory.path}: the log has entries at position {position} that this command can't use: earlier entries "
         "are missing, or it is the log of another program")
 
 
@@ -143,8 +143,8 @@ def reconstruct(
 ) -> Reconstruction[R]:
     """Return the newest state that these files lead to, and change none of them.
 
-    Only the `usable` snapshots are loaded; by default all. A start has no use for a damaged log: it gives a `strict`
-    way to read, and the first damage raises LostState. Raises LostState, too, if the files lead to no state at all, and
+    Only the `usable` snapshots are loaded; by default all. A start has no use for a damaged log: it passes a `strict`
+    reader, and the first damage raises LostState. Raises LostState, too, if the files lead to no state at all, and
     OSError for a temporary lack of resources (PASSES).
     """
     known = sorted(files.snapshots if usable is None else usable, reverse=True)
@@ -186,12 +186,12 @@ def restore(
         unused.append(f"{snapshot_name(instance)}: the log does not lead to it")
         del replica, fits
     raise LostState(
-        f"lost state: the log begins after instance {begins.instance}, and no snapshot can be used that has the values "
+        f"lost state: the log begins after instance {begins.instance}, and no usable snapshot has the entries "
         f"before: {'; '.join(unused) or 'there is no snapshot'}")
 
 
 class _Ahead(Exception):
-    """A sound snapshot has values that the sound beginning of the log lacks."""
+    """A sound snapshot has entries that the sound beginning of the log lacks."""
 
     def __init__(self, instance: int, position: int) -> None:
         self.instance = instance
@@ -275,7 +275,7 @@ class _Search(Generic[R]):
         handle = self._handle(instance)
         if start is None:
             start = self._meta.begins.position
-        elif start == position:  # no damage: the log lacks only the values of another replica's snapshot
+        elif start == position:  # no damage: the log lacks only the entries of another replica's snapshot
             start = min(start, self._meta.begins.position)
         best = self._replay(Beginning(start, instance, handle.history, handle.members.hex()), [instance])
         if not reaches and best.replica.highest() <= instance:
@@ -283,7 +283,7 @@ class _Search(Generic[R]):
         return best._replace(missing=self._missing)
 
     def _earlier(self, known: list[int]) -> Reconstruction[R] | None:
-        # No snapshot has the values before the log's beginning. Files that were to be removed may still have them.
+        # No snapshot has the entries before the log's beginning. Files that were to be removed may still have them.
         begins, first = self._meta.begins, min(self._files.names, default=0) * self._meta.segment_bytes
         for instance in (*known, 0):
             with suppress(BadSnapshot, LostState):
@@ -294,33 +294,31 @@ class _Search(Generic[R]):
         return None
 
     def _continuation(self, instance: int, position: int) -> tuple[int | None, bool]:
-        # Returns where the last row of sound groups from that position on begins whose first entry is not above the one
-        # after the snapshot, and whether it gets as far as the snapshot. Such a row has the last record of each
-        # instance that it can mark as chosen, so no damage before it can make a wrong value count.
+        # Finds the last run of sound groups, from that position on, with no gap after the snapshot. Returns where
+        # it begins, and whether it gets as far as the snapshot. Such a run has the last record of each instance that it
+        # can commit, so no damage before it can make a stale record win.
         start, reaches = None, False
-        for row, data in self._groups(position):
+        for run, data in self._groups(position):
             for entry in (frame.instance for frame in records(data, self._meta.cell_id) if frame.instance):
-                if row != start and entry > instance + 1:
+                if run != start and entry > instance + 1:
                     return start, reaches
-                start, reaches = row, entry >= instance or row == start and reaches
+                start, reaches = run, entry >= instance or run == start and reaches
             group = group_header(data, 0, self._meta.cell_id)
             if group is not None and group.chosen > instance:
                 break
         return start, reaches
 
     def _groups(self, position: int) -> Iterator[tuple[int, bytes]]:
-        # Yields each sound group from that position on, after the position at which its row of sound groups begins.
+        # Yields each sound group from that position on, after the position at which its run of sound groups begins.
         meta = self._meta
         for number in sorted(self._files.names):
             position = max(position, number * meta.segment_bytes)
             end = self._end(position)
             read = ReadAhead(self._read, end, self._progress)
-            while (row := next_group(read, position, end, meta.cell_id)) < end:
-                position = row
-                while position < end and is_whole(read, position, end, meta.cell_id, meta.replica_id):
-                    group = group_header(read(position, HEADER_BYTES), 0, meta.cell_id)
-                    assert group is not None
-                    yield row, read(position, group.length)
+            while (run := next_group(read, position, end, meta.cell_id)) < end:
+                position = run
+                for group in whole_groups(read, run, end, meta):
+                    yield run, read(position, group.length)
                     position += group.length
                 position += HEADER_BYTES
             position = max(position, end)
@@ -372,7 +370,7 @@ class _Search(Generic[R]):
         if not self._missing:
             self._note(self._files.damage_at(
                 position, f"lost state: the log of replica {self._meta.replica_id} ends at position {position}, before "
-                f"the values of {snapshot_name(instance)}"))
+                f"the end of {snapshot_name(instance)}"))
 
     def _note(self, damage: Damage, *, named: bool = True) -> None:
         # Notes a loss after the part that was replayed last. `named`: the text says where it is.

@@ -1,4 +1,4 @@
-"""Replay of the log at a start, and the verdict on its tail.
+"""Replay of the log at a start, and the classification of its tail.
 
 After the last valid group there may be
   * only zeros: the log ends there;

@@ -68,7 +68,7 @@ def begin_aside(directory: Directory, name: str) -> None:
 
 
 def _open_prefix(directory: Directory) -> str:
-    # Returns the prefix of the set that is on its way, or else the first one that is free.
+    # Returns the prefix of the set that is half moved, or else the first one that is free.
     sets = log_sets(directory)
     begun = (split_name(name)[0] for name in sets[""])
     prefixes = chain(begun, [ASIDE], (f"{ASIDE}{number}." for number in count(2)))
@@ -98,7 +98,7 @@ def discard(directory: Directory) -> None:
     """Remove the files of a locked directory that were set aside. Call this only when a newer snapshot is durable."""
     names = sorted(filter(is_aside, directory.names()))
     metas = [name for name in names if split_name(name)[1] == META]
-    for part in ([name for name in names if name not in metas], metas):  # no set may seem to be on its way
+    for part in ([name for name in names if name not in metas], metas):  # no set may seem half moved
         for name in part:
             remove_replaced(directory, name)
         if part:

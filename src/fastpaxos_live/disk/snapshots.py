@@ -2,8 +2,7 @@
 
 A snapshot is a file named after the last instance applied: a header, then chunks of the state, then a last chunk with a
 digest over all others. Equal states give equal files on all replicas. If a program uses the log without the database,
-the chunks have data that only the program understands. While it is written it has another name, and it
-gets its own only when it is durable and was read back.
+the chunks have data that only the program understands. The file gets its name once it is durable and was read back.
 
 The two newest are kept. A start loads the newest one that can be read and that the log leads to. The log begins after
 the older one (compaction.py).
@@ -71,13 +70,13 @@ class Handle(NamedTuple):
     """The state that a snapshot shows: what `_api.Replica.begin_snapshot` returns, and `members`."""
 
     instance: int  # the last one applied
-    history: int  # hash over all values up to there
-    time_ms: int  # the time in force
+    history: int  # the log hash up to there
+    time_ms: int  # the log time
     epoch: int
     opened: int  # the number at which that epoch began
     keys: int
     state_sum: int
-    members: bytes  # a value that names those in force
+    members: bytes  # the membership entry in force
 
 
 class Entry(NamedTuple):
@@ -111,7 +110,7 @@ def drop_snapshots(
 
 @contextmanager
 def making_room(directory: Directory) -> Iterator[None]:
-    """Remove another replica's snapshot that has come in part if the work fails for lack of room: it can come again."""
+    """Remove a partly received snapshot if the work fails on a full disk: it can be fetched again."""
     try:
         yield
     except OSError as error:
@@ -139,7 +138,7 @@ def newest_sound(directory: Directory, cell_id: int) -> int:
 
 
 def drop_unused(directory: Directory, begins: int, loaded: int) -> None:
-    """Put away the snapshots that no start can use. Raises OSError.
+    """Remove or set aside the snapshots that no start can use. Raises OSError.
 
     Those before the instance where the log begins are too old, and are removed. Those after the one that was loaded are
     damaged or foreign, and are set aside. One whose installation was interrupted can be installed again.
@@ -149,7 +148,7 @@ def drop_unused(directory: Directory, begins: int, loaded: int) -> None:
         is_marked = name + UNFINISHED in directory.names()  # see `DataDir.install`
         if instance > loaded and is_marked:
             directory.rename(name, name + ARRIVING)
-            directory.sync()  # before the mark goes
+            directory.sync()  # before the marker file goes
         with suppress(OSError):
             if is_marked:
                 remove_unfinished(directory, name + UNFINISHED)
@@ -182,19 +181,19 @@ class SnapshotWriter:
 
     def begin(self) -> None:
         """Create the file. Call this first."""
-        self._go_on()
+        self._check_not_abandoned()
         self._file = self._directory.create(self._name + UNFINISHED)
         self._unfinished = True
         fields = _HEAD.pack(0, SNAPSHOT_MAGIC, SNAPSHOT_VERSION, self._cell_id, *self._handle[:-1])
         self._append(xxh64_intdigest(fields[8:], self._cell_id).to_bytes(8, "little") + fields[8:])
         self.add(SECTION_MEMBERS, 0, 0, self._handle.members)
 
-    def _go_on(self) -> None:
+    def _check_not_abandoned(self) -> None:
         if self.abandoned:
             raise BadSnapshot("it was abandoned")
 
     def _append(self, data: bytes) -> None:
-        self._go_on()
+        self._check_not_abandoned()
         assert self._file is not None
         self._file.pwrite(data, self.size)
         self.size += len(data)
@@ -225,7 +224,7 @@ class SnapshotWriter:
             self.add(SECTION_END, 0, 0, self._digest.intdigest().to_bytes(8, "little"))
             self._file.sync()
             self._unread = _chunks(self._file, self._cell_id, self._handle)
-        self._go_on()
+        self._check_not_abandoned()
         size = 0
         for chunk in self._unread:
             size += len(chunk.payload)
@@ -236,7 +235,7 @@ class SnapshotWriter:
     def finish(self, pinned: Collection[int] = (), remove: Callable[[str], None] | None = None) -> int:
         """Read back the rest, and remove old snapshots as `drop_snapshots` does; return the size in bytes.
 
-        Call this when the log on the disk leads to it (`_api.Face.keeps`), or a start could not use it.
+        Call this when the log on the disk leads to it (`Replica.keeps`), or a start could not use it.
 
         Raises BadSnapshot if other bytes are read than were written.
         """
@@ -311,7 +310,7 @@ def _handle(file: Readable, cell_id: int) -> Handle:
         raise BadSnapshot("its header is cut short")
     checksum, magic, version, cell, *fields = _HEAD.unpack(data)
     if magic != SNAPSHOT_MAGIC:
-        raise BadSnapshot("it is no snapshot")
+        raise BadSnapshot("it is not a snapshot")
     if version != SNAPSHOT_VERSION:
         raise BadSnapshot(f"format version {version}, this program reads {SNAPSHOT_VERSION}")
     if cell != cell_id:
@@ -330,7 +329,7 @@ def _chunks(
     # Yields the chunks of the state, and checks everything up to the end. All of them must be of the sections that are
     # wanted. `alone`: the file must have nothing else.
     if _handle(file, cell_id) != handle:
-        raise BadSnapshot("its header is another one")
+        raise BadSnapshot("its header has changed")
     digest, at, keys = xxh64(seed=cell_id), SNAPSHOT_BYTES, 0
     for number in range(1 << 32):
         chunk = _chunk(file, at, number, cell_id)
@@ -397,7 +396,7 @@ def check_named(directory: Directory, cell_id: int, instance: int, prefix: str =
 
 
 def whole_bytes(file: Readable, cell_id: int, go_on: Callable[[], None]) -> int:
-    """Return where the last whole chunk ends in a snapshot that has come in part. The end section never counts.
+    """Return where the last whole chunk ends in a partly received snapshot. The end section never counts.
 
     `go_on` is called now and then. Raises OSError.
     """
@@ -424,14 +423,14 @@ def cell_of(file: Readable) -> int:
     """Return the id of the cell that a snapshot is of. Raises BadSnapshot, OSError."""
     data = file.pread(SNAPSHOT_BYTES, 0)
     if len(data) < SNAPSHOT_BYTES:
-        raise BadSnapshot("it is no snapshot")
+        raise BadSnapshot("it is not a snapshot")
     cell_id = int(_HEAD.unpack(data)[3])
     _handle(file, cell_id)
     return cell_id
 
 
 def entries_in(file: Readable, cell_id: int) -> Iterator[Entry]:
-    """Yield the keys of a snapshot that were not due then. Raises BadSnapshot, OSError."""
+    """Yield the keys of a snapshot that had not expired at its log time. Raises BadSnapshot, OSError."""
     handle = _handle(file, cell_id)
     for section, version, database, count, chunk, *_ in _chunks(file, cell_id, handle, OF_DATABASES):
         if section == SECTION_ENTRIES:
@@ -451,7 +450,7 @@ def data_in(directory: Directory, cell_id: int, handle: Handle) -> Iterator[byte
 def living(
     database: int, count: int, chunk: bytes, time_ms: int, version: int = ENTRIES_VERSION, *, sessions: bool = False
 ) -> Iterator[Entry]:
-    """Yield those of a chunk's keys that are not due at that time. `sessions` are no keys, and come only if asked for.
+    """Yield those of a chunk's keys that have not expired at that time, and `sessions` only on request.
 
     `version` is that of the section.
     """
@@ -469,12 +468,12 @@ def load_file(replica: Stores, file: Readable, cell_id: int) -> Handle:
         if chunk.section == SECTION_STATE and _keys_in(chunk.payload) > handle.keys:
             raise BadSnapshot("its databases have more keys than it says")
         if not replica.feed_snapshot(chunk.section, chunk.version, chunk.database, chunk.records, chunk.payload):
-            raise BadSnapshot("a chunk makes no sense")
+            raise BadSnapshot("a chunk is malformed")
     return handle
 
 
 def _check_keys(file: Readable, keys: int) -> None:
-    # A replica makes room for them at once, so they must fit into the file.
+    # A replica allocates for them at once, so they must fit into the file.
     last = SNAPSHOT_BYTES + ENTRY_BYTES_1 * keys - 1
     if last >= 1 << 63 or not file.pread(1, last):
         raise BadSnapshot("it has fewer keys than it says")

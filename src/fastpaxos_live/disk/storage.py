@@ -6,7 +6,7 @@ metadata. A file under preparation has another name, so every `log.*` is complet
 `write` creates the next file before it writes a group that reaches the end of a file. So a log that ends where its last
 file ends has lost a file. Only the last two files written to may hold data that was not synced.
 
-If there is no room or no descriptor for the next file (NoRoom), nothing was written to the log, and the caller may try
+If there is no space or no descriptor for the next file (NoRoom), nothing was written to the log, and the caller may try
 again. All other errors are final. `limit` is where the log should end in that case. A prepared file stays open until it
 is written to, since there may be no descriptor left by then.
 
@@ -124,7 +124,7 @@ class Storage:
     def drop_before(self, position: int, remove: Callable[[str], None] | None = None) -> None:
         """Unlink, or `remove`, the files whose part of the log ends before `position`: the log begins there now."""
         self.first = position // self.segment_bytes  # first: a read that finds no file any more sees why
-        for files in (self._made, self._reading):  # a file keeps its room while it is open
+        for files in (self._made, self._reading):  # a file keeps its blocks while it is open
             _close(files, self.first)
         for name in sorted(self.directory.names()):
             number = file_number(name)
@@ -134,7 +134,7 @@ class Storage:
     def read(self, position: int, size: int) -> bytes:
         """Return exactly these bytes of the log.
 
-        Raises OSError for a temporary lack of resources (PASSES), and where the log does not begin yet. Raises
+        Raises OSError for a temporary lack of resources (PASSES), and for a part that was compacted. Raises
         StorageError if a file is missing, too short or unreadable: then no other replica can rely on this one.
         """
         try:
@@ -161,7 +161,7 @@ class Storage:
     def _lack(self, number: int, how: str) -> Exception:
         # Another thread may be removing the file, which is no loss.
         if number < self.first:
-            return OSError(EAGAIN, "The log begins later by now")
+            return OSError(EAGAIN, "That part of the log was compacted")
         return StorageError(f"lost state: {self._path(number)} {how}")
 
     def _file_to_read(self, number: int) -> File:

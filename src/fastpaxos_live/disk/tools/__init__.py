@@ -1,1 +1,1 @@
-"""Tools for the files of a stopped replica."""
+"""The decisions of the operator's commands. They do no I/O of their own, so the simulator runs them, too."""

@@ -29,7 +29,7 @@ Fields = dict[str, Any]
 
 KINDS = {OPERATIONS: "operations", EPOCH: "epoch", NOOP: "no-op", MEMBERS: "members"}
 OPERATION_NAMES = {code: name[3:] for name, code in vars(operations).items() if name.startswith("OP_")}
-KEYS_SHOWN = 8  # of a value
+KEYS_SHOWN = 8  # of a log entry
 
 
 def snapshot_fields(file: Readable) -> Fields:
@@ -140,7 +140,7 @@ def _record(data: bytes, at: int, length: int, cell_id: int) -> Fields:
 
 def _operations(value: bytes) -> list[str]:
     if not operations_are_sound(value, value_header(value).operations):
-        return []  # a value of another program than the store
+        return []  # an entry of another program than the store
     return [_operation(value, at) for at in islice(op_places(value, VALUE_BYTES), KEYS_SHOWN)]
 
 

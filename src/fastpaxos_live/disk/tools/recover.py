@@ -1,9 +1,8 @@
-"""Begins a cell anew with what one replica has left, when a majority has lost something (PML 5.1).
+"""Restarts a cell from the log of one replica, when a majority has lost its data (PML 5.1).
 
-Everything that its files lead to (`reconstruct.py`) becomes chosen, also values that may never have been. Then the
-log gets one more value: it names this replica as the only member, and makes the epoch jump, so that no epoch that a
-client may know is used again. The other replicas learn everything from it, one after the other. A new *generation* of
-the cell keeps out those that return with their old logs.
+Every entry that its files lead to (`reconstruct.py`) is committed, also one that was never chosen. Then the log gets
+one more entry: it names this replica as the only member, and makes the epoch jump, so that no epoch that a client may
+know is used again. The other replicas rebuild from it. A new *generation* of the cell keeps out their old logs.
 
 Nothing is removed: other logs, and each file with bytes that are given up, are set aside.
 """
@@ -22,7 +21,7 @@ from ..recovery import Recovery
 from ..removal import log_sets, move, set_aside, set_single_aside, single_name
 from ..segments import SEGMENT_HEADER_BYTES, encode_header, file_name, pieces
 from ..storage import Storage
-from .survey import EPOCHS, Left
+from .survey import EPOCHS, FoundLog
 
 DAY_S = 86_400
 
@@ -35,7 +34,7 @@ def next_generation(after: int, now_s: float, random_bits: int) -> int:
 
 
 def recover_cell(
-    directory: Directory, chosen: Left, others: Sequence[Left], now_s: float, random_bits: int, boot_id: str
+    directory: Directory, chosen: FoundLog, others: Sequence[FoundLog], now_s: float, random_bits: int, boot_id: str
 ) -> None:
     """Begin the next generation of the cell with the chosen log of a locked directory. Raises OSError, LostState."""
     logs = chosen, *others  # the other replicas may have the generation and the epoch of any of them
@@ -43,39 +42,39 @@ def recover_cell(
     salvage(directory, chosen._replace(epoch=max(log.epoch for log in logs)), generation, boot_id)
 
 
-def salvage(directory: Directory, left: Left, generation: int, boot_id: str) -> None:
+def salvage(directory: Directory, log: FoundLog, generation: int, boot_id: str) -> None:
     """Begin that generation of the cell with this log. The caller holds the lock. Raises OSError, LostState.
 
     Wherever this is interrupted, the files of this log remain, and it can be repeated.
     """
-    # The generation changes before the log does, so that a log without its end never counts in the old one.
-    meta = msgspec.structs.replace(left.meta, generation=generation, lives=())
-    _put_in_use(directory, left, meta)
-    _repair(directory, left)
+    # The generation changes before the log does, so that a truncated log never votes in the old one.
+    meta = msgspec.structs.replace(log.meta, generation=generation, lives=())
+    _put_in_use(directory, log, meta)
+    _repair(directory, log)
     storage = Storage(directory, meta.segment_header(), fresh=True, begins=meta.begins.position)
-    storage.settle(Recovery(left.position, storage.end, "torn", left.last), left.last)
-    incarnation = left.incarnation + 1
-    value = members_value(meta.cell_id, left.epoch + EPOCHS, incarnation, {meta.replica_id: meta.disk_id})
-    storage.write(left.position, learned_group(
-        meta, incarnation, left.position, left.promised, [(left.instances + 1, value)]))
+    storage.settle(Recovery(log.position, storage.end, "torn", log.last), log.last)
+    incarnation = log.incarnation + 1
+    value = members_value(meta.cell_id, log.epoch + EPOCHS, incarnation, {meta.replica_id: meta.disk_id})
+    storage.write(log.position, learned_group(
+        meta, incarnation, log.position, log.promised, [(log.instances + 1, value)]))
     storage.sync()
     storage.close()
     write_meta(directory, msgspec.structs.replace(
         meta, incarnation=1, boots=meta.boots + 1, clean=True, boot_id=boot_id))
 
 
-def _put_in_use(directory: Directory, left: Left, meta: Meta) -> None:
+def _put_in_use(directory: Directory, log: FoundLog, meta: Meta) -> None:
     # Gives the files of this log their own names, and sets all others aside.
-    if left.prefix:
+    if log.prefix:
         if log_sets(directory)[""]:
             set_aside(directory)
-        directory.rename(left.prefix + META, META)
+        directory.rename(log.prefix + META, META)
         directory.sync()
-    loaded = snapshot_instance(split_name(left.snapshot)[1]) or 0
+    loaded = snapshot_instance(split_name(log.snapshot)[1]) or 0
     wanted = []
     for name in log_sets(directory)[""]:
         former = split_name(name)[1]
-        if name in left.names.values() or 0 < (snapshot_instance(former) or 0) <= loaded:
+        if name in log.names.values() or 0 < (snapshot_instance(former) or 0) <= loaded:
             wanted.append((name, former))
         elif former != META:
             set_single_aside(directory, name)
@@ -87,33 +86,33 @@ def _put_in_use(directory: Directory, left: Left, meta: Meta) -> None:
     directory.sync()
 
 
-def _repair(directory: Directory, left: Left) -> None:
-    # Makes the files of the log such as a start wants them. Those with bytes that are given up are kept as well.
-    size = left.meta.segment_bytes
-    first, last = left.meta.begins.position // size, left.position // size
-    for number in sorted(left.names, reverse=True):
+def _repair(directory: Directory, log: FoundLog) -> None:
+    # Rewrites damaged segment files so that a start accepts them, and keeps a copy of each that loses bytes.
+    size = log.meta.segment_bytes
+    first, last = log.meta.begins.position // size, log.position // size
+    for number in sorted(log.names, reverse=True):
         name = file_name(number)
         if number < first:
             continue  # the snapshot replaces it
-        if number > last and left.damage:
+        if number > last and log.damage:
             set_single_aside(directory, name)
             directory.sync()
             continue
         data, is_read = read_file(directory, name)
         if not is_read:  # errors come and go, and none may put zeros into the part that was replayed
-            data = _with_replayed(directory, left, number, data)
-        head = encode_header(left.meta.segment_header(number))
+            data = _with_replayed(directory, log, number, data)
+        head = encode_header(log.meta.segment_header(number))
         is_sound = is_read and data.startswith(head) and len(data) == SEGMENT_HEADER_BYTES + size
-        if not is_sound or number == last and left.damage:
+        if not is_sound or number == last and log.damage:
             _write(directory, name, data.rstrip(b"\0"), single_name(directory, name))
         if not is_sound:
             _write(directory, name, head + data[SEGMENT_HEADER_BYTES:][:size].ljust(size, b"\0"), name)
 
 
-def _with_replayed(directory: Directory, left: Left, number: int, data: bytes) -> bytes:
+def _with_replayed(directory: Directory, log: FoundLog, number: int, data: bytes) -> bytes:
     # Returns the content of a file with its part of the chosen log read once more. Raises OSError.
-    begins, whole = left.meta.begins.position, bytearray(data)
-    for piece in pieces(begins, left.position - begins, left.meta.segment_bytes):
+    begins, whole = log.meta.begins.position, bytearray(data)
+    for piece in pieces(begins, log.position - begins, log.meta.segment_bytes):
         if piece.number == number:
             with closing(directory.open(file_name(number))) as file:
                 whole[piece.offset : piece.offset + piece.size] = file.pread(piece.size, piece.offset)
@@ -129,7 +128,7 @@ def _write(directory: Directory, name: str, data: bytes, target: str) -> None:
 
 
 def forgive(directory: Directory, generation: int, boot_id: str = "") -> None:
-    """Let the replica of a locked directory go on after a crash of its machine, in a new generation of the cell.
+    """Let the replica of a locked directory keep its vote after a crash of its machine, in a new generation.
 
     This is right only if no log of the cell has any entries: promises are synced under each policy. With the kernel's
     `boot_id` the crash stays on record, and excuses a torn group.

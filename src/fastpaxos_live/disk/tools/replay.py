@@ -1,7 +1,6 @@
-"""The state of a stopped replica as it was after an earlier instance, or at an earlier time (PML 7).
+"""The state of a stopped replica as it was after an earlier instance, or at an earlier time: point-in-time recovery.
 
-A snapshot and the log after it lead there. The time is that of the log: each value has the time at which its master
-proposed it.
+A snapshot and the log after it lead there. The time is the log time: when the master proposed an entry (PML 7).
 """
 
 from collections import deque
@@ -19,11 +18,11 @@ from ..compaction import TIME_MAX
 from ..datadir import Meta, read_meta
 from ..files import Directory, LostState
 from ..groups import CHUNK_BYTES, Progress, group_header, learned_group, reader_of, records
-from ..reconstruct import Damage, Follower, LogFiles, Reconstruction, foreign_log, reconstruct, replay_config, restore
+from ..reconstruct import Damage, LogFiles, LogReader, Reconstruction, foreign_log, reconstruct, replay_config, restore
 from ..snapshots import BadSnapshot, Entry, Handle, SnapshotWriter, check_named, living, load_snapshot, read_handle
 from .survey import logs_by_disk
 
-RECENT = 2  # chunks of the log in which values are looked for that may not have been chosen
+RECENT = 2  # chunks of the log that are searched for entries which may not have been chosen
 UNNAMED = 1  # the format of a directory whose log does not say how many replicas the cell has
 
 
@@ -37,32 +36,32 @@ class TooEarly(Exception):
 
 
 class Moment(NamedTuple):
-    """A place in the history of a cell. By default it is after the last value known to be chosen."""
+    """A place in a cell's log. By default it is after the last entry known to be chosen."""
 
     instance: int = INSTANCE_MAX
     time_ms: int = TIME_MAX
 
     def has(self, instance: int, time_ms: int) -> bool:
-        """Return whether a value was there by then."""
+        """Return whether an entry was there by then."""
         return instance <= self.instance and time_ms <= self.time_ms
 
 
-class Past(NamedTuple):
+class PointInTime(NamedTuple):
     """An earlier state."""
 
     meta: Meta
     replica: Replica
-    instance: int  # the last one that counts
-    time_ms: int  # the time in force, or the one that was asked for
-    undecided: int  # values that belong there if they were chosen, which the log does not say
+    instance: int  # the last one applied
+    time_ms: int  # its log time, or the one that was asked for
+    undecided: int  # entries that belong there if they were chosen, which the log does not say
     damages: tuple[Damage, ...] = ()  # of the log; none of them affects this state
-    is_assumed: bool = False  # it has the last values of a log that does not say whether they needed another replica
+    is_assumed: bool = False  # it has the last entries of a log that does not say whether they needed another replica
 
 
 def replay_until(
     directory: Directory, make: Callable[[Config], Replica], make_member: Callable[[Config], LogMember], until: Moment,
     progress: Progress | None = None,
-) -> Past:
+) -> PointInTime:
     """Return the state of a locked directory's replica at that moment.
 
     Raises TooEarly, DataDirError, and LostState if the log is damaged before that moment.
@@ -82,9 +81,9 @@ def replay_until(
     if meta.begins.instance and not known and oldest is not None:
         raise TooEarly(oldest)
 
-    def check(follower: Follower, instance: int) -> Callable[[], bool]:
+    def check(reader: LogReader, instance: int) -> Callable[[], bool]:
         handle = check_named(directory, meta.cell_id, instance, files.snapshots[instance])
-        return partial(follower.fits_snapshot, instance, handle.history)
+        return partial(reader.fits_snapshot, instance, handle.history)
 
     def feed(replica: Replica) -> set[int]:
         return _Feeder(directory, files, best, replica, make_member(config), until).run(progress)
@@ -93,22 +92,22 @@ def replay_until(
         return load_snapshot(replica, directory, meta.cell_id, instance, files.snapshots[instance])
 
     config = replay_config(meta)
-    best = reconstruct(directory, files, lambda: Follower(make_member(config)), check, usable=known, progress=progress)
+    best = reconstruct(directory, files, lambda: LogReader(make_member(config)), check, usable=known, progress=progress)
     restored = restore(lambda: make(config), best.begins, [best.snapshot] if best.snapshot else [], load, feed)
     replica, instance = restored.replica, restored.replica.glance()[0]
     time_ms = replica.status()["time_ms"]
-    if until.time_ms < TIME_MAX:  # keys may have expired between the last value and then
+    if until.time_ms < TIME_MAX:  # keys may have expired between the last entry and then
         time_ms = max(time_ms, until.time_ms)
     undecided = sum(later > instance for later in restored.found)
     is_assumed = meta.format == UNNAMED and 0 < instance == best.replica.highest()
-    return Past(meta, replica, instance, time_ms, undecided, tuple(best.damages), is_assumed)
+    return PointInTime(meta, replica, instance, time_ms, undecided, tuple(best.damages), is_assumed)
 
 
 class _Feeder:
-    """Feeds a log to a replica up to a moment. A member of the log reads ahead, and finds the values chosen by then."""
+    """Feeds a log to a replica up to a moment. A member of the log reads ahead to find the entries chosen by then."""
 
     def __init__(
-        self, directory: Directory, files: LogFiles, best: Reconstruction[Follower], replica: Replica,
+        self, directory: Directory, files: LogFiles, best: Reconstruction[LogReader], replica: Replica,
         member: LogMember, until: Moment,
     ) -> None:
         self.directory = directory
@@ -123,12 +122,12 @@ class _Feeder:
         self.read = reader_of(directory, files.names, self.meta.segment_bytes)
         self.position, self.end = begins.position, best.found.position
         self.time_ms = 0
-        self.last = best.snapshot  # the last value that the files say was chosen by then
+        self.last = best.snapshot  # the last entry that the files say was chosen by then
         self.chosen, self.named = begins.instance, bytes.fromhex(begins.members)  # by the log; the members after that
         self.recent: deque[bytes] = deque(maxlen=RECENT)  # the groups read last
 
     def run(self, progress: Progress | None) -> set[int]:
-        """Feed the log, and return the instances of `Past.undecided`; a snapshot may say that some were chosen.
+        """Feed the log, and return the instances of `PointInTime.undecided`; a snapshot may say that some were chosen.
 
         Raises LostState if the log is damaged before that moment.
         """
@@ -153,7 +152,7 @@ class _Feeder:
             self.position, size = self.position + consumed, CHUNK_BYTES
             if progress is not None:
                 progress(self.position, self.end)
-        if self.missing and self.last < self.until.instance:  # more values may belong to that moment
+        if self.missing and self.last < self.until.instance:  # more entries may belong to that moment
             raise LostState(f"{self.missing}. The state before that is the one after instance {self.last}")
         frames = (frame for groups in self.recent for frame in records(groups, self.meta.cell_id))
         accepted = {frame.instance: frame.payload for frame in frames if frame.type == ACCEPT}
@@ -166,8 +165,8 @@ class _Feeder:
             raise foreign_log(self.directory, position)
 
     def _chosen_alone(self, accepted: dict[int, bytes]) -> Iterator[tuple[int, bytes]]:
-        # Yields the values after the last chosen one while this replica is the only member, and so a majority. If that
-        # is unknown they count as well, since they may have been acknowledged. `_there` must see each before the next.
+        # Yields the entries after the last chosen one while this replica is the only member, and so a majority. If that
+        # is unknown they are included, since they may have been acknowledged. `_there` must see each before the next.
         meta = self.meta
         while self.chosen + 1 in accepted:
             members = [(member.replica, member.disk_id) for member in members_decode(self.named) if not member.out]
@@ -185,7 +184,7 @@ class _Feeder:
             yield instance, value
 
     def _end(self, data: bytes, there: list[tuple[int, bytes]]) -> None:
-        # Feeds the groups that mark nothing later as chosen, and then a new group for each value that is left.
+        # Feeds the groups that commit nothing later, and then a new group for each remaining entry.
         meta, at = self.meta, 0
         last = there[-1][0] if there else self.replica.glance()[0]
         while (group := group_header(data, at, meta.cell_id)) is not None and group.chosen <= last:
@@ -201,7 +200,7 @@ class _Feeder:
 
 
 def entries(replica: Replica, time_ms: int, *, sessions: bool = False) -> Iterator[Entry]:
-    """Yield all keys that are not due by then, in an order that depends on the cell's id only.
+    """Yield all keys that have not expired by then, in an order that depends on the cell's id only.
 
     With `sessions` these come, too. This takes a snapshot, as `write_snapshot` does; a replica that only replays its
     log can take one.
@@ -212,9 +211,9 @@ def entries(replica: Replica, time_ms: int, *, sessions: bool = False) -> Iterat
                 yield from living(database, count, chunk, time_ms, sessions=sessions)
 
 
-def write_snapshot(past: Past, directory: Directory) -> Handle:
+def write_snapshot(point: PointInTime, directory: Directory) -> Handle:
     """Write that state to a directory as a snapshot. Raises OSError, BadSnapshot."""
-    return save(past.replica, directory, past.meta.cell_id)
+    return save(point.replica, directory, point.meta.cell_id)
 
 
 def save(replica: Replica, directory: Directory, cell_id: int) -> Handle:

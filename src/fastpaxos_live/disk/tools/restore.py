@@ -1,11 +1,11 @@
-"""Begins a cell with a snapshot (PML 7).
+"""Creates a cell from a backup (PML 7).
 
-Each replica gets a copy, and a log whose first value names the new disks as the members. So all of them count from the
-start. That value and the ids of the disks follow from the snapshot and the generation, so each replica can be restored
+Each replica gets a copy, and a log whose first entry names the new disks as the members. So all of them vote from the
+start. That entry and the ids of the disks follow from the snapshot and the generation, so each replica can be restored
 on its own machine.
 
 The epoch must differ from that of each earlier cell, so it follows from the clock. The machines' clocks differ, so each
-log has it in a second value that is only accepted, at a number of its replica. The first master gets one chosen.
+log has it in a second entry that is only accepted, at a number of its replica. The first master gets one chosen.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -25,7 +25,7 @@ from ..removal import log_sets, remove_unfinished, set_aside
 from ..snapshots import OF_DATABASES, Handle, cell_of, check_snapshot, snapshot_name
 from ..storage import Storage
 from .recover import DAY_S
-from .survey import EPOCHS, Left, MakeReplica, survey_all
+from .survey import EPOCHS, FoundLog, MakeReplica, survey_all
 
 COPY_BYTES = 4 << 20  # at a time
 BACKUPS = 1 << 20  # generations that the backups restored on one day are spread over
@@ -48,7 +48,7 @@ class Restore:
         self._now_s = int(now_s)
         self._discard_newer = discard_newer
         self._wanted = generation
-        self._logs: list[Left] = []
+        self._logs: list[FoundLog] = []
 
     def examine(self, directory: Directory, identity: Identity, make: MakeReplica) -> None:
         """Note the logs in a replica's locked directory. Raises DataDirError if it is another replica's."""
@@ -87,12 +87,12 @@ class Restore:
                 "after it: --discard-newer gives them up")
         if logs and max(log.epoch for log in logs) // EPOCHS != handle.epoch // EPOCHS:
             raise Refused(
-                "the backup is from before or after another `restore` or `recover`, so the cell may have values that "
+                "the backup is from before or after another `restore` or `recover`, so the cell may have writes that "
                 "it lacks: --discard-newer gives them up")
         if self.doubt:
             raise Refused(f"{self.doubt}; if there is nothing newer, use --discard-newer")
 
-    def _has_only_this_backup(self, log: Left) -> bool:
+    def _has_only_this_backup(self, log: FoundLog) -> bool:
         # A restore adds two entries.
         begins, handle = log.meta.begins, self.handle
         return (

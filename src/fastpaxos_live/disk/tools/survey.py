@@ -24,8 +24,8 @@ EPOCHS = 1 << 20  # by which the epoch jumps: more masterships than can have bee
 MakeReplica = Callable[[Config], Replica]
 
 
-class Left(NamedTuple):
-    """The rest of a log. Of two logs, the one with the larger `rank` is newer."""
+class FoundLog(NamedTuple):
+    """A log as far as it can be read. Of two logs, the one with the larger `rank` is newer."""
 
     meta: Meta
     names: dict[int, str]  # of its files, by number
@@ -33,23 +33,23 @@ class Left(NamedTuple):
     last: int  # where the last group begins
     newest: int  # number at which the last entry was proposed: a later master had all that was chosen before
     instances: int  # chosen or not
-    time_ms: int  # of the last value applied (since 1970)
+    time_ms: int  # of the last entry applied (since 1970)
     promised: int
     epoch: int
-    incarnation: int  # that counted last, or 0
-    snapshot: str = ""  # the name of the one with the values before; "": the log has all values
+    incarnation: int  # that voted last, or 0
+    snapshot: str = ""  # the name of the one with the entries before; "": the log has all entries
     damage: str = ""  # why there may have been more after `position`
     prefix: str = ""  # of its set (`removal.py`); "": it is the log in use
-    harmless: tuple[Damage, ...] = ()  # damages that cost no value
+    harmless: tuple[Damage, ...] = ()  # damages that cost no entry
     is_abandoned: bool = False  # it was set aside, and its replica went on in another generation
 
     @property
     def rank(self) -> tuple[int, int, int]:
-        # Recoveries count as far as the log contains them: `meta.generation` is taken over before the first entry.
+        # Only the recoveries in the log itself matter: a rebuild adopts `meta.generation` before it has any entry.
         return -1 if self.is_abandoned else self.epoch // EPOCHS, self.newest, self.instances
 
 
-def survey(directory: Directory, make: MakeReplica, identity: Identity | None = None) -> Left | None:
+def survey(directory: Directory, make: MakeReplica, identity: Identity | None = None) -> FoundLog | None:
     """Return the newest log in a locked directory, or None if it has no log.
 
     Raises DataDirError, and LostState if each log needs a snapshot that is gone.
@@ -62,7 +62,7 @@ def survey(directory: Directory, make: MakeReplica, identity: Identity | None = 
 
 def survey_all(
     directory: Directory, make: MakeReplica, identity: Identity | None = None
-) -> tuple[list[Left], list[tuple[str, Exception]]]:
+) -> tuple[list[FoundLog], list[tuple[str, Exception]]]:
     """Return the logs in a locked directory, the newest first, and the prefix and the error of each that is of no use.
 
     `identity` says whose directory it is if no meta.json does. Raises DataDirError.
@@ -72,21 +72,21 @@ def survey_all(
     for prefix, names in log_sets(directory).items():
         try:
             for files in logs_by_disk(directory, prefix, metas) if names else ():
-                found.append(_left(directory, files, make))
+                found.append(_read_log(directory, files, make))
         except (LostState, DataDirError) as error:
             lost.append((prefix, error))
-    found = [left for left in found if left.instances]
-    ranked = [left._replace(is_abandoned=any(_has_replaced(other, left) for other in found)) for left in found]
-    return sorted(ranked, key=lambda left: left.rank, reverse=True), lost
+    found = [log for log in found if log.instances]
+    ranked = [log._replace(is_abandoned=any(_has_replaced(other, log) for other in found)) for log in found]
+    return sorted(ranked, key=lambda log: log.rank, reverse=True), lost
 
 
-def _has_replaced(other: Left, left: Left) -> bool:
+def _has_replaced(other: FoundLog, log: FoundLog) -> bool:
     # A restore or a recovery that the cell has refused would otherwise outrank the log that the cell went on with.
-    is_later = other.time_ms > left.time_ms or not (other.prefix or other.damage)
-    return bool(left.prefix and other.meta.incarnation) and other.meta.generation != left.meta.generation and is_later
+    is_later = other.time_ms > log.time_ms or not (other.prefix or other.damage)
+    return bool(log.prefix and other.meta.incarnation) and other.meta.generation != log.meta.generation and is_later
 
 
-def _left(directory: Directory, files: LogFiles, make: MakeReplica) -> Left:
+def _read_log(directory: Directory, files: LogFiles, make: MakeReplica) -> FoundLog:
     # Raises LostState if the log's first part was in snapshots that are gone, and DataDirError.
     meta, known = files.meta, files.snapshots
 
@@ -101,14 +101,14 @@ def _left(directory: Directory, files: LogFiles, make: MakeReplica) -> Left:
             raise foreign_log(directory, position)
     if best.missing and not replica.highest():
         raise LostState(best.missing)
-    newest, highest, life = replica.newest(), replica.highest(), replica.life()
-    # A recovery makes all values chosen, and the last one may make the epoch jump, as that of a restore does.
+    newest, highest, incarnation = replica.newest(), replica.highest(), replica.incarnation()
+    # A recovery commits all entries, and the last one may make the epoch jump, as that of a restore does.
     nothing = value_encode(meta.cell_id, 0, 0, 0, NOOP, b"")
     replica.feed_log(learned_group(meta, 1, position, 0, [(highest + 1, nothing)]))
     _, _, promised, epoch, *_ = replica.glance()
-    return Left(
+    return FoundLog(
         msgspec.structs.replace(meta, begins=best.begins), files.names, position, best.found.last, newest, highest,
-        replica.status()["time_ms"], max(promised, newest), epoch, max(life, replica.life()),
+        replica.status()["time_ms"], max(promised, newest), epoch, max(incarnation, replica.incarnation()),
         known[snapshot] + snapshot_name(snapshot) if snapshot else "", best.missing, files.prefix,
         () if best.missing else tuple(best.damages))
 

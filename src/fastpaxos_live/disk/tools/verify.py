@@ -11,13 +11,12 @@ from itertools import groupby
 from typing import NamedTuple
 
 from ..._api import Config, LogMember
-from ...spec.formats import HEADER_BYTES
 from ...spec.limits import GROUP_ALIGN
 from ..datadir import Meta, damaged_texts, read_meta
 from ..files import Directory, LostState
-from ..groups import BLOCK_BYTES, Progress, Read, ReadAhead, group_header, is_whole, next_group, reader_of
+from ..groups import BLOCK_BYTES, Progress, Read, ReadAhead, next_group, reader_of, whole_groups
 from ..names import META, snapshot_name, snapshots, unknown_files
-from ..reconstruct import Damage, Follower, Reconstruction, files_in_use, reconstruct, replay_config
+from ..reconstruct import Damage, LogReader, Reconstruction, files_in_use, reconstruct, replay_config
 from ..recovery import LogCorrupt, Recovery, judge, stray_bytes
 from ..segments import (
     SEGMENT_HEADER_BYTES,
@@ -38,7 +37,7 @@ class Verified(NamedTuple):
     instances: int  # the last one in the log, chosen or not
     cut_short: bool  # a crash cut short the last write; the next start removes the rest of it
     damages: list[Damage]
-    is_complete: bool = False  # the files still lead to all values: `recover` would lose none
+    is_complete: bool = False  # the files still lead to all entries: `recover` would lose none
 
 
 MakeMember = Callable[[Config], LogMember]
@@ -78,17 +77,17 @@ def verify(directory: Directory, make: MakeMember, progress: Progress | None = N
     names = [META, *map(snapshot_name, snapshots(directory)), *map(file_name, numbers)]
     size = sum(map(directory.size, names))
 
-    def load(follower: Follower, instance: int) -> Callable[[], bool]:
-        return partial(follower.fits_snapshot, instance, sound[instance].history)
+    def load(reader: LogReader, instance: int) -> Callable[[], bool]:
+        return partial(reader.fits_snapshot, instance, sound[instance].history)
 
     try:
         best = reconstruct(
-            directory, files_in_use(directory, meta), lambda: Follower(make(replay_config(meta))), load, usable=sound,
+            directory, files_in_use(directory, meta), lambda: LogReader(make(replay_config(meta))), load, usable=sound,
             progress=progress)
     except LostState:
         best = None
     if meta.begins.instance and (best is None or best.snapshot < meta.begins.instance):
-        damages.append(Damage(META, 0, f"no snapshot has the values up to instance {meta.begins.instance}"))
+        damages.append(Damage(META, 0, f"no snapshot has the entries up to instance {meta.begins.instance}"))
     if best is None:
         return Verified(meta, len(names), size, 0, False, [*damages, *unreadable.damages()])
     damages += [
@@ -117,7 +116,7 @@ def _check_snapshots(directory: Directory, meta: Meta, damages: list[Damage]) ->
 
 
 def _check_log(
-    directory: Directory, meta: Meta, numbers: list[int], best: Reconstruction[Follower], unreadable: _Unreadable,
+    directory: Directory, meta: Meta, numbers: list[int], best: Reconstruction[LogReader], unreadable: _Unreadable,
     progress: Progress | None,
 ) -> tuple[list[Damage], bool]:
     # Returns the damages of the log in order, and whether a crash cut its last write short.
@@ -134,22 +133,20 @@ def _check_log(
     read = reader_of(directory, files.names, meta.segment_bytes, unreadable.add)
     if best.damages:  # the reconstruction needs only some of the groups after the first one
         end = (numbers[-1] + 1) * meta.segment_bytes if numbers else 0
-        found = _go_on(ReadAhead(read, end, progress), best.sound, end, meta, note)
+        found = _find_more_damage(ReadAhead(read, end, progress), best.sound, end, meta, note)
     stray = [] if found is None else stray_bytes(read, found)
     for position in stray:
         note(position, "it has changed, where nothing was written; a start clears it")
     return sorted(damages.values()), found is not None and found.tail == "torn" and not stray
 
 
-def _go_on(
+def _find_more_damage(
     read: Read, position: int, end: int, meta: Meta, note: Callable[[int, str], None]
 ) -> Recovery | None:
     # Looks for more damages after the one at that position, and notes them. Returns the log's end if that is clear.
     while (position := next_group(read, position + GROUP_ALIGN, end, meta.cell_id)) < end:
         last = position
-        while is_whole(read, position, end, meta.cell_id, meta.replica_id):
-            group = group_header(read(position, HEADER_BYTES), 0, meta.cell_id)
-            assert group is not None
+        for group in whole_groups(read, position, end, meta):
             last, position = position, position + group.length
         try:
             return Recovery(position, *judge(read, position, end, meta.cell_id, meta.replica_id), last)
