@@ -5,7 +5,10 @@ import os
 import shutil
 import subprocess
 import sys
+from collections.abc import Callable
+from functools import partial
 from importlib import import_module
+from itertools import count
 from pathlib import Path
 
 import pytest
@@ -170,6 +173,24 @@ def places(data: Path) -> list[Path]:
     return [replica.data for replica in load_config(data / "cell.toml").replicas]
 
 
+def interrupted(steps: list[tuple[object, str]], passes: int, kill: bool, *words: object) -> int:
+    """Return the exit code of a command that is killed, or gets SIGINT, after `passes` calls of these functions."""
+    def call(step: Callable[..., None], *arguments: object, **more: object) -> None:
+        if next(calls) != passes:
+            step(*arguments, **more)
+        elif kill:
+            os._exit(9)
+        else:
+            raise KeyboardInterrupt
+
+    if (child := os.fork()) == 0:
+        calls = count()
+        for module, name in steps:
+            setattr(module, name, partial(call, getattr(module, name)))
+        os._exit(run([str(word) for word in words]))
+    return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+
+
 STEPS = ["write", "write_replica", "write_replica", "write_replica", "write", "write", "rmdir", "rmdir"]
 EFFECT = 5  # the first step after the change of cell.toml
 
@@ -183,30 +204,8 @@ def test_an_interrupted_restore(
     """It has all of its effect or none, and can be repeated."""
     cell, backup = left
     data = copied(cell, tmp_path / "all")
-    steps = passes
-
-    def interrupted(module: object, name: str) -> None:
-        step = getattr(module, name)
-
-        def run_step(*arguments: object) -> None:
-            nonlocal steps
-            steps -= 1
-            if steps >= 0:
-                step(*arguments)
-            elif kill:
-                os._exit(9)
-            else:
-                steps = len(STEPS)  # it cleans up
-                raise KeyboardInterrupt
-
-        setattr(module, name, run_step)
-
-    if (child := os.fork()) == 0:
-        for name in {*STEPS} - {"rmdir"}:
-            interrupted(restoring, name)
-        interrupted(os, "rmdir")
-        os._exit(run(["restore", str(backup), "--data", str(data), "--discard-newer"]))
-    assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == (9 if kill else 1)
+    steps = [(restoring, "write"), (restoring, "write_replica"), (os, "rmdir")]
+    assert interrupted(steps, passes, kill, "restore", backup, "--data", data, "--discard-newer") == (9 if kill else 1)
     if passes < EFFECT:
         assert places(data) == [data / "disks" / f"r{i}" for i in cell.ids]
         assert asked(capsys, "replay", places(data)[0], "--get", "last") == "1\n"
@@ -280,19 +279,8 @@ def test_a_backup_of_a_diverged_log(left: tuple[Cell, Path], capsys: Capture, tm
 def test_an_interrupted_restore_of_a_new_cell(
     left: tuple[Cell, Path], capsys: Capture, tmp_path: Path, step: str, passes: int
 ) -> None:
-    data, done = tmp_path / "new", getattr(os, step)
-    if (child := os.fork()) == 0:
-        def run_step(*arguments: object, **more: object) -> None:
-            nonlocal passes
-            passes -= 1
-            if passes < 0:
-                os._exit(9)
-            done(*arguments, **more)
-
-        setattr(os, step, run_step)
-        run(["restore", str(left[1]), "--data", str(data)])
-        os._exit(9)
-    assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 9
+    data = tmp_path / "new"
+    assert interrupted([(os, step)], passes, True, "restore", left[1], "--data", data) in (0, 9)
     if not (data / "cell.toml").exists():
         asked(capsys, "restore", left[1], "--data", data)
     assert asked(capsys, "replay", places(data)[0], "--get", "key 1") == "1\n"

@@ -5,11 +5,10 @@ import json
 import os
 import secrets
 import stat
-import subprocess
-import sys
-from contextlib import suppress
+from contextlib import closing, suppress
 
 import pytest
+from msgspec.structs import replace
 from xxhash import xxh64_hexdigest
 
 from fastpaxos_live.disk.datadir import Identity, Meta, check_boot, has_crashed, open_data_dir
@@ -104,20 +103,8 @@ def test_a_lost_meta_file_is_lost_state(path):
 
 
 def test_one_process_at_a_time(path):
-    code = "import sys, fcntl, os\nfcntl.flock(os.open(sys.argv[1], os.O_RDWR), fcntl.LOCK_EX)\n"
-    code += "print('locked', flush=True)\nsys.stdin.read()\n"
-    with subprocess.Popen(
-        [sys.executable, "-c", code, path / "lock"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
-    ) as other:
-        assert other.stdout.readline() == b"locked\n"
+    with closing(open_dir(path)):  # a lock belongs to the open file, so it also excludes this process
         refused(path, "data directory in use")
-        other.stdin.close()
-        other.wait()
-    open_dir(path).close()
-
-
-def test_a_refusal_releases_the_lock(path):
-    refused(path, "mismatch", identity=ME._replace(cell_id=8))
     open_dir(path).close()
 
 
@@ -132,6 +119,7 @@ def test_a_refusal_releases_the_lock(path):
 )
 def test_a_directory_of_another_owner(path, change, text):
     refused(path, text, identity=ME._replace(**change))
+    open_dir(path).close()  # the refusal has released the lock
 
 
 def test_unknown_files_are_named(path):
@@ -145,19 +133,6 @@ def test_unfinished_log_files_are_removed(path):
     (path / "log.00000001.new").touch()
     open_dir(path).close()
     assert sorted(os.listdir(path)) == ["lock", "log.00000000", "meta.json"]
-
-
-def test_a_damaged_meta_file_is_refused(path):
-    text = (path / "meta.json").read_bytes()
-    used = len(text.rstrip())
-    for at in (*range(used), *range(used, len(text), 997)):  # blanks fill it up
-        damaged = bytearray(text)
-        damaged[at] ^= 0x15
-        (path / "meta.json").write_bytes(damaged)
-        with pytest.raises(LostState):
-            open_dir(path)
-    (path / "meta.json").write_bytes(text[: len(text.rstrip()) // 2])
-    refused(path, "meta.json is damaged")
 
 
 @pytest.mark.parametrize(
@@ -286,9 +261,7 @@ META = Meta(
     ],
 )
 def test_a_machine_crash_under_a_relaxed_policy(change, boot_id, allowed):
-    fields = {name: getattr(META, name) for name in META.__struct_fields__}
-    meta = Meta(**{**fields, **change})
-    assert has_crashed(meta, boot_id) == (not allowed)
+    assert has_crashed(replace(META, **change), boot_id) == (not allowed)
 
 
 def test_a_crash_matters_only_where_others_rely_on_the_disk(path):

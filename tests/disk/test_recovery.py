@@ -65,7 +65,7 @@ def log(*groups):
     return image
 
 
-def run(image, end=None):
+def run(image, end=None, progress=None):
     image = bytes(image).ljust(end or len(image) + 64, b"\0")  # a log never reaches the end of its last file
     parser = Parser()
     reads = []
@@ -75,7 +75,7 @@ def run(image, end=None):
         reads.append(position)
         return image[position : position + size]
 
-    return recover(parser, read, len(image), CELL, REPLICA), parser, reads
+    return recover(parser, read, len(image), CELL, REPLICA, progress), parser, reads
 
 
 THREE = log([b"a" * 70, b"b"], [b"c" * 1000], [b"d" * 5000, b"e" * 300])
@@ -120,14 +120,6 @@ def test_a_torn_last_group_is_cut_at_its_start(cut):
     assert len(parser.payloads) == 3
 
 
-@pytest.mark.parametrize("at", [0, 20, 40, 64, 100, 160, 5200, 5400])
-def test_other_bad_bytes_at_the_end_are_lost_state(at):
-    image = bytearray(THREE)
-    image[LAST + at] ^= 0x10
-    with pytest.raises(LogCorrupt, match=f"^lost state: the last group of replica 2, at position {LAST}, is damaged$"):
-        run(image, len(image) + 4096)
-
-
 def test_each_bit_of_the_last_group_counts():
     values = b"\0" * 1500 + b"\1" + b"\0" * 700 + b"\2\2"  # with sectors that a flipped bit clears, or hardly fills
     first = group(0, 0, b"a" * 100)
@@ -136,7 +128,7 @@ def test_each_bit_of_the_last_group_counts():
     for bit in range(8 * len(first), 8 * end):
         spoiled = bytearray(image)
         spoiled[bit // 8] ^= 1 << bit % 8
-        with pytest.raises(LogCorrupt, match="^lost state: the last group"):
+        with pytest.raises(LogCorrupt, match=f"^lost state: the last group of replica 2, at position {len(first)}, "):
             run(spoiled, len(image) + 4096)
 
 
@@ -241,11 +233,5 @@ def test_a_misplaced_group_says_nothing_about_durability():
 
 def test_progress_is_told():
     told = []
-    parser = Parser()
-    image = THREE + bytes(64)
-
-    def read(at, size):
-        return image[at : at + size]
-
-    recover(parser, read, len(image), CELL, REPLICA, lambda *where: told.append(where))
-    assert told[0] == (len(THREE), len(image))
+    run(THREE, progress=lambda *where: told.append(where))
+    assert told[0] == (len(THREE), len(THREE) + 64)

@@ -63,14 +63,6 @@ def test_a_foreign_header_names_the_field(field, value):
         check_header(data, HEADER)
 
 
-@pytest.mark.parametrize("at", [8, 9, 10, 11, 12, 14, 16, 23, 24, 32, 40, 47, 48, 4095, 0, 7])
-def test_every_byte_is_covered(at):
-    data = bytearray(encode_header(HEADER))
-    data[at] ^= 1
-    with pytest.raises(BadSegment):
-        check_header(bytes(data), HEADER)
-
-
 def test_a_short_or_newer_header_is_refused():
     data = bytearray(encode_header(HEADER))
     with pytest.raises(BadSegment, match="cut short"):

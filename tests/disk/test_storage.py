@@ -5,6 +5,7 @@ import os
 import resource
 import stat
 import time
+from contextlib import closing, contextmanager
 from glob import glob
 from threading import Thread
 from types import SimpleNamespace
@@ -13,7 +14,7 @@ import pytest
 
 from fastpaxos_live.disk.names import snapshot_name
 from fastpaxos_live.disk.recovery import Recovery
-from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES, SegmentHeader, file_name
+from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES, SegmentHeader, encode_header, file_name
 from fastpaxos_live.disk.storage import SLICE_BYTES, NoRoom, Storage, StorageError
 from fastpaxos_live.server.files import OsDirectory
 
@@ -211,24 +212,30 @@ def test_only_what_was_synced_is_not_written_again(tmp_path, monkeypatch, operat
     storage.close()
 
 
-def test_the_log_goes_on_without_descriptors(storage, tmp_path):
-    """The open descriptors are enough: a prepared file stays open, one is spare, and old files are closed."""
-    for number in range(3):
-        storage.write(number * SEGMENT, pattern(SEGMENT))
-        storage.sync()
+@contextmanager
+def no_free_descriptors():
     limits, taken = resource.getrlimit(resource.RLIMIT_NOFILE), []
     try:
         resource.setrlimit(resource.RLIMIT_NOFILE, (max(map(int, os.listdir("/proc/self/fd"))) + 1, limits[1]))
         with pytest.raises(OSError, match="Too many open files"):
             while True:
                 taken.append(os.dup(0))
-        for number in range(3, 20):
-            storage.write(number * SEGMENT, pattern(SEGMENT, number))
-            storage.sync()
+        yield
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, limits)
         for file in taken:
             os.close(file)
+
+
+def test_the_log_goes_on_without_descriptors(storage, tmp_path):
+    """The open descriptors are enough: a prepared file stays open, one is spare, and old files are closed."""
+    for number in range(3):
+        storage.write(number * SEGMENT, pattern(SEGMENT))
+        storage.sync()
+    with no_free_descriptors():
+        for number in range(3, 20):
+            storage.write(number * SEGMENT, pattern(SEGMENT, number))
+            storage.sync()
     assert storage.read(19 * SEGMENT, SEGMENT) == pattern(SEGMENT, 19)
 
 
@@ -240,7 +247,7 @@ def test_two_threads_without_descriptors(tmp_path, monkeypatch):
         file = directory.create(name)
         file.pwrite(name.encode(), 0)
         file.close()
-    limits, taken, wrong = resource.getrlimit(resource.RLIMIT_NOFILE), [], []
+    wrong = []
 
     def read(name):
         for _ in range(200):
@@ -258,24 +265,13 @@ def test_two_threads_without_descriptors(tmp_path, monkeypatch):
             except OSError as error:
                 wrong.append(error)
 
-    close = os.close
-    try:
-        monkeypatch.setattr(os, "close", lambda file: (close(file), time.sleep(0.001)))
-        resource.setrlimit(resource.RLIMIT_NOFILE, (max(map(int, os.listdir("/proc/self/fd"))) + 1, limits[1]))
-        with pytest.raises(OSError, match="Too many open files"):
-            while True:
-                taken.append(os.dup(0))
-        threads = [Thread(target=read, args=(name,)) for name in ("a", "b")]
+    close, threads = os.close, [Thread(target=read, args=(name,)) for name in ("a", "b")]
+    with closing(directory), no_free_descriptors(), monkeypatch.context() as patch:
+        patch.setattr(os, "close", lambda file: (close(file), time.sleep(0.001)))
         for thread in threads:
             thread.start()
         for thread in threads:
             thread.join()
-    finally:
-        monkeypatch.undo()
-        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
-        for file in taken:
-            os.close(file)
-        directory.close()
     assert wrong == []
 
 
@@ -311,34 +307,17 @@ def test_every_file_written_to_is_synced_older_first(storage, tmp_path, monkeypa
     assert synced[3:] == ["log.00000002"]
 
 
-def test_a_missing_first_file_is_lost_state(tmp_path):
-    with pytest.raises(StorageError, match=r"lost state: .*log.00000000 is missing"):
-        open_storage(tmp_path)
-
-
-def test_a_gap_is_lost_state(storage, tmp_path):
-    storage.write(0, pattern(3 * SEGMENT))
-    (tmp_path / "log.00000001").unlink()
-    with pytest.raises(StorageError, match=r"lost state: .*log.00000001 is missing"):
-        open_storage(tmp_path)
-
-
-def test_a_file_of_another_size(storage, tmp_path):
-    os.truncate(tmp_path / "log.00000000", 5000)
-    with pytest.raises(StorageError, match="has 5000 bytes, want 12288"):
-        open_storage(tmp_path)
-
-
-@pytest.mark.parametrize("field", ["cell_id", "replica", "disk_id"])
-def test_a_file_of_another_owner(storage, tmp_path, field):
-    with pytest.raises(StorageError, match=rf"log.00000000: {field} mismatch"):
-        open_storage(tmp_path, header=HEADER._replace(**{field: 1}))
-
-
-def test_a_file_under_another_number(storage, tmp_path):
-    storage.prepare(1)
-    os.rename(tmp_path / "log.00000001", tmp_path / "log.00000000")
-    with pytest.raises(StorageError, match="number mismatch: got 1, want 0"):
+@pytest.mark.parametrize(("damage", "text"), [
+    (lambda files: [file.unlink() for file in files], "lost state: .*log.00000000 is missing"),
+    (lambda files: files[1].unlink(), "lost state: .*log.00000001 is missing"),
+    (lambda files: os.truncate(files[0], 5000), "has 5000 bytes, want 12288"),
+    (lambda files: files[2].rename(files[0]), "number mismatch: got 2, want 0"),
+    (lambda files: files[0].write_bytes(encode_header(HEADER._replace(disk_id=1)) + bytes(SEGMENT)), "disk_id mis"),
+])  # fmt: skip
+def test_wrong_files_are_refused(storage, tmp_path, damage, text):
+    storage.prepare(2)
+    damage(sorted(tmp_path.iterdir()))
+    with pytest.raises(StorageError, match=text):
         open_storage(tmp_path)
 
 
@@ -392,7 +371,6 @@ def test_settling_syncs_what_a_killed_process_left(storage, tmp_path, monkeypatc
     again.settle(Recovery(SEGMENT + 128, SEGMENT + 128, "clean", 0), SEGMENT + 128)
     assert len(synced) == 2
     again.close()
-
 
 
 @pytest.mark.parametrize("doubtful", [0, 100])

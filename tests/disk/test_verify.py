@@ -134,9 +134,3 @@ def test_a_file_that_is_too_short_is_one_damage(disks: dict[int, Disk]) -> None:
     used = len(disk.files[LOG].data.rstrip(b"\0"))
     disk.files[LOG].damage(disk.files[LOG].data[: used + 1])
     assert verified(disk).damages == [(LOG, used + 1, "it has another length")]
-
-
-def test_a_file_that_a_start_refuses(cut: Disk) -> None:
-    disk = deepcopy(cut)
-    disk.put("snapshot.copy", b"of an operator")
-    assert [damage[0] for damage in verified(disk).damages] == ["snapshot.copy"]

@@ -150,11 +150,11 @@ def later_generation(generation: int = 0) -> int:
     return next_generation(generation, time.time(), secrets.randbits(64))
 
 
-def describe(chosen: FoundLog) -> dict[str, Any]:
+def describe(log: FoundLog) -> dict[str, Any]:
     """Return the end of the log, for the operator."""
-    written = datetime.fromtimestamp(chosen.time_ms / 1000, UTC).isoformat(sep=" ", timespec="milliseconds")
-    said = {"cell": chosen.meta.cell, "replica": chosen.meta.replica}
+    written = datetime.fromtimestamp(log.time_ms / 1000, UTC).isoformat(sep=" ", timespec="milliseconds")
+    said = {"cell": log.meta.cell, "replica": log.meta.replica}
     return {
-        **said, "sequence_number": number_text(chosen.newest), "instances": chosen.instances, "time": written,
-        "damage": chosen.damage, "rank": list(chosen.rank), "log": log_name(chosen.prefix),
+        **said, "sequence_number": number_text(log.newest), "instances": log.instances, "time": written,
+        "damage": log.damage, "rank": list(log.rank), "log": log_name(log.prefix),
     }  # fmt: skip

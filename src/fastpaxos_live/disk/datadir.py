@@ -46,14 +46,7 @@ from .removal import (
     set_aside,
     set_single_aside,
 )
-from .segments import (
-    SEGMENT_HEADER_BYTES,
-    BadSegment,
-    SegmentHeader,
-    file_name,
-    file_number,
-    read_header,
-)
+from .segments import SEGMENT_HEADER_BYTES, BadSegment, SegmentHeader, file_name, file_number, read_header
 from .snapshots import BadSnapshot, cell_of, making_room, newest_sound, sync_log
 
 FORMAT = 4  # 1: the log names no members; 2: it always begins with the first instance; 3: epochs name no features

@@ -9,15 +9,7 @@ from ...codec.frames import BadFrame, frame_decode, frame_length, members_decode
 from ...codec.ops import op_database, op_decode, op_parts, op_places
 from ...reference.commands.check import operations_are_sound
 from ...spec import operations
-from ...spec.formats import (
-    EPOCH,
-    FRAMES,
-    HEADER_BYTES,
-    MEMBERS,
-    NOOP,
-    OPERATIONS,
-    VALUE_BYTES,
-)
+from ...spec.formats import EPOCH, FRAMES, HEADER_BYTES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ...spec.limits import GROUP_ALIGN
 from ...spec.operations import CONTAINERS, TO_DATABASE
 from ..files import Readable

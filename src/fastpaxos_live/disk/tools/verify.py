@@ -18,13 +18,7 @@ from ..groups import BLOCK_BYTES, Progress, Read, ReadAhead, next_group, reader_
 from ..names import META, snapshot_name, snapshots, unknown_files
 from ..reconstruct import Damage, LogReader, Reconstruction, files_in_use, reconstruct, replay_config
 from ..recovery import LogCorrupt, Recovery, judge, stray_bytes
-from ..segments import (
-    SEGMENT_HEADER_BYTES,
-    BadSegment,
-    check_header,
-    file_name,
-    file_number,
-)
+from ..segments import SEGMENT_HEADER_BYTES, BadSegment, check_header, file_name, file_number
 from ..snapshots import BadSnapshot, Handle, check_snapshot
 
 
@@ -155,23 +149,19 @@ def _find_more_damage(
     return None
 
 
-def _check_headers(
-    directory: Directory, meta: Meta, damages: list[Damage], unreadable: _Unreadable
-) -> list[int]:
+def _check_headers(directory: Directory, meta: Meta, damages: list[Damage], unreadable: _Unreadable) -> list[int]:
     # Returns the numbers of the log's files up to the first one that is missing.
     known = {number for number in map(file_number, directory.names()) if number is not None}
     number, numbers = meta.begins.position // meta.segment_bytes, []
     while number in known:
         name = file_name(number)
-        file = directory.open(name)
         try:
-            check_header(file.pread(SEGMENT_HEADER_BYTES, 0), meta.segment_header(number))
+            with closing(directory.open(name)) as file:
+                check_header(file.pread(SEGMENT_HEADER_BYTES, 0), meta.segment_header(number))
         except BadSegment as error:
             damages.append(Damage(name, 0, str(error)))
         except OSError as error:
             unreadable.add(name, 0, f"it can't be read: {error.strerror}")
-        finally:
-            file.close()
         if directory.size(name) != SEGMENT_HEADER_BYTES + meta.segment_bytes:
             damages.append(Damage(name, directory.size(name), "it has another length"))
         numbers.append(number)
