@@ -179,6 +179,8 @@ RENAMED = {
     "cli.asking": {"progress": "rebuild_progress"},
     "cli.restore": {"weigh": "examine_cell"},
     "disk.beginning": {"next_begin": "next_compaction"},
+    "disk.past": {"Past": "PointInTime"},
+    "disk.salvage": {"Left": "FoundLog"},
     "disk.retention": {"Mark": "RecoveryPoint", "past_begins": "retention_start", "readable": "readable_snapshots"},
     "reference.log_frame": {
         "ASK": "PREVOTE", "ANSWER": "PREVOTE_REPLY", "BEAT": "HEARTBEAT", "ECHO": "HEARTBEAT_ACK", "REFUSE": "REJECT",

@@ -551,7 +551,7 @@ def test_the_evidence_is_kept_for_the_next_process(tmp_path: Path) -> None:
 def test_another_state_is_no_memory_fault() -> None:
     for what, text in ((FAULT_STATE, "did not before"), (FAULT_START, "since it started")):
         line = text_of(Fault(what, 0, b"", b"", -1), 9)
-        assert line.startswith("another state after instance 9: a majority") and text in line
+        assert line.startswith("state divergence after instance 9: a majority") and text in line
 
 
 def test_no_disk_is_thrown_away(tmp_path: Path) -> None:
