@@ -1,4 +1,4 @@
-"""Frames and values, each with an XXH64 checksum. spec/formats.py has the layouts."""
+"""Frames, log entries and write groups, each with an XXH64 checksum. spec/formats.py has the layouts."""
 
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -7,19 +7,30 @@ from xxhash import xxh64_intdigest
 
 from ..spec.formats import (
     FRAME_MAGIC,
+    GROUP_MAGIC,
     HEADER_BYTES,
     MEMBER_BYTES,
     MEMBERS,
     VALUE_BYTES,
     VERSION,
+    GroupHead,
     Head,
     MemberRecord,
     ValueHead,
     packing,
 )
-from ..spec.limits import FRAME_BYTES_MAX, MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX
+from ..spec.limits import (
+    FRAME_BYTES_MAX,
+    GROUP_ALIGN,
+    GROUP_ALIGN_MAX,
+    GROUP_BYTES_MAX,
+    MEMBER_TEXT_BYTES_MAX,
+    REPLICAS_MAX,
+    SECTOR_BYTES,
+)
 
 _FRAME = packing(Head)
+_GROUP = packing(GroupHead)
 _VALUE = packing(ValueHead)
 _MEMBER = packing(MemberRecord)
 
@@ -57,6 +68,16 @@ class Member(NamedTuple):
     incarnation: int  # how often it began anew on a disk
     disk_id: int  # of its data directory; 0: any
     text: bytes  # its name and addresses, with spaces between them; empty: unknown
+
+
+class WriteGroup(NamedTuple):
+    """The frames that one write added to a log, and the fields of their header."""
+
+    length: int  # with header and padding
+    incarnation: int  # of the replica that wrote it; 0: it was non-voting
+    promised: int  # the highest sequence number promised
+    chosen: int  # the commit index
+    frames: list[Frame]
 
 
 class BadFrame(Exception):
@@ -126,6 +147,13 @@ def value_header(value: bytes) -> Value:
     return Value(*_VALUE.unpack_from(value))
 
 
+def extend_log_hash(log_hash: int, checksum: int) -> int:
+    """Return the log hash after one more entry with this checksum."""
+    # The factor is odd, so equal entries never make two different hashes equal again.
+    log_hash = (log_hash ^ checksum) * 0x9E3779B185EBCA87 & 0xFFFFFFFFFFFFFFFF
+    return log_hash ^ log_hash >> 32
+
+
 def members_encode(seed: int, epoch: int, members: Iterable[Member]) -> bytes:
     """Return a value that names these members; the epoch is at least that one from then on."""
     body = b"".join(
@@ -160,3 +188,63 @@ def members_are_sound(value: bytes) -> bool:
         replica == number and out <= 1 and incarnation and len(text) <= MEMBER_TEXT_BYTES_MAX
         for number, (replica, out, incarnation, _, text) in enumerate(members, 1)
     )  # fmt: skip
+
+
+def zero_sectors(position: int, body: bytes) -> tuple[int, bool]:
+    """Return for the header of the group at `position` in how many sectors its part is zero.
+
+    After a crash, any other sector that is zero was never written. Also return whether a part has a single bit set, so
+    that damage can make it zero as well.
+    """
+    first = SECTOR_BYTES - position % SECTOR_BYTES - HEADER_BYTES  # the header's sector has many bits
+    parts = (body[at : at + SECTOR_BYTES] for at in range(first, len(body), SECTOR_BYTES))
+    bits = [int.from_bytes(part, "little").bit_count() for part in parts]
+    return bits.count(0), 1 in bits
+
+
+def is_padding(data: bytes | memoryview) -> bool:
+    """Return whether a group may end with these bytes; those of older logs are zero."""
+    return set(data) <= {0xFF} or not any(data)
+
+
+def group_encode(
+    seed: int, replica: int, incarnation: int, position: int, align: int, promised: int, chosen: int, frames: bytes,
+) -> bytes:
+    """Return the write group for a log that is durable up to `position`; it ends at a multiple of `align`."""
+    # The padding has all bits set, so that a short group leaves no sector nearly empty.
+    body = frames + b"\xff" * (-(position + HEADER_BYTES + len(frames)) % align)
+    length = HEADER_BYTES + len(body)
+    assert length <= GROUP_BYTES_MAX
+    zeros, sparse = zero_sectors(position, body)
+    header = _GROUP.pack(
+        0, GROUP_MAGIC, VERSION, zeros >> 16, replica, sparse, length, incarnation, zeros & 0xFFFF, position,
+        len(frames), promised, position, chosen,
+    )[8:]
+    return xxh64_intdigest(header, seed).to_bytes(8, "little") + header + body
+
+
+def group_decode(seed: int, replica: int, position: int, data: bytes | memoryview, at: int) -> WriteGroup | None:
+    """Return the write group at `data[at:]` if it is whole, valid, and the one at `position` of that replica's log."""
+    if len(data) - at < HEADER_BYTES:
+        return None
+    checksum, magic, version, _, owner, _, length, incarnation, _, start, size, promised, _, chosen = (
+        _GROUP.unpack_from(data, at))
+    cursor, end = at + HEADER_BYTES, at + HEADER_BYTES + size
+    if (
+        (magic, version, owner, start) != (GROUP_MAGIC, VERSION, replica, position)
+        or length > GROUP_BYTES_MAX or length % GROUP_ALIGN or len(data) - at < length
+        or not HEADER_BYTES + size <= length < HEADER_BYTES + size + GROUP_ALIGN_MAX
+        or xxh64_intdigest(data[at + 8 : cursor], seed) != checksum or not is_padding(data[end : at + length])
+    ):
+        return None
+    frames = []
+    try:
+        while cursor < end:
+            n = frame_length(seed, data, cursor)
+            if not n or cursor + n > end:
+                return None
+            frames.append(frame_decode(seed, data, cursor, n))
+            cursor += n
+    except BadFrame:
+        return None
+    return WriteGroup(length, incarnation, promised, chosen, frames)

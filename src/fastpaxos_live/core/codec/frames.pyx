@@ -1,4 +1,4 @@
-# Encodes and checks frames and values. spec/formats.py has the layouts.
+# Encodes and checks frames, log entries and write groups. spec/formats.py has the layouts.
 
 cdef inline uint16_t frame_header_check(uint64_t seed, Head *h) noexcept nogil:
     h.check = 0
@@ -52,6 +52,13 @@ cdef inline void value_seal(Buf *b, uint64_t seed, ValueHead *v) noexcept nogil:
     memcpy(at, &v.checksum, 8)
 
 
+cdef inline uint64_t extend_log_hash(uint64_t hash, uint64_t checksum) noexcept nogil:
+    # Return the log hash after one more entry. The factor is odd, so equal entries never make two different hashes
+    # equal again.
+    hash = (hash ^ checksum) * XXP1
+    return hash ^ hash >> 32
+
+
 cdef bint members_are_sound(const char *value, size_t size) noexcept nogil:
     # Whether a value that names members has one record for each replica, in order.
     cdef MemberRecord m
@@ -66,3 +73,74 @@ cdef bint members_are_sound(const char *value, size_t size) noexcept nogil:
             return False
         at += MEMBER_BYTES + m.text
     return count and at == size
+
+
+cdef uint32_t group_zeros(const char *group, size_t size, uint64_t position, uint8_t *sparse) noexcept nogil:
+    # Return for the group's header in how many sectors its part is zero. After a crash, any other sector that is zero
+    # was never written. If a part has a single bit set, `sparse` is 1: damage can make it zero as well.
+    cdef size_t at = SECTOR_BYTES - position % SECTOR_BYTES   # the header's sector has many bits
+    cdef size_t end
+    cdef uint64_t word
+    cdef uint32_t zeros = 0, bits
+    while at < size:
+        end = at + SECTOR_BYTES if at + SECTOR_BYTES < size else size
+        bits = 0
+        while at < end and bits < 2:
+            word = xx_u64(group + at)
+            bits += (word != 0) + ((word & (word - 1)) != 0)
+            at += 8
+        zeros += bits == 0
+        sparse[0] |= bits == 1
+        at = end
+    return zeros
+
+
+cdef void group_seal(Buf *b, uint64_t seed, uint32_t align, GroupHead *h) noexcept nogil:
+    # Complete a group whose first HEADER_BYTES were left free; it ends at a multiple of `align`. The caller has zeroed
+    # `h`, and set replica, incarnation, position, promised and chosen.
+    cdef size_t padding = (align - (h.position + buf_size(b)) % align) % align
+    cdef uint32_t zeros
+    expect(buf_size(b) + padding <= GROUP_BYTES_MAX, b"a write group must not exceed GROUP_BYTES_MAX")
+    h.size = buf_size(b) - HEADER_BYTES
+    buf_reserve(b, padding)
+    memset(b.data + b.end, 0xFF, padding)  # all bits set, so that a short group leaves no sector nearly empty
+    b.end += padding
+    h.magic = GROUP_MAGIC
+    h.version = VERSION
+    zeros = group_zeros(b.data + b.start, buf_size(b), h.position, &h.sparse)
+    h.zeros = <uint16_t>zeros
+    h.zeros_high = <uint8_t>(zeros >> 16)
+    h.length = <uint32_t>buf_size(b)
+    h.durable = h.position
+    h.checksum = xxh64(<char *>h + 8, HEADER_BYTES - 8, seed)
+    memcpy(b.data + b.start, h, HEADER_BYTES)
+
+
+cdef bint group_parse(
+    uint64_t seed, uint32_t replica, uint64_t position, const char *data, size_t size, GroupHead *h
+) noexcept nogil:
+    # Whether `data` starts with a whole, valid group: the one at `position` of that replica's log.
+    cdef size_t at, end
+    cdef int64_t n
+    if size < HEADER_BYTES:
+        return False
+    memcpy(h, data, sizeof(GroupHead))
+    if (
+        h.magic != GROUP_MAGIC or h.version != VERSION or h.replica != replica or h.position != position
+        or h.length > GROUP_BYTES_MAX or h.size > GROUP_BYTES_MAX or size < h.length
+        or h.length % GROUP_ALIGN or not HEADER_BYTES + h.size <= h.length < HEADER_BYTES + h.size + GROUP_ALIGN_MAX
+        or xxh64(data + 8, HEADER_BYTES - 8, seed) != h.checksum
+    ):
+        return False
+    at = HEADER_BYTES
+    end = HEADER_BYTES + h.size
+    while at < end:
+        n = frame_length(seed, data + at, end - at)
+        if n <= 0 or at + n > end or not frame_valid(seed, data + at, <size_t>n):
+            return False
+        at += n
+    while at < h.length:
+        if data[at] != data[end] or (data[at] != 0 and <uint8_t>data[at] != 0xFF):  # 0 in older logs
+            return False
+        at += 1
+    return True

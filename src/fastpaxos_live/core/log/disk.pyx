@@ -127,58 +127,22 @@ cdef void disk_forget(LogDisk *d, uint64_t position) noexcept nogil:
         buf_take(&d.starts, sizeof(d.base))
 
 
-cdef uint32_t disk_zeros(const char *group, size_t size, uint64_t position, uint8_t *sparse) noexcept nogil:
-    # Return for the group's header in how many sectors its part is zero. After a crash, any other sector that is zero
-    # was never written. If a part has a single bit set, `sparse` is 1: damage can make it zero as well.
-    cdef size_t at = SECTOR_BYTES - position % SECTOR_BYTES   # the header's sector has many bits
-    cdef size_t end
-    cdef uint64_t word
-    cdef uint32_t zeros = 0, bits
-    while at < size:
-        end = at + SECTOR_BYTES if at + SECTOR_BYTES < size else size
-        bits = 0
-        while at < end and bits < 2:
-            word = xx_u64(group + at)
-            bits += (word != 0) + ((word & (word - 1)) != 0)
-            at += 8
-        zeros += bits == 0
-        sparse[0] |= bits == 1
-        at = end
-    return zeros
-
-
 cdef size_t disk_drain(
     LogDisk *d, uint64_t promised, uint64_t chosen, uint64_t *position, const char **data, bint *sync
 ) noexcept nogil:
     # Close the open group, and hand it out. Return 0 if it is empty, or if another one is being written.
     cdef GroupHead h
-    cdef uint64_t size = disk_size(d)
-    cdef size_t padding = disk_end(d) - d.base - HEADER_BYTES - size
-    cdef uint32_t zeros
     cdef Buf swap
-    if d.writing or not size:
+    if d.writing or not disk_size(d):
         return 0
     debug_expect(d.base % GROUP_ALIGN == 0 and d.durable_position == d.base, b"the log has a gap, or is cut askew")
-    expect(buf_size(&d.open) + padding <= GROUP_BYTES_MAX, b"a write group is longer than any that is read")
-    buf_reserve(&d.open, padding)
-    memset(d.open.data + d.open.end, 0xFF, padding)  # many bits, so that no sector is nearly empty for lack of content
-    d.open.end += padding
     memset(&h, 0, sizeof(h))
-    h.magic = GROUP_MAGIC
-    h.version = VERSION
-    zeros = disk_zeros(d.open.data + d.open.start, buf_size(&d.open), d.base, &h.sparse)
-    h.zeros = <uint16_t>zeros
-    h.zeros_high = <uint8_t>(zeros >> 16)
     h.replica = <uint8_t>d.replica
-    h.length = <uint32_t>buf_size(&d.open)
     h.incarnation = <uint16_t>d.incarnation
     h.position = d.base
-    h.size = size
     h.promised = promised
-    h.durable = d.durable_position
     h.chosen = chosen
-    h.checksum = xxh64(<char *>&h + 8, sizeof(h) - 8, d.seed)
-    memcpy(d.open.data + d.open.start, &h, sizeof(h))
+    group_seal(&d.open, d.seed, d.align, &h)
     swap = d.closed
     d.closed = d.open
     d.open = swap
@@ -208,34 +172,6 @@ cdef bint disk_durable(LogDisk *d, uint64_t position) noexcept nogil:
     d.durable_position = d.writing_end
     d.writing = d.replacing = 0
     buf_trim(&d.closed, 4 * BATCH_BYTES)
-    return True
-
-
-cdef bint disk_parse(LogDisk *d, const char *data, size_t size, GroupHead *h) noexcept nogil:
-    # Whether there is a complete, valid group at `data`, the one at position `base`.
-    cdef size_t at, end
-    cdef int64_t n
-    if size < HEADER_BYTES:
-        return False
-    memcpy(h, data, sizeof(GroupHead))
-    if (
-        h.magic != GROUP_MAGIC or h.version != VERSION or h.replica != d.replica or h.position != d.base
-        or h.length > GROUP_BYTES_MAX or h.size > GROUP_BYTES_MAX or size < h.length
-        or h.length % GROUP_ALIGN or not HEADER_BYTES + h.size <= h.length < HEADER_BYTES + h.size + GROUP_ALIGN_MAX
-        or xxh64(data + 8, HEADER_BYTES - 8, d.seed) != h.checksum
-    ):
-        return False
-    at = HEADER_BYTES
-    end = HEADER_BYTES + h.size
-    while at < end:
-        n = frame_length(d.seed, data + at, end - at)
-        if n <= 0 or at + n > end or not frame_valid(d.seed, data + at, <size_t>n):
-            return False
-        at += n
-    while at < h.length:
-        if data[at] != data[end] or (data[at] != 0 and <uint8_t>data[at] != 0xFF):  # 0 in older logs
-            return False
-        at += 1
     return True
 
 

@@ -4,10 +4,8 @@
 # another value where this replica knows a chosen one, and it must not go on.
 
 cdef inline uint32_t paxos_extend(Log *log, uint64_t checksum) noexcept nogil:
-    # Add the value applied next; return the hash up to there. The factor is odd, so that two histories that differ once
-    # are never equal again by equal values.
-    log.history = (log.history ^ checksum) * XXP1
-    log.history ^= log.history >> 32
+    # Add the value applied next; return the hash up to there.
+    log.history = extend_log_hash(log.history, checksum)
     return <uint32_t>log.history
 
 

@@ -49,7 +49,7 @@ cdef size_t log_replay(Log *log, const char *data, size_t size) noexcept nogil:
     cdef uint64_t work = log.work, most = log.settings.replay_work_max
     cdef GroupHead g
     cdef Head h
-    while not 0 < most <= log.work - work and disk_parse(&log.disk, data + at, size - at, &g):
+    while not 0 < most <= log.work - work and group_parse(log.seed, log.me, log.disk.base, data + at, size - at, &g):
         cursor = at + HEADER_BYTES
         end = cursor + g.size
         if not paxos_group_is_sound(log, data + cursor, g.size, g.chosen):

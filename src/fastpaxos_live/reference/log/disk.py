@@ -6,30 +6,9 @@ Invariants:
  3. A frame appended now is durable when `durable_group` reaches the `group` it was appended to.
 """
 
-from xxhash import xxh64_intdigest
-
-from ...codec.frames import BadFrame, Frame, frame_decode, frame_length
-from ...spec.formats import GROUP_MAGIC, HEADER_BYTES, PROMISED, VERSION, GroupHead, packing
-from ...spec.limits import GROUP_ALIGN, GROUP_ALIGN_MAX, GROUP_BYTES_MAX, SECTOR_BYTES, SEGMENT_BYTES
-
-_GROUP = packing(GroupHead)
-
-
-def zero_sectors(position: int, body: bytes) -> tuple[int, bool]:
-    """Return for the header of the group at `position` in how many sectors its part is zero.
-
-    After a crash, any other sector that is zero was never written. Also return whether a part has a single bit set, so
-    that damage can make it zero as well.
-    """
-    first = SECTOR_BYTES - position % SECTOR_BYTES - HEADER_BYTES  # the header's sector has many bits
-    parts = (body[at : at + SECTOR_BYTES] for at in range(first, len(body), SECTOR_BYTES))
-    bits = [int.from_bytes(part, "little").bit_count() for part in parts]
-    return bits.count(0), 1 in bits
-
-
-def is_padding(data: bytes | memoryview) -> bool:
-    """Return whether a group may end with these bytes; those of older logs are zero."""
-    return set(data) <= {0xFF} or not any(data)
+from ...codec.frames import WriteGroup, group_encode
+from ...spec.formats import HEADER_BYTES, PROMISED
+from ...spec.limits import GROUP_ALIGN, SEGMENT_BYTES
 
 
 class LogDisk:
@@ -134,22 +113,12 @@ class LogDisk:
         """Close the open group; return its position, its bytes, and whether it must be synced."""
         if self.writing or not self.frames:
             return None
-        length = self.open_end() - self.base
-        padding = length - HEADER_BYTES - self.size
-        assert length <= GROUP_BYTES_MAX
-        # The padding has many bits, so that no sector is nearly empty for lack of content.
-        body = b"".join(self.frames) + b"\xff" * padding
-        zeros, sparse = zero_sectors(self.base, body)
-        header = _GROUP.pack(
-            0, GROUP_MAGIC, VERSION, zeros >> 16, self.replica, sparse, length, self.incarnation, zeros & 0xFFFF,
-            self.base, self.size, promised, self.durable_position, chosen,
-        )[8:]
-        checksum = xxh64_intdigest(header, self.seed).to_bytes(8, "little")
-        data = checksum + header + body
+        data = group_encode(
+            self.seed, self.replica, self.incarnation, self.base, self.align, promised, chosen, b"".join(self.frames))
         self._note_start()
         out = (self.base, data, self.sync)
         self.marked = chosen
-        self.base += length
+        self.base += len(data)
         self.writing = self.group
         self.writing_end = self.base
         self.replacing, self.replaced = self.replaced, 0
@@ -169,48 +138,13 @@ class LogDisk:
         self.writing = self.replacing = 0
         return True
 
-    def parse(self, data: bytes | memoryview, at: int) -> tuple[int, list[tuple[int, Frame]], int, int, int]:
-        """Parse the group at `data[at:]` during the replay; it must be the one at position `base`.
-
-        Return its length, its frames with the position of each, and the promise, the chosen mark and the incarnation of
-        its header. The length is 0 if the group is not whole and valid.
-        """
-        bad: tuple[int, list[tuple[int, Frame]], int, int, int] = 0, [], 0, 0, 0
-        if len(data) - at < HEADER_BYTES:
-            return bad
-        (checksum, magic, version, _, replica, _, length, incarnation, _, position, size, promised, _, chosen) = (
-            _GROUP.unpack_from(data, at)
-        )
-        if (
-            magic != GROUP_MAGIC or version != VERSION or replica != self.replica or position != self.base
-            or length > GROUP_BYTES_MAX or length % GROUP_ALIGN or len(data) - at < length
-            or not HEADER_BYTES + size <= length < HEADER_BYTES + size + GROUP_ALIGN_MAX
-            or xxh64_intdigest(data[at + 8 : at + HEADER_BYTES], self.seed) != checksum
-        ):
-            return bad
-        frames = []
-        cursor = at + HEADER_BYTES
-        end = cursor + size
-        try:
-            while cursor < end:
-                n = frame_length(self.seed, data, cursor)
-                if not n or cursor + n > end:
-                    return bad
-                frames.append((self.base + cursor - at, frame_decode(self.seed, data, cursor, n)))
-                cursor += n
-        except BadFrame:
-            return bad
-        if not is_padding(data[end : at + length]):
-            return bad
-        return length, frames, promised, chosen, incarnation
-
-    def replayed(self, length: int, chosen: int, incarnation: int) -> None:
-        """Add the group just parsed to the log; its header has this chosen mark and this incarnation."""
+    def replayed(self, group: WriteGroup) -> None:
+        """Add a group that the replay found at `base`."""
         self._note_start()
-        self.mute = self.mute or not incarnation
-        self.marked = chosen
+        self.mute = self.mute or not group.incarnation
+        self.marked = group.chosen
         self.vouched = self.base
-        self.base += length
+        self.base += group.length
         self.durable_position = self.base
         self.replaced = 0
 

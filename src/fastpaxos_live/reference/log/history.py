@@ -6,7 +6,7 @@ another value where this replica knows a chosen one, and it must not go on.
 
 from typing import TYPE_CHECKING
 
-from ...codec.frames import Frame
+from ...codec.frames import Frame, extend_log_hash
 from ...spec.formats import HISTORY_BYTES, HistoryRecord, packing
 
 if TYPE_CHECKING:
@@ -14,13 +14,6 @@ if TYPE_CHECKING:
     from .paxos import PaxosLog
 
 _RECORD = packing(HistoryRecord)
-_FACTOR = 0x9E3779B185EBCA87  # odd, so that two histories that differ once are never equal again by equal values
-
-
-def extend_history(state: int, checksum: int) -> int:
-    """Return the hash over all values, with the one that comes next."""
-    state = (state ^ checksum) * _FACTOR & 0xFFFFFFFFFFFFFFFF
-    return state ^ state >> 32
 
 
 class History:
@@ -35,7 +28,7 @@ class History:
 
     def extend(self, checksum: int) -> int:
         """Add the value applied next; return the hash up to there."""
-        self.state = extend_history(self.state, checksum)
+        self.state = extend_log_hash(self.state, checksum)
         return self.state & 0xFFFFFFFF
 
     def record(self) -> bytes:

@@ -7,8 +7,8 @@ replica wrote it; if it can't be replayed, something happened that never should.
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
-from ...codec.frames import Frame
-from ...spec.formats import ACCEPT, LEARN, PROMISED
+from ...codec.frames import Frame, group_decode
+from ...spec.formats import ACCEPT, HEADER_BYTES, LEARN, PROMISED
 from ...spec.limits import INSTANCE_MAX, SLOTS
 from . import machines as M
 from .arrival import MESSAGE_OF, message
@@ -71,20 +71,18 @@ class Replay:
         """See `_api.Replica.feed_log`."""
         log, at, work = self.log, 0, self.log.pending.work
         while not 0 < log.pending.replay_work_max <= log.pending.work - work:
-            length, frames, promised, chosen, incarnation = log.disk.parse(data, at)
-            if not length:
-                return at
-            records = [frame for _, frame in frames]
-            entries = log.entries
-            if not group_is_sound(
-                entries.applied, entries.holds, records, chosen, log.host.is_sound, entries.begins
+            group, entries = group_decode(log.seed, log.me, log.disk.base, data, at), log.entries
+            if group is None or not group_is_sound(
+                entries.applied, entries.holds, group.frames, group.chosen, log.host.is_sound, entries.begins
             ):
-                return at
-            for position, frame in frames:
+                break
+            position = log.disk.base + HEADER_BYTES
+            for frame in group.frames:
                 self._frame(position, frame)
-            self._replay_record(number=promised, mark=chosen)
-            log.disk.replayed(length, chosen, incarnation)
-            at += length
+                position += HEADER_BYTES + len(frame.payload)
+            self._replay_record(number=group.promised, mark=group.chosen)
+            log.disk.replayed(group)
+            at += group.length
         return at
 
     def _replay_record(self, **fields: int) -> None:
