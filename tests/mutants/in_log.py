@@ -4,7 +4,7 @@ from fastpaxos_live.mutants.core_mutant import Mutant
 
 MUTANTS = (
     Mutant(
-        "promise before the disk write", "reference/log/group",
+        "promise before the disk write", "reference/log/events",
         "        if held.group <= self.log.disk.durable_group:\n",
         "        if m.type == M.M_LOGGED or held.group <= self.log.disk.durable_group:\n",
         "restart",
@@ -18,25 +18,25 @@ MUTANTS = (
         "sever",
     ),
     Mutant(
-        "begin a connection with the leftovers of the last one", "reference/log/wire",
+        "begin a connection with the leftovers of the last one", "reference/log/peer",
         "        link.input.clear()\n        link.output.clear()\n",
         "        link.input.clear()\n",
         "relay",
     ),
     Mutant(
-        "stamp a value anew on take-over", "reference/log/send",
+        "stamp a value anew on take-over", "reference/log/events",
         "            return offer\n",
         "            return offer[:8] + (int.from_bytes(offer[8:16], 'little') + 5000).to_bytes(8, 'little')"
         " + offer[16:]\n",
         "relay",
     ),
     Mutant(
-        "stay master while only the others' disks write", "reference/log/stall",
+        "stay master while only the others' disks write", "reference/log/timers",
         "if moved >= self.log.quorum:", "if False:",
         "hang",
     ),
     Mutant(
-        "leave the mastership though no other replica can write", "reference/log/stall",
+        "leave the mastership though no other replica can write", "reference/log/timers",
         "if moved >= self.log.quorum:", "if moved >= 0:",
         "hang",
     ),
@@ -71,7 +71,7 @@ MUTANTS = (
         "lossy",
     ),
     Mutant(
-        "report entries as accepted at the promised number", "reference/log/send",
+        "report entries as accepted at the promised number", "reference/log/events",
         "instance=instance, extra=entry.number,", "instance=instance, extra=promise.number,",
         "lossy",
     ),
@@ -81,7 +81,7 @@ MUTANTS = (
         "lossy",
     ),
     Mutant(
-        "keep half a frame from one connection to the next", "reference/log/wire",
+        "keep half a frame from one connection to the next", "reference/log/peer",
         "        link.input.clear()\n", "",
         "swarm",
     ),
@@ -106,7 +106,7 @@ MUTANTS = (
         "snapshots",
     ),
     Mutant(
-        "begin the log after a record whose successor is not durable", "reference/log/begin",
+        "begin the log after a record whose successor is not durable", "reference/log/paxos",
         "(disk.replaced, disk.replacing)", "()",
         "cuts",
     ),

@@ -96,7 +96,7 @@ cdef void paxos_on_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogil:
     paxos_read(log, peer, first, &place)
 
 
-cdef bint paxos_is_answered(Log *log, Stream *stream, uint64_t first) noexcept nogil:
+cdef bint paxos_is_answered(Log *log, FetchWindow *stream, uint64_t first) noexcept nogil:
     # Move the window for a request, and return whether the answer is on its way already.
     cdef bint follows = stream.asked < first <= stream.next
     cdef uint64_t position
@@ -128,7 +128,7 @@ cdef void paxos_read(Log *log, uint32_t peer, uint64_t first, const Place *place
 
 cdef inline bint paxos_may_read_ahead(Log *log, uint32_t peer) noexcept nogil:
     # Replies to forwarded requests share the channel, so only a part or two may wait in it.
-    cdef Stream *stream = &log.streams[peer]
+    cdef FetchWindow *stream = &log.streams[peer]
     return stream.until and not stream.reads and buf_size(&log.links[peer][1].output) < log.settings.fetch_bytes
 
 
@@ -144,7 +144,7 @@ cdef inline bint paxos_reads_ahead(Log *log) noexcept nogil:
 cdef void paxos_read_ahead(Log *log) noexcept nogil:
     # Read the next part for each peer whose window has room. The rest after the last whole part waits for its request:
     # by then it is longer, or not needed any more.
-    cdef Stream *stream
+    cdef FetchWindow *stream
     cdef Place place
     cdef uint32_t peer
     for peer in range(1, log.replicas + 1):
@@ -196,7 +196,7 @@ cdef uint64_t log_read_done(Log *log, uint64_t position, const char *data, size_
     # or 0. Entries of the last group do not count: nothing proves that it was durable, so the next start would cut it
     # off, and lose entries that are still known here.
     cdef Wanted want
-    cdef Stream *stream
+    cdef FetchWindow *stream
     cdef Place *place
     cdef Head h, out
     cdef uint64_t instance, at

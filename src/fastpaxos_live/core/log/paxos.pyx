@@ -24,7 +24,7 @@ cdef struct Wanted:    # entries that a peer asked for
     uint32_t peer      # which asked
     uint64_t instance  # the first one wanted
 
-cdef struct Stream:  # the parts of the log on their way to one peer
+cdef struct FetchWindow:  # the parts of the log on their way to one peer
     uint64_t asked   # the instance that it asked for last
     uint64_t next    # the first one that was not sent; 0: unknown
     uint64_t part    # bytes of the last read ...
@@ -200,7 +200,7 @@ cdef struct Log:
     uint32_t gone_skip                        # `fetch_skip` before the first of them said so
     Buf reads                                 # of Place: disk reads wanted
     Buf serving                               # of Wanted: one for each read not yet answered
-    Stream streams[REPLICAS_MAX + 1]          # catch-up of each peer from this log
+    FetchWindow streams[REPLICAS_MAX + 1]          # catch-up of each peer from this log
     uint64_t reads_ahead                      # for these, since the start
     Follower followers[REPLICAS_MAX + 1]      # by peer
     Buf pending                               # frames that wait for their turn, each a Part with the peer

@@ -29,7 +29,7 @@ from ...spec.formats import (
 )
 from ...spec.limits import CHANNEL_RESERVE, INSTANCE_MAX, LATE_MAX, ROUNDS_AHEAD_MAX, SLOTS, SPAN_US_MAX
 from . import machines as M
-from .parts import Parts
+from .pending import Parts
 
 if TYPE_CHECKING:
     from .paxos import PaxosLog

@@ -27,7 +27,7 @@ FULL_BEATS = 20  # a replica whose disk is full or lags waits this long before i
 
 
 @dataclass(slots=True)
-class Stream:
+class FetchWindow:
     """The parts of the log on their way to one peer."""
 
     asked: int = 0  # the instance that it asked for last
@@ -59,7 +59,7 @@ class CatchUp:
         self.gone_skip = 0  # `fetch_skip` before the first of them said so
         self.reads: deque[tuple[int, int]] = deque()  # disk reads wanted: position, length
         self.serving: deque[tuple[int, int]] = deque()  # for each read that is not answered yet: peer, first instance
-        self.streams = {peer: Stream() for peer in log.others}
+        self.streams = {peer: FetchWindow() for peer in log.others}
         self.reads_ahead = 0  # since the start
 
     def maybe_fetch(self, peer: int, frame: Frame) -> None:
@@ -144,7 +144,7 @@ class CatchUp:
             return
         self._read(peer, first, position, max(length, min(available, self.part_bytes)))
 
-    def _is_answered(self, stream: Stream, first: int) -> bool:
+    def _is_answered(self, stream: FetchWindow, first: int) -> bool:
         # Moves the window for a request, and returns whether the answer is on its way already.
         entries = self.log.entries
         follows, stream.asked = stream.asked < first <= stream.next, first

@@ -3,10 +3,15 @@
 from collections import deque
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...codec.frames import Frame, value_header
-from ...spec.formats import MEMBERS, PROMISED
+from ...codec.frames import Frame, frame_encode, value_header
+from ...spec.drops import DROP_ASKED
+from ...spec.formats import ACCEPT, ENTRY, MEMBERS, PROMISED, VALUE_BYTES
 from ...spec.limits import (
+    BATCH_BYTES,
     COURTESY_SYNCS,
+    LATE_MAX,
+    SEAL_US,
+    SECTOR_BYTES,
     SLOT_BYTES_LARGE,
     TIME_MS_MAX,
     TIMER_SLACK_US,
@@ -15,6 +20,7 @@ from ...spec.limits import (
     TURN_US_MIN,
 )
 from . import machines as M
+from .arrival import FRAME_OF
 
 if TYPE_CHECKING:
     from .paxos import PaxosLog
@@ -200,3 +206,199 @@ class Events:
         if self.log.serving() != self.served:
             self.served = not self.served
             self.log.host.on_role()
+
+
+class Sending:
+    """The sending side of one replica."""
+
+    def __init__(self, log: "PaxosLog") -> None:
+        self.log = log
+        self.where_at = 0
+        self.where_instance = 0
+
+    def _peers(self, to: int) -> list[int]:
+        return self.log.others if to >= M.ALL else [to]
+
+    def message(self, to: int, m: M.Message) -> None:
+        """Send a message; this replica's machines take theirs at once, before any frame leaves."""
+        type, log = m.type, self.log
+        if type == M.M_NACK and not self._may_ask_where(m.instance):
+            log.dropped[DROP_ASKED] += 1
+            return
+        if type == M.M_PROMISE:
+            self._entries(to, m)
+        if to == log.me or to == M.ALL:
+            log.events.step(m, EventSource(b"", b"", log.wall))
+            if to == log.me:
+                return
+        extra = log.wall if type == M.M_PROMISE else m.span if type == M.M_HEARTBEAT else m.promised
+        if type in (M.M_ACK, M.M_HEARTBEAT_ACK, M.M_NACK):
+            extra = log.rooms.own()
+        sent = log.rooms.own() if type == M.M_PROMISE else m.wait if type == M.M_PREVOTE_REPLY else m.sent
+        instance = m.high or m.instance
+        if type == M.M_HEARTBEAT_ACK and log.disk.frontier() <= log.disk.durable_group:
+            instance = log.acceptor.chosen
+        mark, flags, payload = m.mark, int(m.yes), b""
+        if type == M.M_HEARTBEAT_ACK:
+            mark = log.history.same_sent(m.number)
+        if type == M.M_HEARTBEAT:
+            payload = log.history.record()
+            flags = min(LATE_MAX, instance - min(instance, log.reign.acked[log.me]))
+        data = frame_encode(
+            log.seed, FRAME_OF[type], log.me, log.incarnation, m.number, instance, mark, sent, extra, flags, payload)
+        for peer in self._peers(to):
+            log.wire.send(peer, 0, data)
+
+    def _may_ask_where(self, instance: int) -> bool:
+        log = self.log
+        if log.pending.accepts:  # a heartbeat has overtaken them
+            return False
+        full = log.disk.full(BATCH_BYTES)
+        if (full or instance == self.where_instance) and log.now < self.where_at:
+            return False
+        self.where_instance = instance
+        self.where_at = log.now + (4 * log.beat_us if full else log.beat_us // 4)
+        return True
+
+    def _entries(self, to: int, promise: M.Message) -> None:
+        # Sends all entries above the chosen mark, in order, before the promise that counts them.
+        log = self.log
+        for instance in range(promise.mark + 1, promise.high + 1):
+            entry = log.entries.get(instance)
+            if to == log.me:
+                m = M.Message(
+                    M.M_ENTRY, log.me, log.now, number=promise.number, mark=promise.mark, instance=instance,
+                    accepted=entry.number)
+                log.events.step(m, EventSource(b"", entry.value, 0))
+            else:
+                log.wire.send(to, 0, log.wire.frame(
+                    ENTRY, number=promise.number, mark=promise.mark, instance=instance, extra=entry.number,
+                    payload=entry.value))
+
+    def accept(self, to: int, m: M.Message, source: EventSource) -> None:
+        """Propose a value, to this replica's acceptor first, or send an accepted one again."""
+        log = self.log
+        value = self._value(m, source)
+        m.yes = self._needed(m, value)
+        data = log.wire.frame(
+            ACCEPT, number=m.number, instance=m.instance, mark=m.mark, sent=m.sent, extra=m.span, flags=int(m.yes),
+            payload=value)
+        if to == M.ALL:
+            row = log.events.step(m, EventSource(data, value, 0))
+            assert row == M.ROW_ACCEPTOR_ACCEPT
+        for peer in self._peers(to):
+            if m.value == M.SPAN_LOGGED or not log.lag.is_spared(peer):
+                log.wire.send(peer, 0, data)
+
+    def _needed(self, m: M.Message, value: bytes) -> bool:
+        # Whether even a full disk must take the entry: a new master can't take over without it, a follower joins the
+        # reign with it, or it has found no majority for a lease.
+        log = self.log
+        if m.value == M.SPAN_LOGGED:
+            entry = log.entries.get(m.instance)
+            return entry.needed or m.instance > log.acceptor.chosen and log.now >= entry.sent + log.machines.lease_grant
+        return m.value != M.SPAN_VALUE or log.events.noop_wanted and len(value) == VALUE_BYTES
+
+    def _value(self, m: M.Message, source: EventSource) -> bytes:
+        log = self.log
+        if m.value == M.SPAN_VALUE:
+            return source.value
+        if m.value == M.SPAN_MEMBERS:
+            return log.members.value()
+        if m.value == M.SPAN_EPOCH:
+            return log.host.epoch_value(m.number)
+        if m.value == M.SPAN_LOGGED:
+            return log.entries.get(m.instance).value
+        offer = log.events.offers.pop(m.instance, b"")
+        if offer:
+            return offer
+        before = log.entries.get(m.instance - 1).value if m.instance - 1 > log.entries.applied else b""
+        return log.host.gap_value(before)
+
+
+class Held(NamedTuple):
+    """A message that waits until a group is durable; `to` is this replica's id for a message to its machines."""
+
+    group: int
+    to: int
+    message: M.Message
+
+
+def _repeats(held: Held, before: Held) -> bool:
+    return (held.group, held.to, M.M_ACK, held.message.number) == (
+        before.group, before.to, before.message.type, before.message.number)
+
+
+class Groups:
+    """The write groups of one replica's log."""
+
+    def __init__(self, log: "PaxosLog") -> None:
+        self.log = log
+        self.held: deque[Held] = deque()
+
+    def hold(self, to: int, m: M.Message) -> None:
+        """Send the message when everything appended so far is durable."""
+        held = Held(self.log.disk.frontier(), to, m)
+        if held.group <= self.log.disk.durable_group:
+            self._release(held)
+        elif m.type == M.M_ACK and self.held and _repeats(held, self.held[-1]):
+            self.held[-1] = held  # each heartbeat brings another ACK while the disk is slow
+        else:
+            self.held.append(held)
+
+    def durable(self, position: int) -> None:
+        """Send the messages that waited for this position; of a run of ACKs, only the last."""
+        if not self.log.disk.durable(position):
+            return
+        self.log.stall.end()
+        self.log.timers.due = 0  # the disk may have hung until now
+        done = self.log.disk.durable_group
+        while self.held and self.held[0].group <= done:
+            held = self.held.popleft()
+            if held.message.type == M.M_ACK and self.held:
+                after = self.held[0]
+                if (
+                    after.group <= done and after.to == held.to and after.message.type == M.M_ACK
+                    and after.message.number == held.message.number
+                ):
+                    continue
+            self._release(held)
+        self.log.events.apply_chosen()
+
+    def _note_promise(self) -> None:
+        self.log.disk.append(self.log.wire.frame(PROMISED, number=self.log.acceptor.promised))
+
+    def seal(self) -> None:
+        """When the log has rested for a while, show that the last group was durable.
+
+        Without a later group, damage to it may look like a write that a crash cut short. The group that shows it must
+        lie in another sector, or both are lost together: so the first seal fills up the sector, and a second one
+        follows. A seal needs no sync for its own sake, and a full disk has no room for it.
+        """
+        disk = self.log.disk
+        rests = self.log.now >= self.log.stall.since + SEAL_US and not disk.writing and not disk.frames
+        if rests and not disk.limit and disk.base != disk.sealed:
+            self._note_promise()
+            if disk.base % SECTOR_BYTES:
+                while disk.open_end() % SECTOR_BYTES:
+                    self._note_promise()
+            else:
+                disk.sealed = disk.open_end()
+            disk.sync = False
+
+    def _release(self, held: Held) -> None:
+        self.log.sending.message(held.to, held.message)
+
+    def drain(self) -> tuple[int, bytes, bool] | None:
+        """Return the next group for the disk; see `_api.Replica.drain_disk`.
+
+        A log that can't grow records the chosen mark at once, because there may be no later group to do it. Otherwise a
+        restart would propose the same entries again, and need the same room once more.
+        """
+        acceptor, disk = self.log.acceptor, self.log.disk
+        if disk.limit and disk.marked < acceptor.chosen and not disk.frames and not disk.writing:
+            self._note_promise()
+        group = disk.drain(acceptor.promised, acceptor.chosen)
+        if group is not None:
+            self.log.stall.begin()
+        return group

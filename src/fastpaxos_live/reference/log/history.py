@@ -10,7 +10,6 @@ from ...codec.frames import Frame, extend_log_hash
 from ...spec.formats import HISTORY_BYTES, HistoryRecord, packing
 
 if TYPE_CHECKING:
-    from .entries import Entries
     from .paxos import PaxosLog
 
 _RECORD = packing(HistoryRecord)
@@ -74,20 +73,3 @@ class History:
         acceptor = self.log.acceptor
         if acceptor.master == peer and self.log.now < acceptor.until:
             self.other = peer, instance
-
-
-class HasHistory:
-    """The history of a log, for the layer above."""
-
-    history: History
-    entries: "Entries"
-
-    def history_state(self) -> int:
-        """Return the hash over all values applied."""
-        return self.history.state
-
-    def leads_to(self, instance: int, history: int) -> bool:
-        """Return whether that was the hash when this instance was applied."""
-        entries = self.entries
-        has = entries.begins <= instance <= entries.applied
-        return has and entries.history_at(instance) == history & 0xFFFFFFFF

@@ -11,23 +11,17 @@ from ...spec.drops import DROP_REASONS
 from ...spec.limits import DISK_BYTES_HIGH, SLOTS
 from . import machines as M
 from .arrival import Arrival
-from .begin import HasBeginning
 from .catchup import CatchUp
 from .disk import disk_of
 from .entries import Entries
-from .events import Events, EventSource, Transition
-from .group import Groups
-from .history import HasHistory, History
-from .lag import Lag
+from .events import Events, EventSource, Groups, Sending, Transition
+from .history import History
 from .members import Members
-from .parts import HasParts
+from .peer import Lag, Wire
 from .pending import Pending
 from .replay import Replay
 from .room import Rooms
-from .send import Sending
-from .stall import HasStall, Stall
-from .timers import Timers
-from .wire import Wire
+from .timers import Stall, Timers
 
 RESENDS = 4  # a candidate repeats its PROPOSE this many times within a lease
 
@@ -83,7 +77,7 @@ class LogStatus(NamedTuple):
     acked: dict[int, int]  # the last instance acknowledged, at a master
 
 
-class PaxosLog(HasHistory, HasBeginning, HasParts, HasStall):
+class PaxosLog:
     """One replica's log. The layer above calls its methods, and reads no fields."""
 
     def __init__(self, config: dict, host: Host) -> None:
@@ -370,6 +364,100 @@ class PaxosLog(HasHistory, HasBeginning, HasParts, HasStall):
     def read_done(self, position: int, data: bytes) -> int:
         """See `_api.Replica.read_done`."""
         return self.catchup.read_done(position, data)
+
+    # --- snapshots and compaction
+    def history_state(self) -> int:
+        """Return the hash over all values applied."""
+        return self.history.state
+
+    def leads_to(self, instance: int, history: int) -> bool:
+        """Return whether that was the hash when this instance was applied."""
+        entries = self.entries
+        has = entries.begins <= instance <= entries.applied
+        return has and entries.history_at(instance) == history & 0xFFFFFFFF
+
+    def begin(self, position: int, instance: int, history: int, members: bytes) -> None:
+        """See `_api.Face.begin_log`."""
+        entries, disk = self.entries, self.disk
+        assert not entries.applied and not disk.base
+        entries.begins = entries.applied = entries.highest = instance
+        entries.begins_history = history & 0xFFFFFFFF
+        self.history.state = history
+        disk.begins = disk.base = disk.durable_position = disk.vouched = position
+        M.acceptor_step(self.machines, M.Message(M.M_RECORD, self.me, 0, mark=instance), [])
+        self.members.change(members)
+
+    def begins(self) -> int:
+        """Return the instance up to which the log has no values."""
+        return self.entries.begins
+
+    def memory(self) -> int:
+        """Return the bytes of memory for the newest values, and for the places of all from the beginning on."""
+        return self.entries.memory()
+
+    def know_chosen(self, instance: int) -> None:
+        """Note that everything up to this instance is chosen, since a snapshot of this replica has it.
+
+        The log may not say so: its last mark may be older than the snapshot.
+        """
+        entries = self.entries
+        if all(map(entries.holds, range(entries.applied + 1, instance + 1))):
+            M.acceptor_step(self.machines, M.Message(M.M_RECORD, self.me, 0, mark=instance), [])
+            self.events.apply_chosen()
+
+    def keeps(self, instance: int) -> bool:
+        """See `_api.Face.keeps`."""
+        if instance <= self.entries.begins:
+            return True
+        position, length, _ = self.entries.place(instance)
+        return position + length <= self.disk.durable_position
+
+    def needs_from(self, instance: int) -> int:
+        """See `_api.Face.needs_from`.
+
+        An entry is accepted at most SLOTS above the chosen mark. So those further up come after all those chosen here.
+        While an entry's last record is on its way to the disk, the one that it replaces is needed, too: this replica
+        may have acknowledged the entry with that one.
+        """
+        entries, disk = self.entries, self.disk
+        places = [
+            entries.place(at).position if at <= entries.applied else entries.get(at).position
+            for at in range(instance + 1, min(entries.highest, instance + SLOTS) + 1)
+            if at <= entries.applied or entries.holds(at)
+        ]
+        places += [place for place in (disk.replaced, disk.replacing) if place]
+        return disk.start(min([disk.durable_position, *places]))
+
+    def forget(self, instance: int, position: int) -> None:
+        """See `_api.Face.forget_log`."""
+        entries = self.entries
+        entries.begins_history = entries.history_at(instance)
+        del entries.index[: instance - entries.begins]
+        entries.begins = instance
+        self.disk.forget(position)
+
+    def lacks(self) -> list[int]:
+        """See `_api.Face.lacks`."""
+        catchup = self.catchup
+        all_asked = catchup.fetch_skip + 1 >= catchup.gone_skip + self.replicas
+        return sorted(catchup.gone) if all_asked and catchup.gone_first == self.acceptor.chosen + 1 else []
+
+    def named(self) -> bytes:
+        """See `_api.Face.members`."""
+        return self.members.in_force()
+
+    def beyond(self) -> int:
+        """See `_api.Face.beyond`."""
+        return self.members.beyond
+
+    def drain_parts(self) -> list[tuple[int, Frame]]:
+        """Return the frames about snapshots that have come, each with its sender."""
+        return self.arrival.parts.drain()
+
+    def pretend_deposed(self) -> None:
+        """See `_api.Replica.pretend_deposed`."""
+        self.events.raise_event(M.M_LOST)
+        self.events.apply_chosen()
 
     # --- inspection
     def status(self) -> LogStatus:

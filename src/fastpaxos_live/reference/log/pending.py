@@ -12,9 +12,8 @@ from typing import TYPE_CHECKING
 
 from ...codec.frames import Frame
 from ...spec.drops import DROP_DISK_LATE
-from ...spec.formats import ACCEPT, FETCHED, LEARN
-from ...spec.limits import APPLY_WORK_MAX, PENDING_BYTES_MAX
-from .parts import PART_BYTES
+from ...spec.formats import ACCEPT, FETCHED, HEADER_BYTES, LEARN
+from ...spec.limits import APPLY_WORK_MAX, PENDING_BYTES_MAX, SNAPSHOT_PARTS_BYTES_MAX
 
 if TYPE_CHECKING:
     from .paxos import PaxosLog
@@ -69,3 +68,26 @@ class Pending:
             self.accepts -= frame.type == ACCEPT
             taken += len(data)
             self.log.arrival.on_frame(peer, frame, data)
+
+
+PART_BYTES = 16  # counted for each frame besides its bytes
+
+
+class Parts:
+    """The frames that were not drained yet."""
+
+    def __init__(self) -> None:
+        self.kept: list[tuple[int, Frame]] = []
+        self.bytes = 0
+
+    def keep(self, peer: int, frame: Frame) -> None:
+        """Keep a frame; without room it is lost, and the peer sends it again."""
+        size = HEADER_BYTES + len(frame.payload)
+        if self.bytes + size <= SNAPSHOT_PARTS_BYTES_MAX:
+            self.kept.append((peer, frame))
+            self.bytes += PART_BYTES + size
+
+    def drain(self) -> list[tuple[int, Frame]]:
+        """Return the frames, each with its sender, and forget them."""
+        kept, self.kept, self.bytes = self.kept, [], 0
+        return kept
