@@ -5,11 +5,10 @@ from struct import Struct
 import pytest
 from xxhash import xxh64_intdigest
 
-from fastpaxos_live.codec.frames import BadFrame, frame_decode, frame_encode, frame_length
+from fastpaxos_live.codec.frames import BadFrame, frame_decode, frame_encode, frame_length, zero_sectors
 from fastpaxos_live.disk import recovery
 from fastpaxos_live.disk.groups import group_header
 from fastpaxos_live.disk.recovery import LogCorrupt, recover
-from fastpaxos_live.reference.log.disk import zero_sectors
 from fastpaxos_live.spec.formats import GROUP_MAGIC, HEADER_BYTES, LEARN
 
 CELL, REPLICA = 0xFEED, 2

@@ -8,8 +8,17 @@ from typing import NamedTuple
 
 from xxhash import xxh64_intdigest
 
-from ..codec.frames import BadFrame, Frame, Member, frame_decode, frame_encode, frame_length, members_encode
-from ..reference.log.disk import LogDisk, is_padding
+from ..codec.frames import (
+    BadFrame,
+    Frame,
+    Member,
+    frame_decode,
+    frame_encode,
+    frame_length,
+    group_encode,
+    is_padding,
+    members_encode,
+)
 from ..spec.formats import ACCEPT, GROUP_MAGIC, HEADER_BYTES, LEARN, VERSION, GroupHead, packing
 from ..spec.limits import GROUP_ALIGN, GROUP_ALIGN_MAX, GROUP_BYTES_MAX, REPLICAS_MAX
 from .datadir import Meta
@@ -185,14 +194,11 @@ def learned_group(
 
     An entry that is only `accepted` follows them.
     """
-    disk = LogDisk(meta.cell_id, meta.replica_id, incarnation, GROUP_ALIGN_MAX)
-    disk.base = disk.durable_position = position
     record = partial(frame_encode, meta.cell_id, sender=meta.replica_id, incarnation=incarnation, number=promised)
-    instance = 0
+    frames, instance = [], 0
     for instance, value in values:
-        disk.append(record(LEARN, instance=instance, payload=value))
+        frames.append(record(LEARN, instance=instance, payload=value))
     if accepted:
-        disk.append(record(ACCEPT, instance=instance + 1, mark=instance, payload=accepted))
-    group = disk.drain(promised, instance)
-    assert group is not None
-    return group[1]
+        frames.append(record(ACCEPT, instance=instance + 1, mark=instance, payload=accepted))
+    return group_encode(
+        meta.cell_id, meta.replica_id, incarnation, position, GROUP_ALIGN_MAX, promised, instance, b"".join(frames))

@@ -3,9 +3,8 @@
 from struct import Struct
 from typing import NamedTuple
 
-from ..codec.frames import Value
+from ..codec.frames import Value, extend_log_hash
 from ..disk.snapshots import Handle
-from ..reference.log.history import extend_history
 from ..spec.formats import EPOCH, MEMBERS, VALUE_BYTES
 
 TICKETS_MAX = 1000  # lives whose last tickets are kept
@@ -41,7 +40,7 @@ class Progress:
     def add(self, instance: int, header: Value, value: bytes) -> None:
         """Take the next value."""
         self.instance = instance
-        self._history = extend_history(self._history, header.checksum)
+        self._history = extend_log_hash(self._history, header.checksum)
         if header.kind == EPOCH:
             self.epoch += 1
             self.opened = int.from_bytes(value[VALUE_BYTES : VALUE_BYTES + 8], "little")
