@@ -1,4 +1,4 @@
-"""The recipes of docs/design.md, each followed with a toy in a copy of the package, on the reference core."""
+"""The recipes of CONTRIBUTING.md, each followed with a toy in a copy of the package, on the reference core."""
 
 import os
 import re
@@ -11,7 +11,7 @@ from typing import NamedTuple
 import pytest
 from tests.kit import ROOT
 
-DESIGN = (ROOT / "docs/design.md").read_text()
+RECIPES = (ROOT / "CONTRIBUTING.md").read_text()
 
 
 class Toy(NamedTuple):
@@ -105,13 +105,14 @@ def test_the_recipes_work(tmp_path: Path) -> None:
     package = tmp_path / "src/fastpaxos_live"
     shutil.copytree(ROOT / "src/fastpaxos_live", package, ignore=shutil.ignore_patterns("*.so", "__pycache__"))
     for name, toy in TOYS.items():
-        recipe = DESIGN.partition(f"### {name}\n")[2].partition("\n#")[0]
+        recipe = RECIPES.partition(f"### {name}\n")[2].partition("\n#")[0]
         for file, old, new in toy.changes:
             assert f"`{file}`" in recipe or f"`{Path(file).parent}/`" in recipe, f"{name!r} does not name {file}"
             text = (package / file).read_text()
             assert text.count(old) == 1, (name, file, old)
             (package / file).write_text(text.replace(old, new))
-    steps = ["from fastpaxos_live._generate import generate\ngenerate()\n", *(toy.program for toy in TOYS.values())]
+    generate = "from fastpaxos_live._generate import generate\ngenerate(mutants=False)\n"
+    steps = [generate, *(toy.program for toy in TOYS.values())]
     path = os.pathsep.join([str(tmp_path / "src"), str(ROOT)])
     done = subprocess.run(
         [sys.executable, "-c", "\n".join(steps)], capture_output=True, text=True,
@@ -120,5 +121,5 @@ def test_the_recipes_work(tmp_path: Path) -> None:
 
 
 def test_each_recipe_has_a_toy() -> None:
-    section = DESIGN.partition("## Where to put a change\n")[2].partition("\n## ")[0]
+    section = RECIPES.partition("## Recipes\n")[2].partition("\n## ")[0]
     assert set(re.findall(r"^### (.+)$", section, re.M)) == set(TOYS)

@@ -1,0 +1,191 @@
+"""Write the parts of the manual that come from the code: `make docs`.
+
+Each stands between a line `<!-- generated: NAME ARGUMENT... -->` and a line `<!-- end -->`.
+"""
+
+import json
+import re
+import textwrap
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from enum import EnumType
+from typing import Any
+
+import msgspec
+import typer
+from tests.kit import ROOT
+
+from fastpaxos_live.check.scopes import SCOPES
+from fastpaxos_live.cli.application import application
+from fastpaxos_live.server import config
+from fastpaxos_live.server.commands.info import SECTIONS
+from fastpaxos_live.sim.runs.plans import PLANS
+from fastpaxos_live.smc.compile import compile_files
+from fastpaxos_live.smc.emit_docs import diagram
+from fastpaxos_live.smc.tables import Table
+from fastpaxos_live.spec import CONNECTION, formats
+from fastpaxos_live.spec.commands import COMMANDS, Command
+from fastpaxos_live.spec.drops import DROPS
+
+PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("examples/*.md")])
+SPEC = ROOT / "src/fastpaxos_live/spec"
+GENERATED = re.compile(r"^(<!-- generated: (.+) -->\n)(?:.*\n)*?(?=<!-- end -->$)", re.M)
+WIDTH = 120
+CHOICES_MAX = 4  # an option with more shows its name instead
+
+# The commands on data by their complexity; docs/commands.md explains the letters.
+COMPLEXITIES = {
+    "O(1)": "dbsize decr decrby expire expireat expiretime flushall flushdb fpl.epoch getbit incr incrby incrbyfloat "
+    "memory object persist pexpire pexpireat pexpiretime pttl randomkey strlen swapdb ttl type",
+    "O(A)": "bitfield_ro del exists touch unlink watch",
+    "O(R)": "bitcount bitpos getrange substr",
+    "O(V)": "append copy dump fpl.version get getdel getex getset move psetex rename renamenx restore set setbit setex "
+    "setnx setrange",
+    "O(A + V)": "bitfield bitop mget mset msetnx",
+    "O(V * V)": "lcs",
+    "O(N)": "keys",
+    "O(count)": "scan",
+    "that of its parts": "exec fpl.multiop fpl.session",
+}
+
+
+def table(head: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
+    """Return a Markdown table."""
+    lines = [" | ".join(str(cell).replace("|", "\\|") for cell in row) for row in (head, *rows)]
+    return f"| {lines[0]} |\n|{'---|' * len(head)}\n" + "".join(f"| {line} |\n" for line in lines[1:])
+
+
+def commands() -> str:
+    """Return the Redis commands."""
+    def row(command: Command) -> tuple[str, ...]:
+        name, flags = command.name.partition("|")[0], command.flags.split()
+        complexity = next((one for one, names in COMPLEXITIES.items() if name in names.split()), "")
+        is_on_data = command.core and {"readonly", "write"} & {*flags}
+        assert complexity or not is_on_data, f"add {name} to COMPLEXITIES in {__file__}"
+        kind = "local" if not complexity else "write" if "write" in flags or name == "exec" else "read"
+        syntax = re.sub(r"([\[<])[a-z_-]+=|:[a-z]+(?![a-z:])", r"\1", command.syntax)
+        usage = f"{command.name.upper().replace('|', ' ')} {syntax}".strip()
+        return f"`{usage}`", kind, complexity, command.summary
+
+    leaves = [one for command in COMMANDS.values() for one in command.subcommands or (command,)]
+    rows = [row(one) for one in leaves if not one.name.endswith("|help")]
+    return table(("command", "kind", "complexity", "summary"), rows)
+
+
+def command_line() -> dict[str, Any]:
+    """Return the commands of `fastpaxos-live` by name."""
+    return typer.main.get_command(application([])).commands
+
+
+def parameter_row(parameter: Any) -> tuple[str, str, str]:
+    is_option = parameter.param_type_name == "option"
+    kind = parameter.type_descriptor.annotation
+    choices = "|".join(kind) if isinstance(kind, EnumType) and len(kind) <= CHOICES_MAX else ""
+    value = "" if is_option and parameter.is_flag else parameter.metavar or choices or parameter.name.upper()
+    usage = f"{', '.join(parameter.opts)} {value}".strip() if is_option else value
+    has_default = parameter.default not in (None, "") and parameter.default is not False
+    return f"`{usage}`", f"`{parameter.default}`" if has_default else "", parameter.help
+
+
+def cli() -> str:
+    """Return a section for each command of `fastpaxos-live`."""
+    sections = []
+    for name, command in command_line().items():
+        rows = [parameter_row(one) for one in command.params if not one.hidden]
+        text = textwrap.fill(" ".join(command.help.split()), WIDTH, break_on_hyphens=False)
+        sections.append(f"## {name}\n\n{text}\n\n{table(('argument or option', 'default', 'meaning'), rows)}")
+    return "\n".join(sections)
+
+
+def setting_rows() -> Iterator[tuple[str, str, str, str]]:
+    for title, kind in config.TABLES.items():
+        for field in msgspec.structs.fields(kind):
+            meta = field.type.__metadata__[-1]
+            default = "required" if field.required else "" if field.default is None else json.dumps(field.default)
+            bounds = "" if meta.ge is None else f"{meta.ge} to {short(meta.le)}"
+            former = f" Also accepted as `{field.name}`." if field.name != field.encode_name else ""
+            yield f"`{title} {field.encode_name}`", default, bounds, meta.description + former
+
+
+def short(number: int) -> str:
+    """Write a large power of two as such."""
+    return f"2^{number.bit_length() - 1}" if number >= 1 << 30 and number.bit_count() == 1 else str(number)
+
+
+def settings() -> str:
+    """Return the settings of `cell.toml`."""
+    return table(("key", "default", "range", "meaning"), setting_rows())
+
+
+def info() -> str:
+    """Return the fields of INFO; those of a section with the same description share a row."""
+    rows = []
+    for title, section in SECTIONS.items():
+        names: dict[str, list[str]] = {}
+        for field in section.fields:
+            former = f" (also `{field.alias}`)" if field.alias else ""
+            names.setdefault(field.description, []).append(f"`{field.name}`{former}")
+        rows += [("" if at else title, ", ".join(names[text]), text) for at, text in enumerate(names)]
+    return table(("section", "field", "meaning"), rows)
+
+
+def drops() -> str:
+    """Return the reasons to drop a frame."""
+    texts = Table(SPEC / "drops.py").texts()
+    return table(("reason", "frames"), [(f"`{drop}`", texts[f"DROP_{drop.upper()}"]) for drop in DROPS])
+
+
+def frames() -> str:
+    """Return the types of frames."""
+    texts = Table(SPEC / "formats.py").texts()
+    channel = {type: name for name, types in formats.CHANNELS.items() for type in types}
+    rows = [(type, name, channel[type], texts[name]) for type, name in sorted(formats.FRAMES.items())]
+    return table(("type", "name", "channel", "fields"), rows)
+
+
+def layouts(*names: str) -> str:
+    """Return the fields of these records."""
+    types = {getattr(formats, name): name for name in ("u8", "u16", "u32", "u64", "i64")}
+    fields = Table(SPEC / "formats.py").layouts()
+    rows = [
+        ("" if field.at else f"`{name}`", field.at, types[field.code], field.name, field.text)
+        for name in names
+        for field in fields[name]
+    ]
+    return table(("record", "offset", "type", "field", "meaning"), rows)
+
+
+def connection() -> str:
+    """Return the state diagram of a client's connection."""
+    return "\n".join(diagram(compile_files(CONNECTION).machines["connection"])) + "\n"
+
+
+def scopes() -> str:
+    """Return the scopes of the model check."""
+    return table(("scope", "explores"), [(scope.name, scope.text) for scope in SCOPES])
+
+
+def plans() -> str:
+    """Return the plans of the simulator, each with the first line of its docstring."""
+    summaries = {name: (draw.__doc__ or "").partition("\n")[0] for name, draw in PLANS.items()}
+    return table(("plan", "runs"), [(f"`{name}`", text.removeprefix("Draw ")) for name, text in summaries.items()])
+
+
+MAKERS: dict[str, Callable[..., str]] = {
+    make.__name__: make for make in (commands, cli, settings, info, drops, frames, layouts, connection, scopes, plans)
+}
+
+
+def regenerated(text: str) -> str:
+    """Return the text of a page with its generated parts up to date."""
+    def part(found: re.Match[str]) -> str:
+        name, *arguments = found[2].split()
+        return f"{found[1]}\n{MAKERS[name](*arguments)}\n"
+
+    return GENERATED.sub(part, text)
+
+
+if __name__ == "__main__":
+    for page in PAGES:
+        if (text := regenerated(page.read_text())) != page.read_text():
+            page.write_text(text)
+            print(f"wrote {page.relative_to(ROOT)}")
