@@ -16,7 +16,7 @@ VARIANT := $(strip $(foreach name,FPL_SYMBOLS FPL_NATIVE FPL_DEBUG,$(if $(filter
 # For two jobs that need nothing of each other, such as pip and the compiler.
 TOGETHER = --no-print-directory --jobs=2
 
-.PHONY: build run test test-long soak pauses memory masterships manners fuzz asan lint bench annotate trace clean
+.PHONY: build run test test-long soak pauses memory masterships manners fuzz asan lint docs bench annotate trace clean
 
 build:
 	@$(MAKE) $(TOGETHER) $(VENV)/built
@@ -145,6 +145,10 @@ lint/python: FORCE
 lint/cython: FORCE
 	PATH="$(CURDIR)/$(BIN):$$PATH" cython-lint src
 	$(BIN)/python -m pytest --quiet tests/lint
+
+# Regenerate the tables of the docs that come from the code.
+docs: build
+	$(BIN)/python -m tests.lint.tables
 
 # Time single parts of the hot path on both cores. To compare two versions: ARGS=--benchmark-autosave, then
 # ARGS=--benchmark-compare. For whole cells: python -m bench --help.

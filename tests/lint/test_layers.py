@@ -518,6 +518,6 @@ def test_both_cores_have_the_interface(module: object) -> None:
 def test_the_text_speaks_of_the_project_only() -> None:
     leaks = re.compile("/" + "work/|/" + "tmp/|" + "TO" + "DO|FIX" + "ME|NotImplemented" + "Error")
     files = [*sources(".py", ".pyi", ".pyx", ".pxd", ".pxi"), *(ROOT / "docs").rglob("*.md")]
-    files += [ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "Makefile", ROOT / "pyproject.toml"]
+    files += [*ROOT.glob("*.md"), ROOT / "Makefile", ROOT / "pyproject.toml"]
     wrong = [str(path.relative_to(ROOT)) for path in files if leaks.search(path.read_text())]
     assert wrong == []

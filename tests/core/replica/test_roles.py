@@ -5,12 +5,10 @@ import re
 import pytest
 from structlog.testing import capture_logs
 from tests.compat.redis_server.served import Served
-from tests.kit import ROOT
 from tests.kit.cells import DEFAULTS, request
 
 from fastpaxos_live.reference.commands.dispatch import unknown
 from fastpaxos_live.server.commands.dispatch import HINTED_MAX, Hints, hint_of
-from fastpaxos_live.spec.commands import HINTS
 
 LEASE_MS = DEFAULTS["lease_us"] // 1000
 
@@ -252,12 +250,6 @@ def test_texts_of_refusals(line: str, reply: str) -> None:
 
 
 # --- missing commands
-
-
-def test_what_is_said_is_documented() -> None:
-    table = (ROOT / "docs/commands.md").read_text()
-    for names, text in HINTS.items():
-        assert f"| {names.replace(' ', ', ')} | {text} |" in table
 
 
 def test_a_hint_is_logged_once_for_a_host_and_the_reply_stays(served: Served) -> None:
