@@ -104,6 +104,7 @@ def test_the_recipes_work(tmp_path: Path) -> None:
     """All toys together: one build of the tables for all of them."""
     package = tmp_path / "src/fastpaxos_live"
     shutil.copytree(ROOT / "src/fastpaxos_live", package, ignore=shutil.ignore_patterns("*.so", "__pycache__"))
+    shutil.copytree(ROOT / "tests/mutants", tmp_path / "tests/mutants")  # the build looks for them beside src/
     for name, toy in TOYS.items():
         recipe = RECIPES.partition(f"### {name}\n")[2].partition("\n#")[0]
         for file, old, new in toy.changes:
