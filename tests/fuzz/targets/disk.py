@@ -1,14 +1,12 @@
 """Targets for data on disk: write groups, and whole directories of a replica."""
 
 import json
-from collections.abc import Hashable
 from functools import cache
 from random import Random
 from struct import pack_into
 
 from tests.fuzz import reseal
-from tests.fuzz.mutate import mutate
-from tests.fuzz.target import Target, one_line
+from tests.fuzz.target import Mutate, Target, one_line
 from tests.kit.hand import CELL_ID, WALL_MS, Cell, config
 from xxhash import xxh64_hexdigest, xxh64_intdigest
 
@@ -48,18 +46,17 @@ class Groups(Target):
     """A log of arbitrary bytes: both cores take the same part of it, and end in the same state."""
 
     name = "groups"
-    cost = 10
 
     def seeds(self) -> list[bytes]:
         return [*cut(log_of_a_cell())[:4], log_of_a_cell()]
 
-    def change(self, random: Random, data: bytes, other: bytes) -> bytes:
-        out = bytearray(super().change(random, data, other))
+    def change(self, random: Random, data: bytes, mutate: Mutate) -> bytes:
+        out = bytearray(mutate(data))
         if random.random() < 0.9:
             reseal.groups(random, out, CELL_ID)
         return bytes(out)
 
-    def check(self, data: bytes) -> Hashable:
+    def check(self, data: bytes) -> None:
         pair: list[Replica] = [core.Replica(config(ME)) for core in (_core, _reference)]
         taken = [made.feed_log(data) for made in pair]
         assert taken[0] == taken[1] <= len(data) and taken[0] % 64 == 0
@@ -68,8 +65,6 @@ class Groups(Target):
             made.turn(START_US, WALL_MS)
         states = [made.status() for made in pair]
         assert states[0] == states[1]
-        state = states[0]
-        return taken[0] == len(data), taken[0] // 256, state["instance_applied"], state["keys"], state["promised"] >> 24
 
 
 Files = dict[str, bytes]
@@ -113,8 +108,7 @@ class Directories(Target):
     """
 
     name = "directories"
-    tokens = (b"null", b"true", b"-1", b"0", b"1e9", b'""', b"[]", b"{}", b"[" * 3000, b'"fsync"', b'"never"', b",")
-    cost = 100
+    tokens = (b"null", b"true", b"-1", b"0", b"1e9", b'""', b"[]", b"{}", b'"fsync"', b'"never"', b",")
 
     def seeds(self) -> list[bytes]:
         disk = Disk("d")
@@ -127,17 +121,16 @@ class Directories(Target):
         first = next(name for name in empty if name.startswith("log."))
         logs = [empty[first][:SEGMENT_HEADER_BYTES] + log.ljust(SEGMENT_BYTES, b"\0") for log in cut(log_of_a_cell())]
         torn = logs[-1].rstrip(b"\0")[:-70].ljust(len(logs[-1]), b"\0")
-        return [pack({**empty, first: log}) for log in (*logs[:3], logs[-1], torn)] + [pack(empty), pack({})]
+        others = empty, {}, {**empty, "meta.json": b"[" * 3000}
+        return [pack({**empty, first: log}) for log in (*logs[:3], logs[-1], torn)] + [*map(pack, others)]
 
-    def change(self, random: Random, data: bytes, other: bytes) -> bytes:
+    def change(self, random: Random, data: bytes, mutate: Mutate) -> bytes:
         files = unpack(data)
-        if not files or random.random() < 0.05:
-            files = unpack(other)
         for name in random.sample(sorted(files), min(len(files), random.choice((1, 1, 2)))):
             if random.random() < 0.1:
                 self._rename(random, files, name)
             else:
-                files[name] = self._changed(random, files, name)
+                files[name] = self._changed(random, name, files[name], mutate)
         return pack(files)
 
     @staticmethod
@@ -147,31 +140,30 @@ class Directories(Target):
         if random.random() < 0.7:
             files[random.choice(names)] = content
 
-    def _changed(self, random: Random, files: Files, name: str) -> bytes:
-        data = files[name]
+    @staticmethod
+    def _changed(random: Random, name: str, data: bytes, mutate: Mutate) -> bytes:
         if name.startswith("log.") and len(data) > SEGMENT_HEADER_BYTES and random.random() < 0.9:
             head, text = data[:SEGMENT_HEADER_BYTES], data[SEGMENT_HEADER_BYTES:].rstrip(b"\0")
             if random.random() < 0.2:
-                sealed = bytearray(mutate(random, head[:64], b"").ljust(SEGMENT_HEADER_BYTES, b"\0"))
+                sealed = bytearray(mutate(head[:64]).ljust(SEGMENT_HEADER_BYTES, b"\0"))
                 pack_into("<Q", sealed, 0, xxh64_intdigest(sealed[8:SEGMENT_HEADER_BYTES]))
                 head = bytes(sealed[:SEGMENT_HEADER_BYTES])
-            out = bytearray(mutate(random, text, text))
+            out = bytearray(mutate(text))
             if random.random() < 0.6:
                 reseal.groups(random, out, CELL_ID)
             return head + bytes(out[:SEGMENT_BYTES]).ljust(SEGMENT_BYTES, b"\0")
-        changed = mutate(random, data.rstrip(b"\0"), b"", self.tokens)
+        changed = mutate(data.rstrip(b"\0"))
         return seal_meta(changed) if name == "meta.json" and random.random() < 0.8 else changed
 
-    def check(self, data: bytes) -> Hashable:
+    def check(self, data: bytes) -> None:
         first = [self._start(unpack(data), core) for core in (_core, _reference)]
         assert first[0][:2] == first[1][:2]
-        said, found, files = first[0]
+        _, found, files = first[0]
         if found is None:
-            return said.split(":")[0][:20], len(said) // 20
+            return
         again = self._start(files, _core)
         assert again[0] == "started" and again[1] is not None
         assert again[1][0] == found[0], "the log ends elsewhere at the next start"
-        return said, found[0] // 512, found[2]
 
     @staticmethod
     def _start(files: Files, core: object) -> tuple[str, tuple | None, Files]:  # type: ignore[type-arg]

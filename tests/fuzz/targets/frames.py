@@ -1,10 +1,10 @@
 """Targets for the bytes of peers: single frames, single values, and whole conversations with a replica."""
 
-from collections.abc import Hashable
+from contextlib import suppress
 from random import Random
 
 from tests.fuzz import reseal
-from tests.fuzz.target import Target
+from tests.fuzz.target import Mutate, Target
 from tests.kit.hand import CELL_ID, LEASE_US, WALL_MS, config
 
 from fastpaxos_live import _core, _probe, _reference
@@ -109,25 +109,22 @@ class Frames(Target):
     def seeds(self) -> list[bytes]:
         return conversations()
 
-    def change(self, random: Random, data: bytes, other: bytes) -> bytes:
-        out = bytearray(super().change(random, data, other))
+    def change(self, random: Random, data: bytes, mutate: Mutate) -> bytes:
+        out = bytearray(mutate(data))
         if random.random() < 0.5:
             reseal.frames(random, out, 0, len(out), CELL_ID)
             if out and random.random() < 0.3:
                 out[random.randrange(len(out))] ^= 1
         return bytes(out)
 
-    def check(self, data: bytes) -> Hashable:
+    def check(self, data: bytes) -> None:
         counts = [kind(CELL_ID, 100, 2).verify_frames(data) for kind in (reference_probe.Probe, _probe.Probe)]
         assert counts[0] == counts[1]
-        at, error = 0, ""
-        try:
+        at = 0
+        with suppress(BadFrame):
             while (length := frame_length(CELL_ID, data, at)) and at + length <= len(data):
                 frame_decode(CELL_ID, data, at, length)
                 at += length
-        except BadFrame:
-            error = "bad"
-        return counts[0], error, min(len(data) - at, 65)
 
 
 class Values(Target):
@@ -138,22 +135,20 @@ class Values(Target):
     def seeds(self) -> list[bytes]:
         return VALUES
 
-    def change(self, random: Random, data: bytes, other: bytes) -> bytes:
-        out = bytearray(super().change(random, data, other))
+    def change(self, random: Random, data: bytes, mutate: Mutate) -> bytes:
+        out = bytearray(mutate(data))
         if random.random() < 0.95:
             reseal.value(out, 0, len(out), CELL_ID)
         return bytes(out)
 
-    def check(self, data: bytes) -> Hashable:
+    def check(self, data: bytes) -> None:
         probes = [kind(CELL_ID, 1 << 20, 2) for kind in (reference_probe.Probe, _probe.Probe)]
         sound = [probe.is_sound(data) for probe in probes]
         assert sound[0] == sound[1]
         kind = int.from_bytes(data[28:32], "little")
-        if not sound[0] or kind != OPERATIONS:
-            return sound[0], len(data) < 32 or kind
-        assert probes[0].apply(data) == probes[1].apply(data)
-        assert probes[0].state() == probes[1].state()
-        return True, tuple(data[48::20][:6]), probes[0].state()[0]
+        if sound[0] and kind == OPERATIONS:
+            assert probes[0].apply(data) == probes[1].apply(data)
+            assert probes[0].state() == probes[1].state()
 
 
 class Peer(Target):
@@ -163,18 +158,17 @@ class Peer(Target):
     """
 
     name = "peer"
-    cost = 20
 
     def seeds(self) -> list[bytes]:
         return conversations()
 
-    def change(self, random: Random, data: bytes, other: bytes) -> bytes:
-        out = bytearray(super().change(random, data, other))
+    def change(self, random: Random, data: bytes, mutate: Mutate) -> bytes:
+        out = bytearray(mutate(data))
         if random.random() < 0.95:
             reseal.frames(random, out, 0, len(out), CELL_ID)
         return bytes(out)
 
-    def check(self, data: bytes) -> Hashable:
+    def check(self, data: bytes) -> None:
         pair = [core.Replica(config(ME)) for core in (_core, _reference)]
         for made in pair:
             made.start(1_000_000, WALL_MS)
@@ -183,17 +177,14 @@ class Peer(Target):
                     made.open_peer(peer, channel)
             made.turn(BEGUN_US, WALL_MS)
         cut = len(data) // 2 if len(data) % 3 else len(data)
-        seen: list[Hashable] = []
         for now, part in ((BEGUN_US + 1000, data[:cut]), (BEGUN_US + 2000, data[cut:]), (BEGUN_US + 3_000_000, b"")):
             results = [self._turn(made, now, part) for made in pair]
             assert results[0] == results[1]
-            good, status, rows, *_ = results[0]
+            good, status, *_ = results[0]
             assert status["promised"] >> 16 & 0xFF in (0, ME, PEER)
             assert status["promised"] >> 24 <= 8 * ROUNDS_AHEAD_MAX
-            seen += [good, tuple(name for name, times in rows.items() if times)]
             if not good:
                 break
-        return tuple(seen)
 
     @staticmethod
     def _turn(made: object, now: int, data: bytes) -> tuple:  # type: ignore[type-arg]

@@ -1,10 +1,9 @@
 """A target for the bytes that arrive during the handshake of two replicas."""
 
-from collections.abc import Hashable
 from random import Random
 
 from tests.fuzz.reseal import frames as reseal_frames
-from tests.fuzz.target import Target, one_line
+from tests.fuzz.target import Mutate, Target, one_line
 from xxhash import xxh64_intdigest
 
 from fastpaxos_live.peers.handshake import (
@@ -50,8 +49,8 @@ class Handshakes(Target):
         to_caller = short_frame(CHALLENGE, NONCES[1]) + answers
         return [b"\0" + to_called, b"\1" + to_caller]
 
-    def change(self, random: Random, data: bytes, other: bytes) -> bytes:
-        out = bytearray(super().change(random, data, other))
+    def change(self, random: Random, data: bytes, mutate: Mutate) -> bytes:
+        out = bytearray(mutate(data))
         if not out:
             return b""
         if random.random() < 0.8:
@@ -69,16 +68,16 @@ class Handshakes(Target):
             out[-32:] = mac_of(TERMS.key, use, b"".join(NONCES), bytes(out[start + 8 : -32]))
             out[start : start + 8] = xxh64_intdigest(bytes(out[start + 8 :])).to_bytes(8, "little")
 
-    def check(self, data: bytes) -> Hashable:
+    def check(self, data: bytes) -> None:
         calls = bool(data and data[0] % 2)
         greeter = Greeter(TERMS, CALLER if calls else CALLED, 1)
         side = greeter.call(CALLED, 0, (1 << 32) + 1, NONCES[0]) if calls else greeter.answer(NONCES[1])
-        said = [side.begin()]
+        side.begin()
         at, size = 1, 1 + len(data) % 97
         try:
             while at < len(data) and side.wanted:
                 part = data[at : at + min(size, side.wanted)]
-                said.append(side.feed(part))
+                side.feed(part)
                 at += len(part)
                 assert side.wanted <= 4096
             if side.peer is not None:
@@ -87,6 +86,3 @@ class Handshakes(Target):
         except Refused as error:
             one_line(error, 4096)
             assert str(error).isprintable(), f"a line with control characters: {str(error)!r}"
-            return calls, side.proved, str(error)[:16], len(said)
-        return calls, side.proved, side.peer is not None, len(b"".join(said))
-
