@@ -16,7 +16,7 @@ VARIANT := $(strip $(foreach name,FPL_SYMBOLS FPL_NATIVE FPL_DEBUG,$(if $(filter
 # For two jobs that need nothing of each other, such as pip and the compiler.
 TOGETHER = --no-print-directory --jobs=2
 
-.PHONY: build run test test-long soak pauses memory masterships manners fuzz asan lint docs bench annotate trace clean
+.PHONY: build run test test-long soak pauses memory masterships compat manners fuzz asan lint docs bench annotate trace clean
 
 build:
 	@$(MAKE) $(TOGETHER) $(VENV)/built
@@ -37,7 +37,12 @@ $(VENV)/dependencies: $(VENV)/compiler
 	touch $@
 
 $(VENV)/installed: $(VENV)/dependencies
-	$(call install,sum(p["project"]["optional-dependencies"].values(), []))
+	$(call install,sum((v for k, v in p["project"]["optional-dependencies"].items() if k != "fuzz"), []))
+	touch $@
+
+# Apart from the other extras: Atheris has wheels only for x86-64, and needs clang elsewhere.
+$(VENV)/fuzzer: $(VENV)/dependencies
+	$(call install,p["project"]["optional-dependencies"]["fuzz"])
 	touch $@
 
 $(VENV)/variant: $(VENV)/compiler FORCE
@@ -108,11 +113,11 @@ masterships: build
 
 # Compare the replies of a cell with those of a redis-server; each run generates new requests.
 REQUESTS ?= 30000
-manners: build
+compat manners: build
 	$(BIN)/python -m tests.compat.redis_server.manners --requests $(REQUESTS) $(ARGS)
 
-# Feed generated and mutated inputs to all code that reads external data; failing inputs are kept in build/fuzz.
-fuzz: build
+# Fuzz all code that reads external data, for two minutes a target; failing inputs are kept in build/fuzz.
+fuzz: build $(VENV)/fuzzer
 	$(BIN)/python -m tests.fuzz $(ARGS)
 
 # Build the extensions with GCC's address and undefined behaviour sanitizers and debug assertions, in build/asan.
@@ -123,12 +128,12 @@ fuzz: build
 SANITIZED = LD_PRELOAD="$$(gcc -print-file-name=libasan.so) $$(gcc -print-file-name=libubsan.so)" PYTHONMALLOC=malloc \
 	ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_stacktrace=1:halt_on_error=1 PYTHONPATH=build/asan/lib
 ASAN_TESTS = tests/core tests/spec/test_machines.py tests/disk/test_restarts.py tests/server/test_edge.py
-asan: build
+asan: build $(VENV)/fuzzer
 	FPL_SANITIZE=1 $(BIN)/python setup.py --quiet build --build-base build/asan/base --build-lib build/asan/lib
 	$(SANITIZED) $(BIN)/python -c "import fastpaxos_live._core as core; assert 'build/asan' in core.__file__, core"
 	$(SANITIZED) $(BIN)/python -m pytest --capture=no -p no:cacheprovider --numprocesses $$(nproc) --dist worksteal \
 		$(ASAN_TESTS)
-	$(SANITIZED) $(BIN)/python -m tests.fuzz --inputs 40000 --least 2000 --directories 200 --first 0
+	$(SANITIZED) $(BIN)/python -m tests.fuzz --seconds 15
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --seeds 0:40 --jobs $$(nproc)
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan snapshots --seeds 0:10 --jobs $$(nproc)
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan choke --seeds 0:1
