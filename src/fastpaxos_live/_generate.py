@@ -1,5 +1,6 @@
 """Generate `generated/` from the specifications in `spec/`, for both cores and the model check, during the build."""
 
+import json
 from pathlib import Path
 
 from .mutants.scopes import MUTANTS
@@ -12,8 +13,8 @@ from .smc.emit_python import emit_python
 from .smc.emit_steps import emit_steps
 from .smc.ir import SpecError, Unit
 from .smc.tables import Table, emit_tables
-from .spec import CONNECTION, SPECS, TABLES
-from .spec.commands import ALONE, COMMANDS, HINTS
+from .spec import CONNECTION, SPECS, TABLES, errors, operations
+from .spec.commands import COMMANDS, HINTS
 from .spec.drops import DROPS
 from .spec.sound import troubles
 
@@ -40,26 +41,26 @@ def _messages(unit: Unit, frames: Table) -> str:
 
 
 def _commands() -> str:
-    lines = ["# Made by the build from spec/commands.py.", "cdef void resp_table() noexcept nogil:"]
-    for name, row in COMMANDS.items():
-        alone = "no_multi" in row.flags.split()
-        encode, *operation = row.core or ("call", 0, ALONE * alone)
-        # Python checks the number of arguments of its commands. EXEC ends a transaction whatever its arguments are.
-        arity = row.arity if (row.core or alone) and encode != "exec" else -1
-        columns = [f'b"{name.upper()}"', arity, f"resp_{encode}", *operation]
-        lines.append(f"    resp_command({', '.join(map(str, columns))})")
-    return "\n".join([*lines, "", "", "resp_table()"]) + "\n"
+    lines = ["# Made by the build from spec/commands.py and spec/operations.py."]
+    lines += [*_strings({"RESP_ABSENT": " ".join(HINTS) + " "}), "", "cdef void resp_table() noexcept nogil:"]
+    for name, command in COMMANDS.items():
+        arity, (encoder, opcode, flags, arg) = command.dispatched()
+        lines.append(f'    resp_command(b"{name.upper()}", {arity}, resp_{encoder}, {opcode}, {flags}, {arg})')
+    lines += ["", "", "resp_table()"]
+    for role, names in operations.FUNCTIONS.items():
+        lines += [f"db_{role}_of[{opcode}] = db_{role}_{name}" for opcode, name in names.items()]
+    return "\n".join(lines) + "\n"
 
 
-def _runs(operations: Table) -> str:
-    names = [name for name, code in operations.constants().items() if name.startswith("OP_")]
-    lines = [f"db_runs[{name}] = db_run_{name.removeprefix('OP_').lower()}" for name in names]
-    return "\n".join(["# Made by the build from spec/operations.py.", *lines]) + "\n"
+def _errors() -> str:
+    texts = {f"REPLY_{name}": text.decode() for name, text in vars(errors).items() if name.startswith("ERR_")}
+    return "\n".join(["# Made by the build from spec/errors.py.", *_strings(texts)]) + "\n"
 
 
-def _absent() -> str:
-    names = f'    #define RESP_ABSENT "{" ".join(HINTS)} "'
-    return "\n".join(["cdef extern from *:", '    """', names, '    """', "    const char *RESP_ABSENT"]) + "\n"
+def _strings(texts: dict[str, str]) -> list[str]:
+    # Macros, so that the C compiler knows the lengths.
+    macros = [f"    #define {name} {json.dumps(text)}" for name, text in texts.items()]
+    return ["cdef extern from *:", '    r"""', *macros, '    """', *(f"    const char *{name}" for name in texts)]
 
 
 def _drop_names() -> str:
@@ -78,7 +79,7 @@ def generate(mutants: bool = True) -> None:
     mutated = [("mutants.pxi", emit_cython(unit, [_variant(one.mutant, unit) for one in MUTANTS]))] if mutants else []
     tables = [Table(file) for file in TABLES]
     GENERATED.mkdir(exist_ok=True)
-    for name, text in (
+    files = (
         ("__init__.py", '"""Made by the build from spec/."""\n'),
         ("machines.py", emit_python(unit)),
         ("machines.pxi", emit_cython(unit)),
@@ -89,11 +90,13 @@ def generate(mutants: bool = True) -> None:
         ("connection.md", emit_docs(connection)),
         ("messages.pxi", _messages(unit, tables[0])),
         ("commands.pxi", _commands()),
-        ("runs.pxi", _runs(tables[2])),
-        ("absent.pxi", _absent()),
+        ("errors.pxi", _errors()),
         ("drop_names.pxi", _drop_names()),
         *((f"{table.file.stem}.pxi", emit_tables(table)) for table in tables),
-    ):
+    )
+    for stale in {path.name for path in GENERATED.glob("*.pxi")} - {"mutants.pxi", *dict(files)}:
+        (GENERATED / stale).unlink()
+    for name, text in files:
         path = GENERATED / name
         if not path.exists() or path.read_text() != text:
             path.write_text(text)

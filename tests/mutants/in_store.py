@@ -43,32 +43,32 @@ MUTANTS = (
         "memory",
     ),
     Mutant(
-        "end a MultiOp at a command that fails", "reference/commands/apply",
+        "end a MultiOp at a command that fails", "reference/commands/multiop",
         "        replies.append(_part(call, part, replied))\n",
         "        fails = replies[-1:] and replies[-1].startswith(b'-')\n"
         "        replies.append(replies[-1] if fails else _part(call, part, replied))\n",
         "relay",
     ),
     Mutant(
-        "execute ELSE after THEN", "reference/commands/apply",
+        "execute ELSE after THEN", "reference/commands/multiop",
         "    return array(replies) if plain else array([array(results), array(replies)])\n",
         "    for part in parts[tests + count :] if passed else ():\n        _part(call, part, 0)\n"
         "    return array(replies) if plain else array([array(results), array(replies)])\n",
         "relay",
     ),
     Mutant(
-        "execute a MultiOp whose last test succeeds", "reference/commands/apply",
+        "execute a MultiOp whose last test succeeds", "reference/commands/multiop",
         "passed = all(result == integer(1) for result in results)",
         "passed = not results or results[-1] == integer(1)",
         "relay",
     ),
     Mutant(
-        "test the state from before the batch", "reference/commands/apply",
-        "    results = [_reply(call.all, test, 0, call.time_ms, call.resp, call.asked) for test in parts[:tests]]\n",
+        "test the state from before the batch", "reference/commands/multiop",
+        "    results = [call.nested(test, call.resp, call.asked) for test in parts[:tests]]\n",
         "    if call.all.__dict__.get('batch_ms') != call.time_ms:\n"
         "        call.all.__dict__.update(batch_ms=call.time_ms, seen={})\n"
         "    results = [\n        call.all.__dict__['seen'].setdefault(\n"
-        "            bytes(test), _reply(call.all, test, 0, call.time_ms, call.resp, call.asked))\n"
+        "            bytes(test), call.nested(test, call.resp, call.asked))\n"
         "        for test in parts[:tests]]\n",
         "relay",
     ),

@@ -4,7 +4,7 @@ import pytest
 
 from fastpaxos_live.server.commands.dispatch import handler
 from fastpaxos_live.spec import commands, drops, formats, limits, operations, sound
-from fastpaxos_live.spec.commands import COMMANDS, GROUPS, Command
+from fastpaxos_live.spec.commands import COMMANDS, GROUPS, Command, Core
 from fastpaxos_live.spec.operations import OP_GET, OP_GETDEL, OP_MGET, OP_TTL
 from fastpaxos_live.spec.syntax import keys_of
 
@@ -17,6 +17,7 @@ def test_nothing_is_wrong() -> None:
     ("table", "name", "value", "said"),
     [
         (operations, "OP_NEW", OP_GET, "opcode 1 is there 2 times"),
+        (operations, "OP_NEW", 99, "OP_NEW must be in READS or in WRITES"),
         (operations, "OP_NEW", 256, "OP_NEW does not fit"),
         (operations, "FLAG_NEW", 3, "FLAG_NEW is no bit"),
         (operations, "FLAG_NEW", 256, "FLAG_NEW is no bit"),
@@ -51,7 +52,7 @@ def test_a_wrong_constant(monkeypatch: pytest.MonkeyPatch, table, name: str, val
     ],
 )
 def test_a_wrong_row(monkeypatch: pytest.MonkeyPatch, name: str, syntax: str, core: tuple, said: str) -> None:
-    row = Command(name, syntax, "readonly", "1.0.0", "Does something.", core=core)
+    row = Command(name, syntax, "readonly", "1.0.0", "Does something.", Core(*core))
     monkeypatch.setitem(GROUPS, "string", [*GROUPS["string"], row])
     monkeypatch.setitem(COMMANDS, name, commands._complete(row, "string"))
     assert any(said in line for line in sound.troubles())

@@ -1,10 +1,12 @@
 """Operations as bytes: spec/operations.py lists them, spec/formats.py defines their layout."""
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from ..spec.formats import ITEM_BYTES, OP_BYTES, ItemHead, OperationHead, packing
 from ..spec.operations import (
     CONTAINERS,
+    FLAG_ABSOLUTE,
     FLAG_GET,
     GIVES_VALUE,
     KEYLESS,
@@ -13,6 +15,7 @@ from ..spec.operations import (
     OP_SESSION,
     OP_SET,
     OP_TEST,
+    OP_TTL,
     PARTS_COUNT_BITS,
     READS,
     TEST_EPOCH,
@@ -20,11 +23,23 @@ from ..spec.operations import (
 
 DEADLINE_MAX = (1 << 63) - 1  # later ones are cut to this, so that a reply can show them
 
+Items = list[tuple[bytes, bytes]]
+"""The key and the value of each item."""
+
 _HEADER = packing(OperationHead)
 _ITEM = packing(ItemHead)
 
 
-def op_encode(opcode: int, flags: int, arg: int, items: list[tuple[bytes, bytes]], database: int = 0) -> bytes:
+class Operation(NamedTuple):
+    """A decoded operation."""
+
+    opcode: int
+    flags: int
+    arg: int
+    items: Items
+
+
+def op_encode(opcode: int, flags: int, arg: int, items: Items, database: int = 0) -> bytes:
     """Return a whole operation; each item is (key, value)."""
     parts = [b""]
     for key, value in items:
@@ -34,19 +49,17 @@ def op_encode(opcode: int, flags: int, arg: int, items: list[tuple[bytes, bytes]
     return b"".join(parts)
 
 
-def op_decode(data: bytes | memoryview, at: int) -> tuple[int, int, int, list[tuple[bytes, bytes]]]:
-    """Return (opcode, flags, arg, items) of the operation at `at`."""
-    _, count, arg, opcode, flags, *_ = _HEADER.unpack_from(data, at)
+def op_decode(data: bytes | memoryview, at: int) -> Operation:
+    """Return the operation at `at`."""
+    _, count, arg, opcode, flags, _, _ = _HEADER.unpack_from(data, at)
     items = []
     at += OP_BYTES
     for _ in range(count):
         key_size, value_size = _ITEM.unpack_from(data, at)
         middle = at + ITEM_BYTES + key_size
-        items.append(
-            (bytes(data[at + ITEM_BYTES : middle]), bytes(data[middle : middle + value_size]))
-        )
+        items.append((bytes(data[at + ITEM_BYTES : middle]), bytes(data[middle : middle + value_size])))
         at = middle + value_size
-    return opcode, flags, arg, items
+    return Operation(opcode, flags, arg, items)
 
 
 def op_size(data: bytes | memoryview, at: int) -> int:
@@ -142,3 +155,13 @@ def gives_value(operation: bytes) -> bool:
     """Return whether this is a write whose reply is a value."""
     opcode = op_code(operation, 0)
     return not is_read(opcode) and opcode in GIVES_VALUE or opcode == OP_SET and bool(operation[17] & FLAG_GET)
+
+
+def part_asks_time(part: bytes) -> bool:
+    """Return whether the reply to an operation without parts is the time that a key has left."""
+    return op_code(part, 0) == OP_TTL and not part[17] & FLAG_ABSOLUTE
+
+
+def asks_time(data: bytes | memoryview, at: int) -> bool:
+    """Return the same for the operation at `at`, or for any of its parts."""
+    return any(map(part_asks_time, op_parts(data, at)))

@@ -1,57 +1,12 @@
-"""Every command of the product, a row each: its arguments, its operation in the core, and its entry in COMMAND.
+"""Every command, one row each: its arguments, how the core encodes it, and its entry in COMMAND.
 
-A new command is a row here, an opcode in `operations.py`, and a function for that opcode in one of the files `db_*` of
-each core, such as `db_strings`. A command that Python answers has a function in `server/commands/`. Arity and key
-positions follow from the arguments.
+The arity and the key positions follow from the arguments. A command without `Core` is answered by a function in
+`server/commands/`. A command that needs a new operation also has a row in `operations.py`.
 """
 
 from typing import NamedTuple
 
-from .operations import (
-    FLAG_ABSOLUTE,
-    FLAG_GET,
-    FLAG_NX,
-    FLAG_RELATIVE,
-    FLUSH_ALL,
-    OP_APPEND,
-    OP_BITCOUNT,
-    OP_BITFIELD,
-    OP_BITFIELD_RO,
-    OP_BITOP,
-    OP_BITPOS,
-    OP_COPY,
-    OP_DBSIZE,
-    OP_DEL,
-    OP_DUMP,
-    OP_EPOCH,
-    OP_EXISTS,
-    OP_EXPIRE,
-    OP_FLUSH,
-    OP_GET,
-    OP_GETDEL,
-    OP_GETRANGE,
-    OP_INCRBY,
-    OP_INCRBYFLOAT,
-    OP_KEYS,
-    OP_LCS,
-    OP_MGET,
-    OP_MOVE,
-    OP_MSET,
-    OP_MSETNX,
-    OP_PERSIST,
-    OP_RANDOMKEY,
-    OP_RENAME,
-    OP_RESTORE,
-    OP_SCAN,
-    OP_SET,
-    OP_SETNX,
-    OP_SETRANGE,
-    OP_STRLEN,
-    OP_SWAPDB,
-    OP_TTL,
-    OP_TYPE,
-    OP_VERSION,
-)
+from .operations import *
 from .syntax import arity_of, keys_of
 
 READ = "readonly fast"
@@ -72,6 +27,15 @@ TIMES = "EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-millis
 ALONE = 1  # a flag in the tables of both cores, for a command that Python answers: it can't be a part of a transaction
 
 
+class Core(NamedTuple):
+    """How the core turns a request into an operation or a reply."""
+
+    encoder: str  # "x" names `encode_x` in the reference core and `resp_x` in the compiled one
+    opcode: int = 0  # 0: the encoder chooses it, or needs none
+    flags: int = 0
+    arg: int = 0  # of the operation; or the unit of its time in ms, or the sign of its number
+
+
 class Command(NamedTuple):
     """One command, or one subcommand (then the name is "container|name"). The last fields are filled in below."""
 
@@ -80,9 +44,8 @@ class Command(NamedTuple):
     flags: str
     since: str  # the version of Redis that brought it
     summary: str
-    core: tuple = ()
-    """How the core makes an operation of a request, or a reply: the name of a function of `resp_fast`, then opcode,
-    flags and `arg` of the operation. Without it Python answers."""
+    core: Core | None = None
+    complexity: str = ""  # of a command on data; docs/commands.md explains the letters
     key_flags: str = ""  # its use of the keys; after a | that of the next ones
     acl: str | None = None  # categories in addition to those of the flags; None: that of its group
     tips: str = ""
@@ -95,6 +58,14 @@ class Command(NamedTuple):
         """Check the number of arguments, the name included."""
         return count == self.arity if self.arity >= 0 else count >= -self.arity
 
+    def dispatched(self) -> tuple[int, Core]:
+        """Return the arity that the core checks, and how it encodes a request."""
+        if self.core:
+            return -1 if self.name == "exec" else self.arity, self.core  # EXEC ends a transaction in any case
+        if "no_multi" in self.flags.split():
+            return self.arity, Core("call", flags=ALONE)
+        return -1, Core("call")  # Python checks the arity
+
     def key_positions(self, count: int) -> range:
         """Return the places of the keys in a request of `count` arguments."""
         first, last, step = self.keys
@@ -105,196 +76,209 @@ class Command(NamedTuple):
 
 def container(
     name: str, since: str, summary: str, *subcommands: Command, acl: str | None = None, tips: str = "",
-    alone: bool = False, core: tuple = (), help_since: str = "5.0.0",
+    alone: bool = False, core: Core | None = None, help_since: str = "5.0.0", complexity: str = "",
 ) -> Command:
     """Return a command that has subcommands, HELP among them. `alone`: clients may also send it without one."""
     help_ = Command("help", "", "loading stale", help_since, "Lists the subcommands.", acl=acl or None)
     syntax, flags = ("[subcommand...]", "loading stale") if alone else ("subcommand...", "")
     subcommands = (*subcommands, help_)
-    return Command(name, syntax, flags, since, summary, core=core, acl=acl, tips=tips, subcommands=subcommands)
+    return Command(name, syntax, flags, since, summary, core, complexity, acl=acl, tips=tips, subcommands=subcommands)
 
 
 GROUPS: dict[str, list[Command]] = {}
 
 GROUPS["string"] = [
     Command(
-        "append", "key value", WRITE, "2.0.0", "Appends to a value, or creates it.", core=("append", OP_APPEND),
+        "append", "key value", WRITE, "2.0.0", "Appends to a value, or creates it.", Core("append", OP_APPEND), "O(V)",
         key_flags="RW insert"),
     Command(
         "decr", "key", WRITE, "1.0.0", "Subtracts one from an integer; no key counts as 0.",
-        core=("keys", OP_INCRBY, 0, -1), key_flags="RW access update"),
+        Core("keys", OP_INCRBY, 0, -1), "O(1)", key_flags="RW access update"),
     Command(
         "decrby", "key decrement", WRITE, "1.0.0", "Subtracts a number from an integer.",
-        core=("number", OP_INCRBY, 0, -1), key_flags="RW access update"),
-    Command("get", "key", READ, "1.0.0", "Returns the value of a key.", core=("keys", OP_GET), key_flags="RO access"),
+        Core("number", OP_INCRBY, 0, -1), "O(1)", key_flags="RW access update"),
     Command(
-        "getdel", "key", DELETE, "6.2.0", "Returns the value of a key and deletes it.", core=("keys", OP_GETDEL),
-        key_flags="RW access delete"),
-    Command(
-        "getex", f"key [expiration={TIMES}|PERSIST]", DELETE, "6.2.0",
-        "Returns a value and sets when its key expires.", core=("getex",), key_flags="RW access update"),
-    Command(
-        "getrange", "key start end", "readonly", "2.4.0", "Returns a part of a value.", core=("getrange", OP_GETRANGE),
+        "get", "key", READ, "1.0.0", "Returns the value of a key.", Core("keys", OP_GET), "O(V)",
         key_flags="RO access"),
     Command(
+        "getdel", "key", DELETE, "6.2.0", "Returns the value of a key and deletes it.", Core("keys", OP_GETDEL), "O(V)",
+        key_flags="RW access delete"),
+    Command(
+        "getex", f"key [expiration={TIMES}|PERSIST]", DELETE, "6.2.0", "Returns a value and sets when its key expires.",
+        Core("getex", OP_GETEX), "O(V)", key_flags="RW access update"),
+    Command(
+        "getrange", "key start end", "readonly", "2.4.0", "Returns a part of a value.", Core("getrange", OP_GETRANGE),
+        "O(R)", key_flags="RO access"),
+    Command(
         "getset", "key value", WRITE, "1.0.0", "Returns the old value and sets a new one.",
-        core=("pairs", OP_SET, FLAG_GET), key_flags="RW access update"),
+        Core("pairs", OP_SET, FLAG_GET), "O(V)", key_flags="RW access update"),
     Command(
-        "incr", "key", WRITE, "1.0.0", "Adds one to an integer; no key counts as 0.", core=("keys", OP_INCRBY, 0, 1),
-        key_flags="RW access update"),
+        "incr", "key", WRITE, "1.0.0", "Adds one to an integer; no key counts as 0.", Core("keys", OP_INCRBY, 0, 1),
+        "O(1)", key_flags="RW access update"),
     Command(
-        "incrby", "key increment", WRITE, "1.0.0", "Adds a number to an integer.", core=("number", OP_INCRBY, 0, 1),
-        key_flags="RW access update"),
+        "incrby", "key increment", WRITE, "1.0.0", "Adds a number to an integer.", Core("number", OP_INCRBY, 0, 1),
+        "O(1)", key_flags="RW access update"),
     Command(
         "incrbyfloat", "key increment:double", WRITE, "2.6.0", "Adds a number with a fraction.",
-        core=("incrbyfloat", OP_INCRBYFLOAT), key_flags="RW access update"),
+        Core("incrbyfloat", OP_INCRBYFLOAT), "O(1)", key_flags="RW access update"),
     Command(
         "lcs", "key1:key key2:key [LEN] [IDX] [MINMATCHLEN len:integer] [WITHMATCHLEN]", "readonly", "7.0.0",
-        "Returns the longest common subsequence of two values.", core=("lcs", OP_LCS), key_flags="RO access"),
+        "Returns the longest common subsequence of two values.", Core("lcs", OP_LCS), "O(V * V)",
+        key_flags="RO access"),
     Command(
-        "mget", "key...", READ, "1.0.0", "Returns the values of several keys at one moment.", core=("keys", OP_MGET),
-        key_flags="RO access", tips="request_policy:multi_shard"),
+        "mget", "key...", READ, "1.0.0", "Returns the values of several keys at one moment.", Core("keys", OP_MGET),
+        "O(A + V)", key_flags="RO access", tips="request_policy:multi_shard"),
     Command(
-        "mset", "<key value>...", "write denyoom", "1.0.1", "Sets several keys at once.", core=("pairs", OP_MSET),
-        key_flags="OW update", tips="request_policy:multi_shard response_policy:all_succeeded"),
+        "mset", "<key value>...", "write denyoom", "1.0.1", "Sets several keys at once.", Core("pairs", OP_MSET),
+        "O(A + V)", key_flags="OW update", tips="request_policy:multi_shard response_policy:all_succeeded"),
     Command(
         "msetnx", "<key value>...", "write denyoom", "1.0.1", "Sets several keys if none of them exists.",
-        core=("pairs", OP_MSETNX), key_flags="OW insert", tips="request_policy:multi_shard response_policy:agg_min"),
+        Core("pairs", OP_MSETNX), "O(A + V)", key_flags="OW insert",
+        tips="request_policy:multi_shard response_policy:agg_min"),
     Command(
         "psetex", "key milliseconds value", "write denyoom", "2.6.0", "Sets a value and its time in milliseconds.",
-        core=("setex", OP_SET, 0, 1), key_flags="OW update"),
+        Core("setex", OP_SET, 0, 1), "O(V)", key_flags="OW update"),
     Command(
         "set", f"key value [condition=NX|XX] [GET] [expiration={TIMES}|KEEPTTL]", "write denyoom", "1.0.0",
-        "Sets the value of a key.", core=("set",), key_flags="RW access update variable_flags"),
+        "Sets the value of a key.", Core("set", OP_SET), "O(V)", key_flags="RW access update variable_flags"),
     Command(
         "setex", "key seconds value", "write denyoom", "2.0.0", "Sets a value and its time in seconds.",
-        core=("setex", OP_SET, 0, 1000), key_flags="OW update"),
+        Core("setex", OP_SET, 0, 1000), "O(V)", key_flags="OW update"),
     Command(
-        "setnx", "key value", WRITE, "1.0.0", "Sets a value if the key does not exist.", core=("pairs", OP_SETNX),
-        key_flags="OW insert"),
+        "setnx", "key value", WRITE, "1.0.0", "Sets a value if the key does not exist.", Core("pairs", OP_SETNX),
+        "O(V)", key_flags="OW insert"),
     Command(
         "setrange", "key offset value", "write denyoom", "2.2.0", "Overwrites a part of a value.",
-        core=("setrange", OP_SETRANGE), key_flags="RW update"),
-    Command("strlen", "key", READ, "2.2.0", "Returns the length of a value.", core=("keys", OP_STRLEN), key_flags="RO"),
+        Core("setrange", OP_SETRANGE), "O(V)", key_flags="RW update"),
+    Command(
+        "strlen", "key", READ, "2.2.0", "Returns the length of a value.", Core("keys", OP_STRLEN), "O(1)",
+        key_flags="RO"),
     Command(
         "substr", "key start end", "readonly", "1.0.0", "Returns a part of a value, as GETRANGE does.",
-        core=("getrange", OP_GETRANGE), key_flags="RO access"),
+        Core("getrange", OP_GETRANGE), "O(R)", key_flags="RO access"),
 ]
 
 UNIT = "index_unit=BYTE|BIT"
 GROUPS["bitmap"] = [
     Command(
         "bitcount", f"key [index=start end [{UNIT}]]", "readonly", "2.6.0", "Counts the ones in a value.",
-        core=("bitcount", OP_BITCOUNT), key_flags="RO access"),
+        Core("bitcount", OP_BITCOUNT), "O(R)", key_flags="RO access"),
     Command(
         "bitfield",
         "key [operation=GET encoding offset|<write=[OVERFLOW <WRAP|SAT|FAIL>] "
-        "<write_operation=SET encoding offset value:integer|INCRBY encoding offset increment>>]...",
-        "write denyoom", "3.2.0", "Reads, sets and adds to integers of any length within a value.",
-        core=("bitfield", OP_BITFIELD), key_flags="RW access update variable_flags"),
+        "<write_operation=SET encoding offset value:integer|INCRBY encoding offset increment>>]...", "write denyoom",
+        "3.2.0", "Reads, sets and adds to integers of any length within a value.", Core("bitfield", OP_BITFIELD),
+        "O(A + V)", key_flags="RW access update variable_flags"),
     Command(
         "bitfield_ro", "key [GET encoding offset]...", READ, "6.0.0", "Reads integers of any length within a value.",
-        core=("bitfield", OP_BITFIELD_RO), key_flags="RO access"),
+        Core("bitfield", OP_BITFIELD_RO), "O(A)", key_flags="RO access"),
     Command(
         "bitop", "operation destkey:key key...", "write denyoom", "2.6.0",
-        "Sets a key to the AND, OR, XOR or NOT of other values.", core=("bitop", OP_BITOP),
+        "Sets a key to the AND, OR, XOR or NOT of other values.", Core("bitop", OP_BITOP), "O(A + V)",
         key_flags="OW update|RO access"),
     Command(
         "bitpos", f"key bit [index=start [end_index=end [{UNIT}]]]", "readonly", "2.8.7",
-        "Returns the place of the first bit that is 0, or 1.", core=("bitpos", OP_BITPOS), key_flags="RO access"),
+        "Returns the place of the first bit that is 0, or 1.", Core("bitpos", OP_BITPOS), "O(R)",
+        key_flags="RO access"),
     Command(
-        "getbit", "key offset", READ, "2.2.0", "Returns a bit of a value.", core=("bit", OP_BITFIELD_RO),
+        "getbit", "key offset", READ, "2.2.0", "Returns a bit of a value.", Core("bit", OP_BITFIELD_RO), "O(1)",
         key_flags="RO access"),
     Command(
         "setbit", "key offset value:integer", "write denyoom", "2.2.0",
-        "Sets a bit of a value, and returns the old one.", core=("bit", OP_BITFIELD), key_flags="RW access update"),
+        "Sets a bit of a value, and returns the old one.", Core("bit", OP_BITFIELD), "O(V)",
+        key_flags="RW access update"),
 ]
 
 GROUPS["generic"] = [
     Command(
         "copy", "source:key destination:key [DB destination-db:integer] [REPLACE]", "write denyoom", "6.2.0",
-        "Copies a value and its deadline to another key.", core=("copy", OP_COPY), key_flags="RO access|OW update"),
-    Command("del", "key...", "write", "1.0.0", "Deletes keys.", core=("keys", OP_DEL), key_flags="RM delete", tips=SUM),
+        "Copies a value and its deadline to another key.", Core("copy", OP_COPY), "O(V)",
+        key_flags="RO access|OW update"),
+    Command(
+        "del", "key...", "write", "1.0.0", "Deletes keys.", Core("keys", OP_DEL), "O(A)", key_flags="RM delete",
+        tips=SUM),
     Command(
         "dump", "key", "readonly", "2.6.0", "Returns a value as RESTORE takes it, here and in Redis.",
-        core=("keys", OP_DUMP), key_flags="RO access", tips=VARYING),
+        Core("keys", OP_DUMP), "O(V)", key_flags="RO access", tips=VARYING),
     Command(
-        "exists", "key...", READ, "1.0.0", "Counts how many of the keys exist.", core=("keys", OP_EXISTS),
+        "exists", "key...", READ, "1.0.0", "Counts how many of the keys exist.", Core("keys", OP_EXISTS), "O(A)",
         key_flags="RO", tips=SUM),
     Command(
         "expire", "key seconds [condition=NX|XX|GT|LT]", DELETE, "1.0.0", "Sets the time to live in seconds.",
-        core=("expire", OP_EXPIRE, FLAG_RELATIVE, 1000), key_flags="RW update"),
+        Core("expire", OP_EXPIRE, FLAG_RELATIVE, 1000), "O(1)", key_flags="RW update"),
     Command(
         "expireat", "key unix-time-seconds [condition=NX|XX|GT|LT]", DELETE, "1.2.0",
-        "Sets when a key expires, as Unix seconds.", core=("expire", OP_EXPIRE, FLAG_ABSOLUTE, 1000),
+        "Sets when a key expires, as Unix seconds.", Core("expire", OP_EXPIRE, FLAG_ABSOLUTE, 1000), "O(1)",
         key_flags="RW update"),
     Command(
         "expiretime", "key", READ, "7.0.0", "Returns when a key expires, as Unix seconds.",
-        core=("keys", OP_TTL, FLAG_ABSOLUTE, 1000), key_flags="RO access"),
+        Core("keys", OP_TTL, FLAG_ABSOLUTE, 1000), "O(1)", key_flags="RO access"),
     Command(
-        "keys", "pattern", "readonly", "1.0.0", "Returns all keys that match a pattern.",
-        core=("keys", OP_KEYS), acl="@keyspace @dangerous", tips=f"request_policy:all_shards {UNORDERED}"),
+        "keys", "pattern", "readonly", "1.0.0", "Returns all keys that match a pattern.", Core("keys", OP_KEYS), "O(N)",
+        acl="@keyspace @dangerous", tips=f"request_policy:all_shards {UNORDERED}"),
     Command(
-        "move", "key db:integer", DELETE, "1.0.0", "Moves a key to another database.", core=("move", OP_MOVE, FLAG_NX),
-        key_flags="RW access update"),
+        "move", "key db:integer", DELETE, "1.0.0", "Moves a key to another database.", Core("move", OP_MOVE, FLAG_NX),
+        "O(V)", key_flags="RW access update"),
     container(
         "object", "2.2.3", "Describes how Redis would store a value.",
         Command(
             "encoding", "key", "readonly", "2.2.3", "Returns the encoding that the value has in Redis.",
-            core=("object",), key_flags="RO", tips=VARYING),
+            Core("object"), key_flags="RO", tips=VARYING),
         Command(
-            "freq", "key", "readonly", "4.0.0", "Is refused: accesses are not recorded.", core=("object",),
+            "freq", "key", "readonly", "4.0.0", "Is refused: accesses are not recorded.", Core("object"),
             key_flags="RO", tips=VARYING),
         Command(
-            "idletime", "key", "readonly", "2.2.3", "Returns 0: accesses are not recorded.", core=("object",),
+            "idletime", "key", "readonly", "2.2.3", "Returns 0: accesses are not recorded.", Core("object"),
             key_flags="RO", tips=VARYING),
         Command(
             "refcount", "key", "readonly", "2.2.3", "Returns 1, or for a small number what Redis returns.",
-            core=("object",), key_flags="RO", tips=VARYING),
-        acl="", core=("object",), help_since="6.2.0"),
+            Core("object"), key_flags="RO", tips=VARYING),
+        acl="", core=Core("object"), help_since="6.2.0", complexity="O(1)"),
     Command(
-        "persist", "key", DELETE, "2.2.0", "Takes the time to live from a key.", core=("keys", OP_PERSIST),
+        "persist", "key", DELETE, "2.2.0", "Takes the time to live from a key.", Core("keys", OP_PERSIST), "O(1)",
         key_flags="RW update"),
     Command(
         "pexpire", "key milliseconds [condition=NX|XX|GT|LT]", DELETE, "2.6.0",
-        "Sets the time to live in milliseconds.", core=("expire", OP_EXPIRE, FLAG_RELATIVE, 1), key_flags="RW update"),
+        "Sets the time to live in milliseconds.", Core("expire", OP_EXPIRE, FLAG_RELATIVE, 1), "O(1)",
+        key_flags="RW update"),
     Command(
         "pexpireat", "key unix-time-milliseconds [condition=NX|XX|GT|LT]", DELETE, "2.6.0",
-        "Sets when a key expires, as Unix milliseconds.", core=("expire", OP_EXPIRE, FLAG_ABSOLUTE, 1),
+        "Sets when a key expires, as Unix milliseconds.", Core("expire", OP_EXPIRE, FLAG_ABSOLUTE, 1), "O(1)",
         key_flags="RW update"),
     Command(
         "pexpiretime", "key", READ, "7.0.0", "Returns when a key expires, in milliseconds.",
-        core=("keys", OP_TTL, FLAG_ABSOLUTE, 1), key_flags="RO access"),
+        Core("keys", OP_TTL, FLAG_ABSOLUTE, 1), "O(1)", key_flags="RO access"),
     Command(
-        "pttl", "key", READ, "2.6.0", "Returns the time to live in milliseconds.", core=("keys", OP_TTL, 0, 1),
+        "pttl", "key", READ, "2.6.0", "Returns the time to live in milliseconds.", Core("keys", OP_TTL, 0, 1), "O(1)",
         key_flags="RO access", tips=VARYING),
     Command(
-        "randomkey", "", "readonly", "1.0.0", "Returns any key.", core=("keys", OP_RANDOMKEY),
+        "randomkey", "", "readonly", "1.0.0", "Returns any key.", Core("keys", OP_RANDOMKEY), "O(1)",
         tips=f"request_policy:all_shards {VARYING}"),
     Command(
-        "rename", "key newkey:key", "write", "1.0.0", "Gives a key another name.", core=("keys", OP_RENAME),
+        "rename", "key newkey:key", "write", "1.0.0", "Gives a key another name.", Core("keys", OP_RENAME), "O(V)",
         key_flags="RW access delete|OW update"),
     Command(
         "renamenx", "key newkey:key", DELETE, "1.0.0", "Gives a key another name that no key has.",
-        core=("keys", OP_RENAME, FLAG_NX), key_flags="RW access delete|OW insert"),
+        Core("keys", OP_RENAME, FLAG_NX), "O(V)", key_flags="RW access delete|OW insert"),
     Command(
-        "restore",
-        "key ttl:integer serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency:integer]",
-        "write denyoom", "2.6.0", "Sets a value that DUMP returned, here or in Redis.", core=("restore", OP_RESTORE),
-        key_flags="OW update", acl="@keyspace @dangerous"),
+        "restore", "key ttl:integer serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency:integer]",
+        "write denyoom", "2.6.0", "Sets a value that DUMP returned, here or in Redis.", Core("restore", OP_RESTORE),
+        "O(V)", key_flags="OW update", acl="@keyspace @dangerous"),
     Command(
         "scan", "cursor:integer [MATCH pattern] [COUNT count:integer] [TYPE type]", "readonly", "2.8.0",
-        "Returns some keys, and a cursor for the next ones.", core=("scan", OP_SCAN),
+        "Returns some keys, and a cursor for the next ones.", Core("scan", OP_SCAN), "O(count)",
         tips=f"{VARYING} request_policy:special"),
     Command(
-        "touch", "key...", READ, "3.2.1", "Counts how many of the keys exist.", core=("keys", OP_EXISTS),
+        "touch", "key...", READ, "3.2.1", "Counts how many of the keys exist.", Core("keys", OP_EXISTS), "O(A)",
         key_flags="RO", tips=SUM),
     Command(
-        "ttl", "key", READ, "1.0.0", "Returns the time to live in seconds.", core=("keys", OP_TTL, 0, 1000),
+        "ttl", "key", READ, "1.0.0", "Returns the time to live in seconds.", Core("keys", OP_TTL, 0, 1000), "O(1)",
         key_flags="RO access", tips=VARYING),
-    Command("type", "key", READ, "1.0.0", "Returns the type of a value.", core=("keys", OP_TYPE), key_flags="RO"),
     Command(
-        "unlink", "key...", DELETE, "4.0.0", "Deletes keys.", core=("keys", OP_DEL), key_flags="RM delete", tips=SUM),
+        "type", "key", READ, "1.0.0", "Returns the type of a value.", Core("keys", OP_TYPE), "O(1)", key_flags="RO"),
+    Command(
+        "unlink", "key...", DELETE, "4.0.0", "Deletes keys.", Core("keys", OP_DEL), "O(A)", key_flags="RM delete",
+        tips=SUM),
     Command(
         "wait", "numreplicas timeout", "blocking", "3.0.0",
         "Returns on how many other replicas the writes before it are, at least.", acl="@connection",
@@ -338,18 +322,17 @@ GROUPS["server"] = [
             tips="request_policy:all_nodes response_policy:all_succeeded")),
     Command(
         "debug", "subcommand [arg...]", "admin noscript loading stale", "1.0.0",
-        "Answers test programs that were written for Redis; SLEEP delays only the reply.", core=("debug",),
+        "Answers test programs that were written for Redis; SLEEP delays only the reply.", Core("debug"),
         acl="@dangerous"),
     Command(
-        "dbsize", "", READ, "1.0.0", "Returns the number of keys.", core=("keys", OP_DBSIZE), acl="@keyspace",
+        "dbsize", "", READ, "1.0.0", "Returns the number of keys.", Core("keys", OP_DBSIZE), "O(1)", acl="@keyspace",
         tips="request_policy:all_shards response_policy:agg_sum"),
     Command(
         "flushall", "[async=ASYNC|SYNC]", "write", "1.0.0", "Deletes the keys of all databases.",
-        core=("flush", OP_FLUSH, FLUSH_ALL),
-        acl="@keyspace @dangerous", tips=ALL),
+        Core("flush", OP_FLUSH, FLUSH_ALL), "O(1)", acl="@keyspace @dangerous", tips=ALL),
     Command(
-        "flushdb", "[async=ASYNC|SYNC]", "write", "1.0.0", "Deletes all keys of a database.", core=("flush", OP_FLUSH),
-        acl="@keyspace @dangerous", tips=ALL),
+        "flushdb", "[async=ASYNC|SYNC]", "write", "1.0.0", "Deletes all keys of a database.", Core("flush", OP_FLUSH),
+        "O(1)", acl="@keyspace @dangerous", tips=ALL),
     Command(
         "info", "[section...]", "loading stale", "1.0.0", "Describes the replica and its cell.", acl="@dangerous",
         tips="nondeterministic_output request_policy:all_shards response_policy:special"),
@@ -360,8 +343,8 @@ GROUPS["server"] = [
         "memory", "4.0.0", "Shows how much memory a key takes.",
         Command(
             "usage", "key [SAMPLES count:integer]", "readonly", "4.0.0",
-            "Returns how many bytes of memory a key takes, with its value.", core=("memory",), key_flags="RO"),
-        core=("memory",), help_since="4.0.0"),
+            "Returns how many bytes of memory a key takes, with its value.", Core("memory"), key_flags="RO"),
+        core=Core("memory"), help_since="4.0.0", complexity="O(1)"),
     Command(
         "role", "", CONNECTION, "2.8.12", "Returns the role of this replica, and the other replicas.",
         acl="@admin @dangerous"),
@@ -369,8 +352,8 @@ GROUPS["server"] = [
         "save", "", "admin noscript no_async_loading no_multi", "1.0.0",
         "Has this replica take a snapshot, and waits for it.", acl="@dangerous"),
     Command(
-        "swapdb", "index1:integer index2:integer", DELETE, "4.0.0", "Swaps two databases.",
-        core=("swapdb", OP_SWAPDB), acl="@keyspace @dangerous"),
+        "swapdb", "index1:integer index2:integer", DELETE, "4.0.0", "Swaps two databases.", Core("swapdb", OP_SWAPDB),
+        "O(1)", acl="@keyspace @dangerous"),
     Command(
         "time", "", "loading stale fast", "2.6.0", "Returns the time of this replica's clock: seconds, microseconds.",
         tips=VARYING),
@@ -391,33 +374,34 @@ GROUPS["scripting"] = [
 GROUPS["transactions"] = [
     Command(
         "discard", "", f"{CONNECTION} allow_busy", "2.0.0", "Forgets all requests since MULTI, and all watched keys.",
-        core=("discard",)),
+        Core("discard")),
     Command(
         "exec", "", "noscript loading stale skip_slowlog", "1.2.0", "Executes all requests since MULTI, or none.",
-        core=("exec",)),
+        Core("exec"), "that of its parts"),
     Command(
-        "multi", "", f"{CONNECTION} allow_busy", "1.2.0", "Has the next requests wait for EXEC.", core=("multi",)),
+        "multi", "", f"{CONNECTION} allow_busy", "1.2.0", "Has the next requests wait for EXEC.", Core("multi")),
     Command(
-        "unwatch", "", f"{CONNECTION} allow_busy", "2.2.0", "Forgets all watched keys.", core=("unwatch",)),
+        "unwatch", "", f"{CONNECTION} allow_busy", "2.2.0", "Forgets all watched keys.", Core("unwatch")),
     Command(
         "watch", "key...", f"{CONNECTION} allow_busy", "2.2.0", "Has EXEC do nothing if one of the keys has changed.",
-        core=("watch",), key_flags="RO"),
+        Core("watch"), "O(A)", key_flags="RO"),
     Command(
-        "fpl.epoch", "", READ, "0.1.0", "Returns the number of the mastership.",
-        core=("keys", OP_EPOCH), acl="@keyspace"),
+        "fpl.epoch", "", READ, "0.1.0", "Returns the number of the mastership.", Core("keys", OP_EPOCH), "O(1)",
+        acl="@keyspace"),
     Command(
         "fpl.multiop",
         "[test=IF <condition=ABSENT key|PRESENT key|VALUE key relation value|VERSION key relation version:integer|"
         "EPOCH relation epoch:integer>]... [then=THEN numargs:integer command [arg...]]... "
-        "[otherwise=ELSE numargs:integer command [arg...]]...",
-        "write denyoom", "0.1.0", "Makes tests, and then executes commands that depend on them, all at one moment.",
-        core=("multiop",), acl="@keyspace"),
+        "[otherwise=ELSE numargs:integer command [arg...]]...", "write denyoom", "0.1.0",
+        "Makes tests, and then executes commands that depend on them, all at one moment.", Core("multiop"),
+        "that of its parts", acl="@keyspace"),
     Command(
         "fpl.session", "<OPEN|CLOSE session|session number command [arg...]>", "write denyoom", "0.1.0",
-        "Executes a request exactly once, however often it is repeated.", core=("session",), acl="@keyspace"),
+        "Executes a request exactly once, however often it is repeated.", Core("session"), "that of its parts",
+        acl="@keyspace"),
     Command(
         "fpl.version", "key", READ, "0.1.0", "Returns the version of a key, another one after each change; 0: no key.",
-        core=("keys", OP_VERSION), key_flags="RO", acl="@keyspace"),
+        Core("keys", OP_VERSION), "O(V)", key_flags="RO", acl="@keyspace"),
 ]
 
 GROUPS["connection"] = [
@@ -446,15 +430,15 @@ GROUPS["connection"] = [
             "Names the client's library and its version."),
         Command("setname", "connection-name", DESCRIBING, "2.6.9", "Names the connection."),
         acl=""),
-    Command("echo", "message", "loading stale fast", "1.0.0", "Returns its argument.", core=("echo",)),
+    Command("echo", "message", "loading stale fast", "1.0.0", "Returns its argument.", Core("echo")),
     Command(
         "hello", "[arguments=protover [AUTH username password] [SETNAME clientname]]",
         f"{CONNECTION} no_auth allow_busy", "6.0.0", "Chooses the version of RESP."),
-    Command("ping", "[message]", "fast", "1.0.0", "Answers PONG, or its argument.", core=("ping",), tips=ALL),
+    Command("ping", "[message]", "fast", "1.0.0", "Answers PONG, or its argument.", Core("ping"), tips=ALL),
     Command("quit", "[ignored...]", f"{CONNECTION} no_auth allow_busy", "1.0.0", "Closes the connection."),
     Command("reset", "", f"{CONNECTION} no_auth allow_busy", "6.2.0", "Makes the connection like a new one.",
-        core=("call",)),
-    Command("select", "index", "loading stale fast", "1.0.0", "Chooses a database, 0 to 15.", core=("select",)),
+        Core("call")),
+    Command("select", "index", "loading stale fast", "1.0.0", "Chooses a database, 0 to 15.", Core("select")),
 ]
 
 GROUPS["cluster"] = [

@@ -1,116 +1,142 @@
-"""The operations of the store, in the form in which replicas agree on them: opcodes and flags.
+"""The operations of the store, one row each: its opcode, its properties, and the functions that implement it.
 
-Each opcode `OP_X` has a function of the same name in one of the files `db_*` of each core. spec/formats.py has the
-layout.
+A request becomes an operation, and the log holds the operations that write. An opcode never changes its meaning.
+spec/formats.py has the layout.
 """
 
-# Reads; they are never part of a value.
-OP_GET = 1
-OP_MGET = 2
-OP_EXISTS = 3
-OP_STRLEN = 4
-OP_TYPE = 5
-OP_TTL = 6
-OP_DBSIZE = 7
-OP_GETRANGE = 8
-OP_LCS = 9
-OP_BITCOUNT = 10
-OP_BITPOS = 11
-OP_BITFIELD_RO = 12
-OP_DIGEST = 13
+# The properties. Each is the set of the opcodes whose rows name it; in the compiled core it is an array of flags.
+READS = set()  # leaves the store unchanged, and enters the log only as a part of a write
+WRITES = set()
 
-# Writes.
-OP_SET = 16
-OP_SETNX = 17
-OP_MSET = 18
-OP_MSETNX = 19
-OP_DEL = 20
-OP_INCRBY = 21
-OP_APPEND = 22
-OP_EXPIRE = 23
-OP_PERSIST = 24
-OP_GETDEL = 25
-OP_GETEX = 26
-OP_FLUSH = 27
-OP_SETRANGE = 28
-OP_INCRBYFLOAT = 29
-OP_BITOP = 30
-OP_BITFIELD = 31
-OP_COPY = 32
-OP_RENAME = 33
-OP_MOVE = 34
-OP_SWAPDB = 35
-OP_RESTORE = 48
-OP_MULTIOP = 49
-OP_SESSION = 50
-OP_SESSION_OPEN = 51
-OP_SESSION_CLOSE = 52
+# The items. Without one of these three, an operation has exactly one item, with a key.
+NO_ITEMS = set()
+KEYLESS = set()  # the item holds something other than a key
+SEVERAL_ITEMS = set()
+TO_DATABASE = set()  # `arg` names a second database
+ON_ALL_KEYS = set()  # any key can affect the reply
+ON_RANGE = set()  # reads only the range of the value that its item names
 
-WRITES = {code for name, code in [*globals().items()] if name.startswith("OP_") and code >= OP_SET}
+# Operations that contain others, their parts.
+MULTIOPS = set()  # a list of tests, and two lists of operations
+SESSIONS = set()  # opens or closes a session, or wraps one write, which may be a MultiOp
+TESTS = set()
+
+# The reply, and the time that the operation takes.
+GIVES_VALUE = set()  # the reply is as long as the stored value, as is that of SET with FLAG_GET
+TAKES_LONG = set()  # the reply is short, but the time grows with the value, if only for its checksum
+DUE_TAKES_LONG = set()  # finding out whether it reads an expired key takes as long as the read
+VARYING = set()  # replicas can reply differently: by table size, earlier reads, or a form that a snapshot lacks
+
+# The effect on memory. As in Redis, a new deadline or name is allowed when the memory is full. So is a new session:
+# clients need one to delete keys, and the number of sessions has a limit.
+NEEDS_MEMORY = set()  # refused when the memory is full
+LENGTHENS = set()  # can leave a long value under a key although the operation is short; implied by the next three
+COPIES = set()  # gives a key the value of other keys
+FILLS = set()  # pads the value with zeros up to the offset that it changes
+APPENDS = set()  # adds the value of its item to the stored one
+KEEPS_LENGTH = set()  # never shortens a value; implied by FILLS and APPENDS
+EMPTIES = set()  # can remove every key of a database
+
+# The functions, by role and opcode. With `cost="lcs"` in a row, the operation's command group has `cost_lcs` in the
+# reference core and `db_cost_lcs` in the compiled one. `run` defaults to the name of the operation. The other roles
+# are optional: without them the properties decide. commands/call.pyx of the compiled core has the signatures.
+FUNCTIONS: dict[str, dict[int, str]] = {
+    "run": {},  # executes it
+    "check": {},  # validates its flags, `arg` and item when it arrives from a peer
+    "length": {},  # returns the least length of the value after it
+    "handled": {},  # bounds the bytes that it returns and reads. This decides whether a MultiOp runs: never change it
+    "bound": {},  # bounds a reply that does not depend on the values of its keys
+    "cost": {},  # estimates its time
+}
+
+
+def _row(opcode: int, *properties: set[int], **functions: str) -> int:
+    for opcodes in properties:
+        opcodes.add(opcode)
+    for role, name in functions.items():
+        FUNCTIONS[role][opcode] = name
+    return opcode
+
+
+# strings
+OP_GET = _row(1, READS, GIVES_VALUE)
+OP_MGET = _row(2, READS, SEVERAL_ITEMS, GIVES_VALUE)
+OP_STRLEN = _row(4, READS)
+OP_GETRANGE = _row(8, READS, ON_RANGE, GIVES_VALUE, handled="getrange")
+OP_LCS = _row(9, READS, SEVERAL_ITEMS, TAKES_LONG, handled="lcs", cost="lcs")
+OP_SET = _row(16, WRITES, NEEDS_MEMORY)
+OP_SETNX = _row(17, WRITES, NEEDS_MEMORY, run="msetnx")
+OP_MSET = _row(18, WRITES, SEVERAL_ITEMS, NEEDS_MEMORY)
+OP_MSETNX = _row(19, WRITES, SEVERAL_ITEMS, NEEDS_MEMORY)
+OP_INCRBY = _row(21, WRITES, NEEDS_MEMORY)
+OP_APPEND = _row(22, WRITES, TAKES_LONG, NEEDS_MEMORY, APPENDS)
+OP_GETDEL = _row(25, WRITES, GIVES_VALUE)
+OP_GETEX = _row(26, WRITES, GIVES_VALUE)
+OP_SETRANGE = _row(28, WRITES, TAKES_LONG, NEEDS_MEMORY, FILLS, length="setrange")
+OP_INCRBYFLOAT = _row(29, WRITES, GIVES_VALUE, NEEDS_MEMORY, handled="incrbyfloat", cost="incrbyfloat")
+
+# bits
+OP_BITCOUNT = _row(10, READS, ON_RANGE, TAKES_LONG)
+OP_BITPOS = _row(11, READS, ON_RANGE, TAKES_LONG)
+OP_BITFIELD_RO = _row(12, READS, check="bitfield", cost="bitfield")
+OP_BITOP = _row(30, WRITES, SEVERAL_ITEMS, TAKES_LONG, NEEDS_MEMORY, COPIES)
+OP_BITFIELD = _row(31, WRITES, TAKES_LONG, NEEDS_MEMORY, FILLS, check="bitfield", length="bitfield", cost="bitfield")
+
+# keys
+OP_EXISTS = _row(3, READS, SEVERAL_ITEMS)
+OP_TYPE = _row(5, READS)
+OP_TTL = _row(6, READS, check="ttl")
+OP_DEL = _row(20, WRITES, SEVERAL_ITEMS)
+OP_EXPIRE = _row(23, WRITES)
+OP_PERSIST = _row(24, WRITES, KEEPS_LENGTH)
+OP_COPY = _row(32, WRITES, SEVERAL_ITEMS, TO_DATABASE, TAKES_LONG, NEEDS_MEMORY, COPIES)
+OP_RENAME = _row(33, WRITES, SEVERAL_ITEMS, TAKES_LONG, COPIES)
+OP_MOVE = _row(34, WRITES, TO_DATABASE, TAKES_LONG, COPIES)
+
+# databases
+OP_DBSIZE = _row(7, READS, NO_ITEMS, ON_ALL_KEYS)
+OP_FLUSH = _row(27, WRITES, NO_ITEMS, EMPTIES)
+OP_SWAPDB = _row(35, WRITES, NO_ITEMS, TO_DATABASE, LENGTHENS, EMPTIES, check="swapdb")
+
+# scan: the item of SCAN and KEYS has a pattern in place of a key
+OP_SCAN = _row(64, READS, KEYLESS, ON_ALL_KEYS, TAKES_LONG, DUE_TAKES_LONG, VARYING, bound="listing", handled="listing")
+OP_KEYS = _row(65, READS, KEYLESS, ON_ALL_KEYS, TAKES_LONG, VARYING, bound="listing", handled="listing")
+OP_RANDOMKEY = _row(66, READS, NO_ITEMS, ON_ALL_KEYS, TAKES_LONG, VARYING, bound="listing", handled="listing")
+
+# dump
+OP_RESTORE = _row(48, WRITES, NEEDS_MEMORY)
+OP_DUMP = _row(68, READS, GIVES_VALUE)
+OP_MISTAKE = _row(69, READS)
+
+# debug
+OP_DIGEST = _row(13, READS, SEVERAL_ITEMS, GIVES_VALUE, TAKES_LONG)
+OP_OBJECT = _row(67, READS, VARYING)
+
+# multiop
+OP_MULTIOP = _row(49, WRITES, MULTIOPS, GIVES_VALUE)
+OP_MULTIOP_RO = _row(70, READS, MULTIOPS, run="multiop")
+OP_TEST = _row(71, READS, TESTS, TAKES_LONG, check="test")
+OP_VERSION = _row(72, READS, TAKES_LONG)
+OP_EPOCH = _row(73, READS, NO_ITEMS)
+
+# sessions
+OP_SESSION = _row(50, WRITES, SESSIONS, GIVES_VALUE)
+OP_SESSION_OPEN = _row(51, WRITES, NO_ITEMS, SESSIONS)
+OP_SESSION_CLOSE = _row(52, WRITES, KEYLESS, SESSIONS)
+
+# connection
+OP_LITERAL = _row(74, READS, KEYLESS, bound="literal")
+
+# What follows from the rows.
+NAMES = {opcode: name[3:].lower() for name, opcode in [*globals().items()] if name.startswith("OP_")}
+FUNCTIONS["run"] = NAMES | FUNCTIONS["run"]
 LAST = max(WRITES)
-
-# More reads. The item of SCAN and KEYS is a pattern in place of a key.
-OP_SCAN = 64
-OP_KEYS = 65
-OP_RANDOMKEY = 66
-OP_OBJECT = 67
-OP_DUMP = 68
-OP_MISTAKE = 69
-OP_MULTIOP_RO = 70
-OP_TEST = 71
-OP_VERSION = 72
-OP_EPOCH = 73
-OP_LITERAL = 74
-
-READS = {code for name, code in [*globals().items()] if name.startswith("OP_")} - WRITES
-
-# These consist of other operations, their parts. MULTIOP_RO has only reads, so it is never part of a value. SESSION has
-# one of the operations in IN_SESSION, perhaps a MULTIOP: then the parts of that are its parts.
-MULTIOPS = {OP_MULTIOP, OP_MULTIOP_RO}
+KEYLESS |= NO_ITEMS
+LENGTHENS |= COPIES | FILLS | APPENDS
+KEEPS_LENGTH |= FILLS | APPENDS
 CONTAINERS = MULTIOPS | {OP_SESSION}
-SESSIONS = {OP_SESSION, OP_SESSION_OPEN, OP_SESSION_CLOSE}
-TESTS = {OP_TEST}
-PARTS = (READS | WRITES) - CONTAINERS - SESSIONS - TESTS
+PARTS = (READS | WRITES) - CONTAINERS - SESSIONS - TESTS  # allowed in the two lists of a MultiOp
 IN_SESSION = WRITES - SESSIONS
-# Replicas may reply differently: these depend on the size of a table, on earlier reads, or on the form of a value, and
-# older snapshots lack forms.
-VARYING = {OP_SCAN, OP_KEYS, OP_RANDOMKEY, OP_OBJECT}
-
-# The number of items: one, except for these.
-NO_ITEMS = {OP_DBSIZE, OP_FLUSH, OP_SWAPDB, OP_RANDOMKEY, OP_EPOCH, OP_SESSION_OPEN}
-KEYLESS = NO_ITEMS | {OP_SCAN, OP_KEYS, OP_LITERAL, OP_SESSION_CLOSE}  # or their item has something else
-SEVERAL_ITEMS = {OP_MGET, OP_DIGEST, OP_EXISTS, OP_MSET, OP_MSETNX, OP_DEL, OP_LCS, OP_BITOP, OP_COPY, OP_RENAME}
-# The reply is as long as the stored value; so is that of FLAG_GET.
-GIVES_VALUE = {
-    OP_GET, OP_MGET, OP_GETDEL, OP_GETEX, OP_GETRANGE, OP_INCRBYFLOAT, OP_DUMP, OP_DIGEST, OP_MULTIOP, OP_SESSION,
-}  # fmt: skip
-# It takes as long as if the reply were that long, if only for the checksum.
-TAKES_LONG = {
-    OP_APPEND, OP_LCS, OP_BITCOUNT, OP_BITPOS, OP_SETRANGE, OP_BITOP, OP_BITFIELD, OP_COPY, OP_RENAME, OP_MOVE,
-    OP_SCAN, OP_KEYS, OP_RANDOMKEY, OP_TEST, OP_VERSION, OP_DIGEST,
-}  # fmt: skip
-# It gives a key the value of others.
-COPIES = {OP_BITOP, OP_COPY, OP_RENAME, OP_MOVE}
-# These fill a value with zeros up to the place that they change.
-FILLS = {OP_SETRANGE, OP_BITFIELD}
-# These read only a range of the value, which their item names.
-ON_RANGE = {OP_GETRANGE, OP_BITCOUNT, OP_BITPOS}
-# These writes leave no value shorter than it was. Neither does an EXPIRE, unless its deadline has passed.
-KEEPS_LENGTH = FILLS | {OP_APPEND, OP_PERSIST}
-# A key may have a longer value after it, although the operation is short.
-LENGTHENS = COPIES | {OP_APPEND, OP_SETRANGE, OP_BITFIELD, OP_SWAPDB}
-# The store may grow by it, so it is refused when the memory is full. As in Redis, others are not that need a little: a
-# deadline, another name. Nor is a new session: clients need one to delete keys, and there is a limit for them.
-NEEDS_MEMORY = {
-    OP_SET, OP_SETNX, OP_MSET, OP_MSETNX, OP_INCRBY, OP_APPEND, OP_SETRANGE, OP_INCRBYFLOAT, OP_BITOP, OP_BITFIELD,
-    OP_COPY, OP_RESTORE,
-}  # fmt: skip
-# To find out whether it reads a key that is due takes as long as the read.
-DUE_TAKES_LONG = {OP_SCAN}
-# Any key may matter to the reply.
-ON_ALL_KEYS = {OP_DBSIZE, OP_SCAN, OP_KEYS, OP_RANDOMKEY}
-# The `arg` is a database, besides that of the keys.
-TO_DATABASE = {OP_COPY, OP_MOVE, OP_SWAPDB}
 
 # The `arg` of OP_GET, OP_BITCOUNT and OP_BITPOS: an error in the request, which is reported only if the key exists.
 # OP_MISTAKE always reports it, except that with FLAG_NX a key that exists is the error.

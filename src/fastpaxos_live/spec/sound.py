@@ -9,10 +9,7 @@ from .commands import COMMANDS, GROUPS, Command
 from .formats import packing
 
 NAME_BYTES_MAX = 16  # of a command that the core finds itself
-WITHOUT_OPCODE = {  # they choose it, or need none
-    "call", "debug", "discard", "echo", "exec", "getex", "memory", "multi", "multiop", "object", "ping", "select",
-    "session", "set", "unwatch", "watch",
-}  # fmt: skip
+GENERIC = {"keys", "pairs", "number"}  # encoders that take the opcode from the row
 WITH_UNIT = {operations.OP_TTL}  # they divide by `arg`
 
 
@@ -29,6 +26,8 @@ def _operations() -> Iterator[str]:
     codes = {name: code for name, code in vars(operations).items() if name.startswith("OP_")}
     yield from _twice("operations.py: opcode", codes.values())
     yield from (f"operations.py: {name} does not fit into a byte" for name, code in codes.items() if not 0 < code < 256)
+    either = operations.READS ^ operations.WRITES
+    yield from (f"operations.py: {name} must be in READS or in WRITES" for name in codes if codes[name] not in either)
     flags = {name: bit for name, bit in vars(operations).items() if name.startswith("FLAG_")}
     yield from _twice("operations.py: flag", flags.values())
     yield from (
@@ -86,15 +85,15 @@ def _commands() -> Iterator[str]:
 
 
 def _core(command: Command) -> Iterator[str]:
-    encode, opcode, flags, arg, *_ = (*command.core, 0, 0, 0)
+    encoder, opcode, flags, arg = command.core
     if len(command.name) > NAME_BYTES_MAX:
         yield f"has a name of more than {NAME_BYTES_MAX} bytes"
     if not 0 <= flags < 256:
         yield "has flags that do not fit into a byte"
-    if encode in WITHOUT_OPCODE:
+    if not opcode and encoder not in GENERIC:
         return
-    if opcode not in {code for name, code in vars(operations).items() if name.startswith("OP_")}:
-        yield f"has no opcode for {encode}"
+    if opcode not in operations.NAMES:
+        yield f"has no opcode for {encoder}"
     elif ("readonly" in command.flags.split()) != (opcode in operations.READS):
         yield "is readonly, and its opcode a write's, or the other way round"
     if ("denyoom" in command.flags.split()) != (opcode in operations.NEEDS_MEMORY):

@@ -11,9 +11,9 @@ from tests.compat.redis_server.witness import Reader, Redis, alike
 
 from fastpaxos_live import _probe
 from fastpaxos_live.codec.glob import Glob
-from fastpaxos_live.codec.reply import ERR_LCS
 from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.spec.commands import COMMANDS
+from fastpaxos_live.spec.errors import ERR_LCS
 
 VALUE_BYTES_MAX = 1 << 20
 FOR_PYTHON = b"-CALL\r\n"  # a probe has no server that would answer

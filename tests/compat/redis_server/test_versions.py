@@ -8,8 +8,8 @@ from tests.compat.redis_server.resp_requests import KEYS, Sensible, request
 from tests.compat.redis_server.witness import Redis
 
 from fastpaxos_live import _probe
-from fastpaxos_live.codec.reply import ERR_LCS
 from fastpaxos_live.reference.api import probe as reference_probe
+from fastpaxos_live.spec.errors import ERR_LCS
 
 VALUE_BYTES_MAX = 1 << 20
 WRITES = 2500

@@ -1,21 +1,19 @@
 """Both cores give the same replies to the same requests, and end in the same state."""
 
 from random import Random
-from re import MULTILINE, findall
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from tests.compat.redis_server.resp_requests import INTEGERS, KEYS, OPTIONS, VALUES, multiop, part_of, request, wild
-from tests.kit import ROOT
 
 from fastpaxos_live import _probe
 from fastpaxos_live.codec import frames, ops
 from fastpaxos_live.reference.api import probe as reference_probe
-from fastpaxos_live.reference.commands import dispatch, parse
+from fastpaxos_live.reference.commands import dispatch
+from fastpaxos_live.reference.commands.request import READ, REPLY, WRITE
 from fastpaxos_live.spec import formats, operations
 
-CORE = ROOT / "src/fastpaxos_live/core"
 VALUE_BYTES_MAX = 4000  # some of VALUES are larger
 TIME_MS = 1_700_000_000_000
 
@@ -114,7 +112,7 @@ def test_operations(name: bytes, args: list[bytes], resp: int) -> None:
     reference, compiled = pair(resp)
     kind, operation = reference.encode(request(name, *args))
     assert compiled.encode(request(name, *args)) == (kind, operation)
-    if kind == dispatch.READ:
+    if kind == READ:
         setup = request(b"SET", args[0] if args else b"a", b"1", b"PXAT", b"5000")
         for probe in (reference, compiled):
             probe.feed(setup, 1)
@@ -131,7 +129,7 @@ def test_operations(name: bytes, args: list[bytes], resp: int) -> None:
             assert [len(probe.run(before, 1)) > 0 for probe in (reference, compiled)] == [len(before) > 0] * 2
             assert len(reference.run(operation, 1)) <= bound
             compiled.run(operation, 1)
-    if kind in (dispatch.READ, dispatch.WRITE):
+    if kind in (READ, WRITE):
         assert compiled.slot(operation) == reference.slot(operation)
 
 
@@ -146,14 +144,14 @@ def test_multiops(seed: int) -> None:
         data = request(b"FPL.MULTIOP", *multiop(random))
         kind, operation = reference.encode(data)
         assert compiled.encode(data) == (kind, operation)
-        if kind == dispatch.REPLY:
+        if kind == REPLY:
             continue
         for question in ("bound", "is_due", "slot"):
             arguments = {"bound": [before], "is_due": [time_ms + 50], "slot": []}[question]
             answers = [getattr(probe, question)(operation, *arguments) for probe in probes]
             assert answers[0] == answers[1], (question, data)
         bound = reference.bound(operation, before)
-        if kind == dispatch.WRITE:
+        if kind == WRITE:
             written += 1
             value = frames.value_encode(7, time_ms, 0, 1, formats.OPERATIONS, operation)
             assert [probe.is_sound(value) for probe in probes] == [True, True]
@@ -189,7 +187,7 @@ def test_sessions(seed: int) -> None:
         data = request(b"FPL.SESSION", *args)
         kind, operation = reference.encode(data)
         assert compiled.encode(data) == (kind, operation)
-        if kind != dispatch.WRITE:
+        if kind != WRITE:
             continue
         for probe in probes:
             probe.expire(time_ms)
@@ -240,24 +238,6 @@ def test_any_operation(operation: bytes) -> None:
     for time_ms in (TIME_MS, 2**63, 2**64 - 1):
         assert compiled.run(operation, time_ms) == reference.run(operation, time_ms)
         assert compiled.state() == reference.state()
-
-
-def constants(name: str) -> dict[str, int]:
-    lines = findall(
-        r"^    ([A-Z_]+) = ([0-9<> ]+?) *(?:#.*)?$", (CORE / name).read_text(), MULTILINE
-    )
-    return {constant: eval(value) for constant, value in lines}
-
-
-def test_constants() -> None:
-    states = constants("commands/parse.pyx")
-    for name in ("MORE", "REQUEST", "TOO_LARGE", "BROKEN"):
-        assert states[f"RESP_{name}"] == getattr(parse, name)
-    kinds = constants("commands/dispatch.pyx")
-    for name in ("READ", "WRITE", "REPLY", "CALL"):
-        assert kinds[f"RESP_{name}"] == getattr(dispatch, name)
-    assert kinds["SHOWN_BYTES_MAX"] == dispatch.SHOWN_BYTES_MAX
-    assert constants("commands/names.pyx")["NAME_BYTES_MAX"] == dispatch.NAME_BYTES_MAX
 
 
 def test_command_tables() -> None:

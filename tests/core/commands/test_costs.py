@@ -9,10 +9,10 @@ from tests.kit.costs import cases
 from tests.kit.hand import Cell
 
 from fastpaxos_live import _probe
-from fastpaxos_live.codec.reply import ERR_HANDLED
 from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.reference.replica.requests import ERR_COST
 from fastpaxos_live.spec.commands import COMMANDS
+from fastpaxos_live.spec.errors import ERR_HANDLED
 from fastpaxos_live.testing import request
 
 LONG = "1 SETRANGE k 8388607 x"

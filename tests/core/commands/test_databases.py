@@ -14,10 +14,10 @@ from tests.kit.solo import Solo
 from fastpaxos_live import _probe
 from fastpaxos_live._api import Replica
 from fastpaxos_live._select import load_core
+from fastpaxos_live.codec.chunks import state_decode, state_encode
 from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.codec.ops import op_encode, op_place
 from fastpaxos_live.reference.api import probe as reference_probe
-from fastpaxos_live.reference.store.snapshot import state_decode, state_encode
 from fastpaxos_live.spec.formats import (
     EPOCH,
     FEATURES,

@@ -5,7 +5,7 @@ import pytest
 from fastpaxos_live import _probe
 from fastpaxos_live.codec.ops import op_decode
 from fastpaxos_live.reference.api import probe as reference_probe
-from fastpaxos_live.reference.commands.dispatch import CALL, READ, REPLY, WRITE
+from fastpaxos_live.reference.commands.request import CALL, READ, REPLY, WRITE
 from fastpaxos_live.spec.operations import (
     FLAG_ABSOLUTE,
     FLAG_GET,

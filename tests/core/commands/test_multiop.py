@@ -11,8 +11,8 @@ from tests.kit.hand import Cell
 
 from fastpaxos_live.codec.ops import op_encode, op_multiop
 from fastpaxos_live.codec.rdb import seal
-from fastpaxos_live.codec.reply import ERR_HANDLED
 from fastpaxos_live.reference.commands.dispatch import encode
+from fastpaxos_live.spec.errors import ERR_HANDLED
 from fastpaxos_live.spec.operations import (
     HANDLED_BYTES_MAX,
     OP_RANDOMKEY,

@@ -9,8 +9,8 @@ from tests.compat.redis_server.witness import Reader
 from tests.core.store.test_collisions import SEED, colliding_keys
 
 from fastpaxos_live import _probe
+from fastpaxos_live.codec.chunks import state_encode
 from fastpaxos_live.reference.api import probe as reference_probe
-from fastpaxos_live.reference.store.snapshot import state_encode
 from fastpaxos_live.spec.formats import SECTION_STATE
 from fastpaxos_live.spec.limits import (
     KEYS_BYTES_MAX,

@@ -11,9 +11,9 @@ from tests.kit.hand import Cell
 from tests.kit.solo import Solo
 
 from fastpaxos_live.codec.ops import op_encode
-from fastpaxos_live.codec.reply import ERR_NO_SESSION
 from fastpaxos_live.disk.snapshots import living
-from fastpaxos_live.reference.commands.dispatch import REPLY, WRITE
+from fastpaxos_live.reference.commands.request import REPLY, WRITE
+from fastpaxos_live.spec.errors import ERR_NO_SESSION
 from fastpaxos_live.spec.limits import (
     SESSION_ID_BYTES_MAX,
     SESSION_MS,

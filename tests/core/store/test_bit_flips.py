@@ -10,13 +10,13 @@ from random import Random
 from typing import Any
 
 import pytest
+from fastpaxos_live.disk.evidence import KEPT, Fault, blame_memory, is_open, keep_evidence, text_of
 from tests.disk.test_datadir import open_dir
 from tests.host.test_snapshots_pace import Taker
 from tests.kit.hand import BEAT_US, LEASE_US, STEP_US, Cell
 
 from fastpaxos_live import _probe
 from fastpaxos_live.codec.ops import op_encode
-from fastpaxos_live.disk.evidence import KEPT, Fault, blame_memory, is_open, keep_evidence, text_of
 from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.reference.store.databases import Databases
 from fastpaxos_live.server import snapshots

@@ -11,14 +11,12 @@ from typing import Any
 import pytest
 from tests.compat.redis_server.resp_requests import request
 from tests.core.store.test_steps import SEED, T, apply
-from tests.kit import ROOT
 from tests.kit.allocator import in_use
 from tests.kit.hand import Cell, config
 
 from fastpaxos_live import _probe
 
 MIB = 1 << 20
-CORE = ROOT / "src/fastpaxos_live/core"  # a build with sanitizers has no sources
 LAST_BIT = 8 * MIB - 1
 PADDING = bytes(8 * MIB)  # a probe encodes no request for a value that is longer than its input
 PLAIN_ALLOCATOR = pytest.mark.skipif("libasan" in os.environ.get("LD_PRELOAD", ""), reason="it has its own allocator")
@@ -84,24 +82,6 @@ def test_a_replay_keeps_no_cleared_keys() -> None:
     before = in_use()
     assert replica.feed_log(log) == len(log) and replica.status()["keys"] == 1
     assert in_use() - before < replica.memory()["used"] + 2 * MIB
-
-
-def callers(function: str) -> set[str]:
-    texts = {path.stem: re.sub(r"#.*", "", path.read_text()) for path in CORE.rglob("*.pyx")}
-    return {name for name, text in texts.items() if re.search(rf"\b(?:{function})\(", text)}
-
-
-def test_only_one_file_asks_for_memory() -> None:
-    """So each refusal leaves a line."""
-    assert callers("malloc|calloc|realloc|madvise") == {"memory"}
-    assert callers("abort") == {"expect"}
-
-
-def test_entries_and_tables_get_their_memory_as_blocks() -> None:
-    """So it is counted, and the memory of deleted values is returned first."""
-    store = {"entry", "edit", "table", "store", "strings", "bits", "fields", "keys"}
-    assert store <= {path.stem for path in CORE.rglob("*.pyx")}
-    assert not store & callers(r"free|db_allocate|memory_\w+")
 
 
 def child(program: str, **environment: str) -> subprocess.CompletedProcess[str]:

@@ -10,9 +10,9 @@ import pytest
 from tests.core.store.test_collisions import colliding_keys
 
 from fastpaxos_live import _probe
+from fastpaxos_live.codec.chunks import entries_of, state_decode, state_encode
 from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.reference.api import probe as reference_probe
-from fastpaxos_live.reference.store.snapshot import entries_of, state_decode, state_encode
 from fastpaxos_live.spec.formats import (
     ENTRIES_VERSION,
     SECTION_ENTRIES,

@@ -162,3 +162,18 @@ cdef inline bint db_gives_value(const char *op) noexcept nogil:
     # Whether this is a write whose reply contains a value.
     cdef uint8_t opcode = db_op_code(op)
     return not READS[opcode] and (GIVES_VALUE[opcode] or (opcode == OP_SET and db_op_flags(op) & FLAG_GET))
+
+
+cdef inline bint db_part_asks_time(const char *part) noexcept nogil:
+    return db_op_code(part) == OP_TTL and not db_op_flags(part) & FLAG_ABSOLUTE
+
+
+cdef bint db_asks_time(const char *op) noexcept nogil:
+    # Whether this read asks how much time a key has left.
+    cdef Parts parts
+    cdef const char *part
+    db_parts(op, &parts)
+    part = db_next_part(&parts)
+    while part != NULL and not db_part_asks_time(part):
+        part = db_next_part(&parts)
+    return part != NULL

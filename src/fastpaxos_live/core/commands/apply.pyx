@@ -1,15 +1,34 @@
-# Runs operations: dispatch by opcode, and what a read depends on before it runs.
+# Validates and executes operations, and answers questions about a read before it runs.
 
-# The function of each operation, by opcode.
-cdef void (*db_runs[256])(DbCall *) noexcept nogil
-
-
-cdef inline Store *db_of(Databases *all, const char *op) noexcept nogil:
-    # Return the database of the operation's keys. The processor guesses the usual one before it knows the number.
-    cdef uint32_t database = db_op_database(op)
-    return all.of[database] if db_seldom(database) else all.of[0]
+cdef enum:
+    EPOCH_BYTES = 8       # of the payload, with the number only ...
+    EPOCH_BYTES_MAX = 16  # ... and with features
 
 
+# Validation, once, when a log entry arrives from a peer. Applying it checks nothing more.
+cdef inline bint db_epoch_is_sound(const char *payload, size_t size) noexcept nogil:
+    # A program must not ignore a feature that it does not know.
+    return size == EPOCH_BYTES or (
+        size == EPOCH_BYTES_MAX and not xx_u64(payload + EPOCH_BYTES) & ~<uint64_t>FEATURES)
+
+
+cdef bint db_value_is_sound(uint64_t seed, const char *value, size_t size) noexcept nogil:
+    cdef ValueHead v
+    if size < VALUE_BYTES:
+        return False
+    memcpy(&v, value, VALUE_BYTES)
+    if v.time_ms > TIME_MS_MAX or xxh64(value + 8, size - 8, seed) != v.checksum:
+        return False
+    if v.kind == OPERATIONS:
+        return db_operations_are_sound(value + VALUE_BYTES, size - VALUE_BYTES, v.count)
+    return v.count == 0 and (
+        (v.kind == EPOCH and db_epoch_is_sound(value + VALUE_BYTES, size - VALUE_BYTES))
+        or (v.kind == NOOP and size == VALUE_BYTES)
+        or (v.kind == MEMBERS and members_are_sound(value, size))
+    )
+
+
+# Execution.
 cdef void db_run(Databases *all, const char *op, uint64_t time_ms, int resp, Buf *out) noexcept nogil:
     # Run an operation. Before a write the caller has expired keys up to `time_ms`; for reads `time_ms` only decides how
     # much time a key has left.
@@ -29,115 +48,15 @@ cdef void db_run(Databases *all, const char *op, uint64_t time_ms, int resp, Buf
         all.shared.stamp += 1
         db_step(call.store)
         db_note_work(all, op)
-    if db_runs[opcode] == NULL:
+    if db_run_of[opcode] == NULL:
         reply_text(out, REPLY_ERR_OPERATION)
     else:
-        db_runs[opcode](&call)
-
-
-cdef inline void db_note_failure(DbCall *call, uint32_t number, size_t before) noexcept nogil:
-    # Note that the reply after the first `before` bytes is an error.
-    cdef Failure failure
-    cdef size_t size = u64_min(buf_size(call.out) - before, sizeof(failure.error))
-    memset(&failure, 0, sizeof(failure))
-    failure.part = number
-    memcpy(failure.error, call.out.data + call.out.start + before, size)
-    buf_add(&call.all.shared.failures, &failure, sizeof(failure))
-
-
-cdef inline bint db_is_write(const DbCall *call) noexcept nogil:
-    return not READS[db_op_code(call.items - OP_BYTES)]
-
-
-cdef void db_run_part(DbCall *call, const char *part, uint32_t number, size_t first) noexcept nogil:
-    # Run an operation of a MultiOp, with its index. `first`: where the reply to the first one is. Reads run only where
-    # a client waits for them.
-    cdef size_t before = buf_size(call.out) if call.out != NULL else 0
-    if READS[db_op_code(part)] and call.out == NULL:
-        return
-    if ON_ALL_KEYS[db_op_code(part)] and buf_size(call.out) - first > HANDLED_BYTES_MAX:   # there are very long keys
-        reply_text(call.out, REPLY_ERR_REPLY)
-    else:
-        if READS[db_op_code(part)] and db_is_write(call):
-            db_note_work(call.all, part)
-        db_run(call.all, part, <uint64_t>call.time_ms, call.resp, call.out)
-    if call.out != NULL and call.out.data[call.out.start + before] == c'-':
-        db_note_failure(call, number, before)
-
-
-cdef bint db_refuses(DbCall *call, Parts parts, uint32_t count, size_t before) noexcept nogil:
-    # Whether the next parts would handle too many bytes of values. Nothing else runs meanwhile, so then nothing is
-    # done, and the error is the whole reply. `before`: where that begins. All replicas agree.
-    if db_handled_bytes(call.all, parts, count, &NO_GROWTHS) <= HANDLED_BYTES_MAX:
-        return False
-    if call.out != NULL:
-        call.out.end = call.out.start + before
-    reply_text(call.out, REPLY_ERR_HANDLED)
-    return True
-
-
-cdef void db_run_multiop(DbCall *call) noexcept nogil:
-    # Run a MultiOp (PML 5.6): all of its tests, then the operations for their outcome.
-    cdef size_t before = buf_size(call.out) if call.out != NULL else 0, first
-    cdef uint32_t tests = db_op_counted(call.arg, 0), count = db_op_counted(call.arg, 1), i, _
-    cdef bint plain = call.flags & MULTIOP_PLAIN, passed = True, passes
-    cdef const char *test
-    cdef DbPrefetch ahead
-    cdef Parts parts
-    buf_trim(&call.all.shared.failures, IDLE_BYTES)
-    db_parts(call.items - OP_BYTES, &parts)
-    if db_refuses(call, parts, tests, before):
-        return
-    if not plain:
-        reply_number(call.out, c'*', 2)
-        reply_number(call.out, c'*', tests)
-    for _ in range(tests):
-        test = db_next_part(&parts)
-        if db_is_write(call):
-            db_note_work(call.all, test)
-        passes = db_passes(call.all, test)
-        passed = passed and passes
-        if not plain:
-            reply_integer(call.out, passes)
-    if not passed:
-        if plain:
-            reply_null_array(call.out, call.resp)
-            return
-        for _ in range(count):
-            db_next_part(&parts)
-        count = db_op_counted(call.arg, 2)
-    if db_refuses(call, parts, count, before):
-        return
-    reply_number(call.out, c'*', count)
-    first = buf_size(call.out) if call.out != NULL else 0
-    db_prefetch_begin(call.all, &ahead, parts.next, parts.end)
-    for i in range(count):
-        db_prefetch_step(call.all, &ahead)
-        db_run_part(call, db_next_part(&parts), i, first)
-
-
-cdef void db_run_multiop_ro(DbCall *call) noexcept nogil:
-    db_run_multiop(call)
+        db_run_of[opcode](&call)
 
 
 # Questions about a read.
-cdef inline bint db_part_asks_time(const char *part) noexcept nogil:
-    return db_op_code(part) == OP_TTL and not db_op_flags(part) & FLAG_ABSOLUTE
-
-
-cdef bint db_asks_time(const char *op) noexcept nogil:
-    # Whether this read asks how much time a key has left.
-    cdef Parts parts
-    cdef const char *part
-    db_parts(op, &parts)
-    part = db_next_part(&parts)
-    while part != NULL and not db_part_asks_time(part):
-        part = db_next_part(&parts)
-    return part != NULL
-
-
 cdef bint db_is_left_time(Databases *all, const char *op) noexcept nogil:
-    # The same, for a key that has a deadline.
+    # Whether this read asks how much time a key has left, and the key has a deadline.
     cdef Parts parts
     cdef const char *part
     cdef Item item

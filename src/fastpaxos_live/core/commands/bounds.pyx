@@ -1,60 +1,211 @@
-# Upper bounds for the size of replies, and for the time that operations take, as if it were spent on replies. A batch
-# can't be stopped half-way while it is applied.
+# Bounds on what an operation does: the size of its reply, the growth of values and memory, and its time.
+#
+# A replica does nothing else while it applies a batch, so the master computes these before it admits a request. They
+# follow from the properties in spec/operations.py, unless the row there names a function of the command group.
 
 cdef enum:
-    FDB_REPLY_SHORT = 64  # a reply without keys, or the framing of another one
+    REPLY_SHORT = 64  # a reply without keys, or the framing of another one
+
+# What may happen to the values of some keys.
+cdef struct Grown:
+    uint32_t made      # bytes of the longest value that is made, if it is long
+    uint32_t appended  # bytes that are appended
+
+# What some writes may do.
+cdef struct Growth:
+    uint64_t memory   # bytes that the store may need more, if no value is replaced
+    uint64_t largest  # bytes of the longest operation, so no key and no short value is longer
+    bint swaps        # a database may get the keys of another one
+    Grown *places     # GROWN_PLACES of them, by the hashes of the keys; NULL: there is nothing to note
+
+# All that may be applied before an operation.
+cdef struct Growths:
+    const Growth *items[SLOTS + 3]  # of the values in flight, and some more
+    uint32_t count                  # of `items`
+
+cdef Growths NO_GROWTHS
+
+# The state of a cost estimate, between two parts.
+cdef struct Costing:
+    Growth growth   # how long the parts so far may have made values
+    Growths before  # only that
+    bint fills      # some part is one of FILLS. Only then the next two are noted
+    Hashes least    # by hash plus database: 1 + the length that a value has at least, if a part has written it
+    bint emptied    # any other value may be gone
+    Hashes changed  # by hash plus database: 1 if a part has changed that long value in place
 
 
+# Growth: what pending writes can do to the lengths of values and to the memory. The store does not show it yet. Long
+# values are tracked by the hash of their key, so that one key rarely counts for another.
+cdef inline void db_growths_add(Growths *growths, const Growth *growth) noexcept nogil:
+    growths.items[growths.count] = growth
+    growths.count += 1
+
+
+cdef inline void db_growth_free(Growth *growth) noexcept nogil:
+    free(growth.places)
+    memset(growth, 0, sizeof(Growth))
+
+
+cdef inline Grown *db_grown(Growth *growth, uint64_t place) noexcept nogil:
+    # Return the place to change it.
+    if growth.places == NULL:
+        growth.places = <Grown *>memory_zeroed(GROWN_PLACES * sizeof(Grown))
+    return &growth.places[place]
+
+
+cdef inline void db_grow_by(Growth *growth, uint64_t place, uint64_t made, uint64_t appended) noexcept nogil:
+    cdef Grown *grown = db_grown(growth, place)
+    grown.made = <uint32_t>u64_max(grown.made, made)
+    grown.appended = <uint32_t>u64_min(grown.appended + appended, REPLY_BYTES_MAX)   # no value is longer
+
+
+cdef inline uint64_t db_place(const Item *item) noexcept nogil:
+    # This does not depend on the secret of the cell, which may change: all replicas must always agree on
+    # db_handled_bytes.
+    return xxh64(item.key, item.key_size, 0) & (GROWN_PLACES - 1)
+
+
+cdef void db_growth_join(Growth *to, const Growth *more) noexcept nogil:
+    # Add what other writes may do.
+    cdef size_t i
+    to.memory += more.memory
+    to.largest = u64_max(to.largest, more.largest)
+    to.swaps |= more.swaps
+    if more.places != NULL:
+        for i in range(GROWN_PLACES):
+            db_grow_by(to, i, more.places[i].made, more.places[i].appended)
+
+
+cdef inline uint64_t db_made_bytes(const char *part) noexcept nogil:
+    # Return the least length that a value has after a write that pads it; 0 for other operations.
+    cdef uint8_t opcode = db_op_code(part)
+    return u64_min(db_length_of[opcode](part), REPLY_BYTES_MAX) if db_length_of[opcode] != NULL else 0
+
+
+cdef inline uint64_t db_length(Store *s, const Item *item, uint64_t hash) noexcept nogil:
+    cdef const Entry *entry = db_peek(s, item, hash)
+    return entry.value_size if entry != NULL else 0
+
+
+cdef uint64_t db_longest(Databases *all, const char *part, const Item *item, const Growths *growths) noexcept nogil:
+    # Return an upper bound for the length of the value that this operation finds under a key, if `growths` has all that
+    # may be applied before.
+    cdef uint64_t hash = db_hash(all.of[0], item.key, item.key_size)
+    cdef uint64_t size = db_length(db_of(all, part), item, hash), appended = 0
+    cdef bint swaps = False
+    cdef const Growth *growth
+    cdef const Grown *grown
+    cdef uint32_t i
+    for i in range(growths.count):
+        growth = growths.items[i]
+        size = u64_max(size, u64_min(growth.largest, GROWN_BYTES))
+        if growth.places != NULL:
+            grown = &growth.places[db_place(item)]
+            size = u64_max(size, grown.made)
+            appended += grown.appended
+        swaps |= growth.swaps
+    for i in range(DATABASES_MAX if swaps else 0):
+        size = u64_max(size, db_length(all.of[i], item, hash))
+    return u64_min(size + appended, u64_max(size, REPLY_BYTES_MAX))
+
+
+cdef void db_lengths(Databases *all, const char *part, const Growths *growths, Lengths *lengths) noexcept nogil:
+    cdef uint32_t count = db_part_keys(part), _
+    cdef Items items
+    cdef uint64_t size
+    memset(lengths, 0, sizeof(Lengths))
+    lengths.product = 1
+    db_items(&items, db_of(all, part), part + OP_BYTES, count)
+    for _ in range(count):
+        db_next_item(&items, &lengths.item)
+        size = db_longest(all, part, &lengths.item, growths)
+        lengths.sum += size
+        lengths.checked += size if size <= CHECKED_BYTES else 0
+        lengths.product = u64_min(lengths.product * size, LCS_WORK_MAX + 1)
+
+
+cdef void db_growth_note(Databases *all, const char *op, Growth *growth, const Growths *growths) noexcept nogil:
+    # Note a write. `growths` has all that may be applied before, with this growth.
+    cdef Parts parts
+    cdef const char *part
+    cdef Item request
+    if db_op_code(op) == OP_SESSION and db_has_long_reply(db_inner(op)):
+        db_item(op + OP_BYTES, &request)
+        db_grow_by(growth, db_place(&request), SESSION_REPLY_BYTES_MAX, 0)
+    db_parts(op, &parts)
+    part = db_next_part(&parts)
+    while part != NULL:
+        if not READS[db_op_code(part)]:
+            growth.largest = u64_max(
+                growth.largest, REAL_BYTES_MAX if db_op_code(part) == OP_INCRBYFLOAT else db_op_size(part))
+            if NEEDS_MEMORY[db_op_code(part)]:
+                growth.memory += db_op_size(part) + <uint64_t>GROWN_ENTRY * db_op_count(part)
+            if db_op_size(part) > GROWN_BYTES or LENGTHENS[db_op_code(part)]:
+                db_growth_note_long(all, part, growth, growths)
+        part = db_next_part(&parts)
+
+
+cdef void db_growth_note_long(Databases *all, const char *part, Growth *growth, const Growths *growths) noexcept nogil:
+    # The same for a single operation after which a value may be long.
+    cdef uint8_t opcode = db_op_code(part)
+    cdef uint64_t made = db_made_bytes(part)
+    cdef const char *at = part + OP_BYTES
+    cdef Item item
+    cdef uint32_t _
+    growth.swaps |= opcode == OP_SWAPDB
+    if COPIES[opcode]:
+        for _ in range(db_op_count(part)):
+            at = db_item(at, &item)
+            made = u64_max(made, db_longest(all, part, &item, growths))
+        at = part + OP_BYTES
+    if NEEDS_MEMORY[opcode]:
+        growth.memory += made
+    for _ in range(db_op_count(part)):
+        at = db_item(at, &item)
+        if APPENDS[opcode]:
+            db_grow_by(growth, db_place(&item), 0, item.value_size)
+        elif made > GROWN_BYTES or item.value_size > GROWN_BYTES:
+            db_grow_by(growth, db_place(&item), u64_max(made, item.value_size), 0)
+
+
+cdef uint64_t db_kept_bound(Databases *all, const Item *request, const Growths *growths) noexcept nogil:
+    # Return an upper bound for the reply that a session keeps, if `growths` has all that may be applied before.
+    cdef Entry *entry = db_entry(all.of[SESSIONS_AT], request.key, request.key_size)
+    cdef uint64_t size = entry.value_size if entry != NULL else 0
+    cdef uint32_t i
+    for i in range(growths.count):
+        if growths.items[i].places != NULL:
+            size = u64_max(size, growths.items[i].places[db_place(request)].made)
+    return u64_min(size, SESSION_REPLY_BYTES_MAX)
+
+
+# Replies. Work that grows with the values counts as if it were a part of the reply.
 cdef inline bint db_takes_long(const char *op) noexcept nogil:
     return db_op_has(op, TAKES_LONG)
 
 
-cdef uint64_t db_handled(
-    Databases *all, const char *part, const Growths *growths, uint64_t *read
-) noexcept nogil:
-    # Return an upper bound for the bytes of values that this returns or makes of others, and one in `read` for those
-    # that it only reads.
-    cdef Item item
-    cdef Items items
+cdef inline bint db_returns_values(const char *part) noexcept nogil:
+    return GIVES_VALUE[db_op_code(part)] or COPIES[db_op_code(part)] or db_gives_value(part)
+
+
+cdef uint64_t db_handled(Databases *all, const char *part, const Growths *growths, uint64_t *read) noexcept nogil:
+    # Return an upper bound for the bytes of values that this returns or copies, and one in `read` for those that it
+    # only reads.
     cdef uint8_t opcode = db_op_code(part)
-    cdef bint returns = GIVES_VALUE[opcode] or COPIES[opcode] or db_gives_value(part)
-    cdef uint64_t size, sum = 0, product = 1, made
-    cdef uint32_t _
+    cdef Lengths lengths
+    cdef uint64_t made
     read[0] = 0
-    if opcode == OP_INCRBYFLOAT:
-        read[0] = REAL_WORK
-        return REAL_BYTES_MAX
-    if (not returns and not TAKES_LONG[opcode]) or (opcode == OP_TEST and db_op_flags(part) & TEST_EPOCH):
+    if not db_returns_values(part) and not TAKES_LONG[opcode]:
         return 0
-    db_items(&items, db_of(all, part), part + OP_BYTES, db_op_count(part))
-    for _ in range(db_op_count(part)):
-        db_next_item(&items, &item)
-        size = db_longest(all, part, &item, growths)
-        sum += size
-        product *= size
-    if opcode == OP_GETRANGE:
-        return db_span_bound(&item, sum)
-    if opcode == OP_LCS:
-        return sum + u64_min(product, LCS_WORK_MAX)
-    if returns:
-        return sum
+    db_lengths(all, part, growths, &lengths)
+    if db_handled_of[opcode] != NULL:
+        return db_handled_of[opcode](part, &lengths, read)
+    if db_returns_values(part):
+        return lengths.sum
     made = db_made_bytes(part)
-    read[0] = u64_max(made, sum) + (0 if READS[opcode] else sum)   # a write reads the old value for its checksum
-    return made - sum if made > sum else 0
-
-
-cdef inline uint64_t db_part_handled(Databases *all, const char *part, const Growths *growths) noexcept nogil:
-    # Return what a part of a MultiOp adds to db_handled_bytes.
-    cdef uint8_t opcode = db_op_code(part)
-    cdef uint64_t returned, read
-    if not ON_ALL_KEYS[opcode]:
-        returned = db_handled(all, part, growths, &read)
-        return returned + read // HANDLED_SHARE
-    if opcode == OP_KEYS:
-        return HANDLED_KEYS
-    if opcode == OP_SCAN:
-        return HANDLED_SCAN
-    return HANDLED_RANDOMKEY if opcode == OP_RANDOMKEY else 0
+    read[0] = u64_max(made, lengths.sum) + (0 if READS[opcode] else lengths.sum)   # a write verifies the old value
+    return made - lengths.sum if made > lengths.sum else 0
 
 
 cdef uint64_t db_handled_bytes(Databases *all, Parts parts, uint32_t count, const Growths *growths) noexcept nogil:
@@ -65,14 +216,15 @@ cdef uint64_t db_handled_bytes(Databases *all, Parts parts, uint32_t count, cons
     cdef Growth growth
     cdef DbPrefetch ahead
     cdef const char *part
-    cdef uint64_t total = 0
+    cdef uint64_t total = 0, read
     memset(&growth, 0, sizeof(growth))
     db_growths_add(&before, &growth)
     db_prefetch_begin(all, &ahead, parts.next, parts.end)
     while count and total <= HANDLED_BYTES_MAX:
         db_prefetch_step(all, &ahead)
         part = db_next_part(&parts)
-        total += db_part_handled(all, part, &before)
+        total += db_handled(all, part, &before, &read)
+        total += read // HANDLED_SHARE
         db_growth_note(all, part, &growth, &before)
         count -= 1
     db_growth_free(&growth)
@@ -81,7 +233,7 @@ cdef uint64_t db_handled_bytes(Databases *all, Parts parts, uint32_t count, cons
 
 cdef uint64_t db_parts_bound(Databases *all, const char *op, const Growths *growths) noexcept nogil:
     # db_reply_bound for a MultiOp. One that handles more does nothing.
-    cdef uint64_t bound = FDB_REPLY_SHORT + db_op_size(op)
+    cdef uint64_t bound = REPLY_SHORT + db_op_size(op)
     cdef uint32_t count = 0
     cdef Parts parts, all_parts
     cdef const char *part
@@ -89,7 +241,7 @@ cdef uint64_t db_parts_bound(Databases *all, const char *op, const Growths *grow
     all_parts = parts
     part = db_next_part(&parts)
     while part != NULL:
-        bound += FDB_REPLY_SHORT + <uint64_t>LOOKUP_BYTES * db_op_count(part)
+        bound += REPLY_SHORT + <uint64_t>LOOKUP_BYTES * db_op_count(part)
         count += 1
         part = db_next_part(&parts)
     return bound + u64_min(db_handled_bytes(all, all_parts, count, growths), HANDLED_BYTES_MAX)
@@ -97,7 +249,7 @@ cdef uint64_t db_parts_bound(Databases *all, const char *op, const Growths *grow
 
 cdef uint64_t db_session_bound(Databases *all, const char *op, const Growths *growths) noexcept nogil:
     # db_reply_bound for the request of a session. The reply is that of the operation in it, or one that was kept.
-    cdef uint64_t bound = FDB_REPLY_SHORT + LOOKUP_BYTES + <uint64_t>db_op_size(op)
+    cdef uint64_t bound = REPLY_SHORT + LOOKUP_BYTES + <uint64_t>db_op_size(op)
     cdef Item item
     db_item(op + OP_BYTES, &item)
     return bound + db_kept_bound(all, &item, growths) + db_reply_bound(all, item.value, growths)
@@ -106,20 +258,180 @@ cdef uint64_t db_session_bound(Databases *all, const char *op, const Growths *gr
 cdef uint64_t db_reply_bound(Databases *all, const char *op, const Growths *growths) noexcept nogil:
     # Return an upper bound for the reply to this operation, plus the cost of its look-ups, and of all other work that
     # grows with the values. `growths` has all that may be applied before.
-    cdef Item item
     cdef uint8_t opcode = db_op_code(op)
-    cdef uint64_t bound = FDB_REPLY_SHORT + <uint64_t>LOOKUP_BYTES * db_op_count(op), largest = 0, read
+    cdef uint64_t bound = REPLY_SHORT + <uint64_t>LOOKUP_BYTES * db_op_count(op), largest = 0, read
     cdef uint32_t i
     if opcode == OP_SESSION:
         return db_session_bound(all, op, growths)
     if CONTAINERS[opcode]:
         return db_parts_bound(all, op, growths)
-    if opcode == OP_LITERAL:
-        db_item(op + OP_BYTES, &item)
-        return bound + item.value_size
-    if ON_ALL_KEYS[opcode] and TAKES_LONG[opcode]:
+    if db_bound_of[opcode] != NULL:
         for i in range(growths.count):
             largest = u64_max(largest, growths.items[i].largest)
-        return bound + db_scan_bound(db_of(all, op), op, largest)
+        return bound + db_bound_of[opcode](db_of(all, op), op, largest)
     bound += db_handled(all, op, growths, &read)
     return bound + read
+
+
+# The work of applied writes that their size in the log does not show: bytes of stored values read or written. It ends a
+# turn, so both cores count the same.
+cdef inline void db_note_work(Databases *all, const char *op) noexcept nogil:
+    # Run this before a write, or a part of one.
+    cdef uint8_t opcode = db_op_code(op)
+    if db_seldom(TAKES_LONG[opcode] or GIVES_VALUE[opcode] or db_gives_value(op)) and not CONTAINERS[opcode]:
+        if LENGTHENS[opcode] and not COPIES[opcode]:
+            all.handled += db_work_in_place(all, op)
+        else:
+            all.handled += db_reply_bound(all, op, &NO_GROWTHS)
+
+
+cdef uint64_t db_work_in_place(Databases *all, const char *op) noexcept nogil:
+    # A long value is hashed once for a series of changes, unless too many others change in between.
+    cdef uint64_t size, made = db_made_bytes(op), work, hash
+    cdef Item item
+    cdef uint32_t i
+    db_item(op + OP_BYTES, &item)
+    size = db_longest(all, op, &item, &NO_GROWTHS)
+    work = 2 * u64_min(size, CHECKED_BYTES) + (made - size if made > size else 0)
+    if size <= CHECKED_BYTES:
+        return work
+    hash = xxh64(item.key, item.key_size, db_op_database(op))
+    for i in range(CHANGED_KEYS):
+        if all.changed[i] == hash:
+            return work
+    memmove(all.changed + 1, all.changed, (CHANGED_KEYS - 1) * sizeof(uint64_t))
+    all.changed[0] = hash
+    return work + 2 * size
+
+
+# Cost: an estimate of the time. Every replica applies a request without doing anything else, so the master refuses one
+# that could make it lose its lease. db_handled_bytes can't serve here: it is a part of the effect of a logged MultiOp,
+# so it can't follow the real costs. The estimate uses the values as they are now. A client's own writes are applied
+# before a large request of it is admitted; if other clients lengthen values, db_handled_bytes still limits it.
+cdef inline bint db_is_cheap(const char *op) noexcept nogil:
+    # Whether no estimate is needed.
+    if CONTAINERS[db_op_code(op)]:
+        return db_op_size(op) <= COST_FREE_BYTES
+    return db_op_count(op) <= COST_FREE_KEYS
+
+
+cdef uint64_t db_cost(Databases *all, const char *op) noexcept nogil:
+    # Return the cost of an operation. Above COST_MAX the sum is incomplete.
+    cdef const char *inner = db_inner(op) if db_op_code(op) == OP_SESSION else op
+    cdef uint64_t fixed = <uint64_t>COST_BYTE * db_op_size(op), then
+    cdef int64_t arg = db_op_arg(inner)
+    cdef Parts parts
+    db_parts(op, &parts)
+    if not MULTIOPS[db_op_code(inner)]:
+        return cost_of_list(all, &parts, 1, fixed)
+    fixed = cost_of_list(all, &parts, db_op_counted(arg, 0), fixed)
+    then = cost_of_list(all, &parts, db_op_counted(arg, 1), fixed)
+    return u64_max(then, cost_of_list(all, &parts, db_op_counted(arg, 2), fixed))
+
+
+cdef uint64_t cost_of_list(Databases *all, Parts *parts, uint32_t count, uint64_t total) noexcept nogil:
+    # Take the next parts, and return `total` plus their cost.
+    cdef Parts mine = parts[0]
+    cdef Costing costing
+    cdef DbPrefetch ahead
+    cdef const char *part
+    cdef uint32_t _
+    if not count:
+        return total
+    memset(&costing.growth, 0, sizeof(Growth))
+    memset(&costing.least, 0, sizeof(Hashes))
+    memset(&costing.changed, 0, sizeof(Hashes))
+    costing.before.count = costing.fills = costing.emptied = 0
+    db_growths_add(&costing.before, &costing.growth)
+    for _ in range(count):
+        costing.fills |= FILLS[db_op_code(db_next_part(parts))]
+    mine.end = parts.next
+    db_prefetch_begin(all, &ahead, mine.next, mine.end)
+    while mine.next != mine.end and total <= COST_MAX:
+        db_prefetch_step(all, &ahead)
+        part = db_next_part(&mine)
+        total += COST_PART + cost_of_keys(all, part, &costing)
+        if total <= COST_MAX:
+            total += cost_of_part(all, part, &costing)
+            db_growth_note(all, part, &costing.growth, &costing.before)
+    db_growth_free(&costing.growth)
+    hashes_free(&costing.least)
+    hashes_free(&costing.changed)
+    return total
+
+
+cdef uint64_t cost_of_keys(Databases *all, const char *part, const Costing *costing) noexcept nogil:
+    # Return the cost of the look-ups, which needs none.
+    cdef uint64_t each = COST_READ_KEY if READS[db_op_code(part)] else COST_WRITTEN_KEY
+    cdef uint32_t i
+    for i in range(DATABASES_MAX if costing.growth.swaps else 0):
+        each += COST_SWAPPED_KEY if all.of[i].size else 0
+    return each * db_part_keys(part)
+
+
+cdef uint64_t cost_of_part(Databases *all, const char *part, Costing *costing) noexcept nogil:
+    # Return the rest of the cost of a part.
+    cdef uint8_t opcode = db_op_code(part)
+    cdef Store *s = db_of(all, part)
+    cdef Lengths lengths
+    cdef uint64_t cost, usual
+    if ON_ALL_KEYS[opcode] and db_bound_of[opcode] != NULL:
+        cost = db_bound_of[opcode](s, part, costing.growth.largest)
+        return cost + <uint64_t>COST_PATTERN_BYTE * (db_op_size(part) - OP_BYTES)
+    cost = cost_of_filling(all, part, costing) if costing.fills and not READS[opcode] else 0
+    if not db_part_keys(part):
+        return cost
+    db_lengths(all, part, &costing.before, &lengths)
+    cost += COST_READ_KIB * lengths.checked >> 10
+    usual = cost_of_values(s, part, &lengths, costing)
+    return cost + (db_cost_of[opcode](s, &lengths, usual) if db_cost_of[opcode] != NULL else usual)
+
+
+cdef uint64_t cost_of_values(const Store *s, const char *part, const Lengths *lengths, Costing *costing) noexcept nogil:
+    # Return the cost that follows from the properties of the operation.
+    cdef uint8_t opcode = db_op_code(part)
+    cdef uint64_t size = db_span_bound(&lengths.item, lengths.sum) if ON_RANGE[opcode] else lengths.sum
+    cdef uint64_t cost = COST_READ_KIB * size >> 10 if TAKES_LONG[opcode] else 0
+    if db_returns_values(part):   # a longer reply is an error
+        return COST_COPIED_KIB * size >> 10 if size <= REPLY_BYTES_MAX else 0
+    if LENGTHENS[opcode] and size > CHECKED_BYTES and cost_changes_first(s, &lengths.item, costing):
+        cost += COST_KEPT_KIB * size >> 10
+    return cost
+
+
+cdef bint cost_changes_first(const Store *s, const Item *item, Costing *costing) noexcept nogil:
+    # Note a change in place, and return whether it may be the first one of that value.
+    cdef uint64_t hash = db_hash(s, item.key, item.key_size) + s.number
+    cdef bint is_first = not hashes_get(&costing.changed, hash)
+    hashes_put(&costing.changed, hash, 1, s.seed)
+    return is_first or costing.growth.swaps != 0
+
+
+cdef uint64_t cost_of_filling(Databases *all, const char *part, Costing *costing) noexcept nogil:
+    # Return the cost of the zeros that a write adds. It may have to add them again after each DEL.
+    cdef uint8_t opcode = db_op_code(part)
+    cdef Store *s = db_of(all, part)
+    cdef const char *at = part + OP_BYTES
+    cdef uint64_t hash, least, made = db_made_bytes(part)
+    cdef Item item
+    cdef uint32_t _
+    if EMPTIES[opcode]:
+        hashes_free(&costing.least)
+        costing.emptied = True
+    elif FILLS[opcode]:
+        db_item(at, &item)
+        hash = db_hash(s, item.key, item.key_size)
+        least = hashes_get(&costing.least, hash + s.number) or 1 + (0 if costing.emptied else db_length(s, &item, hash))
+        if made >= least:
+            hashes_put(&costing.least, hash + s.number, 1 + made, s.seed)
+            return COST_FILLED_KIB * (1 + made - least) >> 10
+    elif not KEEPS_LENGTH[opcode] and not (
+        opcode == OP_EXPIRE and db_op_flags(part) & FLAG_RELATIVE and db_op_arg(part) > 0
+    ):
+        for _ in range(db_op_count(part)):
+            at = db_item(at, &item)
+            hash = db_hash(s, item.key, item.key_size)
+            hashes_put(&costing.least, hash + s.number, 1, s.seed)
+            if TO_DATABASE[opcode]:
+                hashes_put(&costing.least, hash + <uint64_t>db_op_arg(part), 1, s.seed)
+    return 0

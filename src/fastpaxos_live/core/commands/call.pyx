@@ -1,5 +1,4 @@
-# An operation that is being executed, and helpers for several kinds of operations. `out` is NULL if no client waits for
-# the reply.
+# An operation while it runs, and the helpers that the command groups share for that.
 
 cdef struct DbCall:
     Databases *all     # for operations on several databases
@@ -11,6 +10,30 @@ cdef struct DbCall:
     int64_t time_ms    # the time in force
     int resp           # RESP version of the reply
     Buf *out           # where the reply goes; NULL: no client waits for it
+
+# Upper bounds for the lengths of the values that an operation finds under its keys.
+cdef struct Lengths:
+    uint64_t sum      # of all
+    uint64_t checked  # sum of those up to CHECKED_BYTES, which each look-up verifies
+    uint64_t product  # of all, up to LCS_WORK_MAX + 1
+    Item item         # the last one
+
+# The functions of the command groups by opcode; FUNCTIONS in spec/operations.py explains their roles, and
+# generated/commands.pxi fills the tables. db_check_of is in codec/check.pyx.
+cdef void (*db_run_of[256])(DbCall *call) noexcept nogil
+cdef uint64_t (*db_length_of[256])(const char *op) noexcept nogil
+# Returns the bytes that are returned or copied, and sets `read` if there are some that are only read.
+cdef uint64_t (*db_handled_of[256])(const char *op, const Lengths *lengths, uint64_t *read) noexcept nogil
+# `growth`: no key that is added meanwhile is longer; 0: none is added.
+cdef uint64_t (*db_bound_of[256])(Store *s, const char *op, uint64_t growth) noexcept nogil
+# `usual`: the cost that follows from the properties of the operation.
+cdef uint64_t (*db_cost_of[256])(Store *s, const Lengths *lengths, uint64_t usual) noexcept nogil
+
+
+cdef inline Store *db_of(Databases *all, const char *op) noexcept nogil:
+    # Return the database of the operation's keys. The processor guesses the usual one before it knows the number.
+    cdef uint32_t database = db_op_database(op)
+    return all.of[database] if db_seldom(database) else all.of[0]
 
 
 cdef void db_reply_value(DbCall *call, Entry *entry) noexcept nogil:
@@ -115,3 +138,31 @@ cdef void db_move_deadline(DbCall *call, const Item *item, int64_t deadline) noe
         db_delete(call.store, item.key, item.key_size)
     else:
         db_set_deadline(call.store, item, <uint64_t>deadline)   # it may be the same: Redis's WATCH notices that, too
+
+
+# Ranges within values, as Redis reads them.
+cdef uint64_t db_span_bound(const Item *item, uint64_t size) noexcept nogil:
+    # Return an upper bound for the length of a range in a value of at most that size.
+    cdef RangeRecord part
+    memset(&part, 0, sizeof(part))
+    memcpy(&part, item.value, u64_min(item.value_size, sizeof(part)))
+    if (part.first < 0) != (part.last < 0):
+        return size
+    return u64_min(<uint64_t>(part.last - part.first) + 1, size) if part.first <= part.last else 0
+
+
+cdef void db_span(const Item *item, uint64_t size, uint64_t *first, uint64_t *end) noexcept nogil:
+    # Read the range in the item: its first index and the one after its last; they are equal if nothing is in it. `size`
+    # is that of the value, in the range's unit.
+    cdef RangeRecord part
+    cdef int64_t total = <int64_t>size
+    memset(&part, 0, sizeof(part))
+    memcpy(&part, item.value, u64_min(item.value_size, sizeof(part)))
+    if part.first < 0:
+        part.first = max(part.first + total, 0)
+    if part.last < 0:
+        part.last = max(part.last + total, 0)
+    first[0] = <uint64_t>part.first
+    end[0] = <uint64_t>(part.last + 1 if part.last < total else total)
+    if first[0] >= end[0]:
+        first[0] = end[0] = 0

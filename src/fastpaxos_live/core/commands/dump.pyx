@@ -1,10 +1,4 @@
-# Operations on values as Redis stores them: db_run_x executes OP_X.
-
-cdef enum:
-    EMBEDDED_BYTES_MAX = 44        # of a value that Redis stores next to its header
-    SHARED_NUMBERS = 10000         # from 0 on: Redis stores each of them once
-    SHARED_REFERENCES = 2147483647
-
+# DUMP and RESTORE, with the payloads of Redis.
 
 cdef void db_run_dump(DbCall *call) noexcept nogil:
     cdef Item item
@@ -18,6 +12,68 @@ cdef void db_run_dump(DbCall *call) noexcept nogil:
         rdb_pack(&payload, db_value(entry), entry.value_size)
         reply_bulk(call.out, payload.data + payload.start, buf_size(&payload))
         buf_free(&payload)
+
+
+cdef int resp_restore_options(const RespRequest *q, uint8_t *flags, bint *absolute) noexcept nogil:
+    # Read the options. Return RESP_GO_ON, or RESP_REPLY after an error. The last two have no effect: accesses are not
+    # recorded.
+    cdef RespName option
+    cdef bint idle = False, counted = False, is_idle
+    cdef int64_t number = 0
+    cdef uint32_t at = 4
+    while at < q.argc:
+        resp_option(q, at, &option)
+        at += 1
+        is_idle = resp_is(&option, b"IDLETIME")
+        if resp_is(&option, b"REPLACE"):
+            flags[0] = 0
+        elif resp_is(&option, b"ABSTTL"):
+            absolute[0] = True
+        elif at < q.argc and (is_idle and not counted or resp_is(&option, b"FREQ") and not idle):
+            if not resp_integer(q, at, &number):
+                return resp_error(q, REPLY_ERR_INTEGER)
+            if is_idle and number < 0:
+                return resp_error(q, b"Invalid IDLETIME value, must be >= 0")
+            if not is_idle and not 0 <= number <= 255:
+                return resp_error(q, b"Invalid FREQ value, must be >= 0 and <= 255")
+            idle |= is_idle
+            counted |= not is_idle
+            at += 1
+        else:
+            return resp_error(q, REPLY_ERR_SYNTAX)
+    return RESP_GO_ON
+
+
+cdef int resp_restore(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    cdef Buf value
+    cdef int64_t ttl = 0, mistake
+    cdef uint64_t size_max
+    cdef uint8_t flags = FLAG_NX, time_flag = 0
+    cdef bint absolute = False
+    cdef int state = resp_restore_options(q, &flags, &absolute)
+    if state != RESP_GO_ON:
+        return state
+    memset(&value, 0, sizeof(value))
+    buf_reserve(&value, 1)
+    if not resp_integer(q, 2, &ttl):
+        mistake = MISTAKE_INTEGER
+    elif ttl < 0:
+        mistake = MISTAKE_TTL
+    else:
+        size_max = q.parser.value_bytes_max
+        size_max = u64_min(size_max, size_max + REQUEST_SLACK - resp_size(q, 1))   # as in a request that is not packed
+        mistake = rdb_unpack(resp_text(q, 3), resp_size(q, 3), size_max, &value)
+        if buf_size(&value) > q.parser.value_bytes_max:   # the parser allows a payload to be longer
+            mistake = MISTAKE_LENGTH
+    if mistake:
+        state = resp_single(q, OP_MISTAKE, flags, mistake, b"", 0)
+    else:
+        if ttl:
+            time_flag = FLAG_ABSOLUTE if absolute else FLAG_RELATIVE
+        state = resp_single(
+            q, row.opcode if flags else OP_SET, time_flag, ttl, value.data + value.start, <uint32_t>buf_size(&value))
+    buf_free(&value)
+    return state
 
 
 cdef void db_run_restore(DbCall *call) noexcept nogil:
@@ -34,66 +90,3 @@ cdef void db_run_mistake(DbCall *call) noexcept nogil:
         reply_text(call.out, REPLY_ERR_BUSY)
     else:
         db_reply_mistake(call)
-
-
-cdef void db_run_object(DbCall *call) noexcept nogil:
-    cdef Item item
-    cdef int64_t number = -1, references = 1
-    cdef Entry *entry = db_first(call, &item)
-    cdef const char *encoding = b"raw"
-    if call.flags < OBJECT_MEMORY:   # Redis does not count the others as reads
-        db_count(call, entry != NULL)
-    if entry == NULL:
-        if call.flags <= OBJECT_MEMORY:
-            reply_null(call.out, call.resp)
-        else:
-            reply_text(call.out, REPLY_ERR_NO_KEY)
-        return
-    if db_form(entry) == FORM_SET and integer_parse(db_value(entry), entry.value_size, &number):
-        encoding = b"int"
-        references = SHARED_REFERENCES if 0 <= number < SHARED_NUMBERS else 1
-    elif entry.value_size <= EMBEDDED_BYTES_MAX and db_form(entry) != FORM_RAW:
-        encoding = b"embstr"
-    if call.flags == OBJECT_ENCODING:
-        reply_bulk(call.out, encoding, strlen(encoding))
-    elif call.flags == OBJECT_REFCOUNT:
-        reply_integer(call.out, references)
-    elif call.flags == OBJECT_IDLETIME:
-        reply_integer(call.out, 0)   # accesses are not recorded
-    elif call.flags == OBJECT_MEMORY:
-        reply_integer(call.out, <int64_t>entry_memory(entry))
-    elif call.flags == OBJECT_ALL:
-        db_describe(call, &item, entry, encoding, references)
-    elif call.flags == OBJECT_LENGTHS:
-        db_measure(call, &item, entry, encoding[0] == c'i')
-    else:
-        reply_text(call.out, REPLY_ERR_FREQ)
-
-
-cdef void db_describe(
-    DbCall *call, const Item *item, const Entry *entry, const char *encoding, int64_t references
-) noexcept nogil:
-    # Reply to DEBUG OBJECT.
-    cdef char text[192]
-    cdef char head[8]
-    cdef uint64_t place = bits_reversed(db_hash(call.store, item.key, item.key_size)) >> SCAN_COUNT_BITS
-    cdef size_t size = entry.value_size
-    cdef size_t count = rdb_add_head(head, db_value(entry), &size)
-    snprintf(
-        text, sizeof(text), b"Value at:0x%llx refcount:%lld encoding:%s serializedlength:%llu lru:0 lru_seconds_idle:0",
-        <unsigned long long>cursor_of(call.store.seed, place), <long long>references, encoding,
-        <unsigned long long>(count + size))
-    reply_line(call.out, text)
-
-
-cdef void db_measure(DbCall *call, const Item *item, const Entry *entry, bint is_number) noexcept nogil:
-    # Reply to DEBUG SDSLEN.
-    cdef char text[192]
-    if is_number:
-        reply_text(call.out, REPLY_ERR_NO_TEXT)
-        return
-    snprintf(
-        text, sizeof(text),
-        b"key_sds_len:%u, key_sds_avail:0, key_zmalloc: %u, val_sds_len:%u, val_sds_avail:0, val_zmalloc: %llu",
-        item.key_size, item.key_size, entry.value_size, <unsigned long long>(entry_memory(entry) - item.key_size))
-    reply_line(call.out, text)

@@ -1,4 +1,4 @@
-# Operations on keys, whatever their values are: db_run_x executes OP_X.
+# Commands on keys, whatever their values are: existence, deadlines, copying and renaming.
 
 cdef void db_run_exists(DbCall *call) noexcept nogil:
     cdef int64_t present = db_count_present(call)
@@ -9,7 +9,25 @@ cdef void db_run_exists(DbCall *call) noexcept nogil:
 cdef void db_run_type(DbCall *call) noexcept nogil:
     cdef Item item
     cdef Entry *entry = db_read(call, &item)
-    reply_text(call.out, REPLY_NONE if entry == NULL else REPLY_STRING)
+    reply_text(call.out, b"+none\r\n" if entry == NULL else b"+string\r\n")
+
+
+cdef void db_run_del(DbCall *call) noexcept nogil:
+    cdef Item item
+    cdef Items items
+    cdef int64_t removed = 0
+    cdef uint32_t _
+    db_items(&items, call.store, call.items, call.count)
+    for _ in range(call.count):
+        db_next_item(&items, &item)
+        removed += db_delete(call.store, item.key, item.key_size)
+    db_changed(call, removed)
+    reply_integer(call.out, removed)
+
+
+# Deadlines.
+cdef bint db_check_ttl(const char *op) noexcept nogil:
+    return db_op_arg(op) > 0   # a unit of time
 
 
 cdef void db_run_ttl(DbCall *call) noexcept nogil:
@@ -29,17 +47,43 @@ cdef void db_run_ttl(DbCall *call) noexcept nogil:
         reply_integer(call.out, <int64_t>((ms + unit // 2) // unit))
 
 
-cdef void db_run_del(DbCall *call) noexcept nogil:
-    cdef Item item
-    cdef Items items
-    cdef int64_t removed = 0
-    cdef uint32_t _
-    db_items(&items, call.store, call.items, call.count)
-    for _ in range(call.count):
-        db_next_item(&items, &item)
-        removed += db_delete(call.store, item.key, item.key_size)
-    db_changed(call, removed)
-    reply_integer(call.out, removed)
+cdef int resp_expire(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    cdef RespName option
+    cdef uint8_t conditions = 0
+    cdef int64_t ms
+    cdef uint32_t i
+    cdef int state
+    for i in range(3, q.argc):
+        resp_option(q, i, &option)
+        if resp_is(&option, b"NX"):
+            conditions |= FLAG_NX
+        elif resp_is(&option, b"XX"):
+            conditions |= FLAG_XX
+        elif resp_is(&option, b"GT"):
+            conditions |= FLAG_GT
+        elif resp_is(&option, b"LT"):
+            conditions |= FLAG_LT
+        else:
+            return resp_bad_option(q, i)
+    if conditions & FLAG_NX and conditions != FLAG_NX:
+        return resp_error(q, b"NX and XX, GT or LT options at the same time are not compatible")
+    if conditions & FLAG_GT and conditions & FLAG_LT:
+        return resp_error(q, b"GT and LT options at the same time are not compatible")
+    state = resp_lifetime(q, 2, row.arg, row.flags, INTEGER_MIN // row.arg, &ms)
+    if state != RESP_GO_ON:
+        return state
+    return resp_single(q, OP_EXPIRE, row.flags | conditions, ms, b"", 0)
+
+
+cdef int resp_bad_option(const RespRequest *q, uint32_t i) noexcept nogil:
+    cdef const char *text = resp_text(q, i)
+    cdef size_t size = strnlen(text, resp_size(q, i))
+    while size and (text[size - 1] == c'\r' or text[size - 1] == c'\n'):
+        size -= 1
+    reply_text(q.reply, b"-ERR Unsupported option ")
+    resp_show(q, i, size, False)
+    reply_text(q.reply, b"\r\n")
+    return RESP_REPLY
 
 
 cdef void db_run_expire(DbCall *call) noexcept nogil:
@@ -72,6 +116,43 @@ cdef void db_run_persist(DbCall *call) noexcept nogil:
     db_set_deadline(call.store, &item, 0)
     db_changed(call, 1)
     reply_integer(call.out, 1)
+
+
+# COPY, MOVE and RENAME.
+cdef int resp_copy(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    cdef RespName option
+    cdef uint8_t flags = FLAG_NX
+    cdef int64_t number = q.database
+    cdef uint32_t at = 3
+    cdef int state
+    while at < q.argc:
+        resp_option(q, at, &option)
+        at += 1
+        if resp_is(&option, b"REPLACE"):
+            flags = 0
+        elif resp_is(&option, b"DB") and at < q.argc:
+            state = resp_database(q, at, &number)
+            if state != RESP_GO_ON:
+                return state
+            at += 1
+        else:
+            return resp_error(q, REPLY_ERR_SYNTAX)
+    if (
+        number == q.database and resp_size(q, 1) == resp_size(q, 2)
+        and memcmp(resp_text(q, 1), resp_text(q, 2), resp_size(q, 1)) == 0
+    ):
+        return resp_error(q, REPLY_ERR_SAME)
+    return resp_two_keys(q, row, flags, number)
+
+
+cdef int resp_move(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    cdef int64_t number
+    cdef int state = resp_database(q, 2, &number)
+    if state != RESP_GO_ON:
+        return state
+    if number == q.database:
+        return resp_error(q, REPLY_ERR_SAME)
+    return resp_single(q, row.opcode, row.flags, number, b"", 0)
 
 
 cdef bint db_copy(DbCall *call, Entry *entry, Store *store, const Item *to) noexcept nogil:
@@ -128,22 +209,3 @@ cdef void db_run_rename(DbCall *call) noexcept nogil:
         reply_integer(call.out, done)
     else:
         reply_text(call.out, REPLY_OK)
-
-
-cdef void db_run_dbsize(DbCall *call) noexcept nogil:
-    reply_integer(call.out, <int64_t>db_size(call.store))
-
-
-cdef void db_run_swapdb(DbCall *call) noexcept nogil:
-    db_swap(call.all, call.flags, <uint32_t>call.arg)
-    db_changed(call, 1)
-    reply_text(call.out, REPLY_OK)
-
-
-cdef void db_run_flush(DbCall *call) noexcept nogil:
-    call.all.shared.work.swept += db_sweep(&call.all.shared, FLUSHED_SLOTS, <size_t>-1)
-    if call.flags & FLUSH_ALL:
-        db_clear_all(call.all)
-    else:
-        db_clear(call.store)
-    reply_text(call.out, REPLY_OK)

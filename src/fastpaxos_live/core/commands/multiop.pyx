@@ -1,4 +1,260 @@
-# Operations that only MultiOp needs, and those about versions and epochs: db_run_x executes OP_X.
+# Transactions: FPL.MULTIOP (PML 5.6) and its tests, versions and epochs. MULTI and EXEC become a MultiOp, too.
+#
+# The syntax is [IF test]... [THEN count command...]... [ELSE count command...]..., where `count` is the number of
+# words of the command that follows, its name included.
+
+cdef const char *RESP_LISTS[3]
+RESP_LISTS[0], RESP_LISTS[1], RESP_LISTS[2] = b"IF", b"THEN", b"ELSE"
+
+
+# Encoding.
+cdef int resp_multiop(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    cdef size_t before = buf_size(q.op), size = OP_BYTES + ITEM_BYTES
+    cdef uint32_t counts[3]
+    cdef uint32_t at = 1, parts = 0
+    cdef int kind = RESP_READ, made = RESP_READ, list
+    cdef RespRequest inner = q[0]
+    cdef RespName word
+    cdef Buf said   # by a command that needs no data, or an error
+    memset(&said, 0, sizeof(said))
+    inner.reply = &said
+    buf_reserve(q.op, size)
+    q.op.end += size
+    for list in range(3):
+        counts[list] = 0
+        while made != RESP_REPLY and at < q.argc:
+            resp_option(q, at, &word)
+            if not resp_is(&word, RESP_LISTS[list]):
+                break
+            at += 1
+            made = resp_part(&inner, &at) if list else resp_test(&inner, &at)
+            if made == RESP_WRITE:
+                kind = RESP_WRITE
+            counts[list] += 1
+            parts += 1
+            size = buf_size(q.op) - before
+            if made != RESP_REPLY and (parts > PARTS_MAX or size - OP_BYTES - ITEM_BYTES > PARTS_BYTES_MAX):
+                made = resp_error(&inner, REPLY_ERR_PARTS)
+    if made != RESP_REPLY and at < q.argc:
+        made = resp_error(&inner, REPLY_ERR_SYNTAX)
+    if made == RESP_REPLY:
+        kind = RESP_REPLY
+        q.op.end = q.op.start + before
+        buf_add(q.reply, said.data + said.start, buf_size(&said))
+    else:
+        db_op_multiop(q.op.data + q.op.start + before, <uint32_t>size, counts, kind == RESP_WRITE, 0)
+    buf_free(&said)
+    return kind
+
+
+cdef int resp_part(const RespRequest *q, uint32_t *at) noexcept nogil:
+    # Encode the command after this argument, which counts its words, and go to the argument after it. Return RESP_READ,
+    # RESP_WRITE, or RESP_REPLY after an error.
+    cdef RespParser words = q.parser[0]
+    cdef size_t before = buf_size(q.op)
+    cdef const char *op
+    cdef RespName name
+    cdef int64_t count
+    cdef uint16_t command
+    cdef int kind
+    if at[0] == q.argc or not resp_integer(q, at[0], &count) or not 0 < count < q.argc - at[0]:
+        return resp_error(q, REPLY_ERR_SYNTAX)
+    words.args += at[0] + 1
+    words.argc = <uint32_t>count
+    resp_name(resp_arg(&words, q.data, 0), words.args[0].size, &name)
+    if resp_is_long(&name, b"FPL.MULTIOP") or resp_is_long(&name, b"FPL.SESSION"):
+        return resp_error(q, REPLY_ERR_INSIDE)
+    kind = resp_encode(&words, q.data, q.resp, q.database, q.op, q.reply, &command)
+    at[0] += 1 + words.argc
+    if kind > RESP_REPLY:
+        return resp_error(q, REPLY_ERR_INSIDE)
+    op = q.op.data + q.op.start + before
+    if kind == RESP_READ and db_op_code(op) == OP_MISTAKE:   # the command fails, whatever the data is
+        return resp_error(q, db_mistake(db_op_arg(op)))
+    if kind == RESP_REPLY and q.reply.data[q.reply.start] != c'-':
+        kind = resp_item(q, OP_LITERAL, 0, 0, b"", 0, q.reply.data + q.reply.start, <uint32_t>buf_size(q.reply))
+        buf_clear(q.reply)
+    return kind
+
+
+cdef int resp_test(const RespRequest *q, uint32_t *at) noexcept nogil:
+    # Encode the test at this argument, and go to the one after it. Return RESP_READ, or RESP_REPLY after an error.
+    cdef size_t before = buf_size(q.op)
+    cdef uint32_t first = at[0], size = q.argc, last
+    cdef uint8_t flags = TEST_VERSION, relation = 0
+    cdef int64_t number = 0
+    cdef bint compares = False
+    cdef RespName subject
+    if first < q.argc:
+        resp_option(q, first, &subject)
+        if resp_is(&subject, b"ABSENT"):
+            size, relation = 2, TEST_EQUAL
+        elif resp_is(&subject, b"PRESENT"):
+            size, relation = 2, TEST_GREATER
+        elif resp_is(&subject, b"VERSION"):
+            size = 4
+        elif resp_is(&subject, b"VALUE"):
+            size, flags, compares = 4, 0, True
+        elif resp_is(&subject, b"EPOCH"):
+            size, flags = 3, TEST_EPOCH
+    if size > q.argc - first:
+        return resp_error(q, REPLY_ERR_SYNTAX)
+    at[0] += size
+    last = at[0] - 1
+    if not relation:
+        relation = resp_relation(q, last - 1)
+        if not relation:
+            return resp_error(q, REPLY_ERR_SYNTAX)
+        if not compares and not resp_integer(q, last, &number):
+            return resp_error(q, REPLY_ERR_INTEGER)
+    resp_item(
+        q, OP_TEST, flags | relation, number, resp_text(q, first + 1), 0 if size == 3 else resp_size(q, first + 1),
+        resp_text(q, last), resp_size(q, last) if compares else 0)
+    q.op.data[q.op.start + before + OPERATION_DATABASE_AT] = <char>q.database
+    return RESP_READ
+
+
+cdef uint8_t resp_relation(const RespRequest *q, uint32_t i) noexcept nogil:
+    # Return the flags of TEST for a relation, or 0.
+    cdef RespName name
+    resp_word(q, i, &name)
+    if resp_is(&name, b"="):
+        return TEST_EQUAL
+    if resp_is(&name, b"!="):
+        return TEST_LESS | TEST_GREATER
+    if resp_is(&name, b"<"):
+        return TEST_LESS
+    if resp_is(&name, b"<="):
+        return TEST_LESS | TEST_EQUAL
+    if resp_is(&name, b">"):
+        return TEST_GREATER
+    return TEST_GREATER | TEST_EQUAL if resp_is(&name, b">=") else 0
+
+
+# Requests about transactions. replica/transaction.pyx executes them.
+cdef int resp_multi(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    return RESP_MULTI
+
+
+cdef int resp_exec(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    return RESP_EXEC
+
+
+cdef int resp_discard(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    return RESP_DISCARD
+
+
+cdef int resp_unwatch(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    return RESP_UNWATCH
+
+
+cdef int resp_watch(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    cdef size_t before = buf_size(q.op)
+    resp_operation(q, OP_EXISTS, 0, 0, 1, 1)
+    q.op.data[q.op.start + before + OPERATION_DATABASE_AT] = <char>q.database
+    return RESP_WATCH
+
+
+# Execution.
+cdef inline void db_note_failure(DbCall *call, uint32_t number, size_t before) noexcept nogil:
+    # Note that the reply after the first `before` bytes is an error.
+    cdef Failure failure
+    cdef size_t size = u64_min(buf_size(call.out) - before, sizeof(failure.error))
+    memset(&failure, 0, sizeof(failure))
+    failure.part = number
+    memcpy(failure.error, call.out.data + call.out.start + before, size)
+    buf_add(&call.all.shared.failures, &failure, sizeof(failure))
+
+
+cdef inline bint db_is_write(const DbCall *call) noexcept nogil:
+    return not READS[db_op_code(call.items - OP_BYTES)]
+
+
+cdef void db_run_part(DbCall *call, const char *part, uint32_t number, size_t first) noexcept nogil:
+    # Run an operation of a MultiOp, with its index. `first`: where the reply to the first one is. Reads run only where
+    # a client waits for them.
+    cdef size_t before = buf_size(call.out) if call.out != NULL else 0
+    if READS[db_op_code(part)] and call.out == NULL:
+        return
+    if ON_ALL_KEYS[db_op_code(part)] and buf_size(call.out) - first > HANDLED_BYTES_MAX:   # there are very long keys
+        reply_text(call.out, REPLY_ERR_REPLY)
+    else:
+        if READS[db_op_code(part)] and db_is_write(call):
+            db_note_work(call.all, part)
+        db_run(call.all, part, <uint64_t>call.time_ms, call.resp, call.out)
+    if call.out != NULL and call.out.data[call.out.start + before] == c'-':
+        db_note_failure(call, number, before)
+
+
+cdef bint db_refuses(DbCall *call, Parts parts, uint32_t count, size_t before) noexcept nogil:
+    # Whether the next parts would handle too many bytes of values. Nothing else runs meanwhile, so then nothing is
+    # done, and the error is the whole reply. `before`: where that begins. All replicas agree.
+    if db_handled_bytes(call.all, parts, count, &NO_GROWTHS) <= HANDLED_BYTES_MAX:
+        return False
+    if call.out != NULL:
+        call.out.end = call.out.start + before
+    reply_text(call.out, REPLY_ERR_HANDLED)
+    return True
+
+
+cdef void db_run_multiop(DbCall *call) noexcept nogil:
+    # Run a MultiOp (PML 5.6): all of its tests, then the operations for their outcome.
+    cdef size_t before = buf_size(call.out) if call.out != NULL else 0, first
+    cdef uint32_t tests = db_op_counted(call.arg, 0), count = db_op_counted(call.arg, 1), i, _
+    cdef bint plain = call.flags & MULTIOP_PLAIN, passed = True, passes
+    cdef const char *test
+    cdef DbPrefetch ahead
+    cdef Parts parts
+    buf_trim(&call.all.shared.failures, IDLE_BYTES)
+    db_parts(call.items - OP_BYTES, &parts)
+    if db_refuses(call, parts, tests, before):
+        return
+    if not plain:
+        reply_number(call.out, c'*', 2)
+        reply_number(call.out, c'*', tests)
+    for _ in range(tests):
+        test = db_next_part(&parts)
+        if db_is_write(call):
+            db_note_work(call.all, test)
+        passes = db_passes(call.all, test)
+        passed = passed and passes
+        if not plain:
+            reply_integer(call.out, passes)
+    if not passed:
+        if plain:
+            reply_null_array(call.out, call.resp)
+            return
+        for _ in range(count):
+            db_next_part(&parts)
+        count = db_op_counted(call.arg, 2)
+    if db_refuses(call, parts, count, before):
+        return
+    reply_number(call.out, c'*', count)
+    first = buf_size(call.out) if call.out != NULL else 0
+    db_prefetch_begin(call.all, &ahead, parts.next, parts.end)
+    for i in range(count):
+        db_prefetch_step(call.all, &ahead)
+        db_run_part(call, db_next_part(&parts), i, first)
+
+
+cdef void db_run_version(DbCall *call) noexcept nogil:
+    cdef Item item
+    db_read(call, &item)
+    reply_integer(call.out, <int64_t>db_version(call.store, item.key, item.key_size))
+
+
+cdef void db_run_epoch(DbCall *call) noexcept nogil:
+    reply_integer(call.out, <int64_t>call.all.shared.epoch)
+
+
+# Tests.
+cdef bint db_check_test(const char *op) noexcept nogil:
+    return db_op_flags(op) <= TEST_FLAGS
+
+
+cdef void db_run_test(DbCall *call) noexcept nogil:
+    reply_integer(call.out, db_passes(call.all, call.items - OP_BYTES))
+
 
 cdef inline int db_order(int64_t number, int64_t other) noexcept nogil:
     return (number > other) - (number < other)
@@ -29,9 +285,7 @@ cdef bint db_passes(Databases *all, const char *test) noexcept nogil:
     return flags >> (order + 1) & 1   # as TEST_LESS, TEST_EQUAL and TEST_GREATER are
 
 
-cdef bint db_is_unchanged(
-    Databases *all, Store *s, uint8_t flags, int64_t since, const Item *item
-) noexcept nogil:
+cdef bint db_is_unchanged(Databases *all, Store *s, uint8_t flags, int64_t since, const Item *item) noexcept nogil:
     # Whether a key is as it was after that write. If other keys came into the database since, this is known only of a
     # key that no database had.
     cdef Created *created = &all.shared.created
@@ -78,24 +332,3 @@ cdef bint db_stayed_missing(Databases *all, const char *test) noexcept nogil:
         return False
     db_item(test + OP_BYTES, &item)
     return 0 < <int64_t>created_watched(created, created_hash(item.key, item.key_size, database)) <= since
-
-
-cdef void db_run_test(DbCall *call) noexcept nogil:
-    reply_integer(call.out, db_passes(call.all, call.items - OP_BYTES))
-
-
-cdef void db_run_version(DbCall *call) noexcept nogil:
-    cdef Item item
-    db_read(call, &item)
-    reply_integer(call.out, <int64_t>db_version(call.store, item.key, item.key_size))
-
-
-cdef void db_run_epoch(DbCall *call) noexcept nogil:
-    reply_integer(call.out, <int64_t>call.all.shared.epoch)
-
-
-cdef void db_run_literal(DbCall *call) noexcept nogil:
-    cdef Item item
-    db_item(call.items, &item)
-    if call.out != NULL:
-        buf_add(call.out, item.value, item.value_size)

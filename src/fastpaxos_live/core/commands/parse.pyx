@@ -12,7 +12,7 @@ cdef enum:
     RESP_TLS_MAJOR = 3
     RESP_ARGS_KEPT = 1024  # room for more arguments than this is freed with the next request
     RESP_GO_ON = -1        # of a step: nothing to report yet
-
+    NAME_BYTES_MAX = 16    # of a RespName
 
 cdef struct RespArg:  # of ARGUMENT_BYTES
     size_t offset     # from `base`
@@ -36,6 +36,47 @@ cdef struct RespParser:
     bint skipping             # the request is too large: skip to its end
     Buf words                 # unquoted words of an inline command
     char unexpected[48]       # text of the one error that shows input
+
+# The name of a command or an option as two integers, for fast comparison: in upper case, and padded with zeros.
+cdef struct RespName:
+    uint64_t head  # the first 8 bytes
+    uint64_t tail  # the other 8 bytes
+
+
+cdef inline bint resp_name(const char *text, size_t size, RespName *name) noexcept nogil:
+    # Return False if the text is too long for a name, or has a NUL, which would look like padding. Then the name is
+    # empty, and equals no word.
+    cdef char padded[NAME_BYTES_MAX]
+    cdef size_t i
+    cdef char c
+    name.head = name.tail = 0
+    if size > NAME_BYTES_MAX:
+        return False
+    memset(padded, 0, NAME_BYTES_MAX)
+    for i in range(size):
+        c = text[i]
+        if c'a' <= c <= c'z':
+            c -= 32
+        elif not c:
+            return False
+        padded[i] = c
+    name.head = xx_u64(padded)
+    name.tail = xx_u64(padded + 8)
+    return True
+
+
+cdef inline bint resp_is(const RespName *name, const char *word) noexcept nogil:
+    # `word`: in upper case, at most 8 bytes.
+    cdef char padded[8]
+    memset(padded, 0, 8)
+    memcpy(padded, word, strlen(word))
+    return name.head == xx_u64(padded) and not name.tail
+
+
+cdef inline bint resp_is_long(const RespName *name, const char *word) noexcept nogil:
+    # The same for a word of more than 8 bytes.
+    cdef RespName other
+    return resp_name(word, strlen(word), &other) and name.head == other.head and name.tail == other.tail
 
 
 cdef void resp_init(RespParser *p, size_t value_bytes_max, size_t request_bytes_max) noexcept nogil:
@@ -97,15 +138,13 @@ cdef inline void resp_args_add(RespParser *p, size_t offset, size_t size) noexce
         p.args_capacity += p.args_capacity // 4 if p.args_capacity > RESP_ARGS_KEPT else p.args_capacity
         if not p.args_capacity:
             p.args_capacity = 8
-        p.args = <RespArg *>db_allocate(p.args, p.args_capacity * sizeof(RespArg))
+        p.args = <RespArg *>memory_resize(p.args, p.args_capacity * sizeof(RespArg))
     p.args[p.argc].offset = offset
     p.args[p.argc].size = size
     p.argc += 1
 
 
-cdef inline int64_t resp_line(
-    RespParser *p, const char *data, size_t size, char end
-) noexcept nogil:
+cdef inline int64_t resp_line(RespParser *p, const char *data, size_t size, char end) noexcept nogil:
     # Return the position of `end` relative to `at`, or -1. For a line that is too long return INLINE_BYTES_MAX + 1.
     cdef size_t room = size - p.at
     cdef const char *line = data + p.at

@@ -1,22 +1,13 @@
-# Lists keys: db_run_x executes OP_X.
-#
-# The order is that of the keys' hashes with their bits reversed, as in a snapshot. It does not depend on the size of
-# the table, so a place in it is still right after growth, and on other replicas. All keys with the same home are
-# neighbours. So the homes are visited in this order, in both tables, and only the few keys of each are sorted.
-
-cdef struct Scan:
-    Buf found       # of Found: visible keys in order, and perhaps some of the next ones
-    size_t count    # keys listed: the first ones of `found`
-    uint64_t bytes  # of these keys
-    uint64_t next   # the place where the next key may be; 0: nowhere
-    uint64_t steps  # slots visited
-
+# Commands that list keys: SCAN, KEYS and RANDOMKEY. They follow the scan order of store/table.pyx.
 
 cdef enum:
+    CURSOR_BITS = 48  # few enough for clients that read a cursor as a 64-bit floating point number
+    SCAN_COUNT = 10   # without COUNT
     VEIL_ROUNDS = 4
     VEIL_HALF = (64 - SCAN_COUNT_BITS) // 2   # bits
 
 
+# Cursors.
 cdef inline uint64_t veil_round(uint64_t half, uint64_t seed, int round) noexcept nogil:
     return xxh64(&half, sizeof(half), ~seed + <uint64_t>round) >> (64 - VEIL_HALF)
 
@@ -53,96 +44,59 @@ cdef inline uint64_t place_of(uint64_t seed, uint64_t cursor) noexcept nogil:
     return place if place or not cursor else unveil(seed, 0)
 
 
-cdef inline bint scan_is_home(Store *s, const Slot *slots, size_t mask, size_t at, size_t home) noexcept nogil:
-    # Whether the entry of this slot has that home. Far from its home only its key says so, and that may have changed.
-    if db_seldom(slots[at] & SLOT_FAR == SLOT_FAR):
-        db_compare_slot(s, slots[at])
-    return slot_home(s, slots, mask, at) == home
-
-
-cdef void scan_entry(Store *s, Scan *scan, Slot slot, size_t home, uint64_t first) noexcept nogil:
-    # Note the key of an entry if it is visible, has this home, and is not before the first place.
-    cdef const Entry *entry = slot_entry(slot)
-    cdef uint64_t hash = db_hash_of(s, entry)
-    cdef Found found
-    if db_seldom((slot ^ hash) >> SLOT_HASH_AT or entry.facts & ENTRY_LONG):   # a key that changed would be left out
-        db_compare_slot(s, slot)
-    found.reversed = bits_reversed(hash)
-    found.entry = entry
-    found.head = NULL
-    if hash & s.mask == home and found.reversed >= first and not db_hides(s, entry, hash):
-        buf_add(&scan.found, &found, sizeof(Found))
-
-
-cdef void scan_home(Store *s, Scan *scan, size_t home, uint64_t first) noexcept nogil:
-    # Find the keys with this home, in order.
-    cdef size_t before = buf_size(&scan.found), at = home, old_home = home & s.old_mask, count, _
-    while s.slots[at]:
-        scan.steps += 1
-        if scan_is_home(s, s.slots, s.mask, at, home):
-            scan_entry(s, scan, s.slots[at], home, first)
-        at = (at + 1) & s.mask
-    while s.old != NULL and old_home <= s.old_mask:
-        at = old_home
-        for _ in range(s.old_left):   # as in db_old_slot
-            if at >= s.old_left:
-                at = 0
-            if not s.old[at]:
-                break
-            scan.steps += 1
-            if s.old[at] != SLOT_GONE and scan_is_home(s, s.old, s.old_mask, at, old_home):
-                scan_entry(s, scan, s.old[at], home, first)
-            at += 1
-        old_home += s.mask + 1
-    count = (buf_size(&scan.found) - before) // sizeof(Found)
-    if count > 1:
-        qsort(scan.found.data + scan.found.start + before, count, sizeof(Found), found_compare)
-
-
-cdef inline const Found *scan_found(const Scan *scan) noexcept nogil:
-    return <const Found *>(scan.found.data + scan.found.start)
-
-
-cdef inline uint64_t found_cursor(const Found *found) noexcept nogil:
-    return found.reversed >> SCAN_COUNT_BITS
-
-
-cdef bint scan_take(Scan *scan, uint64_t count, uint64_t bytes_max) noexcept nogil:
-    # List the keys found until there are enough. Return whether there are, and another one follows.
-    cdef const Found *found = scan_found(scan)
-    cdef size_t total = buf_size(&scan.found) // sizeof(Found)
-    cdef uint64_t cursor
-    while scan.count < total:
-        cursor = found_cursor(&found[scan.count])
-        if (scan.count >= count or scan.bytes >= bytes_max) and cursor != found_cursor(&found[scan.count - 1]):
-            scan.next = cursor << SCAN_COUNT_BITS
-            return True
-        scan.bytes += db_key_size(found[scan.count].entry)
-        scan.count += 1
-    return False
-
-
-cdef inline int scan_shift(const Store *s) noexcept nogil:
-    # Return how many low bits of a place do not belong to the home.
-    return 64 - <int>bits_in_word(s.mask)
-
-
-cdef void db_scan(
-    Store *s, Scan *scan, uint64_t first, uint64_t count, uint64_t bytes_max, uint64_t slots
-) noexcept nogil:
-    # List visible keys from a place on, up to `count` in all and until they have `bytes_max` bytes, in that many homes.
-    # Keys that share the visible part of a cursor stay together. Many keys with equal hashes may end this earlier.
-    cdef int shift = scan_shift(s)
-    cdef uint64_t at = first >> shift, end = u64_min(at + slots, s.mask + 1)
-    cdef uint64_t steps_max = scan.steps + SCAN_STEPS_EACH * slots + SCAN_SLOTS_MAX
-    while at < end and scan.steps < steps_max:
-        db_prefetch(&s.slots[bits_reversed(at + FDB_AHEAD_SLOTS) >> shift])   # as in snapshot_prefetch
-        db_prefetch(slot_entry(s.slots[bits_reversed(at + FDB_AHEAD_ENTRIES) >> shift]))
-        scan_home(s, scan, bits_reversed(at) >> shift, first)
-        if scan_take(scan, count, bytes_max):
-            return
+cdef bint resp_cursor(const RespRequest *q, uint32_t i, uint64_t *cursor) noexcept nogil:
+    # Redis reads a cursor as C does: it may have a sign, and be empty.
+    cdef const char *text = resp_text(q, i)
+    cdef size_t size = strnlen(text, resp_size(q, i)), at = 0
+    cdef bint negative = size > 0 and text[0] == c'-'
+    cdef uint8_t digit
+    cursor[0] = 0
+    if negative or (size and text[0] == c'+'):
+        at = 1
+        if size == 1:
+            return False
+    while at < size:
+        digit = <uint8_t>(text[at] - c'0')
+        if digit > 9 or cursor[0] > (<uint64_t>-1 - digit) // 10:
+            return False
+        cursor[0] = 10 * cursor[0] + digit
         at += 1
-    scan.next = at << shift   # 0 at the end
+    if negative:
+        cursor[0] = 0 - cursor[0]
+    return True
+
+
+# SCAN.
+cdef int resp_scan(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    cdef RespName option, wanted
+    cdef const char *pattern = b"*"
+    cdef uint32_t pattern_size = 1, at = 2
+    cdef uint64_t cursor
+    cdef int64_t count = SCAN_COUNT
+    cdef uint8_t flags = 0
+    if not resp_cursor(q, 1, &cursor):
+        return resp_error(q, b"invalid cursor")
+    while at < q.argc:
+        if at + 1 == q.argc:
+            return resp_error(q, REPLY_ERR_SYNTAX)
+        resp_option(q, at, &option)
+        if resp_is(&option, b"COUNT"):
+            if not resp_integer(q, at + 1, &count):
+                return resp_error(q, REPLY_ERR_INTEGER)
+            if count < 1:
+                return resp_error(q, REPLY_ERR_SYNTAX)
+        elif resp_is(&option, b"MATCH"):
+            pattern = resp_text(q, at + 1)
+            pattern_size = resp_size(q, at + 1)
+        elif resp_is(&option, b"TYPE"):
+            resp_option(q, at + 1, &wanted)
+            flags = 0 if resp_is(&wanted, b"STRING") else SCAN_OTHERS
+        else:
+            return resp_error(q, REPLY_ERR_SYNTAX)
+        at += 2
+    cursor = u64_min(cursor, (<uint64_t>1 << CURSOR_BITS) - 1) << SCAN_COUNT_BITS
+    cursor |= u64_min(<uint64_t>count, SCAN_KEYS_MAX)
+    return resp_item(q, OP_SCAN, flags, <int64_t>cursor, pattern, pattern_size, b"", 0)
 
 
 cdef inline uint64_t scan_slots(const Store *s, uint64_t count, uint64_t slots_max) noexcept nogil:
@@ -221,6 +175,19 @@ cdef void db_run_scan(DbCall *call) noexcept nogil:
     glob_free(&glob)
 
 
+cdef bint db_scan_is_due(Store *s, const char *op, uint64_t clock_ms) noexcept nogil:
+    # Whether a SCAN would list a key whose deadline the clock has reached.
+    cdef Scan scan
+    cdef bint due = False
+    cdef size_t i
+    scan_run(s, &scan, db_op_arg(op))
+    for i in range(scan.count):
+        due |= 0 < db_deadline_of(scan_found(&scan)[i].entry) <= clock_ms
+    buf_free(&scan.found)
+    return due
+
+
+# KEYS and RANDOMKEY.
 cdef inline bint db_lists_at_once(const Store *s) noexcept nogil:
     return db_visited(s) * (s.mask + 1) <= KEYS_SLOTS_MAX
 
@@ -308,20 +275,14 @@ cdef void db_run_randomkey(DbCall *call) noexcept nogil:
     buf_free(&scan.found)
 
 
-cdef bint db_scan_is_due(Store *s, const char *op, uint64_t clock_ms) noexcept nogil:
-    # Whether a SCAN would list a key whose deadline the clock has reached.
-    cdef Scan scan
-    cdef bint due = False
-    cdef size_t i
-    scan_run(s, &scan, db_op_arg(op))
-    for i in range(scan.count):
-        due |= 0 < db_deadline_of(scan_found(&scan)[i].entry) <= clock_ms
-    buf_free(&scan.found)
-    return due
+# Bounds.
+cdef uint64_t db_handled_listing(const char *op, const Lengths *lengths, uint64_t *read) noexcept nogil:
+    if db_op_code(op) == OP_KEYS:
+        return HANDLED_KEYS
+    return HANDLED_SCAN if db_op_code(op) == OP_SCAN else HANDLED_RANDOMKEY
 
 
-cdef uint64_t db_scan_bound(Store *s, const char *op, uint64_t growth) noexcept nogil:
-    # db_reply_bound for these operations. If `growth` is 0, no key comes meanwhile.
+cdef uint64_t db_bound_listing(Store *s, const char *op, uint64_t growth) noexcept nogil:
     cdef uint64_t longest = u64_max(s.longest, growth), count = RANDOM_KEYS, slots, keys
     cdef Item pattern
     if db_op_code(op) == OP_KEYS:

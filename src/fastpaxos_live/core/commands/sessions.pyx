@@ -1,8 +1,60 @@
-# Sessions: requests of clients that are executed exactly once, however often they arrive: db_run_x executes OP_X.
+# Sessions: requests of clients that are executed exactly once, however often they arrive.
 #
 # A session is an entry of a database that no client can select. Its value is the number of the last request, and the
 # reply to it. So snapshots, sums, expiry by the time in force and the check of all entries work as for keys. Whether a
 # request was executed is decided here, where values are applied: two copies of it may be under way at the same time.
+
+cdef int resp_session(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    # Encode `OPEN`, `CLOSE session`, or `session number command...`.
+    cdef size_t before = buf_size(q.op)
+    cdef RespParser words = q.parser[0]
+    cdef RespName name
+    cdef int64_t number = 0
+    cdef uint16_t command
+    cdef int kind = RESP_CALL
+    resp_option(q, 1, &name)
+    if q.argc == 2 and resp_is(&name, b"OPEN"):
+        return resp_operation(q, OP_SESSION_OPEN, 0, 0, q.argc, 1)
+    if q.argc == 3 and resp_is(&name, b"CLOSE"):
+        return resp_operation(q, OP_SESSION_CLOSE, 0, 0, 2, 1)
+    if q.argc < 4:
+        return resp_error(q, REPLY_ERR_SYNTAX)
+    if not resp_integer(q, 2, &number) or number <= 0:
+        return resp_error(q, b"the number of a request must be an integer above 0")
+    if resp_size(q, 1) > SESSION_ID_BYTES_MAX:   # no session has such a one
+        return resp_error(q, REPLY_ERR_NO_SESSION)
+    words.args += 3
+    words.argc -= 3
+    resp_word(q, 3, &name)
+    if not resp_is_long(&name, b"FPL.SESSION"):
+        kind = resp_encode(&words, q.data, q.resp, q.database, q.op, q.reply, &command)
+    if kind > RESP_REPLY:
+        q.op.end = q.op.start + before
+        return resp_error(q, b"this command is not allowed in FPL.SESSION")
+    if kind != RESP_WRITE:
+        return kind
+    if not db_repeatable(q.op.data + q.op.start + before):
+        q.op.end = q.op.start + before
+        return resp_error(
+            q, b"TTL, PTTL, OBJECT, MEMORY, SCAN, KEYS and RANDOMKEY are not allowed in a write of FPL.SESSION")
+    resp_enclose(q, before, number)
+    return RESP_WRITE
+
+
+cdef void resp_enclose(const RespRequest *q, size_t before, int64_t number) noexcept nogil:
+    # Make the operation after the first `before` bytes the request of a session with this number.
+    cdef uint32_t inner = <uint32_t>(buf_size(q.op) - before), id = resp_size(q, 1)
+    cdef uint32_t head = OP_BYTES + ITEM_BYTES + id
+    cdef char *at
+    buf_reserve(q.op, head)
+    at = q.op.data + q.op.start + before
+    memmove(at + head, at, inner)
+    q.op.end += head
+    db_op_header(at, head + inner, 1, number, OP_SESSION, SESSION_RESP3 if q.resp == 3 else 0)
+    memcpy(at + OP_BYTES, &id, 4)
+    memcpy(at + OP_BYTES + 4, &inner, 4)
+    memcpy(at + OP_BYTES + ITEM_BYTES, resp_text(q, 1), id)
+
 
 cdef Store *db_sessions(Databases *all) noexcept nogil:
     # Return the sessions, after some of those that are due were removed.
@@ -106,3 +158,8 @@ cdef void db_run_session(DbCall *call) noexcept nogil:
         reply_text(&value, REPLY_ERR_NOT_KEPT)
     db_put_session(call, request.key, request.key_size, &value)
     buf_free(&value)
+
+
+cdef inline bint db_has_long_reply(const char *write) noexcept nogil:
+    # Whether a session may have to keep a long reply. Each result of BITFIELD is shorter than its step.
+    return db_gives_value(write) or (db_op_code(write) == OP_BITFIELD and db_op_size(write) > GROWN_BYTES)

@@ -36,11 +36,6 @@ cdef inline size_t blocks_room(size_t size) noexcept nogil:
     return ((size + BLOCK_HEAD + BLOCK_STEP - 1) & ~<size_t>(BLOCK_STEP - 1)) - BLOCK_HEAD
 
 
-cdef void *db_allocate(void *old, size_t size) noexcept nogil:
-    # Allocate or resize memory that holds no entry and no table.
-    return memory_resize(old, size)
-
-
 cdef void blocks_bury(Blocks *b, size_t bytes) noexcept nogil:
     # Return this many bytes to the system.
     cdef Grave *grave
@@ -49,7 +44,7 @@ cdef void blocks_bury(Blocks *b, size_t bytes) noexcept nogil:
         if grave.size > LARGE_BYTES and grave.size - LARGE_BYTES > bytes:
             b.bytes -= bytes
             grave.size -= bytes
-            b.graves = <Grave *>db_allocate(grave, grave.size)
+            b.graves = <Grave *>memory_resize(grave, grave.size)
             return
         b.graves = grave.next
         b.bytes -= grave.size
@@ -86,7 +81,7 @@ cdef inline void blocks_release_swept(Blocks *b, void *block, size_t size) noexc
 cdef inline void blocks_loosen(Blocks *b) noexcept nogil:
     # A store is empty. If its entries were freed one by one, it is time to return their pages, too.
     if b.last == NULL and b.loose >= LOOSE_BYTES:
-        b.last = db_allocate(NULL, BLOCK_STEP)
+        b.last = memory_resize(NULL, BLOCK_STEP)
 
 
 cdef inline bint blocks_are_loose(const Blocks *b) noexcept nogil:

@@ -19,8 +19,6 @@ cdef enum:
     OWED_BYTES_MAX = 64 << 20  # that db_settle has to hash: about ten milliseconds
     EDITS_BITS = 14            # of the index of a chain: a look-up costs less than hashing, up to a million values
 
-cdef struct Store  # in store/table.pyx
-
 cdef struct Edit:
     Edit *next        # in its chain
     Edit *older       # among those with stale digests, ...
@@ -33,14 +31,6 @@ cdef struct Edit:
     size_t owed       # bytes to hash for the right digest; 0: it is not stale
     Hashing hashing   # of the first pieces, seeded with the hash of the key: an APPEND hashes only the last ones
     uint64_t *pieces  # their checksums
-
-cdef struct Edits:
-    Edit **chains    # by the address of the entry; NULL: no long value was changed yet
-    Edit *oldest     # of those with stale digests
-    Edit *newest     # "
-    size_t owed      # by all of these
-    Buf open         # of size_t: the pieces that the present write changes
-    uint64_t hashed  # bytes of long values so far, for tests
 
 cdef char ZERO_PIECE[PIECE_BYTES]
 cdef uint64_t ZERO_PIECE_HASH = xxh64(ZERO_PIECE, PIECE_BYTES, 0)

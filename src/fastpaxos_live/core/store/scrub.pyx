@@ -1,10 +1,18 @@
-# The scrubber: it checks all entries, some at a time, so that no fault of the memory stays for long (PML 6.2).
+# Detects memory corruption (PML 6.2): an entry that is not as it was written, and which bit of it has changed.
 #
-# It visits the databases by their numbers, and the entries of each in the order of SCAN. Entries that are in use are
-# checked then, too (db_compare_short), but most of a large database may not be used for days.
+# Each use of an entry verifies its checksum. Most of a large database may not be used for days, so the scrubber
+# verifies all entries, some at a time: the databases by their numbers, and the entries of each in the scan order.
 
 cdef enum:
     FACT_BITS = 40  # of deadlines and versions, in which tests change one
+
+# The first fault that was found, with a copy of its entry if there is one.
+cdef struct Fault:
+    int what            # FAULT_VALUE and so on
+    const Store *store  # where; NULL: no single database
+    Buf key             # of the entry
+    Buf value           # up to CHECKED_BYTES of it
+    int64_t bit         # the one that has changed, as changed_bit returns it
 
 cdef struct Scrubber:
     uint32_t database  # of the next entries
@@ -14,6 +22,177 @@ cdef struct Scrubber:
     uint64_t entries   # checked so far
 
 
+# Reporting a fault.
+cdef int64_t changed_bit(const char *data, size_t size, uint64_t seed, uint64_t checksum) noexcept nogil:
+    # Return which bit has changed since the data had this checksum, -1: not a single one, or the data is too long. Bits
+    # after the end of the data are those of the checksum itself.
+    cdef uint64_t difference = xxh64(data, size, seed) ^ checksum
+    cdef int64_t bits = 8 * <int64_t>size, bit = 0
+    cdef char *tried
+    if difference and not difference & (difference - 1):
+        return bits + <int64_t>bits_in_word(difference - 1)
+    if size > CHECKED_BYTES:
+        return -1
+    tried = <char *>memory_resize(NULL, size + 1)
+    memcpy(tried, data, size)
+    while bit < bits:
+        tried[bit >> 3] ^= 1 << (bit & 7)
+        if xxh64(tried, size, seed) == checksum:
+            break
+        tried[bit >> 3] ^= 1 << (bit & 7)
+        bit += 1
+    free(tried)
+    return bit if bit < bits else -1
+
+
+cdef int64_t changed_key_bit(const Store *s, const Entry *entry) noexcept nogil:
+    # Return which bit of the key has changed, as far as the checksum of the value shows it, -1: not a single one.
+    cdef size_t size = db_key_size(entry)
+    cdef int64_t bits = 8 * <int64_t>size, bit = 0
+    cdef char *tried
+    if size + entry.value_size > CHECKED_BYTES:
+        return -1
+    tried = <char *>memory_resize(NULL, size + 1)
+    memcpy(tried, db_key(entry), size)
+    while bit < bits:
+        tried[bit >> 3] ^= 1 << (bit & 7)
+        if xxh64(db_value(entry), entry.value_size, db_hash(s, tried, size)) == entry_digest(entry):
+            break
+        tried[bit >> 3] ^= 1 << (bit & 7)
+        bit += 1
+    free(tried)
+    return bit if bit < bits else -1
+
+
+cdef void db_blame(Shared *shared, int what, const Store *s, const Entry *entry, int64_t bit) noexcept nogil:
+    # Note a fault, unless there is one.
+    cdef Fault *fault
+    if shared.fault != NULL:
+        return
+    fault = <Fault *>memory_zeroed(sizeof(Fault))
+    fault.what = what
+    fault.store = s
+    fault.bit = bit
+    if entry != NULL:
+        buf_add(&fault.key, db_key(entry), db_key_size(entry))
+        buf_add(&fault.value, db_value(entry), u64_min(entry.value_size, CHECKED_BYTES))
+    shared.fault = fault
+
+
+cdef void db_free_fault(Shared *shared) noexcept nogil:
+    # Free the memory of the fault.
+    if shared.fault != NULL:
+        buf_free(&shared.fault.key)
+        buf_free(&shared.fault.value)
+        free(shared.fault)
+        shared.fault = NULL
+
+
+cdef void db_blame_entry(Store *s, const Entry *entry) noexcept nogil:
+    # The checksum of an entry depends on its key, value and deadline, so it says which of them has changed.
+    cdef uint64_t hash = db_hash(s, db_key(entry), db_key_size(entry))
+    cdef int64_t bit, key_bit = -1
+    if s.shared.fault != NULL:
+        return
+    bit = changed_bit(db_value(entry), entry.value_size, hash, entry_digest(entry))
+    if bit < 0:
+        key_bit = changed_key_bit(s, entry)
+        if key_bit < 0:
+            db_compare_deadline(s, entry, hash)
+    if key_bit < 0:
+        db_blame(s.shared, FAULT_VALUE, s, entry, bit)
+    else:
+        db_blame(s.shared, FAULT_KEY, s, entry, key_bit)
+
+
+cdef object db_fault(Databases *all):
+    # Return the fault that was found in memory, or None: its kind, its database, key and value, and the bit.
+    cdef Fault *fault = all.shared.fault
+    cdef uint32_t i, database = 0
+    if fault == NULL:
+        return None
+    for i in range(STORES_MAX):
+        if all.of[i] == fault.store:
+            database = i
+    key = fault.key.data[fault.key.start : fault.key.end] if buf_size(&fault.key) else b""
+    value = fault.value.data[fault.value.start : fault.value.end] if buf_size(&fault.value) else b""
+    return fault.what, database, key, value, fault.bit
+
+
+# Verifying one entry.
+cdef inline void db_compare_deadline(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+    # Note a fault if the deadline is not among those of the store.
+    cdef Mark mark
+    mark.deadline, mark.hash = db_deadline_of(entry), hash
+    if mark.deadline and not due_has(s.dues, &mark):
+        db_blame(s.shared, FAULT_DEADLINE, s, entry, -1)
+
+
+cdef bint db_is_intact(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+    # Whether all of the entry, whose key has this hash, is as it was written.
+    cdef const Edit *edit = edit_of(&s.shared.edits, entry)
+    if edit != NULL and edit.owed:
+        return edit_is_intact(&s.shared.edits, edit, hash)
+    if entry.value_size > EDITED_BYTES:
+        s.shared.edits.hashed += entry.value_size
+    return xxh64(db_value(entry), entry.value_size, hash) == entry_digest(entry)
+
+
+cdef inline void db_compare(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+    # Note a fault if anything of an entry that is too short for an Edit is not as it was written.
+    if db_seldom(xxh64(db_value(entry), entry.value_size, hash) != entry_digest(entry)):
+        db_blame_entry(s, entry)
+
+
+cdef inline void db_compare_short(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+    # The same for an entry that is about to be used. If the value is long, only a part of it may be.
+    if entry.value_size <= CHECKED_BYTES:
+        db_compare(s, entry, hash)
+    else:
+        db_compare_deadline(s, entry, hash)
+
+
+cdef void db_compare_whole(Store *s, const Entry *entry) noexcept nogil:
+    # The same for any entry, with all of its key.
+    if db_seldom(not db_is_intact(s, entry, db_hash(s, db_key(entry), db_key_size(entry)))):
+        db_blame_entry(s, entry)
+
+
+cdef inline void db_compare_long(Store *s, const Entry *entry) noexcept nogil:
+    # The same if all of a long value is about to be used.
+    if entry.value_size > CHECKED_BYTES:
+        db_compare_whole(s, entry)
+
+
+cdef void db_compare_beginning(Store *s, const Entry *entry, size_t size) noexcept nogil:
+    # The same if only the version, the length and that many bytes of a long value are about to be used. Only an Edit
+    # can check these without the rest.
+    cdef const Edit *edit = db_checked_edit(s, entry, db_hash_of(s, entry)) if entry.value_size > EDITED_BYTES else NULL
+    cdef size_t piece
+    if edit == NULL:
+        db_compare_long(s, entry)
+        return
+    for piece in range(pieces_in(u64_min(size, edit.size))):
+        if not piece_is_intact(&s.shared.edits, edit, piece):
+            db_blame_entry(s, entry)
+
+
+cdef void db_compare_slot(Store *s, Slot slot) noexcept nogil:
+    # Note a fault if the key does not have the hash of its slot any more.
+    cdef const Entry *entry = slot_entry(slot)
+    cdef size_t size
+    cdef uint64_t hash
+    if entry.facts & ENTRY_LONG and (slot ^ db_hash_of(s, entry)) >> SLOT_HASH_AT:
+        db_blame(s.shared, FAULT_KEY, s, NULL, -1)   # the size of the key may be wrong, too
+        return
+    size = db_key_size(entry)
+    if size <= CHECKED_BYTES:
+        hash = db_hash(s, db_key(entry), size)
+        if db_seldom((slot ^ hash) >> SLOT_HASH_AT or db_hash_of(s, entry) != hash):
+            db_blame_entry(s, entry)
+
+
+# The scrubber.
 cdef void scrub_entry(Store *s, const Found *found) noexcept nogil:
     db_compare_whole(s, found.entry)
     db_compare_deadline(s, found.entry, bits_reversed(found.reversed))
@@ -85,6 +264,7 @@ cdef uint64_t db_scrub(Databases *all, Scrubber *scrubber) noexcept nogil:
     return size
 
 
+# Fault injection, for tests.
 cdef Entry *db_any(Store *s, uint64_t place) noexcept nogil:
     # Return the first entry from this place on whose memory a test is about to change, or NULL without one.
     cdef Scan scan
@@ -123,3 +303,82 @@ cdef Entry *db_flip_fact(Store *s, uint64_t place, uint64_t bit) noexcept nogil:
     elif entry != NULL:
         entry.facts ^= <uint64_t>1 << (ENTRY_VERSION_AT + bit % FACT_BITS)
     return entry
+
+
+# A debugging build checks the invariants at the heads of store/store.pyx and store/table.pyx. Tests of other builds
+# compare the memory that is counted with that of all entries.
+cdef uint64_t db_entries_memory(const Slot *slots, size_t count) noexcept nogil:
+    cdef uint64_t total = 0
+    cdef size_t i
+    for i in range(count):
+        if slot_entry(slots[i]) != NULL:
+            total += entry_memory(slot_entry(slots[i]))
+    return total
+
+
+cdef inline uint64_t db_weighed(const Store *s) noexcept nogil:
+    # Return the right value of `memory`.
+    return db_table_memory(s) + db_entries_memory(s.slots, s.mask + 1) + db_entries_memory(s.old, s.old_left)
+
+
+cdef uint64_t db_all_weighed(const Databases *all) noexcept nogil:
+    # Return the right value of `memory` for all stores, from their entries.
+    cdef uint64_t total = 0
+    cdef uint32_t i
+    for i in range(STORES_MAX):
+        total += db_weighed(&all.stores[i])
+    return total
+
+
+cdef void db_check_table(
+    Store *s, const Slot *slots, size_t mask, size_t count, uint64_t *sum, uint64_t *size
+) noexcept nogil:
+    cdef size_t i
+    cdef uint64_t hash, facts
+    cdef const Entry *entry
+    cdef Mark mark
+    for i in range(count):
+        entry = slot_entry(slots[i])
+        if entry == NULL:
+            continue
+        hash = db_hash(s, db_key(entry), db_key_size(entry))
+        expect(db_hash_of(s, entry) == hash, b"store: a hash is wrong")
+        expect(db_slot_of(s, db_key(entry), db_key_size(entry), hash) == &slots[i], b"store: a key can't be found")
+        expect(slot_home(s, slots, mask, i) == hash & mask, b"store: a slot names another home")
+        expect(db_is_intact(s, entry, hash), b"store: a digest is wrong")
+        facts = entry_facts(db_key_size(entry), entry.value_size, db_deadline_of(entry))
+        expect(
+            not (entry.facts ^ facts) & ((1 << ENTRY_VERSION_AT) - 1 - ENTRY_FORM), b"store: an entry has other fields")
+        if db_deadline_of(entry):
+            mark.deadline, mark.hash = db_deadline_of(entry), hash
+            expect(due_has(s.dues, &mark), b"store: a deadline is not among the deadlines")
+        sum[0] += db_sum(entry)
+        size[0] += 1
+
+
+cdef void db_check(Store *s) noexcept nogil:
+    # Check all invariants. This is expensive.
+    cdef uint64_t sum = 0, size = 0, hashed = s.shared.edits.hashed
+    cdef Mark *first = due_first(s.dues)
+    db_check_table(s, s.slots, s.mask, s.mask + 1, &sum, &size)
+    db_check_table(s, s.old, s.old_mask, s.old_left, &sum, &size)
+    s.shared.edits.hashed = hashed   # tests count the same work in all builds
+    expect(size == s.size and sum == s.state_sum, b"store: size or sum is wrong")
+    expect(db_weighed(s) == s.memory, b"store: its memory is not what its entries take")
+    expect(3 * s.size <= 2 * (s.mask + 1), b"store: a table is too full")
+    expect((s.old == NULL) == (s.old_left == 0), b"store: the table before is lost")
+    if s.dues != NULL:
+        expect(due_check(s.dues, NULL) == s.expiring, b"store: there are more deadlines than keys with one")
+    expect(
+        s.next_deadline == (first.deadline if first != NULL else 0) and (s.dues != NULL) == (s.expiring > 0),
+        b"store: the next deadline is wrong")
+
+
+cdef void db_check_all(Databases *all, uint64_t most) noexcept nogil:
+    # Check the invariants of the databases with fewer keys than that.
+    cdef uint32_t left = all.used
+    cdef Store *s
+    while left and not all.shared.flipped:
+        s = db_next(all, &left)
+        if s.size < most:
+            db_check(s)

@@ -1,5 +1,5 @@
-# One store's part of a snapshot (PML 5.5): all entries as they were when it began, in chunks, while the store goes on
-# changing. store/databases.pyx joins the parts.
+# Snapshots (PML 5.5): all entries as they were when it began, in chunks, while the stores go on changing. Each store
+# has a Snapshot of its own, and they are written in turn.
 #
 # Each entry has the stamp of the write that changed it last. An entry with a stamp from before the snapshot is still as
 # it was then. Before it changes, the snapshot keeps it, in the cheapest way:
@@ -11,9 +11,8 @@
 #
 # So it holds each entry at most once. The driver watches how much that is (server/pace.py).
 #
-# The order is that of the hashes with their bits reversed, and that of the keys if these are equal. So it doesn't
-# depend on the size of the table, and equal states give equal chunks. All keys whose hashes have the same low bits are
-# neighbours in this order, and have their homes in every n-th slot.
+# Entries come in the scan order (store/table.pyx), so equal states give equal chunks. All keys whose hashes have the
+# same low bits are neighbours in this order, and have their homes in every n-th slot.
 
 cdef enum:
     LOADED_AHEAD = 16  # entries whose slots are fetched while earlier ones are added
@@ -28,11 +27,6 @@ cdef struct Kept:
     uint64_t check     # without a block: the head that the entry had, ...
     uint64_t facts     # "
     uint64_t deadline  # ... and its deadline
-
-cdef struct Found:
-    uint64_t reversed   # bits of its hash
-    const Entry *entry  # as it was
-    Kept *head          # has the head that the entry had; NULL: it still has that
 
 cdef struct Snapshot:
     size_t parts          # a power of two; each has the entries whose hashes have the same low bits
@@ -55,22 +49,12 @@ cdef struct Snapshot:
     uint32_t count        # entries in it
     uint64_t sum          # over the entries still to be written
 
-
-cdef inline uint64_t bits_reversed(uint64_t x) noexcept nogil:
-    x = (x >> 1 & <uint64_t>0x5555555555555555) | (x & <uint64_t>0x5555555555555555) << 1
-    x = (x >> 2 & <uint64_t>0x3333333333333333) | (x & <uint64_t>0x3333333333333333) << 2
-    x = (x >> 4 & <uint64_t>0x0F0F0F0F0F0F0F0F) | (x & <uint64_t>0x0F0F0F0F0F0F0F0F) << 4
-    x = (x >> 8 & <uint64_t>0x00FF00FF00FF00FF) | (x & <uint64_t>0x00FF00FF00FF00FF) << 8
-    x = (x >> 16 & <uint64_t>0x0000FFFF0000FFFF) | (x & <uint64_t>0x0000FFFF0000FFFF) << 16
-    return x >> 32 | x << 32
-
-
-cdef int found_compare(const void *a, const void *b) noexcept nogil:
-    cdef const Found *one = <const Found *>a
-    cdef const Found *other = <const Found *>b
-    if one.reversed != other.reversed:
-        return -1 if one.reversed < other.reversed else 1
-    return keys_compare(db_key(one.entry), db_key_size(one.entry), db_key(other.entry), db_key_size(other.entry))
+# A part of a snapshot.
+cdef struct Chunk:
+    int section        # which section it belongs to
+    uint32_t database  # of its entries
+    uint32_t count     # of entries
+    Buf data           # their bytes
 
 
 cdef inline bint snapshot_lacks(const Snapshot *snapshot, uint64_t reversed, const Entry *entry) noexcept nogil:
@@ -87,9 +71,8 @@ cdef inline bint snapshot_is_over(const Store *s) noexcept nogil:
 
 cdef void snapshot_begin(Store *s) noexcept nogil:
     # Begin with this store.
-    cdef Snapshot *snapshot = <Snapshot *>db_allocate(NULL, sizeof(Snapshot))
+    cdef Snapshot *snapshot = <Snapshot *>memory_zeroed(sizeof(Snapshot))
     expect(s.snapshot == NULL, b"a store begins a snapshot before the last one is over")
-    memset(snapshot, 0, sizeof(Snapshot))
     snapshot.parts = 1
     snapshot.sum = s.state_sum
     snapshot.shift = 64
@@ -97,8 +80,7 @@ cdef void snapshot_begin(Store *s) noexcept nogil:
     while snapshot.parts * SNAPSHOT_PART_SLOTS <= s.mask:
         snapshot.parts *= 2
         snapshot.shift -= 1
-    snapshot.kept = <Kept **>db_allocate(NULL, 2 * snapshot.parts * sizeof(Kept *))
-    memset(snapshot.kept, 0, 2 * snapshot.parts * sizeof(Kept *))
+    snapshot.kept = <Kept **>memory_zeroed(2 * snapshot.parts * sizeof(Kept *))
     s.snapshot = snapshot
 
 
@@ -168,7 +150,7 @@ cdef Kept *snapshot_claim(Store *s, const Entry *entry, uint64_t hash) noexcept 
             link = &link[0].next
     if entry_changed(entry) > snapshot.stamp:
         return NULL
-    kept = <Kept *>db_allocate(NULL, sizeof(Kept))
+    kept = <Kept *>memory_resize(NULL, sizeof(Kept))
     kept.reversed, kept.block, kept.loan = reversed, NULL, NULL
     return kept
 
@@ -404,14 +386,6 @@ cdef int snapshot_step(Store *s, Buf *chunk, uint32_t *count) noexcept nogil:
     return SNAPSHOT_LAST
 
 
-cdef void db_abandon_tables(
-    Store *s, Slot *slots, size_t mask, DueNode *dues, Slot *old, size_t old_mask, size_t old_left
-) noexcept nogil:
-    db_abandon(s.shared, slots, mask + 1, mask + 1, dues)
-    if old != NULL:
-        db_abandon(s.shared, old, old_mask + 1, old_left, NULL)
-
-
 cdef void snapshot_end(Store *s) noexcept nogil:
     # End the store's part of the snapshot, complete or not. The entries that it has kept are freed step by step.
     cdef Snapshot *snapshot = s.snapshot
@@ -450,19 +424,91 @@ cdef size_t snapshot_free(Store *s, size_t count) noexcept nogil:
     return count
 
 
-# Start from a snapshot.
-cdef void db_reserve(Store *s, uint64_t keys) noexcept nogil:
-    # Make the table of an empty store as large as it would have grown with that many keys.
-    cdef size_t count = SLOTS_OF_STORE_MIN
-    while 3 * keys > 2 * count:
-        count *= 2
-    db_free_slots(s, s.slots, s.mask + 1)
-    db_new_slots(s, count)
+# The snapshot of all databases.
+cdef bint db_begin_snapshot(Databases *all) noexcept nogil:
+    # Return False if the last one is not over yet.
+    cdef StateRecord state
+    cdef uint32_t i
+    if all.taking:
+        return False
+    for i in range(STORES_MAX):
+        if all.stores[i].snapshot != NULL:
+            return False
+    db_settle(&all.shared)
+    state.stamp = db_stamp(&all.shared)
+    buf_add(&all.state, &state, STATE_BYTES)
+    for i in range(STORES_MAX):
+        if i < DATABASES_MAX:
+            buf_add(&all.state, &all.of[i].size, sizeof(uint64_t))
+        if all.of[i].size:
+            snapshot_begin(all.of[i])
+            all.taken[i] = all.of[i]
+    created_write(&all.shared.created, &all.state)
+    all.taking = True
+    all.shared.kept_bytes = 0
+    all.shared.kept_max = u64_max(SNAPSHOT_KEPT_BYTES_MAX, all.shared.memory // SNAPSHOT_KEPT_PART)
+    return True
 
 
-cdef inline const char *db_record_end(
-    const char *at, const char *end, size_t head, EntryRecord *record
-) noexcept nogil:
+cdef void db_end_snapshot(Databases *all) noexcept nogil:
+    cdef uint32_t i
+    for i in range(STORES_MAX):
+        snapshot_end(&all.stores[i])
+        all.taken[i] = NULL
+    buf_free(&all.state)
+    all.taking = False
+
+
+cdef uint64_t db_kept_percent(Databases *all) noexcept nogil:
+    # Return the memory that the snapshot under way holds, in percent of the most that it may.
+    return 100 * all.shared.kept_bytes // all.shared.kept_max if all.taking else 0
+
+
+cdef uint32_t db_taken(Databases *all) noexcept nogil:
+    # Return the number of the first database that is still to be written, or STORES_MAX.
+    cdef uint32_t number = 0
+    while number < STORES_MAX and all.taken[number] == NULL:
+        number += 1
+    return number
+
+
+cdef int db_step_snapshot(Databases *all, Chunk *chunk) noexcept nogil:
+    # Go on with the snapshot, and fill `chunk`, which is empty, once the next one is complete.
+    cdef uint32_t number = db_taken(all)
+    if buf_size(&all.state):
+        chunk.section = SECTION_STATE
+        chunk.data = all.state
+        memset(&all.state, 0, sizeof(Buf))
+    elif number < STORES_MAX:
+        chunk.section = SECTION_ENTRIES
+        chunk.database = number
+        if snapshot_step(all.taken[number], &chunk.data, &chunk.count) == SNAPSHOT_LAST:
+            snapshot_end(all.taken[number])
+            all.taken[number] = NULL
+    if all.shared.fault != NULL:
+        buf_free(&chunk.data)
+        memset(chunk, 0, sizeof(Chunk))
+        return SNAPSHOT_GIVEN_UP
+    return SNAPSHOT_MORE if db_taken(all) < STORES_MAX else SNAPSHOT_LAST
+
+
+cdef tuple db_next_chunk(Databases *all):
+    # Return the report of a step, then the chunk that it completed: its section, its database, the number of its
+    # entries, and its bytes.
+    cdef Chunk chunk
+    cdef int what
+    memset(&chunk, 0, sizeof(Chunk))
+    with nogil:
+        what = db_step_snapshot(all, &chunk)
+    try:
+        data = chunk.data.data[chunk.data.start : chunk.data.end] if buf_size(&chunk.data) else b""
+        return what, chunk.section, chunk.database, chunk.count, data
+    finally:
+        buf_free(&chunk.data)
+
+
+# Loading a snapshot.
+cdef inline const char *db_record_end(const char *at, const char *end, size_t head, EntryRecord *record) noexcept nogil:
     # Read the head of the entry at `at`, which takes `head` bytes. Return where the entry ends, or NULL if that is
     # after `end`.
     if <size_t>(end - at) < head:
@@ -502,3 +548,38 @@ cdef bint db_load(Store *s, int version, const char *at, size_t size, uint32_t c
         entry_change(
             entry, record.changed & ((<uint64_t>1 << ENTRY_FORM_AT) - 1), <int>(record.changed >> ENTRY_FORM_AT))
     return at == end
+
+
+cdef bint db_load_state(Databases *all, const char *data, size_t size) noexcept nogil:
+    # Prepare empty databases for the keys of a snapshot. Return False if its first chunk makes no sense.
+    cdef const char *end = data + size
+    cdef StateRecord state
+    cdef uint32_t i
+    if size < STATE_BYTES + DATABASES_MAX * sizeof(uint64_t) or db_entries(all):
+        return False
+    memcpy(&state, data, STATE_BYTES)
+    all.shared.stamp = state.stamp
+    all.shared.uncounted = 0 if state.stamp else <uint64_t>-1
+    data += STATE_BYTES
+    for i in range(DATABASES_MAX):
+        if xx_u64(data):
+            db_reserve(all.of[i], xx_u64(data))
+        data += sizeof(uint64_t)
+    return created_read(&all.shared.created, data, <size_t>(end - data))
+
+
+cdef bint db_load_chunk(
+    Databases *all, int section, int version, uint32_t database, const char *data, size_t size, uint32_t count
+) noexcept nogil:
+    # Load a chunk of a snapshot; return False if it makes no sense.
+    cdef uint64_t stamp = all.shared.stamp
+    cdef bint sound
+    if section == SECTION_STATE:
+        return db_load_state(all, data, size)
+    if section != SECTION_ENTRIES or database >= STORES_MAX:
+        return False
+    all.used |= <uint32_t>1 << database
+    all.shared.stamp = 0   # these keys are not created now
+    sound = db_load(all.of[database], version, data, size, count)
+    all.shared.stamp = stamp
+    return sound

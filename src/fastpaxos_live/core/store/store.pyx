@@ -11,18 +11,123 @@
 # 6. `memory` is the sum of entry_memory over all entries, and what the tables and the deadlines take.
 # 7. db_keep, db_keep_head or db_hand_over runs before an entry changes or goes. The entry then gets `stamp`, which
 #    differs for each write: so a snapshot knows entries that have changed since it began.
+#
+# The entry points, by file:
+#
+#   store      one key: db_entry, db_put, db_set_deadline, db_delete; db_open, db_expose and db_close change it in place
+#   table      db_scan lists keys, db_clear removes all; db_prefetch_begin and db_items prefetch
+#   expiry     db_expire before each log entry, db_step before each write
+#   databases  db_init, db_free, db_swap, db_state_sum; db_tidy in each turn
+#   snapshot   db_begin_snapshot, db_step_snapshot, db_end_snapshot; db_load_chunk
+#   scrub      db_scrub verifies the next entries; db_fault returns the corruption that was found
 
 cdef extern from *:
     """
-    #ifdef FPL_DEBUG
-    #define FDB_CHECKS 1
-    #else
-    #define FDB_CHECKS 0
-    #endif
+    #define db_lowest(set) ((uint32_t)__builtin_ctz(set))
+    #define db_seldom(condition) __builtin_expect((condition) != 0, 0)
+    #define db_prefetch(address) __builtin_prefetch(address, 1)
     """
-    bint FDB_CHECKS
+    uint64_t bits_in_word "__builtin_popcountll"(uint64_t word) noexcept nogil
+    uint32_t db_lowest(uint32_t set) noexcept nogil
+    bint db_seldom(uint32_t condition) noexcept nogil
+    void db_prefetch(const void *address) noexcept nogil
+
+ctypedef uint64_t Slot  # see store/table.pyx
+
+cdef struct Junk      # in store/table.pyx
+cdef struct DueNode   # in store/expiry.pyx
+cdef struct Edit      # in store/edit.pyx
+cdef struct Snapshot  # in store/snapshot.pyx
+cdef struct Fault     # in store/scrub.pyx
+
+# The long values that were changed in place (store/edit.pyx).
+cdef struct Edits:
+    Edit **chains    # by the address of the entry; NULL: no long value was changed yet
+    Edit *oldest     # of those with stale digests
+    Edit *newest     # "
+    size_t owed      # by all of these
+    Buf open         # of size_t: the pieces that the present write changes
+    uint64_t hashed  # bytes of long values so far, for tests
+
+# Work since the start, besides the operations themselves.
+cdef struct Work:
+    uint64_t added    # new keys
+    uint64_t moved    # slots of a table that grows
+    uint64_t swept    # slots of tables that were cleared
+    uint64_t removed  # keys that were due
+    uint64_t bytes    # of the removed keys
+
+cdef struct Failure:  # a command of a MultiOp whose reply is an error
+    uint32_t part     # its index among those that were executed
+    char error[12]    # the beginning of the reply, with the code
+
+# What the stores of all databases share.
+cdef struct Shared:
+    uint64_t time_ms     # the time in force: keys due by then are hidden
+    uint64_t epoch       # number of masterships so far (PML 5.3)
+    uint64_t least_ms    # no reply of this epoch shows an earlier time: former masters may have shown this one
+    uint64_t stamp       # writes so far
+    uint64_t uncounted   # those of them before versions were counted; the largest number: they are not counted yet
+    uint64_t memory      # bytes that all stores need: the sum over theirs
+    uint64_t kept_bytes  # of entries that the snapshot keeps, with SNAPSHOT_KEPT_ENTRY for each, and of cleared stores
+    uint64_t kept_max    # its budget for them
+    Created created      # when keys were created
+    Junk *junk           # cleared tables; NULL: none
+    Blocks blocks        # memory to be returned
+    Edits edits          # of long values
+    Work work            # done since the start
+    uint64_t hits        # reads by clients that found their key
+    uint64_t misses      # reads by clients that did not
+    Buf failures         # of the last MultiOp: a Failure for each
+    uint64_t changes     # by writes, as Redis counts them: a MSET has several
+    uint64_t choices     # by RANDOMKEY
+    Fault *fault         # of the memory; NULL: none was found
+    bint flipped         # a test has changed the memory: a debugging build must not end the process
+
+cdef struct Store:
+    Shared *shared          # with the other databases
+    uint64_t seed           # of the keys' hashes
+    uint32_t number         # of the database; SWAPDB changes it
+    Slot *slots             # the table
+    size_t mask             # number of slots - 1; the number is a power of two
+    uint64_t size           # entries
+    uint64_t longest        # bytes of the longest key so far
+    uint64_t state_sum      # over all entries, in any order; see db_settle
+    uint64_t clears         # how often all keys were removed
+    uint64_t next_deadline  # the earliest; 0: none
+    Slot *next              # the next, larger table, while it is prepared
+    size_t next_ready       # bytes of it that are cleared
+    Slot *old               # the previous table, while its slots are moved
+    size_t old_mask         # `mask` of the previous table
+    size_t old_left         # slots still to be moved, from the first one on
+    DueNode *dues           # entries by deadline
+    uint64_t expiring       # entries with a deadline
+    uint64_t memory         # bytes that this store needs: entries, tables and deadlines
+    Snapshot *snapshot      # its part of the one under way, NULL: none
+
+# All databases. `of` names each store once. A database that `used` lacks has been empty so far, and costs nothing.
+cdef struct Databases:
+    Shared shared                   # what the stores have in common
+    Store stores[STORES_MAX]        # in any order
+    Store *of[STORES_MAX]           # by number
+    uint32_t used                   # numbers that were written, as bits
+    bint taking                     # a snapshot is under way
+    Buf state                       # its first chunk, until that is written
+    Store *taken[STORES_MAX]        # stores that it still has to write, by the numbers that they had then
+    uint64_t handled                # bytes of stored values that applied writes have read or made (db_note_work)
+    uint64_t changed[CHANGED_KEYS]  # hashes of the last keys whose long values changed in place
+    uint64_t checks                 # self-checks requested, in a debugging build
+
+# An entry whose value a write may change in place.
+cdef struct Opened:
+    Entry *entry           # has room for the new value
+    Edit *edit             # if that is long
+    uint64_t hash          # of its key
+    uint32_t value_before  # bytes of the value before
+    bint kept              # the snapshot under way has got a copy
 
 
+# Reads.
 cdef inline bint db_hidden(const Store *s, const Entry *entry) noexcept nogil:
     return entry.facts & ENTRY_TIMED and 0 < db_deadline_of(entry) <= s.shared.time_ms
 
@@ -43,6 +148,12 @@ cdef inline Entry *db_entry(Store *s, const char *key, size_t size) noexcept nog
         return NULL
     db_compare_short(s, entry, hash)
     return entry
+
+
+cdef inline Entry *db_peek(Store *s, const Item *item, uint64_t hash) noexcept nogil:
+    # Like db_entry, but without the check of the value, which takes longer than the look-up. For bounds only.
+    cdef Entry *entry = slot_entry(db_slot_of(s, item.key, item.key_size, hash)[0]) if s.size else NULL
+    return NULL if entry == NULL or db_hidden(s, entry) else entry
 
 
 cdef const char *db_get(Store *s, const char *key, size_t key_size, size_t *value_size) noexcept nogil:
@@ -77,37 +188,6 @@ cdef inline uint64_t db_version(Store *s, const char *key, size_t size) noexcept
 cdef inline uint64_t db_sum(const Entry *entry) noexcept nogil:
     cdef uint64_t deadline = db_deadline_of(entry)
     return xxh64(&deadline, sizeof(deadline), entry_digest(entry)) if deadline else entry_digest(entry)
-
-
-cdef void db_mark(Store *s, uint64_t hash, uint64_t before, uint64_t deadline) noexcept nogil:
-    # An entry has another deadline than before, or none.
-    cdef Mark mark
-    cdef Mark *first
-    if deadline == before or s.shared.fault != NULL:
-        return
-    mark.hash = hash
-    if before:
-        mark.deadline = before
-        due_remove(&s.dues, &mark)
-        s.expiring -= 1
-        db_weigh(s, 0, DUE_BYTES)
-    if deadline:
-        mark.deadline = deadline
-        due_add(&s.dues, &mark)
-        s.expiring += 1
-        db_weigh(s, DUE_BYTES, 0)
-    first = due_first(s.dues)
-    s.next_deadline = first.deadline if first != NULL else 0
-
-
-cdef inline uint64_t db_due_count(Store *s, uint64_t time_ms) noexcept nogil:
-    # Return how many entries are due at this time, including hidden ones.
-    return due_count(s.dues, time_ms) if s.next_deadline <= time_ms else 0
-
-
-cdef inline uint64_t db_expiring(Store *s) noexcept nogil:
-    # Return the number of visible keys with a deadline.
-    return s.expiring - db_due_count(s, s.shared.time_ms)
 
 
 cdef inline uint64_t db_size(Store *s) noexcept nogil:
@@ -193,15 +273,6 @@ cdef void db_set_deadline(Store *s, const Item *item, uint64_t deadline) noexcep
     entry_change(entry, s.shared.stamp, db_form(entry))
     s.state_sum += db_sum(entry)
     db_mark(s, hash, before, deadline)
-
-
-# An entry whose value a write may change in place.
-cdef struct Opened:
-    Entry *entry           # has room for the new value
-    Edit *edit             # if that is long
-    uint64_t hash          # of its key
-    uint32_t value_before  # bytes of the value before
-    bint kept              # the snapshot under way has got a copy
 
 
 cdef void db_open(Store *s, const Item *item, size_t size, Opened *opened) noexcept nogil:

@@ -19,9 +19,12 @@ cdef enum:
     SLOT_GONE = 1      # an entry of `old` was deleted
     SLOT_HASH_AT = 48  # the 16 highest bits are those of the key's hash; the others are the address of the entry
 
-ctypedef uint64_t Slot
-
 assert sizeof(Slot) == SLOT_BYTES
+
+cdef enum:
+    FDB_AHEAD_SLOTS = 8    # how many operations ahead to prefetch the slot
+    FDB_AHEAD_ENTRIES = 4  # how many operations ahead to prefetch the entry
+    FDB_AHEAD_ITEMS = 24   # how many items of one operation ahead to prefetch the slot; half as many for the entry
 
 # A table that was cleared. Its entries are freed step by step.
 cdef struct Junk:
@@ -31,64 +34,35 @@ cdef struct Junk:
     size_t left    # slots still to be freed, from the first one on
     DueNode *dues  # its keys by deadline
 
-# Work since the start, besides the operations themselves.
-cdef struct Work:
-    uint64_t added    # new keys
-    uint64_t moved    # slots of a table that grows
-    uint64_t swept    # slots of tables that were cleared
-    uint64_t removed  # keys that were due
-    uint64_t bytes    # of the removed keys
+cdef struct Kept  # in store/snapshot.pyx
 
-cdef struct Fault  # in store/fault.pyx
+# A key in the scan order.
+cdef struct Found:
+    uint64_t reversed   # bits of its hash
+    const Entry *entry  # in a snapshot: as it was when that began
+    Kept *head          # in a snapshot: has the head that the entry had; NULL: it still has that
 
-cdef struct Failure:  # a command of a MultiOp whose reply is an error
-    uint32_t part     # its index among those that were executed
-    char error[12]    # the beginning of the reply, with the code
+cdef struct Scan:
+    Buf found       # of Found: visible keys in order, and perhaps some of the next ones
+    size_t count    # keys listed: the first ones of `found`
+    uint64_t bytes  # of these keys
+    uint64_t next   # the place where the next key may be; 0: nowhere
+    uint64_t steps  # slots visited
 
-# What the stores of all databases share.
-cdef struct Shared:
-    uint64_t time_ms     # the time in force: keys due by then are hidden
-    uint64_t epoch       # number of masterships so far (PML 5.3)
-    uint64_t least_ms    # no reply of this epoch shows an earlier time: former masters may have shown this one
-    uint64_t stamp       # writes so far
-    uint64_t uncounted   # those of them before versions were counted; the largest number: they are not counted yet
-    uint64_t memory      # bytes that all stores need: the sum over theirs
-    uint64_t kept_bytes  # of entries that the snapshot keeps, with SNAPSHOT_KEPT_ENTRY for each, and of cleared stores
-    uint64_t kept_max    # its budget for them
-    Created created      # when keys were created
-    Junk *junk           # cleared tables; NULL: none
-    Blocks blocks        # memory to be returned
-    Edits edits          # of long values
-    Work work            # done since the start
-    uint64_t hits        # reads by clients that found their key
-    uint64_t misses      # reads by clients that did not
-    Buf failures         # of the last MultiOp: a Failure for each
-    uint64_t changes     # by writes, as Redis counts them: a MSET has several
-    uint64_t choices     # by RANDOMKEY
-    Fault *fault         # of the memory; NULL: none was found
-    bint flipped         # a test has changed the memory: a debugging build must not end the process
+cdef struct DbPrefetch:
+    const char *next     # next operation or request whose slot to prefetch
+    const char *end      # end of the row
+    uint64_t hashes[16]  # of the keys whose slots were prefetched
+    Store *stores[16]    # where they are
+    uint32_t slots       # prefetched so far
+    uint32_t entries     # prefetched so far
 
-cdef struct Snapshot  # in store/snapshot.pyx
-cdef struct Store:
-    Shared *shared          # with the other databases
-    uint64_t seed           # of the keys' hashes
-    uint32_t number         # of the database; SWAPDB changes it
-    Slot *slots             # the table
-    size_t mask             # number of slots - 1; the number is a power of two
-    uint64_t size           # entries
-    uint64_t longest        # bytes of the longest key so far
-    uint64_t state_sum      # over all entries, in any order; see db_settle
-    uint64_t clears         # how often all keys were removed
-    uint64_t next_deadline  # the earliest; 0: none
-    Slot *next              # the next, larger table, while it is prepared
-    size_t next_ready       # bytes of it that are cleared
-    Slot *old               # the previous table, while its slots are moved
-    size_t old_mask         # `mask` of the previous table
-    size_t old_left         # slots still to be moved, from the first one on
-    DueNode *dues           # entries by deadline
-    uint64_t expiring       # entries with a deadline
-    uint64_t memory         # bytes that this store needs: entries, tables and deadlines
-    Snapshot *snapshot      # its part of the one under way, NULL: none
+# Walks over the items of an operation, and prefetches for later ones if there are many.
+cdef struct Items:
+    const char *next  # the next item
+    Store *store      # of the keys
+    uint32_t left     # items whose slots are still to be prefetched, from `ahead.next` on
+    DbPrefetch ahead  # of these
 
 
 cdef inline void db_weigh(Store *s, size_t more, size_t less) noexcept nogil:
@@ -117,6 +91,16 @@ cdef void db_new_slots(Store *s, size_t count) noexcept nogil:
 
 cdef inline void db_free_slots(Store *s, Slot *slots, size_t count) noexcept nogil:
     db_free_block(s, slots, count * sizeof(Slot), count * sizeof(Slot))
+
+
+cdef uint64_t db_table_memory(const Store *s) noexcept nogil:
+    # Return the bytes of the tables and of the deadlines in order.
+    cdef uint64_t slots = s.mask + 1
+    if s.old != NULL:
+        slots += s.old_mask + 1
+    if s.next != NULL:
+        slots += 2 * (s.mask + 1)
+    return slots * sizeof(Slot) + s.expiring * DUE_BYTES
 
 
 # Slots.
@@ -212,11 +196,6 @@ cdef void db_empty_slot(Store *s, Slot *slot) noexcept nogil:
     s.slots[hole] = 0
 
 
-cdef void db_begin(Store *s) noexcept nogil:
-    # Begin with the smallest table.
-    db_new_slots(s, SLOTS_OF_STORE_MIN)
-
-
 # Tables that were cleared.
 cdef void db_abandon(Shared *shared, Slot *slots, size_t count, size_t left, DueNode *dues) noexcept nogil:
     cdef Junk *junk = <Junk *>blocks_allocate(&shared.blocks, sizeof(Junk))
@@ -226,6 +205,14 @@ cdef void db_abandon(Shared *shared, Slot *slots, size_t count, size_t left, Due
     junk.dues = dues
     junk.next = shared.junk
     shared.junk = junk
+
+
+cdef void db_abandon_tables(
+    Store *s, Slot *slots, size_t mask, DueNode *dues, Slot *old, size_t old_mask, size_t old_left
+) noexcept nogil:
+    db_abandon(s.shared, slots, mask + 1, mask + 1, dues)
+    if old != NULL:
+        db_abandon(s.shared, old, old_mask + 1, old_left, NULL)
 
 
 cdef size_t db_sweep(Shared *shared, size_t count, size_t bytes) noexcept nogil:
@@ -285,7 +272,7 @@ cdef void db_clear(Store *s) noexcept nogil:
     s.dues = NULL
     s.size = s.longest = s.expiring = s.state_sum = s.next_deadline = 0
     db_weigh(s, 0, s.memory)   # the entries and tables are soon freed
-    db_begin(s)
+    db_new_slots(s, SLOTS_OF_STORE_MIN)
 
 
 # Growth.
@@ -381,3 +368,196 @@ cdef Slot *db_add_slot(Store *s, Slot *slot, const char *key, size_t size, uint6
     s.longest = u64_max(s.longest, size)
     shared.work.added += 1
     return slot
+
+
+cdef void db_reserve(Store *s, uint64_t keys) noexcept nogil:
+    # Make the table of an empty store as large as it would have grown with that many keys.
+    cdef size_t count = SLOTS_OF_STORE_MIN
+    while 3 * keys > 2 * count:
+        count *= 2
+    db_free_slots(s, s.slots, s.mask + 1)
+    db_new_slots(s, count)
+
+
+# The scan order: by the hashes of the keys with their bits reversed, then by the keys. It does not depend on the size
+# of the table, so a position in it stays valid after a resize, and on other replicas. All keys with the same home are
+# neighbours. So the homes are visited in this order, in both tables, and only the few keys of each are sorted.
+cdef inline uint64_t bits_reversed(uint64_t x) noexcept nogil:
+    x = (x >> 1 & <uint64_t>0x5555555555555555) | (x & <uint64_t>0x5555555555555555) << 1
+    x = (x >> 2 & <uint64_t>0x3333333333333333) | (x & <uint64_t>0x3333333333333333) << 2
+    x = (x >> 4 & <uint64_t>0x0F0F0F0F0F0F0F0F) | (x & <uint64_t>0x0F0F0F0F0F0F0F0F) << 4
+    x = (x >> 8 & <uint64_t>0x00FF00FF00FF00FF) | (x & <uint64_t>0x00FF00FF00FF00FF) << 8
+    x = (x >> 16 & <uint64_t>0x0000FFFF0000FFFF) | (x & <uint64_t>0x0000FFFF0000FFFF) << 16
+    return x >> 32 | x << 32
+
+
+cdef int found_compare(const void *a, const void *b) noexcept nogil:
+    cdef const Found *one = <const Found *>a
+    cdef const Found *other = <const Found *>b
+    if one.reversed != other.reversed:
+        return -1 if one.reversed < other.reversed else 1
+    return keys_compare(db_key(one.entry), db_key_size(one.entry), db_key(other.entry), db_key_size(other.entry))
+
+
+cdef inline bint scan_is_home(Store *s, const Slot *slots, size_t mask, size_t at, size_t home) noexcept nogil:
+    # Whether the entry of this slot has that home. Far from its home only its key says so, and that may have changed.
+    if db_seldom(slots[at] & SLOT_FAR == SLOT_FAR):
+        db_compare_slot(s, slots[at])
+    return slot_home(s, slots, mask, at) == home
+
+
+cdef void scan_entry(Store *s, Scan *scan, Slot slot, size_t home, uint64_t first) noexcept nogil:
+    # Note the key of an entry if it is visible, has this home, and is not before the first place.
+    cdef const Entry *entry = slot_entry(slot)
+    cdef uint64_t hash = db_hash_of(s, entry)
+    cdef Found found
+    if db_seldom((slot ^ hash) >> SLOT_HASH_AT or entry.facts & ENTRY_LONG):   # a key that changed would be left out
+        db_compare_slot(s, slot)
+    found.reversed = bits_reversed(hash)
+    found.entry = entry
+    found.head = NULL
+    if hash & s.mask == home and found.reversed >= first and not db_hides(s, entry, hash):
+        buf_add(&scan.found, &found, sizeof(Found))
+
+
+cdef void scan_home(Store *s, Scan *scan, size_t home, uint64_t first) noexcept nogil:
+    # Find the keys with this home, in order.
+    cdef size_t before = buf_size(&scan.found), at = home, old_home = home & s.old_mask, count, _
+    while s.slots[at]:
+        scan.steps += 1
+        if scan_is_home(s, s.slots, s.mask, at, home):
+            scan_entry(s, scan, s.slots[at], home, first)
+        at = (at + 1) & s.mask
+    while s.old != NULL and old_home <= s.old_mask:
+        at = old_home
+        for _ in range(s.old_left):   # as in db_old_slot
+            if at >= s.old_left:
+                at = 0
+            if not s.old[at]:
+                break
+            scan.steps += 1
+            if s.old[at] != SLOT_GONE and scan_is_home(s, s.old, s.old_mask, at, old_home):
+                scan_entry(s, scan, s.old[at], home, first)
+            at += 1
+        old_home += s.mask + 1
+    count = (buf_size(&scan.found) - before) // sizeof(Found)
+    if count > 1:
+        qsort(scan.found.data + scan.found.start + before, count, sizeof(Found), found_compare)
+
+
+cdef inline const Found *scan_found(const Scan *scan) noexcept nogil:
+    return <const Found *>(scan.found.data + scan.found.start)
+
+
+cdef inline uint64_t found_cursor(const Found *found) noexcept nogil:
+    return found.reversed >> SCAN_COUNT_BITS
+
+
+cdef bint scan_take(Scan *scan, uint64_t count, uint64_t bytes_max) noexcept nogil:
+    # List the keys found until there are enough. Return whether there are, and another one follows.
+    cdef const Found *found = scan_found(scan)
+    cdef size_t total = buf_size(&scan.found) // sizeof(Found)
+    cdef uint64_t cursor
+    while scan.count < total:
+        cursor = found_cursor(&found[scan.count])
+        if (scan.count >= count or scan.bytes >= bytes_max) and cursor != found_cursor(&found[scan.count - 1]):
+            scan.next = cursor << SCAN_COUNT_BITS
+            return True
+        scan.bytes += db_key_size(found[scan.count].entry)
+        scan.count += 1
+    return False
+
+
+cdef inline int scan_shift(const Store *s) noexcept nogil:
+    # Return how many low bits of a place do not belong to the home.
+    return 64 - <int>bits_in_word(s.mask)
+
+
+cdef void db_scan(
+    Store *s, Scan *scan, uint64_t first, uint64_t count, uint64_t bytes_max, uint64_t slots
+) noexcept nogil:
+    # List visible keys from a place on, up to `count` in all and until they have `bytes_max` bytes, in that many homes.
+    # Keys that share the visible part of a cursor stay together. Many keys with equal hashes may end this earlier.
+    cdef int shift = scan_shift(s)
+    cdef uint64_t at = first >> shift, end = u64_min(at + slots, s.mask + 1)
+    cdef uint64_t steps_max = scan.steps + SCAN_STEPS_EACH * slots + SCAN_SLOTS_MAX
+    while at < end and scan.steps < steps_max:
+        db_prefetch(&s.slots[bits_reversed(at + FDB_AHEAD_SLOTS) >> shift])   # as in snapshot_prefetch
+        db_prefetch(slot_entry(s.slots[bits_reversed(at + FDB_AHEAD_ENTRIES) >> shift]))
+        scan_home(s, scan, bits_reversed(at) >> shift, first)
+        if scan_take(scan, count, bytes_max):
+            return
+        at += 1
+    scan.next = at << shift   # 0 at the end
+
+
+# Prefetching for a series of operations. In a large store each look-up is a cache miss, and these can overlap.
+cdef inline void db_prefetch_slot(DbPrefetch *a, Store *s, const char *key, size_t size) noexcept nogil:
+    a.hashes[a.slots & 15] = db_hash(s, key, size)
+    a.stores[a.slots & 15] = s
+    db_prefetch(&s.slots[a.hashes[a.slots & 15] & s.mask])
+    a.slots += 1
+
+
+cdef inline void db_prefetch_entry(DbPrefetch *a) noexcept nogil:
+    cdef const char *entry
+    cdef Store *s = a.stores[a.entries & 15]
+    if a.entries == a.slots:
+        return
+    entry = <const char *>slot_entry(s.slots[a.hashes[a.entries & 15] & s.mask])
+    db_prefetch(entry)
+    db_prefetch(entry + 64)
+    db_prefetch(entry + 128)
+    a.entries += 1
+
+
+cdef inline void db_prefetch_operation(Databases *all, DbPrefetch *a) noexcept nogil:
+    cdef Item item
+    if a.next >= a.end:
+        return
+    if db_op_count(a.next):
+        db_item(a.next + OP_BYTES, &item)
+        db_prefetch_slot(a, all.of[db_op_database(a.next)], item.key, item.key_size)
+    a.next += db_op_size(a.next)
+
+
+cdef void db_prefetch_begin(Databases *all, DbPrefetch *a, const char *first, const char *end) noexcept nogil:
+    cdef int _
+    a.next = first
+    a.end = end
+    a.slots = a.entries = 0
+    for _ in range(FDB_AHEAD_SLOTS):
+        db_prefetch_operation(all, a)
+    for _ in range(FDB_AHEAD_ENTRIES):
+        db_prefetch_entry(a)
+
+
+cdef inline void db_prefetch_step(Databases *all, DbPrefetch *a) noexcept nogil:
+    # Call this before each operation.
+    db_prefetch_operation(all, a)
+    db_prefetch_entry(a)
+
+
+cdef void db_prefetch_item(Items *items) noexcept nogil:
+    cdef Item item
+    items.ahead.next = db_item(items.ahead.next, &item)
+    items.left -= 1
+    db_prefetch_slot(&items.ahead, items.store, item.key, item.key_size)
+    if items.ahead.slots > FDB_AHEAD_ITEMS // 2:
+        db_prefetch_entry(&items.ahead)
+
+
+cdef inline void db_items(Items *items, Store *s, const char *first, uint32_t count) noexcept nogil:
+    cdef int _
+    items.next = items.ahead.next = first
+    items.store = s
+    items.left = count if count > FDB_AHEAD_ITEMS else 0
+    items.ahead.slots = items.ahead.entries = 0
+    for _ in range(FDB_AHEAD_ITEMS if items.left else 0):
+        db_prefetch_item(items)
+
+
+cdef inline void db_next_item(Items *items, Item *item) noexcept nogil:
+    items.next = db_item(items.next, item)
+    if items.left:
+        db_prefetch_item(items)

@@ -4,16 +4,14 @@ from xxhash import xxh64_intdigest
 
 from ...codec.frames import BadFrame, frame_decode, frame_encode, frame_length, value_encode, value_header
 from ...codec.ops import op_places, op_size
-from ...codec.reply import OK
+from ...codec.reply import OK, bulk
 from ...codec.slots import slot
 from ...spec.formats import ACCEPT, OPERATIONS, VALUE_BYTES
-from ..commands.apply import is_due, run
-from ..commands.bounds import reply_bound
-from ..commands.call import Call
-from ..commands.check import value_is_sound
-from ..commands.dispatch import CALL, REPLY, SELECT, WRITE, encode
-from ..commands.growth import Growth
+from ..commands.apply import is_due, run, value_is_sound
+from ..commands.bounds import Growth, reply_bound
+from ..commands.dispatch import encode
 from ..commands.parse import BROKEN, MORE, REQUEST, TOO_LARGE, Parser
+from ..commands.request import CALL, REPLY, SELECT, WRITE
 from ..log.disk import LogDisk
 from ..log.machines import M_ACCEPT, Action, Machines, Message, acceptor_step
 from ..store.databases import Databases
@@ -228,13 +226,7 @@ class Probe(LogSteps):
 
     def reply(self, value: bytes, count: int) -> int:
         """Return the total size of `count` replies with this value."""
-        call = Call(self._dbs, 0, 0, 0, [], 0, 2)
-        total = 0
-        for _ in range(count):
-            out = bytearray()
-            out += call.bulk(value)
-            total += len(out)
-        return total
+        return sum(len(bulk(value)) for _ in range(count))
 
 
 class SnapshotProbe(Probe):

@@ -1,20 +1,83 @@
-"""Operations on the bits of values: `run_x` executes `OP_X`. The first bit is the highest one of the first byte."""
+"""Bitmap commands. Bit 0 is the highest bit of the first byte."""
 
+from collections.abc import Iterator
 from functools import reduce
+from typing import NamedTuple
 
-from ...codec.reply import ERR_BITOP, integer
+from ...codec.integer import parse_integer
+from ...codec.ops import Operation
+from ...codec.reply import array, integer
+from ...spec.errors import ERR_BITOP, ERR_OFFSET, ERR_SYNTAX, ERR_TOO_LONG
+from ...spec.formats import FIELD_BYTES, FieldRecord, packing
+from ...spec.limits import BULK_BYTES_MAX
 from ...spec.operations import (
     BITOP_AND,
     BITOP_BYTES_MAX,
     BITOP_NOT,
     BITOP_OR,
+    BITOP_XOR,
     BITS_ONES,
     BITS_OPEN,
     BITS_UNIT,
+    COST_STEP,
+    FIELD_ALONE,
+    FIELD_GET,
+    FIELD_INCRBY,
+    FIELD_SET,
     FORM_RAW,
+    MISTAKE_INTEGER,
+    MISTAKE_SYNTAX,
+    OP_BITCOUNT,
+    OP_BITFIELD,
+    OP_BITFIELD_RO,
+    OP_BITOP,
+    OP_BITPOS,
+    OVERFLOW_FAIL,
+    OVERFLOW_SAT,
+    OVERFLOW_WRAP,
 )
-from .call import Call
-from .ranges import span
+from ..store.store import Store
+from .call import Call, span
+from .request import RANGE, Encoded, Refused, Request, on_keys, option_of, pack_range
+
+_FIELD = packing(FieldRecord)
+_ACTIONS = {b"GET": FIELD_GET, b"SET": FIELD_SET, b"INCRBY": FIELD_INCRBY}
+_OVERFLOWS = {b"WRAP": OVERFLOW_WRAP, b"SAT": OVERFLOW_SAT, b"FAIL": OVERFLOW_FAIL}
+_UNITS = {b"BIT": BITS_UNIT, b"BYTE": 0}
+_KINDS = {b"AND": BITOP_AND, b"OR": BITOP_OR, b"XOR": BITOP_XOR, b"NOT": BITOP_NOT}
+
+
+# --- BITCOUNT and BITPOS. Redis reports most errors in their arguments only if the key exists.
+def encode_bitcount(request: Request) -> Encoded:
+    args = request.args
+    if len(args) not in (2, 4, 5):
+        return _deferred(request, 0, MISTAKE_SYNTAX)
+    first, last = map(parse_integer, args[2:4] or [b"0", b"-1"])
+    if first is None or last is None:
+        return _deferred(request, 0, MISTAKE_INTEGER)
+    unit = _UNITS.get(option_of(args[4])) if len(args) == 5 and not last < first < 0 else 0
+    if unit is None:
+        return _deferred(request, 0, MISTAKE_SYNTAX)
+    return request.single(OP_BITCOUNT, unit, 0, pack_range(first, last))
+
+
+def encode_bitpos(request: Request) -> Encoded:
+    args, wanted = request.args, request.integer(2)
+    if wanted not in (0, 1):
+        raise Refused(b"The bit argument must be 1 or 0.")
+    flags = (BITS_ONES if wanted else 0) | (BITS_OPEN if len(args) <= 4 else 0)
+    first = parse_integer(args[3]) if len(args) > 3 else 0
+    last = parse_integer(args[4]) if len(args) > 4 else -1
+    unit = _UNITS.get(option_of(args[5])) if len(args) > 5 else 0
+    if len(args) > 6 or unit is None and first is not None:
+        return _deferred(request, flags, MISTAKE_SYNTAX)
+    if first is None or last is None or unit is None:
+        return _deferred(request, flags, MISTAKE_INTEGER)
+    return request.single(OP_BITPOS, flags | unit, 0, RANGE.pack(first, last))
+
+
+def _deferred(request: Request, flags: int, mistake: int) -> Encoded:
+    return request.single(request.row.opcode, flags, mistake, RANGE.pack(0, -1))
 
 
 def _bits(call: Call, value: bytes) -> tuple[str, int]:
@@ -46,6 +109,16 @@ def run_bitpos(call: Call) -> bytes:
     return integer(first + at if at >= 0 else -1)
 
 
+# --- BITOP
+def encode_bitop(request: Request) -> Encoded:
+    kind = _KINDS.get(option_of(request.args[1]))
+    if kind is None:
+        raise Refused(ERR_SYNTAX)
+    if kind == BITOP_NOT and len(request.args) != 4:
+        raise Refused(b"BITOP NOT must be called with a single source key.")
+    return on_keys(OP_BITOP, kind, 0, request.args[2:])
+
+
 def run_bitop(call: Call) -> bytes:
     call.read(1)
     values = [call.store.whole(key) or b"" for key, _ in call.items[1:]]
@@ -69,3 +142,162 @@ def _combined(kind: int, numbers: list[int], size: int) -> int:
         return reduce(int.__and__, numbers)
     return reduce(int.__or__ if kind == BITOP_OR else int.__xor__, numbers)
 
+
+# --- BITFIELD: integers of any width at any offset. SETBIT and GETBIT are a single step of it.
+class Field(NamedTuple):
+    """A step of BITFIELD: a FieldRecord."""
+
+    number: int
+    offset: int
+    action: int
+    signed: int
+    bits: int
+    overflow: int = OVERFLOW_WRAP
+    zero: int = 0
+
+
+def encode_bit(request: Request) -> Encoded:
+    args, offset = request.args, _offset(request.args[2], 0)
+    if len(args) == 4 and args[3] not in (b"0", b"1"):
+        raise Refused(b"bit is not an integer or out of range")
+    field = Field(int(args[3]), offset, FIELD_SET, 0, 1) if len(args) == 4 else Field(0, offset, FIELD_GET, 0, 1)
+    return _encode_fields(request, request.row.opcode, FIELD_ALONE, [field])
+
+
+def encode_bitfield(request: Request) -> Encoded:
+    args, fields, overflow, at = request.args, [], OVERFLOW_WRAP, 2
+    while at < len(args):
+        option = option_of(args[at])
+        if option == b"OVERFLOW" and at + 1 < len(args):
+            if option_of(args[at + 1]) not in _OVERFLOWS:
+                raise Refused(b"Invalid OVERFLOW type specified")
+            overflow = _OVERFLOWS[option_of(args[at + 1])]
+            at += 2
+            continue
+        action = _ACTIONS.get(option)
+        size = 3 if action == FIELD_GET else 4
+        if action is None or at + size > len(args):
+            raise Refused(ERR_SYNTAX)
+        signed, bits = _type(args[at + 1])
+        offset = _offset(args[at + 2], bits)
+        number = 0 if action == FIELD_GET else request.integer(at + 3)
+        fields.append(Field(number, offset, action, signed, bits, overflow))
+        at += size
+    writes = any(field.action != FIELD_GET for field in fields)
+    if writes and request.row.opcode == OP_BITFIELD_RO:
+        raise Refused(b"BITFIELD_RO only supports the GET subcommand")
+    return _encode_fields(request, OP_BITFIELD if writes else OP_BITFIELD_RO, 0, fields)
+
+
+def _offset(text: bytes, bits: int) -> int:
+    """Return the offset of a bit; after a # it counts in fields of that many bits."""
+    unit = bits if bits and text.startswith(b"#") else 0
+    number = parse_integer(text[1:] if unit else text)
+    if number is None or not 0 <= number * (unit or 1) < 8 * BULK_BYTES_MAX:
+        raise Refused(ERR_OFFSET)
+    return number * (unit or 1)
+
+
+def _type(text: bytes) -> tuple[int, int]:
+    """Return whether the type of a field is signed, and its bits."""
+    signed = int(text[:1] == b"i")
+    bits = parse_integer(text[1:].partition(b"\0")[0])
+    if text[:1] not in (b"i", b"u") or bits is None or not 1 <= bits <= 63 + signed:
+        raise Refused(b"Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.")
+    return signed, bits
+
+
+def _encode_fields(request: Request, opcode: int, flags: int, fields: list[Field]) -> Encoded:
+    records = b"".join(_FIELD.pack(*field) for field in fields)
+    if fields_end(records) > request.value_bytes_max:
+        raise Refused(ERR_TOO_LONG)
+    return request.single(opcode, flags, 0, records)
+
+
+def _steps(records: bytes) -> Iterator[Field]:
+    return map(Field._make, _FIELD.iter_unpack(records[: len(records) // FIELD_BYTES * FIELD_BYTES]))
+
+
+def fields_are_sound(records: bytes) -> bool:
+    """Return whether these are the steps of a BITFIELD, which can be executed."""
+    return len(records) > 0 and len(records) % FIELD_BYTES == 0 and all(
+        offset < 8 * BULK_BYTES_MAX and action <= FIELD_INCRBY and signed <= 1 and 1 <= bits <= 63 + signed
+        and overflow <= OVERFLOW_FAIL and not zero
+        for _, offset, action, signed, bits, overflow, zero in _steps(records)
+    )  # fmt: skip
+
+
+def fields_end(records: bytes) -> int:
+    """Return the length (bytes) that a value needs for all fields that are written."""
+    ends = [field.offset + field.bits for field in _steps(records) if field.action != FIELD_GET]
+    return (max(ends, default=0) + 7) // 8
+
+
+def check_bitfield(op: Operation) -> bool:
+    return fields_are_sound(op.items[0][1]) or op.opcode == OP_BITFIELD_RO and not op.items[0][1]
+
+
+def length_bitfield(op: Operation) -> int:
+    return fields_end(op.items[0][1])
+
+
+def cost_bitfield(store: Store, op: Operation, lengths: list[int], usual: int) -> int:
+    return usual + COST_STEP * (len(op.items[0][1]) // FIELD_BYTES)
+
+
+def run_bitfield_ro(call: Call) -> bytes:
+    return _run(call, bytearray(call.read()[0] or b""), False)
+
+
+def run_bitfield(call: Call) -> bytes:
+    key, records = call.items[0]
+    old = call.store.whole(key)
+    value = bytearray((old or b"").ljust(fields_end(records), b"\0"))
+    grows, changes = len(value) > len(old or b""), call.all.shared.changes
+    reply = _run(call, value, grows)
+    if old is None or grows or call.all.shared.changes != changes:  # as in Redis, WATCH notices nothing else
+        call.store.put(key, bytes(value), call.store.deadline(key), FORM_RAW)
+    return reply
+
+
+def _run(call: Call, value: bytearray, grown: bool) -> bytes:
+    results = [_step(call, value, field, grown) for field in _steps(call.items[0][1])]
+    replies = [call.null if result is None else integer(result) for result in results]
+    return b"".join(replies) if call.flags & FIELD_ALONE else array(replies)
+
+
+def _step(call: Call, value: bytearray, field: Field, grown: bool) -> int | None:
+    """Execute a step, and return its result: the old number of GET and SET, the new one of INCRBY. None: it failed.
+
+    In a value that has grown, each number counts as changed.
+    """
+    number, offset, action, signed, bits, overflow, _ = field
+    first, end = offset // 8, (offset + bits + 7) // 8
+    shift = -(offset + bits) % 8
+    around = int.from_bytes(value[first:end].ljust(end - first, b"\0"), "big")
+    old = _wrapped(around >> shift, bits, signed)
+    if action == FIELD_GET:
+        return old
+    if action == FIELD_SET:
+        new = number if signed else number % (1 << 64)  # as in Redis, a negative number is a large one
+    else:
+        new = old + number
+    wrapped = _wrapped(new, bits, signed)
+    if new != wrapped and overflow == OVERFLOW_FAIL:
+        return None
+    if new != wrapped and overflow == OVERFLOW_SAT:
+        highest = (1 << (bits - signed)) - 1
+        # As in Redis, the lowest numbers are too high for SET: their distance from the highest one takes 64 bits.
+        is_high = new > highest or action == FIELD_SET and highest - new >= 1 << 63
+        wrapped = highest if is_high else ~highest * signed
+    call.changed(grown or wrapped != old)
+    mask = (1 << bits) - 1
+    around = around & ~(mask << shift) | (wrapped & mask) << shift
+    value[first:end] = around.to_bytes(end - first, "big")
+    return old if action == FIELD_SET else wrapped
+
+
+def _wrapped(number: int, bits: int, signed: int) -> int:
+    """Return the integer that the lowest bits of a number are."""
+    number &= (1 << bits) - 1
+    return number - (1 << bits) if signed and number >> (bits - 1) else number

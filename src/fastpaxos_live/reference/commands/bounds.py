@@ -1,46 +1,201 @@
-"""Upper bounds of replies, and of the time that operations take, as if it were spent on replies.
+"""Bounds on what an operation does: the size of its reply, the growth of values and memory, and its time.
 
-A batch can't be stopped halfway while it is applied, and neither can a MultiOp.
+A replica does nothing else while it applies a batch, so the master computes these before it admits a request. They
+follow from the properties in spec/operations.py, unless the row there names a function of the command group.
 """
 
-from collections.abc import Iterable, Sequence
-from math import prod
+from collections.abc import Callable, Iterable, Sequence
+from typing import NamedTuple
 
-from ...codec.ops import gives_value, is_read, op_code, op_database, op_decode, op_has, op_inner, op_parts, op_size
+from xxhash import xxh64_intdigest
+
+from ...codec.ops import (
+    Operation,
+    gives_value,
+    is_read,
+    op_code,
+    op_count,
+    op_counts,
+    op_database,
+    op_decode,
+    op_has,
+    op_inner,
+    op_parts,
+    op_size,
+    part_keys,
+)
 from ...codec.real import REAL_BYTES_MAX
-from ...spec.limits import LCS_WORK_MAX, LOOKUP_BYTES, REAL_WORK
+from ...spec.formats import OP_BYTES
+from ...spec.limits import (
+    CHECKED_BYTES,
+    DATABASES_MAX,
+    GROWN_BYTES,
+    GROWN_ENTRY,
+    GROWN_PLACES,
+    LOOKUP_BYTES,
+    SESSION_REPLY_BYTES_MAX,
+    SESSIONS_AT,
+)
 from ...spec.operations import (
+    APPENDS,
     CONTAINERS,
     COPIES,
+    COST_BYTE,
+    COST_COPIED_KIB,
+    COST_FILLED_KIB,
+    COST_FREE_BYTES,
+    COST_FREE_KEYS,
+    COST_KEPT_KIB,
+    COST_MAX,
+    COST_PART,
+    COST_PATTERN_BYTE,
+    COST_READ_KEY,
+    COST_READ_KIB,
+    COST_SWAPPED_KEY,
+    COST_WRITTEN_KEY,
+    EMPTIES,
+    FILLS,
+    FLAG_RELATIVE,
     GIVES_VALUE,
     HANDLED_BYTES_MAX,
-    HANDLED_KEYS,
-    HANDLED_RANDOMKEY,
-    HANDLED_SCAN,
     HANDLED_SHARE,
+    KEEPS_LENGTH,
+    LENGTHENS,
+    MULTIOPS,
+    NEEDS_MEMORY,
     ON_ALL_KEYS,
-    OP_GETRANGE,
+    ON_RANGE,
+    OP_EXPIRE,
     OP_INCRBYFLOAT,
-    OP_KEYS,
-    OP_LCS,
-    OP_LITERAL,
-    OP_RANDOMKEY,
-    OP_SCAN,
     OP_SESSION,
-    OP_TEST,
+    OP_SWAPDB,
+    REPLY_BYTES_MAX,
     TAKES_LONG,
-    TEST_EPOCH,
+    TO_DATABASE,
 )
 from ..store.databases import Databases
-from .growth import Growth, kept_bound, longest, made_bytes
-from .ranges import span_bound
-from .scan import scan_bound
+from ..store.store import Store
+from .call import Handled, span_bound
+from .groups import functions
+from .sessions import has_long_reply
 
 REPLY_SHORT = 64  # bytes of a reply without values, or around the values of another one
 
-_HANDLED = {OP_KEYS: HANDLED_KEYS, OP_SCAN: HANDLED_SCAN, OP_RANDOMKEY: HANDLED_RANDOMKEY}
+_LENGTH: dict[int, Callable[[Operation], int]] = functions("length")
+_HANDLED: dict[int, Callable[[Operation, list[int]], Handled]] = functions("handled")
+_BOUND: dict[int, Callable[[Store, Operation, int], int]] = functions("bound")
+_COST: dict[int, Callable[[Store, Operation, list[int], int], int]] = functions("cost")
 
 
+# --- growth: what pending writes can do to the lengths of values and to the memory. The store does not show it yet.
+# Long values are tracked by the hash of their key, so that one key rarely counts for another.
+class Grown(NamedTuple):
+    """What can happen to the values whose keys share a bucket."""
+
+    made: int = 0  # bytes of the longest value that is written, if it is long
+    appended: int = 0
+
+
+class Growth:
+    """What some writes may do."""
+
+    __slots__ = ("memory", "largest", "swaps", "places")
+
+    def __init__(self) -> None:
+        self.memory = 0  # bytes that the store may need more, if no value is replaced
+        self.largest = 0  # bytes of the longest operation, so no key and no short value is longer
+        self.swaps = False  # a database may get the keys of another one
+        self.places: dict[int, Grown] = {}  # by the bucket of the key
+
+    def note(self, all: Databases, operation: bytes, growths: Sequence["Growth"]) -> None:
+        """Note a write. `growths` has all that may be applied before, with this object."""
+        if op_code(operation, 0) == OP_SESSION:
+            [(id, write)] = op_decode(operation, 0).items
+            if has_long_reply(write):
+                self._add(_place(id), SESSION_REPLY_BYTES_MAX, 0)
+        for part in op_parts(operation):
+            if not is_read(op_code(part, 0)):
+                self._note(all, part, growths)
+
+    def _note(self, all: Databases, part: bytes, growths: Sequence["Growth"]) -> None:
+        opcode = op_code(part, 0)
+        self.largest = max(self.largest, REAL_BYTES_MAX if opcode == OP_INCRBYFLOAT else len(part))
+        needs_memory = opcode in NEEDS_MEMORY
+        if needs_memory:
+            self.memory += len(part) + GROWN_ENTRY * op_count(part)
+        if len(part) <= GROWN_BYTES and opcode not in LENGTHENS:
+            return
+        items = op_decode(part, 0).items
+        made = made_bytes(part)
+        if opcode == OP_SWAPDB:
+            self.swaps = True
+        if opcode in COPIES:
+            made = max(longest(all, part, key, growths) for key, _ in items)
+        self.memory += made * needs_memory
+        for key, value in items:
+            if opcode in APPENDS:
+                self._add(_place(key), 0, len(value))
+            elif max(made, len(value)) > GROWN_BYTES:
+                self._add(_place(key), max(made, len(value)), 0)
+
+    def _add(self, place: int, made: int, appended: int) -> None:
+        before = self.places.get(place, Grown())
+        self.places[place] = Grown(max(before.made, made), before.appended + appended)
+
+    def join(self, more: "Growth") -> None:
+        """Add what other writes may do."""
+        self.memory += more.memory
+        self.largest = max(self.largest, more.largest)
+        self.swaps = self.swaps or more.swaps
+        for place, (made, appended) in more.places.items():
+            self._add(place, made, appended)
+
+
+def _place(key: bytes) -> int:
+    # This does not depend on the secret of the cell, which may change: all replicas must agree on `handled_bytes`.
+    return xxh64_intdigest(key) % GROWN_PLACES
+
+
+def made_bytes(part: bytes) -> int:
+    """Return the least length that a value has after a write that pads it; 0 for other operations."""
+    length_of = _LENGTH.get(op_code(part, 0))
+    return min(length_of(op_decode(part, 0)), REPLY_BYTES_MAX) if length_of else 0  # no value is longer
+
+
+def length(store: Store, key: bytes) -> int:
+    """Return the length of a value, or 0, without its check, which takes longer than the look-up. For bounds only."""
+    entry = store.peek(key)
+    return 0 if entry is None else len(entry.value)
+
+
+def longest(all: Databases, part: bytes, key: bytes, growths: Sequence[Growth]) -> int:
+    """Return an upper bound for the length of the value that this operation finds under a key.
+
+    `growths` has all that may be applied before.
+    """
+    number = op_database(part, 0)
+    numbers = range(DATABASES_MAX) if any(growth.swaps for growth in growths) else [number]
+    size, appended = max(length(all.of(number), key) for number in numbers), 0
+    for growth in growths:
+        made, more = growth.places.get(_place(key), (0, 0)) if growth.places else (0, 0)
+        size = max(size, made, min(growth.largest, GROWN_BYTES))
+        appended += more
+    return min(size + appended, max(size, REPLY_BYTES_MAX))
+
+
+def _lengths(all: Databases, part: bytes, op: Operation, growths: Sequence[Growth]) -> list[int]:
+    return [longest(all, part, key, growths) for key, _ in op.items] if part_keys(part) else []
+
+
+def kept_bound(all: Databases, id: bytes, growths: Sequence[Growth]) -> int:
+    """Return an upper bound for the reply that a session keeps, if `growths` has all that may be applied before."""
+    size = len(all.of(SESSIONS_AT).get(id) or b"")
+    for growth in growths:
+        size = max(size, growth.places.get(_place(id), Grown()).made)
+    return min(size, SESSION_REPLY_BYTES_MAX)
+
+
+# --- replies. Work that grows with the values counts as if it were a part of the reply.
 def takes_long(operation: bytes) -> bool:
     """Return whether this takes as long as if the reply were a value."""
     return op_has(operation, TAKES_LONG)
@@ -49,43 +204,38 @@ def takes_long(operation: bytes) -> bool:
 def reply_bound(all: Databases, operation: bytes, growths: Sequence[Growth] = ()) -> int:
     """Return an upper bound for the reply to this operation, plus the cost of its lookups.
 
-    This includes all other work that grows with the values. `growths` has all that may be applied before.
+    `growths` covers all writes that can be applied before it.
     """
-    opcode, _, _, items = op_decode(operation, 0)
-    if opcode == OP_SESSION:  # the reply is that of the operation in it, or one that was kept
-        bound = REPLY_SHORT + LOOKUP_BYTES + len(operation) + kept_bound(all, items[0][0], growths)
-        return bound + reply_bound(all, operation[op_inner(operation, 0) :], growths)
-    if opcode in CONTAINERS:  # a MultiOp that handles more does nothing
-        bound = sum(REPLY_SHORT + LOOKUP_BYTES * len(op_decode(part, 0)[3]) for part in op_parts(operation))
+    op = op_decode(operation, 0)
+    if op.opcode == OP_SESSION:  # the reply is that of the operation in it, or one that was kept
+        bound = REPLY_SHORT + LOOKUP_BYTES + len(operation) + kept_bound(all, op.items[0][0], growths)
+        return bound + reply_bound(all, op.items[0][1], growths)
+    if op.opcode in CONTAINERS:  # a MultiOp that handles more does nothing
+        bound = sum(REPLY_SHORT + LOOKUP_BYTES * op_count(part) for part in op_parts(operation))
         handled = handled_bytes(all, op_parts(operation), growths)
         return REPLY_SHORT + op_size(operation, 0) + bound + min(handled, HANDLED_BYTES_MAX)
-    bound = REPLY_SHORT + LOOKUP_BYTES * len(items)
-    if opcode == OP_LITERAL:
-        return bound + len(items[0][1])
-    if opcode in _HANDLED:
+    bound = REPLY_SHORT + LOOKUP_BYTES * len(op.items)
+    if op.opcode in _BOUND:
         largest = max((growth.largest for growth in growths), default=0)
-        return bound + scan_bound(all.of(op_database(operation, 0)), operation, largest)
-    return bound + sum(_handled(all, operation, growths))
+        return bound + _BOUND[op.opcode](all.of(op_database(operation, 0)), op, largest)
+    return bound + sum(_handled(all, operation, op, growths))
 
 
-def _handled(all: Databases, part: bytes, growths: Sequence[Growth]) -> tuple[int, int]:
-    # Returns bounds for the bytes of values that this returns or makes of others, and for those that it only reads.
-    opcode, flags, _, items = op_decode(part, 0)
-    if opcode == OP_INCRBYFLOAT:
-        return REAL_BYTES_MAX, REAL_WORK
-    returns = opcode in GIVES_VALUE | COPIES or gives_value(part)
-    if not returns and opcode not in TAKES_LONG or opcode == OP_TEST and flags & TEST_EPOCH:
-        return 0, 0
-    sizes = [longest(all, part, key, growths) for key, _ in items]
-    if opcode == OP_GETRANGE:
-        return span_bound(items[0][1], sizes[0]), 0
-    if opcode == OP_LCS:
-        return sum(sizes) + min(prod(sizes), LCS_WORK_MAX), 0
-    if returns:
-        return sum(sizes), 0
-    made = made_bytes(part)
-    before = 0 if is_read(opcode) else sum(sizes)  # a write reads the old value for its checksum
-    return max(made - sum(sizes), 0), max(made, sum(sizes)) + before
+def _returns_values(part: bytes) -> bool:
+    return op_code(part, 0) in GIVES_VALUE or op_code(part, 0) in COPIES or gives_value(part)
+
+
+def _handled(all: Databases, part: bytes, op: Operation, growths: Sequence[Growth]) -> Handled:
+    if not _returns_values(part) and op.opcode not in TAKES_LONG:
+        return Handled(0)
+    lengths = _lengths(all, part, op, growths)
+    if op.opcode in _HANDLED:
+        return _HANDLED[op.opcode](op, lengths)
+    total, made = sum(lengths), made_bytes(part)
+    if _returns_values(part):
+        return Handled(total)
+    before = 0 if is_read(op.opcode) else total  # a write reads the old value for its checksum
+    return Handled(max(made - total, 0), max(made, total) + before)
 
 
 def handled_bytes(all: Databases, parts: Iterable[bytes], growths: Sequence[Growth] = ()) -> int:
@@ -97,12 +247,135 @@ def handled_bytes(all: Databases, parts: Iterable[bytes], growths: Sequence[Grow
     growth, total = Growth(), 0
     growths = [growth, *growths]
     for part in parts:
-        if op_code(part, 0) in ON_ALL_KEYS:
-            total += _HANDLED.get(op_code(part, 0), 0)
-        else:
-            returned, read = _handled(all, part, growths)
-            total += returned + read // HANDLED_SHARE
+        returned, read = _handled(all, part, op_decode(part, 0), growths)
+        total += returned + read // HANDLED_SHARE
         if total > HANDLED_BYTES_MAX:
             break
         growth.note(all, part, growths)
     return total
+
+
+# --- the work of applied writes that their size in the log does not show: bytes of stored values read or written.
+# It ends a turn, so both cores count that of the compiled one.
+def note_work(all: Databases, operation: bytes) -> None:
+    """Count a write, or a part of one, before it runs."""
+    opcode = op_code(operation, 0)
+    if opcode not in CONTAINERS and (opcode in TAKES_LONG or opcode in GIVES_VALUE or gives_value(operation)):
+        in_place = opcode in LENGTHENS and opcode not in COPIES
+        all.handled += _in_place(all, operation) if in_place else reply_bound(all, operation)
+
+
+def _in_place(all: Databases, operation: bytes) -> int:
+    # A long value is hashed once for a series of changes, unless too many others change in between.
+    key = op_decode(operation, 0).items[0][0]
+    size = longest(all, operation, key, ())
+    work = 2 * min(size, CHECKED_BYTES) + max(made_bytes(operation) - size, 0)
+    hash = xxh64_intdigest(key, op_database(operation, 0))
+    if size <= CHECKED_BYTES or hash in all.changed:
+        return work
+    all.changed.append(hash)
+    return work + 2 * size
+
+
+# --- cost: an estimate of the time. Every replica applies a request without doing anything else, so the master refuses
+# one that could make it lose its lease. `handled_bytes` can't serve here: it is a part of the effect of a logged
+# MultiOp, so it can't follow the real costs. The estimate uses the values as they are now. A client's own writes are
+# applied before a large request of it is admitted; if other clients lengthen values, `handled_bytes` still limits it.
+def is_cheap(operation: bytes) -> bool:
+    """Return whether no estimate is needed."""
+    if op_code(operation, 0) in CONTAINERS:
+        return op_size(operation, 0) <= COST_FREE_BYTES
+    return op_count(operation) <= COST_FREE_KEYS
+
+
+def cost(all: Databases, operation: bytes) -> int:
+    """Return the cost of an operation. Above COST_MAX the sum is incomplete."""
+    inner = op_inner(operation, 0) if op_code(operation, 0) == OP_SESSION else 0
+    fixed, parts = COST_BYTE * op_size(operation, 0), list(op_parts(operation))
+    if op_code(operation, inner) not in MULTIOPS:
+        return _Costing(all, parts).total(fixed)
+    tests, then, _ = op_counts(op_decode(operation, inner).arg)
+    fixed = _Costing(all, parts[:tests]).total(fixed)
+    return max(_Costing(all, chosen).total(fixed) for chosen in (parts[tests : tests + then], parts[tests + then :]))
+
+
+class _Costing:
+    """The estimate for a list of parts."""
+
+    def __init__(self, all: Databases, parts: list[bytes]) -> None:
+        self._all = all
+        self._parts = parts
+        self._growth = Growth()  # how long the parts so far may have made values
+        self._fills = any(op_code(part, 0) in FILLS for part in parts)  # only then the next two are noted
+        self._least: dict[tuple[int, bytes], int] = {}  # the length that a value has at least, if a part has written it
+        self._emptied = False  # any other value may be gone
+        self._changed: set[tuple[int, bytes]] = set()  # long values that a part has changed in place
+
+    def total(self, total: int) -> int:
+        """Return `total` plus the cost of the parts."""
+        for part in self._parts:
+            if total <= COST_MAX:
+                total += COST_PART + self._of_keys(part)
+            if total > COST_MAX:
+                break
+            total += self._of_part(part)
+            self._growth.note(self._all, part, [self._growth])
+        return total
+
+    def _of_keys(self, part: bytes) -> int:
+        # Returns the cost of the look-ups, which needs none.
+        each = COST_READ_KEY if is_read(op_code(part, 0)) else COST_WRITTEN_KEY
+        if self._growth.swaps:
+            each += COST_SWAPPED_KEY * sum(map(self._all.has_keys, range(DATABASES_MAX)))
+        return each * part_keys(part)
+
+    def _of_part(self, part: bytes) -> int:
+        # Returns the rest of the cost of a part.
+        op, store = op_decode(part, 0), self._all.of(op_database(part, 0))
+        if op.opcode in ON_ALL_KEYS and op.opcode in _BOUND:
+            return _BOUND[op.opcode](store, op, self._growth.largest) + COST_PATTERN_BYTE * (len(part) - OP_BYTES)
+        cost = self._of_filling(part) if self._fills and not is_read(op.opcode) else 0
+        if not part_keys(part):
+            return cost
+        lengths = _lengths(self._all, part, op, [self._growth])
+        cost += COST_READ_KIB * sum(size for size in lengths if size <= CHECKED_BYTES) >> 10
+        usual = self._of_values(part, op, sum(lengths))
+        return cost + (_COST[op.opcode](store, op, lengths, usual) if op.opcode in _COST else usual)
+
+    def _of_values(self, part: bytes, op: Operation, size: int) -> int:
+        # Returns the cost that follows from the properties, for values of that size in all.
+        if op.opcode in ON_RANGE:
+            size = span_bound(op.items[0][1], size)
+        if _returns_values(part):  # a longer reply is an error
+            return COST_COPIED_KIB * size >> 10 if size <= REPLY_BYTES_MAX else 0
+        cost = COST_READ_KIB * size >> 10 if op.opcode in TAKES_LONG else 0
+        in_place = op.opcode in LENGTHENS and size > CHECKED_BYTES
+        if in_place and self._changes_first(op_database(part, 0), op.items[0][0]):
+            cost += COST_KEPT_KIB * size >> 10
+        return cost
+
+    def _changes_first(self, database: int, key: bytes) -> bool:
+        # Notes a change in place, and returns whether it may be the first one of that value.
+        is_first = (database, key) not in self._changed
+        self._changed.add((database, key))
+        return is_first or bool(self._growth.swaps)
+
+    def _of_filling(self, part: bytes) -> int:
+        # Returns the cost of the zeros that a write adds. It may have to add them again after each DEL.
+        opcode, flags, arg, items = op_decode(part, 0)
+        database = op_database(part, 0)
+        if opcode in EMPTIES:
+            self._least.clear()
+            self._emptied = True
+        elif opcode in FILLS:
+            key, made = items[0][0], made_bytes(part)
+            least = self._least.get((database, key), 0 if self._emptied else length(self._all.of(database), key))
+            if made > least:
+                self._least[database, key] = made
+                return COST_FILLED_KIB * (made - least) >> 10
+        elif opcode not in KEEPS_LENGTH and not (opcode == OP_EXPIRE and flags & FLAG_RELATIVE and arg > 0):
+            for key, _ in items:
+                self._least[database, key] = 0
+                if opcode in TO_DATABASE:
+                    self._least[arg, key] = 0
+        return 0

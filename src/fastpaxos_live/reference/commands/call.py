@@ -1,7 +1,14 @@
-"""An operation during its execution, and helpers that several kinds of operations share."""
+"""An operation while it runs, and the helpers that the command groups share for that.
 
-from ...codec.ops import DEADLINE_MAX
-from ...codec.reply import ERR_DATA, ERR_DUMP, ERR_INTEGER, ERR_SYNTAX, ERR_TIME, ERR_TOO_LONG, ERR_TTL, bulk, null
+`run_x` executes `OP_X` and returns the reply. spec/operations.py lists the other functions that an operation can have.
+"""
+
+from collections.abc import Callable, Iterable
+from typing import NamedTuple
+
+from ...codec.ops import DEADLINE_MAX, Operation
+from ...codec.reply import bulk, null
+from ...spec.errors import ERR_DATA, ERR_DUMP, ERR_INTEGER, ERR_SYNTAX, ERR_TIME, ERR_TOO_LONG, ERR_TTL
 from ...spec.operations import (
     FLAG_RELATIVE,
     MISTAKE_DATA,
@@ -13,8 +20,7 @@ from ...spec.operations import (
 )
 from ..store.databases import Databases
 from ..store.store import Store
-
-Items = list[tuple[bytes, bytes]]
+from .request import RANGE
 
 _MISTAKES = {
     MISTAKE_INTEGER: ERR_INTEGER, MISTAKE_TIME: ERR_TIME, MISTAKE_TTL: ERR_TTL, MISTAKE_DUMP: ERR_DUMP,
@@ -27,25 +33,41 @@ def mistake(arg: int) -> bytes:
     return _MISTAKES.get(arg, ERR_SYNTAX)
 
 
+class Handled(NamedTuple):
+    """Upper bounds for the bytes of stored values that an operation handles."""
+
+    returned: int  # that it returns, or copies to other keys
+    read: int = 0  # that it only reads
+
+
+class Engine(NamedTuple):
+    """What a MultiOp or a session needs to run the operations in it."""
+
+    execute: Callable[[Databases, bytes, int, int, int, bool], bytes]
+    handled_bytes: Callable[[Databases, Iterable[bytes]], int]
+
+
 class Call:
     """One operation during its execution."""
 
-    __slots__ = ("all", "store", "flags", "arg", "items", "time_ms", "resp", "null", "asked")
+    __slots__ = ("engine", "all", "store", "flags", "arg", "items", "time_ms", "resp", "null", "asked")
 
     def __init__(
-        self, all: Databases, database: int, flags: int, arg: int, items: Items, time_ms: int, resp: int,
-        asked: bool = True,
+        self, engine: Engine, all: Databases, database: int, op: Operation, time_ms: int, resp: int, asked: bool
     ) -> None:
         """Prepare an operation; `resp` is the version of its reply (2 or 3), `asked`: a client waits for it."""
+        self.engine = engine
         self.all = all
         self.store = all.of(database)
-        self.flags = flags
-        self.arg = arg
-        self.items = items
+        _, self.flags, self.arg, self.items = op
         self.time_ms = min(time_ms, DEADLINE_MAX)
         self.resp = resp
         self.null = null(resp)
         self.asked = asked
+
+    def nested(self, operation: bytes, resp: int, asked: bool) -> bytes:
+        """Execute an operation that this one contains, and return its reply."""
+        return self.engine.execute(self.all, operation, 0, self.time_ms, resp, asked)
 
     def target(self) -> Store:
         """Return the database that `arg` names, to which the operation adds a key."""
@@ -67,17 +89,14 @@ class Call:
         """Count changes of the data."""
         self.all.shared.changes += changes
 
-    def bulk(self, value: bytes | None) -> bytes:
-        """Return the value as a reply; None gives a null."""
-        return self.null if value is None else bulk(value)
-
     def mistake(self) -> bytes:
         """Return the error in the request that `arg` names."""
         return mistake(self.arg)
 
     def value(self, key: bytes) -> bytes:
         """Return the value of a key as a reply, after a check of all of it."""
-        return self.bulk(self.store.whole(key))
+        value = self.store.whole(key)
+        return self.null if value is None else bulk(value)
 
     def change(self, key: bytes, value: bytes, form: int) -> None:
         """Set a value of that form, and keep the deadline."""
@@ -97,3 +116,19 @@ class Call:
             self.store.delete(key)
         else:
             self.store.set_deadline(key, deadline)
+
+
+def span_bound(record: bytes, size: int) -> int:
+    """Return an upper bound for the length of a range in a value of at most that size."""
+    first, last = RANGE.unpack(record.ljust(RANGE.size, b"\0"))
+    return min(max(last - first + 1, 0), size) if (first < 0) == (last < 0) else size
+
+
+def span(record: bytes, size: int) -> tuple[int, int]:
+    """Return the first index of a range and the one after its last; they are equal if nothing is in it.
+
+    `size` is that of the value, in the range's unit.
+    """
+    first, last = (max(at + size if at < 0 else at, 0) for at in RANGE.unpack(record.ljust(RANGE.size, b"\0")))
+    end = min(last + 1, size)
+    return (first, end) if first < end else (0, 0)

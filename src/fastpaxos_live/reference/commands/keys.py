@@ -1,9 +1,16 @@
-"""Operations on keys, independent of their values: `run_x` executes `OP_X`."""
+"""Commands on keys, whatever their values are: existence, deadlines, copying and renaming."""
 
-from ...codec.reply import ERR_NO_KEY, NONE, OK, STRING, integer
-from ...spec.operations import FLAG_ABSOLUTE, FLAG_GT, FLAG_LT, FLAG_NX, FLAG_XX, FLUSH_ALL
+from ...codec.integer import INTEGER_MIN
+from ...codec.ops import Operation
+from ...codec.reply import OK, integer, line
+from ...spec.errors import ERR_NO_KEY, ERR_SAME, ERR_SYNTAX
+from ...spec.operations import FLAG_ABSOLUTE, FLAG_GT, FLAG_LT, FLAG_NX, FLAG_XX, OP_COPY, OP_EXPIRE, OP_MOVE
 from ..store.store import Store
 from .call import Call
+from .databases import database_of
+from .request import Encoded, Refused, Request, on_keys, option_of
+
+_CONDITIONS = {b"NX": FLAG_NX, b"XX": FLAG_XX, b"GT": FLAG_GT, b"LT": FLAG_LT}
 
 
 def run_exists(call: Call) -> bytes:
@@ -11,7 +18,18 @@ def run_exists(call: Call) -> bytes:
 
 
 def run_type(call: Call) -> bytes:
-    return NONE if call.read()[0] is None else STRING
+    return line(b"none" if call.read()[0] is None else b"string")
+
+
+def run_del(call: Call) -> bytes:
+    deleted = sum(call.store.delete(key) for key, _ in call.items)
+    call.changed(deleted)
+    return integer(deleted)
+
+
+# --- deadlines
+def check_ttl(op: Operation) -> bool:
+    return op.arg > 0  # a unit of time
 
 
 def run_ttl(call: Call) -> bytes:
@@ -25,10 +43,18 @@ def run_ttl(call: Call) -> bytes:
     return integer((ms + call.arg // 2) // call.arg)  # arg is the unit in ms
 
 
-def run_del(call: Call) -> bytes:
-    deleted = sum(call.store.delete(key) for key, _ in call.items)
-    call.changed(deleted)
-    return integer(deleted)
+def encode_expire(request: Request) -> Encoded:
+    conditions, row = 0, request.row
+    for arg in request.args[3:]:
+        if option_of(arg) not in _CONDITIONS:
+            raise Refused(b"Unsupported option " + arg.partition(b"\0")[0].rstrip(b"\r\n"))
+        conditions |= _CONDITIONS[option_of(arg)]
+    if conditions & FLAG_NX and conditions != FLAG_NX:
+        raise Refused(b"NX and XX, GT or LT options at the same time are not compatible")
+    if conditions & FLAG_GT and conditions & FLAG_LT:
+        raise Refused(b"GT and LT options at the same time are not compatible")
+    ms = request.time_ms(2, row.arg, row.flags, -(-INTEGER_MIN // row.arg))
+    return request.single(OP_EXPIRE, row.flags | conditions, ms)
 
 
 def run_expire(call: Call) -> bytes:
@@ -54,6 +80,31 @@ def run_persist(call: Call) -> bytes:
     call.store.set_deadline(key, 0)
     call.changed()
     return integer(1)
+
+
+# --- COPY, MOVE and RENAME
+def encode_copy(request: Request) -> Encoded:
+    args, flags, target, at = request.args, FLAG_NX, request.database, 3
+    while at < len(args):
+        option = option_of(args[at])
+        at += 1
+        if option == b"REPLACE":
+            flags = 0
+        elif option == b"DB" and at < len(args):
+            target = database_of(request, at)
+            at += 1
+        else:
+            raise Refused(ERR_SYNTAX)
+    if target == request.database and args[1] == args[2]:
+        raise Refused(ERR_SAME)
+    return on_keys(OP_COPY, flags, target, args[1:3])
+
+
+def encode_move(request: Request) -> Encoded:
+    target = database_of(request, 2)
+    if target == request.database:
+        raise Refused(ERR_SAME)
+    return request.single(OP_MOVE, request.row.flags, target)
 
 
 def _copy(call: Call, target: Store, destination: bytes) -> bool:
@@ -86,22 +137,3 @@ def run_rename(call: Call) -> bytes:
     if done := source != destination and _copy(call, call.store, destination):
         call.store.delete(source)
     return integer(done) if call.flags & FLAG_NX else OK
-
-
-def run_dbsize(call: Call) -> bytes:
-    return integer(call.store.size)
-
-
-def run_swapdb(call: Call) -> bytes:
-    call.all.swap(call.flags, call.arg)
-    call.changed()
-    return OK
-
-
-def run_flush(call: Call) -> bytes:
-    call.all.shared.flush()
-    if call.flags & FLUSH_ALL:
-        call.all.clear()
-    else:
-        call.store.clear()
-    return OK

@@ -1,12 +1,201 @@
-"""Operations that only MultiOp needs, and those about versions and epochs: `run_x` executes `OP_X`."""
+"""Transactions: FPL.MULTIOP (PML 5.6) and its tests, versions and epochs. MULTI and EXEC become a MultiOp, too.
 
-from ...codec.ops import op_database, op_decode, op_encode
-from ...codec.reply import integer
+The syntax is `[IF test]... [THEN count command...]... [ELSE count command...]...`, where `count` is the number of
+words of the command that follows, its name included.
+"""
+
+from ...codec.integer import parse_integer
+from ...codec.ops import (
+    Operation,
+    is_read,
+    op_code,
+    op_counts,
+    op_database,
+    op_decode,
+    op_encode,
+    op_multiop,
+    op_places,
+    op_size,
+)
+from ...codec.reply import array, integer, null_array
+from ...spec.errors import ERR_HANDLED, ERR_INSIDE, ERR_PARTS, ERR_REPLY, ERR_SYNTAX
 from ...spec.limits import DATABASES_MAX
-from ...spec.operations import OP_TEST, TEST_EPOCH, TEST_NOWHERE, TEST_PRESENT, TEST_UNCHANGED, TEST_VERSION
+from ...spec.operations import (
+    HANDLED_BYTES_MAX,
+    MULTIOP_PLAIN,
+    ON_ALL_KEYS,
+    OP_EXISTS,
+    OP_LITERAL,
+    OP_MISTAKE,
+    OP_TEST,
+    PARTS_BYTES_MAX,
+    PARTS_MAX,
+    TEST_EPOCH,
+    TEST_EQUAL,
+    TEST_FLAGS,
+    TEST_GREATER,
+    TEST_LESS,
+    TEST_NOWHERE,
+    TEST_PRESENT,
+    TEST_UNCHANGED,
+    TEST_VERSION,
+)
 from ..store.created import created_hash
 from ..store.databases import Databases
-from .call import Call
+from .call import Call, mistake
+from .request import (
+    DISCARD,
+    EXEC,
+    MULTI,
+    READ,
+    REPLY,
+    UNWATCH,
+    WATCH,
+    WRITE,
+    Encoded,
+    Refused,
+    Request,
+    on_keys,
+    option_of,
+)
+
+_RELATIONS = {
+    b"=": TEST_EQUAL, b"!=": TEST_LESS | TEST_GREATER, b"<": TEST_LESS, b"<=": TEST_LESS | TEST_EQUAL,
+    b">": TEST_GREATER, b">=": TEST_GREATER | TEST_EQUAL,
+}  # fmt: skip
+_TEST_WORDS = {b"ABSENT": 2, b"PRESENT": 2, b"VALUE": 4, b"VERSION": 4, b"EPOCH": 3}
+
+
+# --- encoding
+def encode_multiop(request: Request) -> Encoded:
+    args, at, room = request.args, 1, PARTS_BYTES_MAX
+    lists: dict[bytes, list[bytes]] = {b"IF": [], b"THEN": [], b"ELSE": []}
+    for word, parts in lists.items():
+        while at < len(args) and option_of(args[at]) == word:
+            part, at = (_test if word == b"IF" else _command)(request, at + 1)
+            parts.append(part)
+            room -= len(part)
+            if sum(map(len, lists.values())) > PARTS_MAX or room < 0:
+                raise Refused(ERR_PARTS)
+    if at < len(args):
+        raise Refused(ERR_SYNTAX)
+    data = op_multiop(lists[b"IF"], lists[b"THEN"], lists[b"ELSE"])
+    return Encoded(READ if is_read(op_code(data, 0)) else WRITE, data)
+
+
+def _command(request: Request, at: int) -> tuple[bytes, int]:
+    """Return the operation of the command whose word count is at `at`, and the index of the word after it."""
+    args = request.args
+    count = parse_integer(args[at]) if at < len(args) else None
+    if count is None or not 0 < count < len(args) - at:
+        raise Refused(ERR_SYNTAX)
+    if args[at + 1].upper() in (b"FPL.MULTIOP", b"FPL.SESSION"):
+        raise Refused(ERR_INSIDE)
+    end = at + 1 + count
+    kind, data = request.nested(args[at + 1 : end])
+    if kind > REPLY:
+        raise Refused(ERR_INSIDE)
+    if kind == REPLY:
+        if data.startswith(b"-"):
+            raise Refused(data)
+        return op_encode(OP_LITERAL, 0, 0, [(b"", data)]), end
+    if op_code(data, 0) == OP_MISTAKE:  # the command fails, whatever the data is
+        raise Refused(mistake(op_decode(data, 0).arg))
+    return data, end
+
+
+def _test(request: Request, at: int) -> tuple[bytes, int]:
+    """Return the same for the test at `at`."""
+    args, database = request.args, request.database
+    subject = option_of(args[at]) if at < len(args) else b""
+    end = at + _TEST_WORDS.get(subject, len(args))
+    if end > len(args):
+        raise Refused(ERR_SYNTAX)
+    key = b"" if subject == b"EPOCH" else args[at + 1]
+    if subject in (b"ABSENT", b"PRESENT"):
+        flags = TEST_VERSION | (TEST_EQUAL if subject == b"ABSENT" else TEST_GREATER)
+        return op_encode(OP_TEST, flags, 0, [(key, b"")], database), end
+    relation = _RELATIONS.get(args[end - 2])
+    if relation is None:
+        raise Refused(ERR_SYNTAX)
+    if subject == b"VALUE":
+        return op_encode(OP_TEST, relation, 0, [(key, args[end - 1])], database), end
+    flags = TEST_EPOCH if subject == b"EPOCH" else TEST_VERSION
+    return op_encode(OP_TEST, flags | relation, request.integer(end - 1), [(key, b"")], database), end
+
+
+# --- requests about transactions, which replica/transaction.py executes
+def encode_multi(request: Request) -> Encoded:
+    return Encoded(MULTI)
+
+
+def encode_exec(request: Request) -> Encoded:
+    return Encoded(EXEC)
+
+
+def encode_discard(request: Request) -> Encoded:
+    return Encoded(DISCARD)
+
+
+def encode_unwatch(request: Request) -> Encoded:
+    return Encoded(UNWATCH)
+
+
+def encode_watch(request: Request) -> Encoded:
+    return Encoded(WATCH, on_keys(OP_EXISTS, 0, 0, request.args[1:]).data)
+
+
+# --- execution
+def run_multiop(call: Call) -> bytes:
+    """Execute a MultiOp (PML 5.6): all of its tests, then the operations for their outcome.
+
+    Nothing else runs meanwhile, so it does nothing if that would handle too many bytes of values. All replicas agree.
+    """
+    call.all.shared.failures.clear()
+    data = call.items[0][1]
+    parts = [data[at : at + op_size(data, at)] for at in op_places(data, 0)]
+    tests, count, _ = op_counts(call.arg)
+    if call.engine.handled_bytes(call.all, parts[:tests]) > HANDLED_BYTES_MAX:
+        return ERR_HANDLED
+    results = [call.nested(test, call.resp, call.asked) for test in parts[:tests]]
+    passed = all(result == integer(1) for result in results)
+    chosen = parts[tests : tests + count] if passed else parts[tests + count :]
+    plain = call.flags & MULTIOP_PLAIN
+    if plain and not passed:
+        return null_array(call.resp)
+    if call.engine.handled_bytes(call.all, chosen) > HANDLED_BYTES_MAX:
+        return ERR_HANDLED
+    replies: list[bytes] = []
+    replied = 0
+    for number, part in enumerate(chosen):
+        replies.append(_part(call, part, replied))
+        replied += len(replies[-1])
+        if call.asked and replies[-1].startswith(b"-"):
+            call.all.shared.failures.append((number, replies[-1]))
+    return array(replies) if plain else array([array(results), array(replies)])
+
+
+def _part(call: Call, part: bytes, replied: int) -> bytes:
+    # Executes an operation of a MultiOp, after replies of `replied` bytes. Reads run only where a client waits.
+    if is_read(op_code(part, 0)) and not call.asked:
+        return b""
+    if op_code(part, 0) in ON_ALL_KEYS and replied > HANDLED_BYTES_MAX:  # there are very long keys
+        return ERR_REPLY
+    return call.nested(part, call.resp, call.asked)
+
+
+def run_version(call: Call) -> bytes:
+    call.read()
+    return integer(call.store.version(call.items[0][0]))
+
+
+def run_epoch(call: Call) -> bytes:
+    return integer(call.all.shared.epoch)
+
+
+# --- tests
+def check_test(op: Operation) -> bool:
+    return op.flags <= TEST_FLAGS
 
 
 def run_test(call: Call) -> bytes:
@@ -23,6 +212,10 @@ def run_test(call: Call) -> bytes:
             return integer(0)
         order = (value > wanted) - (value < wanted)
     return integer(call.flags >> (order + 1) & 1)  # as TEST_LESS, TEST_EQUAL and TEST_GREATER are
+
+
+def _order(number: int, other: int) -> int:
+    return (number > other) - (number < other)
 
 
 def _is_unchanged(call: Call, key: bytes) -> bool:
@@ -54,20 +247,3 @@ def stayed_missing(all: Databases, test: bytes) -> bool:
     if flags & ~TEST_NOWHERE != TEST_UNCHANGED or created.swapped(database) > since:
         return False
     return 0 < created.watched(created_hash(key, database)) <= since
-
-
-def _order(number: int, other: int) -> int:
-    return (number > other) - (number < other)
-
-
-def run_version(call: Call) -> bytes:
-    call.read()
-    return integer(call.store.version(call.items[0][0]))
-
-
-def run_epoch(call: Call) -> bytes:
-    return integer(call.all.shared.epoch)
-
-
-def run_literal(call: Call) -> bytes:
-    return call.items[0][1]

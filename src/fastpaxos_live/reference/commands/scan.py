@@ -1,4 +1,4 @@
-"""Operations that list keys: `run_x` executes `OP_X`.
+"""Commands that list keys: SCAN, KEYS and RANDOMKEY.
 
 The order is that of the keys' hashes with their bits reversed, as in a snapshot. It does not depend on the size of the
 table, so a place in it is still right after growth, and on other replicas. All keys with the same home, the slot where
@@ -6,14 +6,16 @@ the search for a key begins, are neighbours. So the compiled core visits the hom
 homes that it visits limits the part of the order that one operation sees.
 """
 
+import re
 from math import inf
 from typing import NamedTuple
 
 from xxhash import xxh64_intdigest
 
 from ...codec.glob import Glob, PatternTooLong, pattern_work
-from ...codec.ops import op_decode
-from ...codec.reply import ERR_KEYS, ERR_PATTERN, ERR_RANDOM, ERR_REPLY, ERR_WORK, array, bulk
+from ...codec.ops import Operation, op_decode
+from ...codec.reply import array, bulk
+from ...spec.errors import ERR_KEYS, ERR_PATTERN, ERR_RANDOM, ERR_REPLY, ERR_SYNTAX, ERR_WORK
 from ...spec.limits import (
     KEYS_BYTES_MAX,
     KEYS_SLOTS_MAX,
@@ -26,14 +28,31 @@ from ...spec.limits import (
     VISITED_SLOT,
     WORK_ARGUMENT,
 )
-from ...spec.operations import OP_KEYS, OP_SCAN, REPLY_BYTES_MAX, SCAN_COUNT_BITS, SCAN_OTHERS
+from ...spec.operations import (
+    HANDLED_KEYS,
+    HANDLED_RANDOMKEY,
+    HANDLED_SCAN,
+    OP_KEYS,
+    OP_RANDOMKEY,
+    OP_SCAN,
+    REPLY_BYTES_MAX,
+    SCAN_COUNT_BITS,
+    SCAN_OTHERS,
+)
 from ..store.store import PLACES, Store, scan
-from .call import Call
+from .call import Call, Handled
+from .request import Encoded, Refused, Request, on_keys, option_of
 
+CURSOR_BITS = 48  # few enough for clients that read a cursor as a 64-bit floating point number
+SCAN_COUNT = 10  # without COUNT
+
+_CURSOR = re.compile(rb"([+-]?)(?=[0-9])0*([0-9]{0,20})|")
 _VEIL_ROUNDS = 4
 _VEIL_HALF = (64 - SCAN_COUNT_BITS) // 2  # bits
+_HANDLED = {OP_KEYS: HANDLED_KEYS, OP_SCAN: HANDLED_SCAN, OP_RANDOMKEY: HANDLED_RANDOMKEY}
 
 
+# --- cursors
 def _veil_round(half: int, seed: int, number: int) -> int:
     return xxh64_intdigest(half.to_bytes(8, "little"), (~seed + number) % PLACES) >> 64 - _VEIL_HALF
 
@@ -66,6 +85,35 @@ def cursor_of(seed: int, place: int) -> int:
 
 def _place_of(seed: int, cursor: int) -> int:
     return cursor and (_unveil(seed, cursor) or _unveil(seed, 0))
+
+
+def _cursor(text: bytes) -> int | None:
+    # Redis reads a cursor as C does: it may have a sign, and be empty.
+    found = _CURSOR.fullmatch(text.partition(b"\0")[0])
+    number = int(found[2] or b"0") if found else 1 << 64
+    if found is None or number >= 1 << 64:
+        return None
+    return -number % (1 << 64) if found[1] == b"-" else number
+
+
+# --- SCAN
+def encode_scan(request: Request) -> Encoded:
+    args = request.args
+    cursor, pattern, count, flags = _cursor(args[1]), b"*", SCAN_COUNT, 0
+    if cursor is None:
+        raise Refused(b"invalid cursor")
+    for at in range(2, len(args), 2):
+        option = option_of(args[at])
+        if at + 1 == len(args) or option not in (b"COUNT", b"MATCH", b"TYPE"):
+            raise Refused(ERR_SYNTAX)
+        if option == b"MATCH":
+            pattern = args[at + 1]
+        elif option == b"TYPE":
+            flags = 0 if option_of(args[at + 1]) == b"STRING" else SCAN_OTHERS
+        elif (count := request.integer(at + 1)) < 1:
+            raise Refused(ERR_SYNTAX)
+    arg = min(cursor, (1 << CURSOR_BITS) - 1) << SCAN_COUNT_BITS | min(count, SCAN_KEYS_MAX)
+    return on_keys(OP_SCAN, flags, arg - (1 << 64) if arg >> 63 else arg, [pattern])
 
 
 def _slots(store: Store, count: int, slots_max: int) -> int:
@@ -112,6 +160,14 @@ def run_scan(call: Call) -> bytes:
     return ERR_WORK if matching is None else array([bulk(b"%d" % cursor), matching])
 
 
+def scan_is_due(store: Store, data: bytes | memoryview, at: int, clock_ms: int) -> bool:
+    """Return whether a SCAN would list a key whose deadline the clock has reached."""
+    _, keys = _listed(store, op_decode(data, at).arg)
+    entries = map(store.peek, keys)
+    return any(entry is not None and 0 < entry.deadline <= clock_ms for entry in entries)
+
+
+# --- KEYS and RANDOMKEY
 def _lists_at_once(store: Store) -> bool:
     return store.visited * store.slots <= KEYS_SLOTS_MAX
 
@@ -171,16 +227,14 @@ def run_randomkey(call: Call) -> bytes:
     return ERR_RANDOM if store.size else call.null
 
 
-def scan_is_due(store: Store, data: bytes | memoryview, at: int, clock_ms: int) -> bool:
-    """Return whether a SCAN would list a key whose deadline the clock has reached."""
-    _, keys = _listed(store, op_decode(data, at)[2])
-    entries = map(store.peek, keys)
-    return any(entry is not None and 0 < entry.deadline <= clock_ms for entry in entries)
+# --- bounds
+def handled_listing(op: Operation, lengths: list[int]) -> Handled:
+    return Handled(_HANDLED[op.opcode])
 
 
-def scan_bound(store: Store, operation: bytes, growth: int) -> int:
-    """Return the bound of `db_reply.reply_bound` for these operations. If `growth` is 0, no key comes meanwhile."""
-    opcode, _, arg, items = op_decode(operation, 0)
+def bound_listing(store: Store, op: Operation, growth: int) -> int:
+    # `growth`: no key that is added meanwhile is longer; 0: none is added.
+    opcode, _, arg, items = op
     longest = max(store.longest, growth)
     if opcode == OP_KEYS:
         slots = KEYS_SLOTS_MAX if growth else min(store.visited * store.slots, KEYS_SLOTS_MAX)

@@ -1,20 +1,55 @@
-"""Sessions: requests of clients that are executed exactly once, however often they arrive: `run_x` executes `OP_X`.
+"""Sessions: requests of clients that are executed exactly once, however often they arrive.
 
 A session is an entry of a database that no client can select. Its value is the number of the last request, and the
 reply to it. So snapshots, sums, expiry by the time in force and the check of all entries work as for keys. Whether a
 request was executed is decided here, where values are applied: two copies of it may be under way at the same time.
 """
 
-from ...codec.ops import DEADLINE_MAX, op_code, op_decode
-from ...codec.reply import ERR_EARLIER, ERR_NO_SESSION, ERR_NOT_KEPT, ERR_OTHER_RESP, ERR_SESSIONS, bulk, integer
+from ...codec.check import is_repeatable
+from ...codec.integer import parse_integer
+from ...codec.ops import DEADLINE_MAX, gives_value, op_code, op_decode
+from ...codec.reply import bulk, integer
+from ...spec.errors import ERR_EARLIER, ERR_NO_SESSION, ERR_NOT_KEPT, ERR_OTHER_RESP, ERR_SESSIONS, ERR_SYNTAX
 from ...spec.formats import SESSION_BYTES, SessionRecord, packing
-from ...spec.limits import SESSION_MS, SESSION_REPLY_BYTES_MAX, SESSIONS_AT, SESSIONS_MAX
-from ...spec.operations import OP_SESSION, SESSION_RESP3
+from ...spec.limits import (
+    GROWN_BYTES,
+    SESSION_ID_BYTES_MAX,
+    SESSION_MS,
+    SESSION_REPLY_BYTES_MAX,
+    SESSIONS_AT,
+    SESSIONS_MAX,
+)
+from ...spec.operations import OP_BITFIELD, OP_SESSION, OP_SESSION_CLOSE, OP_SESSION_OPEN, SESSION_RESP3
 from ..store.databases import Databases
 from ..store.store import Store
 from .call import Call
+from .request import CALL, REPLY, WRITE, Encoded, Refused, Request, on_keys, operation, option_of
 
 _RECORD = packing(SessionRecord)
+
+
+def encode_session(request: Request) -> Encoded:
+    """Encode `OPEN`, `CLOSE session`, or `session number command...`."""
+    args, what = request.args, option_of(request.args[1])
+    if len(args) == 2 and what == b"OPEN":
+        return operation(OP_SESSION_OPEN, 0, 0, [])
+    if len(args) == 3 and what == b"CLOSE":
+        return on_keys(OP_SESSION_CLOSE, 0, 0, args[2:])
+    if len(args) < 4:
+        raise Refused(ERR_SYNTAX)
+    number = parse_integer(args[2]) or 0
+    if number <= 0:
+        raise Refused(b"the number of a request must be an integer above 0")
+    if len(args[1]) > SESSION_ID_BYTES_MAX:  # no session has such an id
+        raise Refused(ERR_NO_SESSION)
+    inner = Encoded(CALL) if args[3].upper() == args[0].upper() else request.nested(args[3:])
+    if inner.kind > REPLY:
+        raise Refused(b"this command is not allowed in FPL.SESSION")
+    if inner.kind != WRITE:
+        return inner
+    if not is_repeatable(inner.data):
+        raise Refused(b"TTL, PTTL, OBJECT, MEMORY, SCAN, KEYS and RANDOMKEY are not allowed in a write of FPL.SESSION")
+    return request.single(OP_SESSION, SESSION_RESP3 if request.resp == 3 else 0, number, inner.data)
 
 
 def _sessions(call: Call) -> Store:
@@ -72,3 +107,23 @@ def keep(call: Call, reply: bytes) -> None:
     """Keep the reply to a new request, and extend the life of the session."""
     kept = reply if len(reply) <= SESSION_REPLY_BYTES_MAX else ERR_NOT_KEPT
     _put(call, call.items[0][0], call.arg, version_of(call), kept)
+
+
+def run_session(call: Call) -> bytes:
+    """Execute the operation of a request, unless the session has had this request or a later one."""
+    reply = answered(call)
+    if reply is not None:
+        return reply
+    shared, resp = call.all.shared, version_of(call)
+    seen = shared.hits, shared.misses
+    reply = call.nested(call.items[0][1], resp, True)  # all replicas keep the reply
+    if not call.asked:
+        shared.hits, shared.misses = seen
+        shared.failures.clear()
+    keep(call, reply)
+    return reply
+
+
+def has_long_reply(write: bytes) -> bool:
+    """Return whether a session may have to keep a long reply. Each result of BITFIELD is shorter than its step."""
+    return gives_value(write) or op_code(write, 0) == OP_BITFIELD and len(write) > GROWN_BYTES

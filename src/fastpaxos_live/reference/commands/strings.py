@@ -1,23 +1,29 @@
-"""Operations on values: `run_x` executes `OP_X`."""
+"""String commands: GET, SET and their variants, counters, ranges, and LCS."""
 
-from ...codec.crc64 import crc64
+import re
+from collections.abc import Iterator
+from math import prod
+
 from ...codec.integer import INTEGER_MAX, INTEGER_MIN, parse_integer
-from ...codec.real import add_reals, format_real, parse_real
-from ...codec.reply import (
+from ...codec.ops import Operation
+from ...codec.real import REAL_BYTES_MAX, add_reals, format_real, parse_real
+from ...codec.reply import OK, array, bulk, integer, pairs
+from ...spec.errors import (
     ERR_INFINITE,
     ERR_INTEGER,
+    ERR_LCS,
     ERR_OVERFLOW,
     ERR_REAL,
     ERR_REPLY,
+    ERR_SYNTAX,
     ERR_TOO_LONG,
-    OK,
-    array,
-    bulk,
-    integer,
-    line,
 )
-from ...spec.limits import BULK_BYTES_MAX, VALUE_BYTES_MAX
+from ...spec.limits import BULK_BYTES_MAX, LCS_WORK_MAX, REAL_WORK, VALUE_BYTES_MAX
 from ...spec.operations import (
+    COST_DIGIT,
+    COST_LCS_BYTE,
+    COST_LCS_PAIRS,
+    COST_REAL,
     FLAG_ABSOLUTE,
     FLAG_GET,
     FLAG_KEEP,
@@ -27,17 +33,59 @@ from ...spec.operations import (
     FORM_RAW,
     FORM_SET,
     FORM_TEXT,
+    LCS_IDX,
+    LCS_LEN,
+    LCS_WITHMATCHLEN,
+    MISTAKE_INTEGER,
+    MISTAKE_TIME,
+    OP_APPEND,
+    OP_GET,
+    OP_GETEX,
+    OP_GETRANGE,
+    OP_INCRBYFLOAT,
+    OP_LCS,
+    OP_SET,
+    OP_SETRANGE,
+    OP_STRLEN,
     REPLY_BYTES_MAX,
 )
-from .call import Call
-from .ranges import span
+from ..store.store import Store
+from .call import Call, Handled, span, span_bound
+from .request import Encoded, Refused, Request, on_keys, option_of, pack_range
+
+_TIMES = {
+    b"EX": (FLAG_RELATIVE, 1000),
+    b"PX": (FLAG_RELATIVE, 1),
+    b"EXAT": (FLAG_ABSOLUTE, 1000),
+    b"PXAT": (FLAG_ABSOLUTE, 1),
+}
+_LCS = {b"LEN": LCS_LEN, b"IDX": LCS_IDX, b"WITHMATCHLEN": LCS_WITHMATCHLEN}
+_LARGE_EXPONENT = re.compile(rb"[eE](?:[^+-].{2}|[+-].{3})", re.DOTALL)
 
 
+# --- reads
 def run_get(call: Call) -> bytes:
     value = call.read()[0]
     if call.arg and value is not None:
         return call.mistake()
     return call.value(call.items[0][0])
+
+
+def run_mget(call: Call) -> bytes:
+    return array([call.value(key) for key, _ in call.items]) if fit_reply(call.read()) else ERR_REPLY
+
+
+def fit_reply(values: list[bytes | None]) -> bool:
+    """Return whether one reply may hold all of these values."""
+    return sum(len(value) for value in values if value is not None) <= REPLY_BYTES_MAX
+
+
+def run_strlen(call: Call) -> bytes:
+    return integer(len(call.read()[0] or b""))
+
+
+def encode_getrange(request: Request) -> Encoded:
+    return request.single(OP_GETRANGE, value=pack_range(request.integer(2), request.integer(3)))
 
 
 def run_getrange(call: Call) -> bytes:
@@ -46,23 +94,62 @@ def run_getrange(call: Call) -> bytes:
     return bulk(value[first:end])
 
 
-def run_mget(call: Call) -> bytes:
-    return array([call.value(key) for key, _ in call.items]) if _fit(call.read()) else ERR_REPLY
+def handled_getrange(op: Operation, lengths: list[int]) -> Handled:
+    return Handled(span_bound(op.items[0][1], lengths[0]))
 
 
-def _fit(values: list[bytes | None]) -> bool:
-    return sum(len(value) for value in values if value is not None) <= REPLY_BYTES_MAX
+# --- SET and its variants
+def encode_set(request: Request) -> Encoded:
+    return request.single(OP_SET, *_options(request, 3), request.args[2])
 
 
-def run_digest(call: Call) -> bytes:
-    if not _fit([call.store.get(key) for key, _ in call.items]):  # Redis does not count these as reads
-        return ERR_REPLY
-    values = [call.store.whole(key) for key, _ in call.items]
-    return array([line(b"%040x" % (0 if value is None else (1 << 64) - 1 - crc64(value))) for value in values])
+def encode_setex(request: Request) -> Encoded:
+    ms = request.time_ms(2, request.row.arg, FLAG_RELATIVE, 1)
+    return request.single(OP_SET, FLAG_RELATIVE, ms, request.args[3])
 
 
-def run_strlen(call: Call) -> bytes:
-    return integer(len(call.read()[0] or b""))
+def encode_getex(request: Request) -> Encoded:
+    if len(request.args) == 2:
+        return request.single(OP_GET)
+    try:
+        return request.single(OP_GETEX, *_options(request, 2))
+    except Refused as error:
+        if error.reply == ERR_SYNTAX:
+            raise
+        # Redis reports a wrong time only if the key exists.
+        return request.single(OP_GET, arg=MISTAKE_INTEGER if error.reply == ERR_INTEGER else MISTAKE_TIME)
+
+
+def _options(request: Request, at: int) -> tuple[int, int]:
+    """Return the flags and the time (ms) that the options of SET or GETEX ask for.
+
+    An option with a time may be repeated, and the last one counts. Any other combination of options about the deadline
+    is an error.
+    """
+    args, is_set = request.args, request.row.opcode == OP_SET
+    flags = time_at = 0
+    said = b""  # the option about the deadline
+    while at < len(args):
+        option = option_of(args[at])
+        at += 1
+        if option in _TIMES and said in (b"", option) and at < len(args):
+            said, time_at = option, at
+            at += 1
+        elif option == (b"KEEPTTL" if is_set else b"PERSIST") and said in (b"", option):
+            said = option
+            flags |= FLAG_KEEP if is_set else 0
+        elif is_set and option == b"NX" and not flags & FLAG_XX:
+            flags |= FLAG_NX
+        elif is_set and option == b"XX" and not flags & FLAG_NX:
+            flags |= FLAG_XX
+        elif is_set and option == b"GET":
+            flags |= FLAG_GET
+        else:
+            raise Refused(ERR_SYNTAX)
+    if said not in _TIMES:
+        return flags, 0
+    flag, unit = _TIMES[said]
+    return flags | flag, request.time_ms(time_at, unit, flag, 1)
 
 
 def run_set(call: Call) -> bytes:
@@ -100,58 +187,6 @@ def run_msetnx(call: Call) -> bytes:
     return integer(1)
 
 
-def run_setnx(call: Call) -> bytes:
-    return run_msetnx(call)
-
-
-def run_incrby(call: Call) -> bytes:
-    key = call.items[0][0]
-    text = call.store.get(key)
-    number = 0 if text is None else parse_integer(text)
-    if number is None:
-        return ERR_INTEGER
-    number += call.arg
-    if not INTEGER_MIN <= number <= INTEGER_MAX:
-        return ERR_OVERFLOW
-    call.change(key, b"%d" % number, FORM_SET)
-    return integer(number)
-
-
-def run_append(call: Call) -> bytes:
-    key, tail = call.items[0]
-    old = call.store.get(key)
-    value = (old or b"") + tail
-    if len(value) > (min(call.arg, BULK_BYTES_MAX) if call.arg > 0 else VALUE_BYTES_MAX):
-        return ERR_TOO_LONG
-    call.store.whole(key)  # the old bytes get a new checksum, too
-    call.change(key, value, FORM_SET if old is None else FORM_RAW)
-    return integer(len(value))
-
-
-def run_setrange(call: Call) -> bytes:
-    key, part = call.items[0]
-    end = call.arg + len(part)
-    if call.arg < 0 or end > BULK_BYTES_MAX:  # the master keeps a lower limit
-        return ERR_TOO_LONG
-    old = call.store.whole(key) or b""
-    new = old[: call.arg].ljust(call.arg, b"\0") + part + old[end:]
-    call.change(key, new, FORM_RAW)
-    return integer(len(new))
-
-
-def run_incrbyfloat(call: Call) -> bytes:
-    key, increment = call.items[0]
-    text = call.store.get(key)
-    old, more = parse_real(b"0" if text is None else text), parse_real(increment)
-    if old is None or more is None:
-        return ERR_REAL
-    total = add_reals(old, more)
-    if total is None:
-        return ERR_INFINITE
-    call.change(key, format_real(total), FORM_TEXT)
-    return bulk(format_real(total))
-
-
 def run_getdel(call: Call) -> bytes:
     call.read()
     reply = call.value(call.items[0][0])
@@ -170,3 +205,187 @@ def run_getex(call: Call) -> bytes:
             call.store.set_deadline(key, 0)
             call.changed()
     return reply
+
+
+# --- counters
+def encode_number(request: Request) -> Encoded:
+    number, row = request.integer(2), request.row
+    if row.arg < 0 and number == INTEGER_MIN:
+        raise Refused(b"decrement would overflow")
+    return request.single(row.opcode, row.flags, number * row.arg)
+
+
+def run_incrby(call: Call) -> bytes:
+    key = call.items[0][0]
+    text = call.store.get(key)
+    number = 0 if text is None else parse_integer(text)
+    if number is None:
+        return ERR_INTEGER
+    number += call.arg
+    if not INTEGER_MIN <= number <= INTEGER_MAX:
+        return ERR_OVERFLOW
+    call.change(key, b"%d" % number, FORM_SET)
+    return integer(number)
+
+
+def encode_incrbyfloat(request: Request) -> Encoded:
+    if parse_real(request.args[2]) is None:
+        raise Refused(ERR_REAL)
+    return request.single(OP_INCRBYFLOAT, value=request.args[2])
+
+
+def run_incrbyfloat(call: Call) -> bytes:
+    key, increment = call.items[0]
+    text = call.store.get(key)
+    old, more = parse_real(b"0" if text is None else text), parse_real(increment)
+    if old is None or more is None:
+        return ERR_REAL
+    total = add_reals(old, more)
+    if total is None:
+        return ERR_INFINITE
+    call.change(key, format_real(total), FORM_TEXT)
+    return bulk(format_real(total))
+
+
+def handled_incrbyfloat(op: Operation, lengths: list[int]) -> Handled:
+    return Handled(REAL_BYTES_MAX, REAL_WORK)
+
+
+def cost_incrbyfloat(store: Store, op: Operation, lengths: list[int], usual: int) -> int:
+    [(key, increment)] = op.items
+    entry = store.peek(key)
+    return COST_REAL + COST_DIGIT * (_digits(increment) + _digits(entry.value if entry else b""))
+
+
+def _digits(number: bytes) -> int:
+    """Return about how many digits INCRBYFLOAT handles for a number; an exponent of three digits may mean the most."""
+    number = number[:REAL_BYTES_MAX]
+    return len(number) + (REAL_BYTES_MAX if _LARGE_EXPONENT.search(number) else 0)
+
+
+# --- changes in place
+def encode_append(request: Request) -> Encoded:
+    # The operation carries the maximum length of the value, so that replicas with different settings agree.
+    return request.single(OP_APPEND, 0, request.value_bytes_max, request.args[2])
+
+
+def run_append(call: Call) -> bytes:
+    key, tail = call.items[0]
+    old = call.store.get(key)
+    value = (old or b"") + tail
+    if len(value) > (min(call.arg, BULK_BYTES_MAX) if call.arg > 0 else VALUE_BYTES_MAX):
+        return ERR_TOO_LONG
+    call.store.whole(key)  # the old bytes get a new checksum, too
+    call.change(key, value, FORM_SET if old is None else FORM_RAW)
+    return integer(len(value))
+
+
+def encode_setrange(request: Request) -> Encoded:
+    offset, part = request.integer(2), request.args[3]
+    if offset < 0:
+        raise Refused(b"offset is out of range")
+    if not part:  # nothing changes, and the reply is the length
+        return request.single(OP_STRLEN)
+    if offset + len(part) > request.value_bytes_max:
+        raise Refused(ERR_TOO_LONG)
+    return request.single(OP_SETRANGE, 0, offset, part)
+
+
+def run_setrange(call: Call) -> bytes:
+    key, part = call.items[0]
+    end = call.arg + len(part)
+    if call.arg < 0 or end > BULK_BYTES_MAX:  # the master keeps a lower limit
+        return ERR_TOO_LONG
+    old = call.store.whole(key) or b""
+    new = old[: call.arg].ljust(call.arg, b"\0") + part + old[end:]
+    call.change(key, new, FORM_RAW)
+    return integer(len(new))
+
+
+def length_setrange(op: Operation) -> int:
+    return op.arg + len(op.items[0][1]) if op.arg >= 0 else 0
+
+
+# --- LCS. Of several common subsequences with the greatest length, it returns the one that Redis finds.
+def encode_lcs(request: Request) -> Encoded:
+    args = request.args
+    flags, least, at = 0, 0, 3
+    while at < len(args):
+        option = option_of(args[at])
+        at += 1
+        if option in _LCS:
+            flags |= _LCS[option]
+        elif option == b"MINMATCHLEN" and at < len(args):
+            least = max(request.integer(at), 0)
+            at += 1
+        else:
+            raise Refused(ERR_SYNTAX)
+    if flags & LCS_LEN and flags & LCS_IDX:
+        raise Refused(b"If you want both the length and indexes, please just use IDX.")
+    return on_keys(OP_LCS, flags, least, args[1:3])
+
+
+def run_lcs(call: Call) -> bytes:
+    values = call.read()
+    a, b = values[0] or b"", values[-1] or b""
+    if len(a) * len(b) > LCS_WORK_MAX:
+        return ERR_LCS
+    if a and b:
+        a, b = (call.store.whole(key) or b"" for key, _ in (call.items[0], call.items[-1]))
+    matches = _matches(a, b)
+    if not call.flags & (LCS_LEN | LCS_IDX):
+        return bulk(bytes(a[i] for i, _ in reversed(matches)))
+    if not call.flags & LCS_IDX:
+        return integer(len(matches))
+    found = [
+        array([_range(i, size), _range(j, size), *([integer(size)] if call.flags & LCS_WITHMATCHLEN else [])])
+        for i, j, size in _runs(matches)
+        if size >= call.arg
+    ]
+    return pairs([bulk(b"matches"), array(found), bulk(b"len"), integer(len(matches))], call.resp)
+
+
+def _range(first: int, size: int) -> bytes:
+    return array([integer(first), integer(first + size - 1)])
+
+
+def _matches(a: bytes, b: bytes) -> list[tuple[int, int]]:
+    """Return the places of the common bytes in both values, the last one first."""
+    if not a or not b:
+        return []
+    rows = [[0] * (len(b) + 1)]
+    for x in a:
+        above, row = rows[-1], [0]
+        for j, y in enumerate(b):
+            row.append(above[j] + 1 if x == y else max(above[j + 1], row[j]))
+        rows.append(row)
+    found = []
+    i, j = len(a), len(b)
+    while i and j:
+        if a[i - 1] == b[j - 1]:
+            i, j = i - 1, j - 1
+            found.append((i, j))
+        elif rows[i - 1][j] > rows[i][j - 1]:
+            i -= 1
+        else:
+            j -= 1
+    return found
+
+
+def _runs(matches: list[tuple[int, int]]) -> Iterator[tuple[int, int, int]]:
+    """Yield where common parts begin in both values, and their lengths; the last part first."""
+    size = 0
+    for at, (i, j) in enumerate(matches, 1):
+        size += 1
+        if matches[at : at + 1] != [(i - 1, j - 1)]:
+            yield i, j, size
+            size = 0
+
+
+def handled_lcs(op: Operation, lengths: list[int]) -> Handled:
+    return Handled(sum(lengths) + min(prod(lengths), LCS_WORK_MAX))
+
+
+def cost_lcs(store: Store, op: Operation, lengths: list[int], usual: int) -> int:
+    compared = prod(lengths)
+    return COST_LCS_BYTE * sum(lengths) + compared // COST_LCS_PAIRS if 0 < compared <= LCS_WORK_MAX else 0

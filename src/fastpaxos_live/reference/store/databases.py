@@ -8,6 +8,7 @@ from collections import deque
 
 from xxhash import xxh64_intdigest
 
+from ...codec.chunks import state_decode, state_encode
 from ...spec.formats import SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_GIVEN_UP, STATE_BYTES
 from ...spec.limits import (
     CHANGED_KEYS,
@@ -21,7 +22,7 @@ from ...spec.limits import (
     STORES_MAX,
     TIDIED_SLOTS,
 )
-from .snapshot import Snapshot, state_decode, state_encode
+from .snapshot import Snapshot, Step
 from .store import Store
 from .table import Shared
 
@@ -173,11 +174,11 @@ class Databases:
             [entry for number, store in self._used() for entry in store.taken(number)], self.shared.memory)
         return True
 
-    def step_snapshot(self) -> tuple[int, int, int, int, bytes]:
+    def step_snapshot(self) -> Step:
         """See `Snapshot.step`. A snapshot with a fault of the memory is given up."""
         assert self.shared.snapshot is not None
         step = self.shared.snapshot.step()
-        return (SNAPSHOT_GIVEN_UP, 0, 0, 0, b"") if self.shared.fault else step
+        return Step(SNAPSHOT_GIVEN_UP) if self.shared.fault else step
 
     def kept_percent(self) -> int:
         """See `Snapshot.kept_percent`; 0 without a snapshot."""

@@ -7,40 +7,45 @@ read from the store, though: the snapshot must find what its memory has become.
 """
 
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator
-from struct import Struct
+from collections.abc import Callable, Iterable
+from typing import NamedTuple
 
-from ...spec.formats import (
-    ENTRIES_VERSION,
-    ENTRY_BYTES,
-    ENTRY_BYTES_1,
-    ENTRY_FORM_AT,
-    SECTION_ENTRIES,
-    SECTION_STATE,
-    SNAPSHOT_LAST,
-    SNAPSHOT_MORE,
-    EntryRecord,
-    StateRecord,
-    packing,
-)
+from ...codec.chunks import entry_encode
+from ...spec.formats import SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_LAST, SNAPSHOT_MORE
 from ...spec.limits import (
-    DATABASES_MAX,
     ENTRY_LARGE,
     SNAPSHOT_CHUNK_BYTES,
     SNAPSHOT_KEPT_BYTES_MAX,
     SNAPSHOT_KEPT_ENTRY,
     SNAPSHOT_KEPT_PART,
 )
-from .fault import Entry, entry_sum
+from .entry import Entry, entry_sum
 
-Place = tuple[int, int, bytes]
-"""Where an entry comes: its database, the hash of its key with the bits reversed, and the key."""
 
-Taken = tuple[Place, Entry, "Part"]
-"""An entry: its place, a copy of it, and the part of the snapshot to which it belongs."""
+class Place(NamedTuple):
+    """The position of an entry in a snapshot."""
 
-_RECORD = packing(EntryRecord)
-_STATE = Struct(packing(StateRecord).format + f"{DATABASES_MAX}Q")
+    database: int
+    hash: int  # of the key, with the bits reversed
+    key: bytes
+
+
+class Taken(NamedTuple):
+    """An entry as it was when the snapshot began."""
+
+    place: Place
+    entry: Entry
+    part: "Part"
+
+
+class Step(NamedTuple):
+    """The result of a step of a snapshot, with the chunk that it has completed."""
+
+    state: int  # SNAPSHOT_MORE, SNAPSHOT_LAST or SNAPSHOT_GIVEN_UP
+    section: int = 0
+    database: int = 0
+    entries: int = 0
+    data: bytes = b""
 
 
 def bits_reversed(hash: int) -> int:
@@ -84,7 +89,7 @@ class Snapshot:
         """Begin with the first chunk, and with the entries of all databases in any order, which take that memory."""
         self._state = state
         self._rest = deque(sorted(entries))
-        self._old = {place for place, *_ in self._rest}  # entries that have not changed since
+        self._old = {taken.place for taken in self._rest}  # entries that have not changed since
         self._borrowed: set[Place] = set()  # large entries whose values have not, unlike their deadlines
         self._kept: dict[Place, int] = {}  # bytes that count for entries that have changed and are still to be written
         self._kept_bytes = 0  # their sum, and the memory of cleared stores
@@ -112,65 +117,25 @@ class Snapshot:
         """Return the memory that it holds, in percent of the most that it may."""
         return 100 * self._kept_bytes // self._kept_max
 
-    def step(self) -> tuple[int, int, int, int, bytes]:
-        """Return what the step reports, and the next chunk: section, database, number of entries, and bytes."""
+    def step(self) -> Step:
+        """Return the next chunk."""
         if self._state:
-            chunk, self._state = (SECTION_STATE, 0, 0, self._state), b""
-        else:
-            chunk = self._entries()
-        return SNAPSHOT_MORE if self._rest else SNAPSHOT_LAST, *chunk
-
-    def _entries(self) -> tuple[int, int, int, bytes]:
-        database = self._rest[0][0][0]
+            state, self._state = self._state, b""
+            return Step(SNAPSHOT_MORE if self._rest else SNAPSHOT_LAST, SECTION_STATE, data=state)
+        database = self._rest[0].place.database
         chunk, count = bytearray(), 0
-        while self._rest and self._rest[0][0][0] == database and len(chunk) < SNAPSHOT_CHUNK_BYTES:
+        while self._rest and self._rest[0].place.database == database and len(chunk) < SNAPSHOT_CHUNK_BYTES:
             place, entry, part = self._rest.popleft()
-            key = place[2]
+            key = place.key
             if place in self._old:
                 entry = part.now(key)
             part.take(key, entry)
-            changed = entry.form << ENTRY_FORM_AT | entry.version
-            chunk += _RECORD.pack(len(key), len(entry.value), entry.deadline, changed) + key + entry.value
+            chunk += entry_encode(key, entry.value, entry.deadline, entry.form, entry.version)
             count += 1
             self._old.discard(place)
             self._borrowed.discard(place)
             self._kept_bytes -= self._kept.pop(place, 0)
-        return SECTION_ENTRIES, database, count, bytes(chunk)
+        return Step(SNAPSHOT_MORE if self._rest else SNAPSHOT_LAST, SECTION_ENTRIES, database, count, bytes(chunk))
 
 
-def state_encode(stamp: int, keys: list[int]) -> bytes:
-    """Return how a snapshot begins; `keys` has the number of keys of each database, and may be shorter."""
-    return _STATE.pack(stamp, *keys, *[0] * (DATABASES_MAX - len(keys)))
-
-
-def state_decode(chunk: bytes) -> tuple[int, list[int]]:
-    """Return the stamp and the number of keys of each database. Raises ValueError if the chunk is too short."""
-    if len(chunk) < _STATE.size:
-        raise ValueError("a snapshot's state is too short")
-    stamp, *keys = _STATE.unpack_from(chunk)
-    return stamp, keys
-
-
-def entries_of(
-    chunk: bytes, count: int, version: int = ENTRIES_VERSION
-) -> Iterator[tuple[bytes, bytes, int, int, int]]:
-    """Yield key, value, deadline (ms), form and version of each entry. `version` is that of the section.
-
-    Raises ValueError if that many do not fill the chunk.
-    """
-    head = ENTRY_BYTES_1 if version == 1 else ENTRY_BYTES
-    at = 0
-    for _ in range(count):
-        fields = chunk[at : at + head]
-        if len(fields) < head:
-            break
-        key_size, value_size, deadline, changed = _RECORD.unpack(fields.ljust(ENTRY_BYTES, b"\0"))
-        at += head + key_size + value_size
-        if at > len(chunk):
-            break
-        key, value = chunk[at - value_size - key_size : at - value_size], chunk[at - value_size : at]
-        yield key, value, deadline, changed >> ENTRY_FORM_AT, changed & (1 << ENTRY_FORM_AT) - 1
-    else:
-        if at == len(chunk):
-            return
-    raise ValueError("the entries do not fill their chunk")
+from ...codec.chunks import entries_of, state_decode, state_encode  # noqa: E402, F401

@@ -30,6 +30,7 @@ from collections.abc import Iterator
 
 from xxhash import xxh64_intdigest
 
+from ...codec.chunks import entries_of
 from ...spec.formats import FAULT_DEADLINE, FAULT_SUM, FAULT_VALUE
 from ...spec.limits import (
     CHECKED_BYTES,
@@ -41,9 +42,9 @@ from ...spec.limits import (
     SWEPT_SLOTS,
 )
 from ...spec.operations import FORM_SET, SCAN_COUNT_BITS
-from .deadlines import Deadlines, Mark
-from .fault import Entry, changed_bit, entry_digest, entry_memory, entry_sum, sealed
-from .snapshot import Part, Taken, bits_reversed, entries_of
+from .entry import Entry, changed_bit, entry_digest, entry_memory, entry_sum, sealed
+from .expiry import Deadlines, Mark
+from .snapshot import Part, Place, Taken, bits_reversed
 from .table import Shared, Tables
 
 Rank = tuple[int, bytes]
@@ -89,7 +90,7 @@ class Store(Tables):
     def next_deadline(self) -> int:
         """The earliest deadline, or 0 without one; at most the time in force while there are hidden keys."""
         first = self._dues.first()
-        return first[0] if first else 0
+        return first.deadline if first else 0
 
     def table_memory(self) -> int:
         """Return the bytes of the tables and of the deadlines in order."""
@@ -214,7 +215,7 @@ class Store(Tables):
         return xxh64_intdigest(key, self.seed)
 
     def _mark(self, key: bytes, entry: Entry) -> Mark:
-        return entry.deadline, self._hash(key), key
+        return Mark(entry.deadline, self._hash(key), key)
 
     def _add(self, key: bytes, entry: Entry) -> None:
         self._entries[key] = entry
@@ -234,7 +235,7 @@ class Store(Tables):
 
     def _remove(self, key: bytes, entry: Entry, *, value_stays: bool = False) -> None:
         if self._shared.snapshot is not None:
-            place = self._taken, *self.rank(key)
+            place = Place(self._taken, *self.rank(key))
             self._shared.snapshot.touch(place, len(key) + len(entry.value), value_stays=value_stays)
         del self._entries[key]
         self._weigh(-entry_memory(key, entry))
@@ -328,9 +329,9 @@ class Store(Tables):
         while keys and room > 0 and 0 < self.next_deadline <= self._shared.time_ms:
             first = self._dues.first()
             assert first is not None
-            key = first[2]
+            key = first.key
             entry = self._entries.get(key)
-            if entry is None or entry.deadline != first[0]:
+            if entry is None or entry.deadline != first.deadline:
                 self._shared.blame(FAULT_DEADLINE, self)
                 break
             self._drop(key, entry)
@@ -347,7 +348,7 @@ class Store(Tables):
         self._taken = number
         part = self._part = Part(self._entries, self.state_sum, self.compare, self.blame_sum)
         for key, entry in self._entries.items():
-            yield (number, *self.rank(key)), entry, part
+            yield Taken(Place(number, *self.rank(key)), entry, part)
 
     def load(self, chunk: bytes, count: int, version: int) -> None:
         """Add the entries of a chunk of that version. Raises ValueError if it makes no sense."""

@@ -15,7 +15,7 @@ from ...spec.limits import (
     STORES_MAX,
 )
 from .created import Created
-from .fault import Fault
+from .entry import Fault
 from .snapshot import Snapshot
 
 _EMPTY_BYTES = SLOT_BYTES * SLOTS_OF_STORE_MIN  # of a store without keys

@@ -4,15 +4,7 @@ from typing import NamedTuple
 
 from xxhash import xxh64_intdigest
 
-from ...spec.limits import (
-    BLOCK_HEAD,
-    BLOCK_STEP,
-    CHECKED_BYTES,
-    ENTRY_FIELD,
-    ENTRY_HEAD,
-    ENTRY_LARGE,
-    ENTRY_SIZE_MAX,
-)
+from ...spec.limits import BLOCK_HEAD, BLOCK_STEP, CHECKED_BYTES, ENTRY_FIELD, ENTRY_HEAD, ENTRY_LARGE, ENTRY_SIZE_MAX
 
 
 class Entry(NamedTuple):

@@ -1,31 +1,7 @@
-# Checks whether a value from a peer can be applied. This happens once, when the value arrives: applying it checks
-# nothing.
+# Validates encoded operations: their framing, and the nesting of MultiOps and sessions. The command groups validate the
+# rest of their operations, with the functions in db_check_of.
 
-cdef enum:
-    EPOCH_BYTES = 8       # of the payload, with the number only ...
-    EPOCH_BYTES_MAX = 16  # ... and with features
-
-
-cdef inline bint db_epoch_is_sound(const char *payload, size_t size) noexcept nogil:
-    # A program must not ignore a feature that it does not know.
-    return size == EPOCH_BYTES or (
-        size == EPOCH_BYTES_MAX and not xx_u64(payload + EPOCH_BYTES) & ~<uint64_t>FEATURES)
-
-
-cdef bint db_value_is_sound(uint64_t seed, const char *value, size_t size) noexcept nogil:
-    cdef ValueHead v
-    if size < VALUE_BYTES:
-        return False
-    memcpy(&v, value, VALUE_BYTES)
-    if v.time_ms > TIME_MS_MAX or xxh64(value + 8, size - 8, seed) != v.checksum:
-        return False
-    if v.kind == OPERATIONS:
-        return db_operations_are_sound(value + VALUE_BYTES, size - VALUE_BYTES, v.count)
-    return v.count == 0 and (
-        (v.kind == EPOCH and db_epoch_is_sound(value + VALUE_BYTES, size - VALUE_BYTES))
-        or (v.kind == NOOP and size == VALUE_BYTES)
-        or (v.kind == MEMBERS and members_are_sound(value, size))
-    )
+cdef bint (*db_check_of[256])(const char *op) noexcept nogil  # by opcode; NULL: there is nothing more to validate
 
 
 cdef bint db_operations_are_sound(const char *at, size_t left, uint32_t count) noexcept nogil:
@@ -55,8 +31,6 @@ cdef size_t db_sound_size(const char *op, size_t left, const uint8_t *allowed) n
         return 0
     if size < OP_BYTES or size > left or (TO_DATABASE[opcode] and not 0 <= db_op_arg(op) < DATABASES_MAX):
         return 0
-    if opcode == OP_SWAPDB and db_op_flags(op) >= DATABASES_MAX:
-        return 0
     if not count if SEVERAL_ITEMS[opcode] else count != (not NO_ITEMS[opcode]):
         return 0
     left = size - OP_BYTES
@@ -72,23 +46,17 @@ cdef size_t db_sound_size(const char *op, size_t left, const uint8_t *allowed) n
 
 
 cdef bint db_content_is_sound(const char *op) noexcept nogil:
-    # Whether the one item makes sense, and what `arg` and the flags say.
+    # Whether the items, `arg` and the flags of a correctly framed operation are valid.
     cdef uint8_t opcode = db_op_code(op)
     cdef Item item
-    if opcode == OP_TTL:
-        return db_op_arg(op) > 0   # a unit of time
-    if opcode == OP_TEST:
-        return db_op_flags(op) <= TEST_FLAGS
-    if opcode != OP_BITFIELD and opcode != OP_BITFIELD_RO and not CONTAINERS[opcode]:
-        return True
+    if not CONTAINERS[opcode]:
+        return db_check_of[opcode] == NULL or db_check_of[opcode](op)
     db_item(op + OP_BYTES, &item)
-    if opcode == OP_SESSION:
-        return db_op_flags(op) <= SESSION_RESP3 and db_op_arg(op) > 0 and item.value_size > 0 and (
-            db_sound_size(item.value, item.value_size, IN_SESSION) == item.value_size and db_repeatable(item.value))
     if MULTIOPS[opcode]:
         return db_op_flags(op) <= MULTIOP_PLAIN and not item.key_size and db_parts_are_sound(
             db_op_arg(op), item.value, item.value_size)
-    return (opcode == OP_BITFIELD_RO and not item.value_size) or db_fields_are_sound(item.value, item.value_size)
+    return db_op_flags(op) <= SESSION_RESP3 and db_op_arg(op) > 0 and item.value_size > 0 and (
+        db_sound_size(item.value, item.value_size, IN_SESSION) == item.value_size and db_repeatable(item.value))
 
 
 cdef bint db_repeatable(const char *op) noexcept nogil:

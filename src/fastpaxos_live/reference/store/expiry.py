@@ -8,9 +8,15 @@ every replica.
 
 from bisect import bisect_left, bisect_right, insort
 from math import inf
+from typing import NamedTuple
 
-Mark = tuple[int, int, bytes]
-"""Deadline (ms), hash of the key, key."""
+
+class Mark(NamedTuple):
+    """A key in the order of deadlines."""
+
+    deadline: int  # ms
+    hash: int  # of the key
+    key: bytes
 
 
 class Deadlines:

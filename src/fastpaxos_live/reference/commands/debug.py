@@ -1,0 +1,133 @@
+"""OBJECT, MEMORY USAGE and DEBUG: they describe a value as Redis would store it. Python answers other subcommands."""
+
+from ...codec.crc64 import crc64
+from ...codec.integer import parse_integer
+from ...codec.rdb import packed_bytes
+from ...codec.reply import OK, array, bulk, integer, line
+from ...spec.errors import ERR_FREQ, ERR_NO_KEY, ERR_NO_TEXT, ERR_REPLY, ERR_SYNTAX
+from ...spec.limits import REQUEST_KEYS_MAX
+from ...spec.operations import (
+    FLAG_NX,
+    FORM_RAW,
+    FORM_SET,
+    OBJECT_ALL,
+    OBJECT_ENCODING,
+    OBJECT_FREQ,
+    OBJECT_IDLETIME,
+    OBJECT_LENGTHS,
+    OBJECT_MEMORY,
+    OBJECT_REFCOUNT,
+    OP_DIGEST,
+    OP_MSET,
+    OP_OBJECT,
+    SCAN_COUNT_BITS,
+)
+from .call import Call
+from .request import REPLY, Encoded, Refused, Request, encode_call, on_keys, operation, option_of
+from .scan import cursor_of
+from .strings import fit_reply
+
+EMBEDDED_BYTES_MAX = 44  # of a value that Redis stores next to its header
+SHARED_NUMBERS = 10000  # from 0 on: Redis stores each of them once
+SHARED_REFERENCES = 2147483647
+POPULATED_BYTES = 32  # that a key needs at most besides the prefix, with a value of no given length
+
+_OBJECT = {
+    b"ENCODING": OBJECT_ENCODING, b"REFCOUNT": OBJECT_REFCOUNT, b"IDLETIME": OBJECT_IDLETIME, b"FREQ": OBJECT_FREQ,
+}  # fmt: skip
+
+
+def encode_object(request: Request) -> Encoded:
+    args = request.args
+    if len(args) != 3 or args[1].upper() not in _OBJECT:
+        return encode_call(request)
+    return on_keys(OP_OBJECT, _OBJECT[args[1].upper()], 0, args[2:])
+
+
+def encode_memory(request: Request) -> Encoded:
+    args = request.args
+    if len(args) < 3 or args[1].upper() != b"USAGE":
+        return encode_call(request)
+    for at in range(3, len(args), 2):  # a string has no elements to sample
+        if option_of(args[at]) != b"SAMPLES" or at + 1 == len(args) or request.integer(at + 1) < 0:
+            raise Refused(ERR_SYNTAX)
+    return on_keys(OP_OBJECT, OBJECT_MEMORY, 0, args[2:3])
+
+
+def encode_debug(request: Request) -> Encoded:
+    args, word = request.args, option_of(request.args[1])
+    if len(args) == 3 and word in (b"OBJECT", b"SDSLEN"):
+        return on_keys(OP_OBJECT, OBJECT_ALL if word == b"OBJECT" else OBJECT_LENGTHS, 0, args[2:])
+    if len(args) >= 3 and word == b"DIGEST-VALUE":
+        return on_keys(OP_DIGEST, 0, 0, args[2:])
+    if 3 <= len(args) <= 5 and word == b"POPULATE":
+        return populate(args, request.value_bytes_max)
+    return encode_call(request)
+
+
+def populate(args: list[bytes], value_bytes_max: int) -> Encoded:
+    """Encode DEBUG POPULATE as a write of the missing keys."""
+    count = parse_integer(args[2])
+    prefix = args[3] if len(args) > 3 else b"key"
+    size = parse_integer(args[4]) if len(args) > 4 else 0
+    if count is None or count < 0 or size is None or size < 0:
+        raise Refused(b"value is out of range, must be positive")
+    if count > REQUEST_KEYS_MAX or count * (POPULATED_BYTES + len(prefix) + size) > value_bytes_max:
+        raise Refused(b"too many keys, or too long ones, for one request")
+    items = []
+    for number in range(count):
+        value = b"value:%d" % number
+        items.append((b"%b:%d" % (prefix, number), value[:size].ljust(size, b"\0") if size else value))
+    return operation(OP_MSET, FLAG_NX, 0, items) if items else Encoded(REPLY, OK)
+
+
+def run_object(call: Call) -> bytes:
+    key = call.items[0][0]
+    if call.flags >= OBJECT_MEMORY:  # which Redis does not count as reads
+        return _inspected(call, key)
+    value = call.read()[0]
+    if value is None:
+        return call.null
+    encoding, references = _stored(value, call.store.form(key))
+    if call.flags == OBJECT_ENCODING:
+        return bulk(encoding)
+    if call.flags == OBJECT_REFCOUNT:
+        return integer(references)
+    return integer(0) if call.flags == OBJECT_IDLETIME else ERR_FREQ  # accesses are not recorded
+
+
+def _stored(value: bytes, form: int) -> tuple[bytes, int]:
+    # Returns Redis's encoding of a value, and its number of references.
+    number = parse_integer(value) if form == FORM_SET else None
+    if number is not None:
+        return b"int", SHARED_REFERENCES if 0 <= number < SHARED_NUMBERS else 1
+    return b"embstr" if len(value) <= EMBEDDED_BYTES_MAX and form != FORM_RAW else b"raw", 1
+
+
+def _inspected(call: Call, key: bytes) -> bytes:
+    # Returns the reply to MEMORY USAGE, DEBUG OBJECT or DEBUG SDSLEN.
+    value = call.store.get(key)
+    if value is None:
+        return call.null if call.flags == OBJECT_MEMORY else ERR_NO_KEY
+    memory, (encoding, references) = call.store.memory_of(key), _stored(value, call.store.form(key))
+    if call.flags == OBJECT_MEMORY:
+        return integer(memory)
+    if call.flags == OBJECT_ALL:
+        place = cursor_of(call.store.seed, call.store.rank(key)[0] >> SCAN_COUNT_BITS)
+        return line(
+            b"Value at:0x%x refcount:%d encoding:%b serializedlength:%d lru:0 lru_seconds_idle:0"
+            % (place, references, encoding, packed_bytes(value)))
+    if call.flags != OBJECT_LENGTHS:  # no request has such flags
+        return ERR_FREQ
+    if encoding == b"int":
+        return ERR_NO_TEXT
+    return line(
+        b"key_sds_len:%d, key_sds_avail:0, key_zmalloc: %d, val_sds_len:%d, val_sds_avail:0, val_zmalloc: %d"
+        % (len(key), len(key), len(value), memory - len(key)))
+
+
+def run_digest(call: Call) -> bytes:
+    if not fit_reply([call.store.get(key) for key, _ in call.items]):  # Redis does not count these as reads
+        return ERR_REPLY
+    values = [call.store.whole(key) for key, _ in call.items]
+    return array([line(b"%040x" % (0 if value is None else (1 << 64) - 1 - crc64(value))) for value in values])
