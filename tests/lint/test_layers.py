@@ -63,11 +63,11 @@ C_HEADERS = {"stdint.h", "stddef.h", "stdio.h", "stdlib.h", "string.h"}
 # Files that only one core has. Python has all of core/base built in.
 C_ONLY = {
     "api/ports",  # for compiled edges
-    "commands/names",  # Python compares bytes
-    "replica/invariants", "store/invariants",  # of debugging builds
-    "store/block", "store/edit", "store/entry", "store/expiry", "store/prefetch",  # Python manages its own memory
+    "replica/invariants",  # of debugging builds
+    "store/block", "store/edit",  # Python manages its own memory
 }  # fmt: skip
 PYTHON_ONLY = {"log/machines", "replica/connection"}  # the compiled core includes the generated files itself
+PYTHON_ONLY |= {"commands/groups", "codec/chunks"}  # the build links its groups, and its store reads chunks in place
 SETTER_MAX = 3  # a function with this few statements only sets or clears a field
 ASSERTS_NOTHING = {
     "paxos_random",  # any state of a generator is valid,

@@ -16,8 +16,8 @@ from typing import NamedTuple, Protocol
 
 from xxhash import xxh64, xxh64_intdigest
 
+from ..codec.chunks import entries_of, state_decode, state_encode
 from ..codec.frames import members_are_sound
-from ..reference.store.snapshot import entries_of, state_decode, state_encode
 from ..spec.formats import (
     CHUNK_BYTES,
     ENTRIES_VERSION,

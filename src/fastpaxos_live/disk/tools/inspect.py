@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Any
 
+from ...codec.check import operations_are_sound
 from ...codec.frames import BadFrame, frame_decode, frame_length, members_decode, value_header
 from ...codec.ops import op_database, op_decode, op_parts, op_places
-from ...reference.commands.check import operations_are_sound
 from ...spec import operations
 from ...spec.formats import EPOCH, FRAMES, HEADER_BYTES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ...spec.limits import GROUP_ALIGN

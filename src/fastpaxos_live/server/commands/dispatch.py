@@ -13,7 +13,7 @@ from types import FunctionType
 import structlog
 
 from ..._api import Replica
-from ...reference.commands.dispatch import unknown
+from ...codec.reply import unknown
 from ...spec.commands import COMMANDS, HINTS, Command
 from ..config import CellConfig
 from . import cluster, connection, debug, introspection, scripting, server
