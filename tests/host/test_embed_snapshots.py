@@ -246,7 +246,7 @@ def test_a_log_without_room_keeps_only_the_newest_snapshot(tmp_path: Path, core:
     with Program(addresses("a"), "a", tmp_path, core, new=True).running() as program:
         program.snapshot()
         log = program.log
-        log._wake(lambda: log._on_room("No space left on device"))
+        log._wake(lambda: log._saver.on_disk_full(True))
         for _ in range(2):
             program.submit(*FILLER)
             newest = [snapshot_name(program.snapshot())]
@@ -279,8 +279,8 @@ def test_a_forked_process_holds_neither_directory_nor_address_nor_peers(tmp_path
             snapshot.taken(data).result(WAIT_S)
         wait_until(lambda: not any((each.folder / file_name(0)).exists() for each in (a, b)), "the first files to go")
         c = Program(members, "c", tmp_path, "cython")
-        fail = c.log._fail
-        c.log._fail = lambda error: (running.enter_context(forked()), fail(error))  # its first life is about to end
+        fail = c.log._end
+        c.log._end = lambda error: (running.enter_context(forked()), fail(error))  # its first life is about to end
         with c.running():
             c.submit("after the snapshot")
             assert len(c.loaded) == 1

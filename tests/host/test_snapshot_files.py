@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from fastpaxos_live.disk.offline import members_value
+from fastpaxos_live.disk.groups import members_value
 from fastpaxos_live.disk.snapshots import Handle, SnapshotWriter, snapshots
 from fastpaxos_live.server.files import OsDirectory
 

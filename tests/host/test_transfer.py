@@ -1,6 +1,5 @@
 """A snapshot on its way to another replica: late answers, silent and damaged sources, and the disk meanwhile."""
 
-import asyncio
 from collections.abc import Callable
 from errno import EIO, ENOSPC
 from random import Random
@@ -10,22 +9,26 @@ from typing import Any
 import pytest
 from tests.disk.test_damage import opened
 from tests.disk.test_snapshots import MEMBERS, take
+from tests.host.bed import Bed
 from tests.kit.hand import CELL_ID, config
 
 from fastpaxos_live._select import load_core
-from fastpaxos_live.disk.beginning import Beginning
+from fastpaxos_live.disk.compaction import Beginning
 from fastpaxos_live.disk.datadir import InstallFailed, NoRoomToStart, read_meta
 from fastpaxos_live.disk.files import ARRIVING
 from fastpaxos_live.disk.snapshots import BadSnapshot, Handle, load_snapshot, snapshot_name, snapshots
 from fastpaxos_live.disk.startup import start_up
 from fastpaxos_live.disk.storage import Storage
 from fastpaxos_live.disk.transfer import TRIES, Part, Receiver, read_part
-from fastpaxos_live.server import transfers
-from fastpaxos_live.server.snapshot_files import SnapshotFiles
+from fastpaxos_live.host.limits import HostLimits
+from fastpaxos_live.host.snapshot_files import SnapshotFiles
+from fastpaxos_live.host.throttle import GROWTH
+from fastpaxos_live.host.transfers import Pins, Transfers
 from fastpaxos_live.sim.cell.disk import Disk
-from fastpaxos_live.spec.formats import CHUNK_BYTES, SNAPSHOT_BYTES
+from fastpaxos_live.spec.formats import CHUNK_BYTES, SNAPSHOT_BYTES, SNAPSHOT_FETCH
 from fastpaxos_live.spec.limits import SNAPSHOT_PART_BYTES
 
+LIMITS = HostLimits()
 LARGE = {"keys": 30, "size": SNAPSHOT_PART_BYTES // 10}
 
 
@@ -259,13 +262,8 @@ def test_a_full_disk_costs_no_log_that_only_a_damaged_snapshot_replaces(
             disk.files[snapshot_name(instance)].flip(400, 1)
     face: Any = SimpleNamespace(delivered=lambda: 9, needs_from=lambda instance: 0, forget_log=lambda *log: None)
     storage: Any = SimpleNamespace(drop_before=lambda position, remove: None)
-
-    async def shorten() -> None:
-        files = SnapshotFiles(asyncio.get_running_loop(), face, data_dir, storage, set)
-        await files.shorten(1)
-        files.close()
-
-    asyncio.run(shorten())
+    bed = Bed(face, data_dir, storage)
+    bed.complete(SnapshotFiles(bed.context, set).compact, 1)
     assert read_meta(disk).begins.instance == max({*taken} - {*damaged}, default=0)
 
 
@@ -347,25 +345,51 @@ def test_a_start_takes_the_room_of_a_snapshot_that_has_come_in_part(damaged: str
     ([], 7, [False, False]),
 ])  # fmt: skip
 def test_parts_stay_while_the_log_may_need_them_and_has_room(
-    sources: dict[int, Disk], monkeypatch: pytest.MonkeyPatch, lacks: list[int], delivered: int, stays: list[bool]
+    sources: dict[int, Disk], lacks: list[int], delivered: int, stays: list[bool]
 ) -> None:
     disk = Disk("r3")
     data_dir = opened(disk, 3, new=True)
     part = snapshot_name(7) + ARRIVING
     disk.put(part, bytes(sources[1].files[snapshot_name(7)].data[:SNAPSHOT_PART_BYTES]))
     face: Any = SimpleNamespace(lacks=lambda: lacks, delivered=lambda: delivered, send_part=lambda *_: True)
-    for name in ("CHECK_S", "ANSWER_S", "FULL_S"):
-        monkeypatch.setattr(transfers, name, 0.01)
+    bed = Bed(face, data_dir)
+    transfers = Transfers(bed.context)
+    transfers.start()
+    for transfers.is_disk_full, stay in zip((False, True), stays, strict=True):
+        bed.advance(2 * LIMITS.transfer_retry_s)
+        assert (part in disk.files) == stay
 
-    async def parts() -> list[bool]:
-        found = transfers.Transfers(asyncio.get_running_loop(), face, data_dir, [1, 2], lambda: None, lambda _: None)
-        found.start()
-        there = []
-        for full in (False, True):
-            found.limit(full)
-            await asyncio.sleep(0.2)
-            there.append(part in disk.files)
-        await found.stop()
-        return there
 
-    assert asyncio.run(parts()) == stays
+def test_a_request_pins_the_snapshot_that_answers_it(sources: dict[int, Disk]) -> None:
+    face: Any = SimpleNamespace(delivered=int, needs_from=int, send_part=lambda *_: True)
+    bed = Bed(face, SimpleNamespace(directory=sources[1], meta=SimpleNamespace(cell_id=CELL_ID)))
+    transfers = Transfers(bed.context)
+    transfers.on_frame(2, SNAPSHOT_FETCH, Part(0, 0, 0))
+    for seconds, pinned in ((LIMITS.pin_s - 1, {7}), (2, set())):
+        bed.advance(seconds)
+        assert transfers.pinned() == pinned
+
+
+def test_a_pin_ends_after_the_last_request() -> None:
+    pins = Pins(LIMITS)
+    pins.renew(0, 0, 7, 100)
+    pins.renew(0, 0, 8, 100)
+    pins.renew(10, 0, 7, 100)
+    assert [pins.held(LIMITS.pin_s + later, 0) for later in (-1, 9, 10)] == [{7, 8}, {7}, set()]
+
+
+def test_a_pin_lasts_while_its_replica_catches_up_from_the_log() -> None:
+    pins = Pins(LIMITS)
+    pins.renew(0, 0, 7, 100)
+    pins.extend(LIMITS.pin_s - 1)
+    assert pins.held(2 * LIMITS.pin_s - 2, 0) == {7}
+    assert pins.held(2 * LIMITS.pin_s - 2, LIMITS.pin_growth_bytes + GROWTH * 100) == set()
+    pins.extend(2 * LIMITS.pin_s)
+    assert pins.held(2 * LIMITS.pin_s, 0) == set()
+
+
+def test_a_slow_receiver_does_not_keep_the_log_from_being_compacted() -> None:
+    pins, limit = Pins(LIMITS), 5 + LIMITS.pin_growth_bytes + GROWTH * 100
+    for now_s, (position, held) in enumerate([(5, {7}), (limit - 1, {7}), (limit, set()), (limit + 1, set())]):
+        pins.renew(now_s, position, 7, 100)
+        assert pins.held(now_s, position) == held

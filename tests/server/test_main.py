@@ -19,13 +19,13 @@ def ended(raise_: Any) -> tuple[BaseException | None, list[str]]:
 
     async def main() -> BaseException | None:
         loop = asyncio.get_running_loop()
-        process: Any = SimpleNamespace(ended=loop.create_future(), failed=None)
-        process._fail = lambda error: Process._fail(process, error)
+        verdicts: list[BaseException] = []
+        process: Any = SimpleNamespace(host=SimpleNamespace(fail=verdicts.append))
         loop.set_exception_handler(lambda loop, context: Process._on_exception(process, loop, context))
         raise_(loop)
         await asyncio.sleep(0)
         await asyncio.sleep(0)
-        return process.ended.exception() if process.ended.done() else None
+        return verdicts[0] if verdicts else None
 
     with capture_logs() as logs:
         return asyncio.run(main()), [line["event"] for line in logs]

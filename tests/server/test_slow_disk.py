@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from fastpaxos_live.server import slow_disk
-from fastpaxos_live.server.slow_disk import SlowDisk
+from fastpaxos_live.server import monitors
+from fastpaxos_live.server.monitors import SlowDisk
 
 
 class Replica:
@@ -34,8 +34,8 @@ def test_a_warning_for_a_slow_disk(monkeypatch: pytest.MonkeyPatch, sync_ms: int
         await asyncio.sleep(0.1)
         watch.stop()
 
-    monkeypatch.setattr(slow_disk, "log", Log())
-    monkeypatch.setattr(slow_disk, "FIRST_S", 0.0)
-    monkeypatch.setattr(slow_disk, "AGAIN_S", 0.01)
+    monkeypatch.setattr(monitors, "log", Log())
+    monkeypatch.setattr(monitors, "FIRST_S", 0.0)
+    monkeypatch.setattr(monitors, "AGAIN_S", 0.01)
     asyncio.run(run())
     assert logged == said

@@ -7,9 +7,10 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from concurrent.futures import Future
 from functools import partial
+from math import inf
 from pathlib import Path
 from socket import socket
-from threading import Lock, RLock, get_ident
+from threading import RLock, get_ident
 from typing import Any, BinaryIO, cast
 
 import structlog
@@ -17,10 +18,12 @@ from structlog.stdlib import LoggerFactory
 
 from .._api import Config, Replica
 from .._select import CORES, load_core
-from ..disk.datadir import DataDir, Identity, open_data_dir
+from ..disk.datadir import Identity
 from ..disk.files import Directory
-from ..disk.startup import start_up
-from ..peers.handshake import COUNTER_SHIFT, SECRET_BYTES, Greeter
+from ..host.exits import Fatal, Installed, LogDiverged
+from ..host.host import Host
+from ..host.limits import HostLimits
+from ..peers.handshake import SECRET_BYTES, Greeter
 from ..server.config import (
     NAME,
     CellConfig,
@@ -33,16 +36,11 @@ from ..server.config import (
     parse_fsync,
     replica_config,
 )
-from ..server.edge.interface import EdgeFailed, Hooks, boot_us, wall_ms
+from ..server.edge.interface import Hooks
 from ..server.edge.plain import Edge
-from ..server.files import kernel_boot_id
-from ..server.histories import TwoHistories
+from ..server.files import warn_of_copy_on_write
 from ..server.links import Links
-from ..server.noting import Noting, notes_of
-from ..server.read_pace import ReadPace
-from ..server.rebuild import Rebuild, tell_if_lost
-from ..server.snapshot_files import SnapshotFiles
-from ..server.transfers import Installed, Transfers
+from ..server.runtime import AsyncioRuntime
 from ..spec.limits import GROUP_ALIGN, REPLICAS_MAX
 from .driven import Driven
 from .forks import Connections, KeptDirectory
@@ -55,6 +53,7 @@ logger = structlog.get_logger()
 SEGMENT_BYTES = 16 << 20  # of each file of the log
 WINDOW = 32  # values in flight
 TAKEN_AT_ONCE = 100  # submissions; then the loop does its other work
+LIMITS = HostLimits(stop_s=inf, abandon_s=inf)  # the process goes on, so no file operation may outlive its member
 
 
 def _ignore(*_: object) -> None:
@@ -138,7 +137,8 @@ class Log:
         self._connections = Connections()
         self._thread = 0  # of `run`
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._ended: asyncio.Future[None] | None = None
+        self._ended = asyncio.Event()
+        self._error: BaseException | None = None  # why the member ends; None: it was stopped
         self._stopping = False
         self._running = False
         self._over = False  # values submitted from now on fail
@@ -193,7 +193,7 @@ class Log:
     def stop(self) -> None:
         """End `run`. May be called from any thread."""
         self._stopping = True
-        self._wake(self._end)
+        self._wake(self._ended.set)
 
     def run(self) -> None:
         """Be a member until `stop`. Raises RuntimeError if it is called a second time.
@@ -233,35 +233,29 @@ class Log:
             return True
 
     async def _run(self) -> None:
-        directory = KeptDirectory(self._me.data)
+        me, config, new = self._me, self._config, self._new
+        directory, runtime = KeptDirectory(me.data), AsyncioRuntime(str(me.data))
         try:
-            await self._live(directory)
+            while True:
+                host = Host(
+                    runtime, LIMITS, directory, Identity(config.id, config.name, me.id, me.name), new=new,
+                    replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=SEGMENT_BYTES)
+                try:
+                    return await self._serve(runtime, host)
+                except Installed as installed:  # the next incarnation begins with that snapshot
+                    logger.info(str(installed))
+                    new, self._error = False, None
+                    self._ended.clear()
+                finally:
+                    self._connections.end_all()
         finally:
+            runtime.close()
             directory.release()
 
-    async def _live(self, directory: KeptDirectory) -> None:
-        me, config, new = self._me, self._config, self._new
-        while True:
-            data_dir = open_data_dir(
-                directory, Identity(config.id, config.name, me.id, me.name), new=new,
-                replicas=len(config.replicas), fsync=str(config.fsync), disk_id=secrets.randbits(64),
-                segment_bytes=SEGMENT_BYTES, saving=Lock(),
-            )
-            new = False
-            try:
-                return await self._serve(data_dir)
-            except Installed as installed:  # the next life begins with that snapshot
-                logger.info(str(installed))
-            finally:
-                self._connections.end_all()
-
-    def _make(self, data_dir: DataDir, incarnation: int) -> Driven:
-        config, meta = self._config, data_dir.meta
-        settings: Config = replica_config(config, self._me.name, secrets.randbits(64), incarnation, self._secret)
-        settings["silence_us"] = meta.lease_us
-        settings["disk_id"] = meta.disk_id
-        settings["segment_bytes"] = meta.segment_bytes
-        member = load_core(self._core).LogMember(settings)
+    def _make(self, own: Config) -> Driven:
+        config = self._config
+        settings = replica_config(config, self._me.name, secrets.randbits(64), secret=self._secret)
+        member = load_core(self._core).LogMember(settings | own)
         if self._submissions is None:
             life = secrets.randbits(LIFE_BITS)
             self._submissions = Submissions(member, config.id, self._me.id, life, self._tell)
@@ -273,70 +267,48 @@ class Log:
         moment = read_moment(directory, cell_id, instance)
         return driven.begin_after(moment, partial(self._tell_snapshot, directory, cell_id, moment))
 
-    async def _serve(self, data_dir: DataDir) -> None:
-        config, loop = self._config, asyncio.get_running_loop()
-        boot_id = kernel_boot_id()
-        storage, driven, found, _, unused = start_up(
-            data_dir, boot_id, partial(self._make, data_dir), Lock(), load=self._load, smaller="name all members again")
-        meta = data_dir.meta
-        tell_if_lost(data_dir)
-        for reason in unused:
-            logger.warning("a snapshot can't be used", reason=reason)
+    async def _serve(self, runtime: AsyncioRuntime, host: Host) -> None:
+        config, me, loop = self._config, self._me, asyncio.get_running_loop()
+        storage, driven, found, *_ = host.recover(
+            self._make, self._load, beat_us=config.lease.beat_ms * 1000, touch=lambda: self._edge.touch(),
+            on_end=self._end, smaller="name all members again")
         terms = cell_terms(config, self._secret)
         # Keeps this member from being mistaken for a replica of a database.
         terms = terms._replace(settings={**terms.settings, "operations": "own"})
-        face = cast(Replica, driven)
-        notes = notes_of(data_dir, face)
-        noting = Noting(loop, data_dir, notes)
-        greeter = Greeter(terms, self._me.id, meta.incarnation, notes)
-        self._ended = loop.create_future()
         links = Links(
-            loop, greeter, self._me.id, [member.peer for member in config.replicas], (meta.boots + 1) << COUNTER_SHIFT,
-            driven.member.meet_peer, self._adopt, lambda lost: self._forgotten(data_dir, lost),
-        )  # fmt: skip
-        others = [member.id for member in config.replicas if member.id != self._me.id]
-        transfers = self._transfers = Transfers(
-            loop, face, data_dir, others, lambda: self._edge.touch(), self._fail)
-        files = SnapshotFiles(loop, face, data_dir, storage, transfers.pinned)
-        self._saver = Saver(loop, files, data_dir, self._reports)
+            loop, Greeter(terms, me.id, host.data_dir.meta.incarnation, host.notes), me.id,
+            [member.peer for member in config.replicas], host.first_call, driven.member.meet_peer, self._adopt,
+            host.on_state_lost)
+
+        def on_divergence(master: int, instance: int) -> None:
+            host.fail(LogDiverged(me.name, config.replicas[master - 1].name, instance, str(me.data)))
+
         hooks = Hooks(
-            handle_call=lambda *_: (b"",), on_open=_ignore, on_close=_ignore,
-            on_peer_lost=partial(self._lost, links), on_failed=self._fail,
-            on_other_history=lambda master, instance: self._fail(TwoHistories(config, self._me, master, instance)),
-            on_fault=_ignore, on_room=self._on_room, on_complaint=_ignore, on_parts=transfers.hear,
-            keep_span=data_dir.keep_span, read_at=ReadPace(config.lease.beat_ms / 1000).begins_at,
+            lambda *_: (b"",), _ignore, _ignore, partial(self._lost, links), host.fail, on_divergence, _ignore,
+            host.on_disk_full, _ignore, host.on_parts, host.data_dir.keep_span, host.catch_up.begins_at,
         )
-        self._edge = Edge(loop, face, len(config.replicas), self._me.id, storage, found.position, config.fsync, hooks)
-        loop.set_exception_handler(self._on_exception)
-        data_dir.begin(str(config.fsync), boot_id, config.lease.replica_ms * 1000, driven.member.highest())
-        driven.start(boot_us(), wall_ms())
+        self._edge = Edge(
+            loop, cast(Replica, driven), len(config.replicas), me.id, storage, found.position, config.fsync, hooks)
+        loop.set_exception_handler(partial(self._on_exception, host))
+        self._saver = Saver(host.context, host.files, self._reports)
+        warn_of_copy_on_write(str(me.data))
+        host.start(self._saver, config.lease.replica_ms * 1000)
         self._edge.start()
-        rebuild = Rebuild(loop, face, data_dir)
-        for part in (links, noting, rebuild, transfers, self._saver):
-            part.start()
+        links.start()
         with self._lock:
             self._loop = loop
         self._take()
-        if self._stopping:
-            self._end()
-        failed = False
         try:
-            await self._ended
-        except EdgeFailed:
-            failed = True
-            raise
-        finally:
+            if not self._stopping:
+                await self._ended.wait()
+        finally:  # also after Ctrl-C or the program's error
             with self._lock:
                 self._loop = None
             await links.close()
             await self._edge.stop()
-            await rebuild.stop()
-            await noting.stop()
-            await self._saver.stop()
-            await transfers.stop(None)
-            storage.close()
-            if not failed:  # all is synced, also after Ctrl-C or the program's error
-                data_dir.end()
+            await runtime.complete(host.stop)
+        if self._error is not None:
+            raise self._error
 
     def _adopt(self, sock: socket, peer: int, channel: int) -> None:
         self._connections.add(sock, peer, channel)
@@ -366,14 +338,6 @@ class Log:
             self._on_snapshot(instance, data)
         self._reach(instance)
 
-    def _on_room(self, reason: str) -> None:
-        if reason:
-            logger.error("no new log file can be made: values wait", reason=reason)
-        else:
-            logger.info("there is room for the log again")
-        self._saver.limit(bool(reason))
-        self._transfers.limit(bool(reason))
-
     def _take(self) -> None:
         assert self._submissions is not None
         self._edge.touch()
@@ -399,19 +363,15 @@ class Log:
         self._open.remove(result)
         result.set_result(instance)
 
-    def _end(self) -> None:
-        if self._ended is not None and not self._ended.done():
-            self._ended.set_result(None)
+    def _end(self, error: BaseException) -> None:
+        if not self._ended.is_set():
+            self._error = error
+            self._ended.set()
 
-    def _fail(self, error: Exception) -> None:
-        if self._ended is not None and not self._ended.done():
-            self._ended.set_exception(error)
-
-    def _forgotten(self, data_dir: DataDir, lost: str) -> None:
-        data_dir.disown()
-        self._fail(EdgeFailed(lost))
-
-    def _on_exception(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        error = context.get("exception")
-        if context.get("fatal"):
-            self._fail(error or EdgeFailed(context["message"]))
+    def _on_exception(self, host: Host, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+        if not context.get("fatal"):
+            return
+        if error := context.get("exception"):
+            self._end(error)
+        else:
+            host.fail(Fatal(context["message"]))

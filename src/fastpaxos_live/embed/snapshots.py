@@ -4,8 +4,6 @@ The program asks for one at a moment between two values, takes it while the log 
 the log write it to its directory. So the program can abandon a snapshot by forgetting it.
 """
 
-import asyncio
-import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from dataclasses import dataclass
@@ -15,16 +13,14 @@ from pathlib import Path
 from threading import RLock
 from typing import BinaryIO
 
-import structlog
-
-from ..disk.datadir import DataDir
 from ..disk.files import Directory
 from ..disk.snapshots import KEPT, SnapshotWriter, data_in, read_handle, snapshots
-from ..server.snapshot_files import SnapshotFiles
+from ..host.context import Context
+from ..host.exits import reason_of
+from ..host.runtime import Event
+from ..host.snapshot_files import SnapshotFiles
 from ..spec.limits import SNAPSHOT_CHUNK_BYTES
 from .progress import Moment
-
-logger = structlog.get_logger()
 
 
 @dataclass(frozen=True, eq=False, slots=True)
@@ -129,49 +125,38 @@ def open_data(directory: Directory, cell_id: int, moment: Moment) -> BinaryIO:
 
 
 class Saver:
-    """Writes the snapshots that were reported, and shortens the log."""
+    """The host's application for a program: it writes the snapshots that were reported, and compacts the log."""
 
-    def __init__(
-        self, loop: asyncio.AbstractEventLoop, files: SnapshotFiles, data_dir: DataDir, reports: Reports
-    ) -> None:
+    def __init__(self, context: Context, files: SnapshotFiles, reports: Reports) -> None:
         """Write the snapshots in `reports`. After adding one, call `wake`."""
-        self._loop = loop
+        self._context = context
         self._files = files
-        self._data_dir = data_dir
         self._reports = reports
-        self._woken = asyncio.Event()
-        self._full = False
-        self._task: asyncio.Task[None] | None = None
+        self._woken = Event()
 
     def start(self) -> None:
-        self._task = self._loop.create_task(self._run())
+        self._task = self._context.spawn(self._run)
         self.wake()
 
     def wake(self) -> None:
         """Look at the reports soon."""
         self._woken.set()
 
-    def limit(self, full: bool) -> None:
-        """Note whether the log lacks room. If so, keep only the newest snapshot; a newer one may still make room."""
-        self._full = self._files.is_full = full
-        if full:
+    def on_disk_full(self, is_full: bool) -> None:
+        """On a full disk, keep only the newest snapshot; a newer one may still free space."""
+        self._files.is_disk_full = is_full
+        if is_full:
             self.wake()
 
     async def stop(self) -> None:
-        """Stop after the file operation under way."""
-        self._files.abandon()
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.wait([self._task])
-        await self._files.settle()
-        self._files.close()
+        await self._files.stop(self._task)
 
     async def _run(self) -> None:
         while True:
             await self._woken.wait()
             self._woken.clear()
-            if self._full:
-                await self._files.make_room(lambda: self._full)
+            if self._files.is_disk_full:
+                await self._files.free_space(lambda: self._files.is_disk_full)
             while (report := self._reports.first()) is not None:
                 error = await self._save(report)
                 for done in self._reports.end():
@@ -182,28 +167,28 @@ class Saver:
                     else:
                         done.set_exception(error)
                 if error is None:
-                    await self._files.shorten()
-                    if self._full:
+                    await self._files.compact()
+                    if self._files.is_disk_full:
                         self.wake()
 
     async def _save(self, report: Report) -> Exception | None:
         # Returns why there is no snapshot.
-        instance, began = report.moment.handle.instance, time.monotonic()
+        log, instance, began = self._context.log, report.moment.handle.instance, self._context.now()
         try:
             if not await self._files.run(self._is_wanted, instance):
                 return None
             await self._files.save(report.moment.handle, partial(self._copy, report))
         except Exception as error:  # the file may be missing, or no file at all; the program decides what to do
-            logger.warning("no snapshot was taken", reason=getattr(error, "strerror", None) or str(error))
+            log.warning("no snapshot was taken", reason=reason_of(error))
             return error
-        logger.info(
-            "snapshot taken", instance=instance, size=self._files.size, seconds=int(time.monotonic() - began))
+        log.info("snapshot taken", instance=instance, size=self._files.size, seconds=int(self._context.now() - began))
         return None
 
     def _is_wanted(self, instance: int) -> bool:
         # Newer snapshots are worth more, whichever was reported first.
-        known = snapshots(self._data_dir.directory)
-        return instance not in known and instance > max(self._data_dir.meta.begins.instance, *known[KEPT - 1 : KEPT], 0)
+        data_dir = self._context.data_dir
+        known = snapshots(data_dir.directory)
+        return instance not in known and instance > max(data_dir.meta.begins.instance, *known[KEPT - 1 : KEPT], 0)
 
     async def _copy(self, report: Report, writer: SnapshotWriter) -> None:
         await self._files.run(writer.add_data, report.moment.tickets)
@@ -218,5 +203,5 @@ class Saver:
             return True
 
         with source:
-            while await self._files.work(step):
+            while await self._files.step(step):
                 pass

@@ -4,10 +4,13 @@ import ctypes
 import errno
 import fcntl
 import os
+import signal
 import struct
 from contextlib import suppress
 from pathlib import Path
 from threading import Lock
+
+import structlog
 
 RENAME_EXCHANGE = 2  # flag of Linux's renameat2
 # See ioctl_iflags(2). The numbers say that the argument is a long, but the kernel takes an int.
@@ -210,6 +213,34 @@ def copying_file_system(directory: Path) -> str:
         if _flags(file.fileno()) & FS_NOCOW_FL:
             return ""
     return "btrfs"
+
+
+def warn_of_copy_on_write(directory: str) -> None:
+    """Log it if the space that the log's files have reserved is not safe from other programs."""
+    if system := copying_file_system(Path(directory)):
+        structlog.get_logger().warning(
+            "this file system copies on write: if it fills up, the replica ends instead of refusing writes",
+            file_system=system, directory=directory)
+
+
+def truncate_unused(path: str, size: int) -> bool:
+    """Truncate a file; return False and change nothing unless its content is certainly of no use any more.
+
+    A backup may still read the file, and an operator may have given it another name.
+    """
+    try:
+        file = os.open(path, os.O_WRONLY | os.O_NOFOLLOW | os.O_CLOEXEC)
+        try:
+            fcntl.fcntl(file, fcntl.F_SETSIG, signal.SIGURG)  # if it is opened meanwhile: SIGIO would end the process
+            fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_WRLCK)  # fails if it is open elsewhere
+            if os.fstat(file).st_nlink > 1:
+                return False
+            os.ftruncate(file, size)
+        finally:
+            os.close(file)
+    except OSError:
+        return False
+    return True
 
 
 def kernel_boot_id() -> str:

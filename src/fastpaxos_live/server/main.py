@@ -1,4 +1,4 @@
-"""The process of one replica: it opens the data directory, serves on the sockets, and shuts down cleanly."""
+"""The server of one replica: it connects a `Host` to signals, sockets and an edge."""
 
 import asyncio
 import logging
@@ -7,67 +7,49 @@ import secrets
 import signal
 import sys
 import time
-from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import Callable
 from dataclasses import replace
-from threading import Lock
 from typing import Any
 
 import structlog
 import uvloop
 from msgspec import structs
 
-from .._api import Replica
+from .._api import Config, Replica
 from .._select import load_core
-from ..disk.datadir import DataDir, Identity, NoRoomToStart, open_data_dir
+from ..disk.compaction import Retention
+from ..disk.datadir import Identity, NoRoomToStart
 from ..disk.files import LACKS, PASSES, LostState
-from ..disk.retention import Retention
 from ..disk.snapshots import load_snapshot
-from ..disk.startup import REFUSALS, start_up
-from ..disk.storage import Storage
-from ..peers.handshake import COUNTER_SHIFT, Greeter
+from ..disk.startup import REFUSALS
+from ..host.exits import AGAIN, Fatal, LogDiverged
+from ..host.host import Host
+from ..host.limits import HostLimits
+from ..peers.handshake import Greeter
 from ..spec.limits import REPLAY_WORK_MAX
 from ..text import escape
 from .access.secret import cell_secret
 from .admin.http import Admin
-from .again import AGAIN
 from .commands.dispatch import Commands
 from .config import CellConfig, ReplicaConfig, cell_terms, replica_config
-from .edge.interface import EdgeFailed, Hooks, boot_us, load_edge, wall_ms
-from .faults import Faults
-from .files import OsDirectory, kernel_boot_id
-from .full_memory import FullMemory
-from .headroom import Headroom
-from .histories import TwoHistories
+from .edge.interface import Hooks, load_edge
+from .files import OsDirectory, warn_of_copy_on_write
 from .links import Links
 from .logging import DisconnectLog, RowLog, drain_stderr, queue_stderr
 from .memory import give_back, settle
-from .noting import Noting, notes_of
-from .read_pace import ReadPace
-from .rebuild import Rebuild, tell_if_lost
+from .monitors import FullMemory, SlowDisk
+from .runtime import AsyncioRuntime
 from .signals import survive_signals
-from .slow_disk import SlowDisk
-from .snapshot_files import SnapshotFiles
-from .snapshots import Snapshots
 from .sockets import Listener, address_text, raise_file_limit
-from .transfers import Transfers
-from .turns import Turns
 
 log = structlog.get_logger()
 
-STOP_S = 10.0  # how long the last write and sync may take
 PROGRESS_S = 2.0  # a longer replay logs its progress at this interval
 CLIENTS_FULL = b"-ERR max number of clients reached\r\n"
 
 
 class ServeError(Exception):
     """The replica can't start; the text is one line."""
-
-
-class Disowned(EdgeFailed):
-    """The disk has lost something, so the process ends. The next one begins anew."""
-
-    exit_code = AGAIN
 
 
 class Stopped(Exception):
@@ -141,104 +123,46 @@ def configure_logging(level: str = "info") -> None:
     )
 
 
-async def serve(
-    config: CellConfig, name: str, stop: StopRequest, *, new: bool, core: str
-) -> None:
+async def serve(config: CellConfig, name: str, stop: StopRequest, *, new: bool, core: str) -> None:
     """Run one replica until it is asked to stop or must not go on, and end the process.
 
     Raises Stopped, and ServeError, ConfigError or one of REFUSALS when it can't start.
     """
-    me = config.replica(name)
+    me, limits = config.replica(name), config.limits
     secret = cell_secret(config, new=new)
-    identity = Identity(config.id, config.name, me.id, me.name)
-    data_dir = open_data_dir(
-        OsDirectory(me.data), identity, new=new, replicas=len(config.replicas), fsync=str(config.fsync),
-        disk_id=secrets.randbits(64), segment_bytes=config.limits.segment_bytes, saving=Lock(),
-    )
+    runtime = AsyncioRuntime(str(me.data))
+    host_limits = HostLimits(
+        limits.snapshot_log_bytes, limits.snapshot_s, Retention(limits.past_s * 1000, limits.past_log_bytes))
+    host = Host(
+        runtime, host_limits, OsDirectory(me.data), Identity(config.id, config.name, me.id, me.name), new=new,
+        replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=limits.segment_bytes)
     code = 0
     try:
-        await _serve(config, me, secret, data_dir, stop, core)
-    except EdgeFailed as error:
+        await Process(config, me, secret, runtime, host, stop, core).run(stop)
+        log.info("stopped")
+    except Fatal as error:
         code = error.exit_code
         if error.expected:
             log.info(str(error))
         else:
             log.critical(f"FATAL {error}")
     except BaseException:
-        data_dir.close()
+        host.data_dir.close()
         raise
     drain_stderr()
     # At once: a normal exit would wait for a thread that hangs on a broken disk, as in the sync of a snapshot.
     os._exit(code)
 
 
-async def _serve(
-    config: CellConfig, me: ReplicaConfig, secret: bytes | None, data_dir: DataDir, stop: StopRequest, core: str
-) -> None:
-    boot_id = kernel_boot_id()
-    replica_class = load_core(core).Replica
-
-    def make_replica(incarnation: int) -> Replica:
-        settings = replica_config(config, me.name, secrets.randbits(64), incarnation, secret)
-        settings["silence_us"] = data_dir.meta.lease_us
-        settings["disk_id"] = data_dir.meta.disk_id
-        settings["segment_bytes"] = data_dir.meta.segment_bytes
-        settings["replay_work_max"] = REPLAY_WORK_MAX
-        replica: Replica = replica_class(settings)
-        return replica
-
-    began = time.monotonic()
-    try:
-        storage, replica, found, snapshot, unused = start_up(
-            data_dir, boot_id, make_replica, Lock(), replay_progress(stop), load_snapshot)
-    except OSError as error:
-        kind = NoRoomToStart if error.errno in LACKS | PASSES else ServeError
-        raise kind(f"the log can't be opened: {error}") from None
-    tell_if_lost(data_dir)
-    for reason in unused:
-        log.warning("a snapshot can't be used", reason=reason)
-    if found.tail != "clean":
-        log.warning("the end of the log was cut", tail=found.tail, position=found.position)
-    log.info("log replayed", position=found.position, snapshot=snapshot, seconds=round(time.monotonic() - began, 3))
-    highest = replica.highest()
-    process = Process(config, me, secret, data_dir, storage, replica, found.position, core)
-    process.open_admin()
-    settle()
-    with _marking(data_dir):
-        data_dir.begin(str(config.fsync), boot_id, config.lease.replica_ms * 1000, highest)
-    await process.run(stop)
-    with _marking(data_dir):
-        async with _limited():
-            await process.loop.run_in_executor(None, data_dir.end)
-    log.info("stopped")
-
-
-@contextmanager
-def _marking(data_dir: DataDir) -> Iterator[None]:
-    try:
-        yield
-    except OSError as error:
-        raise EdgeFailed(f"data directory {data_dir.directory.path}: {error}") from None
-
-
-@asynccontextmanager
-async def _limited() -> AsyncIterator[None]:
-    try:
-        async with asyncio.timeout(STOP_S):
-            yield
-    except TimeoutError:
-        raise EdgeFailed(f"the disk did not finish within {STOP_S:.0f} s") from None
-
-
 def replay_progress(stop: StopRequest) -> Callable[[int, int], None]:
     """Return the callback for a replay: it raises Stopped after a signal, and logs the progress now and then."""
-    told = time.monotonic()
+    logged_at = time.monotonic()
 
     def progress(position: int, end: int) -> None:
-        nonlocal told
+        nonlocal logged_at
         stop.check()
-        if time.monotonic() - told >= PROGRESS_S:
-            told = time.monotonic()
+        if time.monotonic() - logged_at >= PROGRESS_S:
+            logged_at = time.monotonic()
             log.info("replaying the log", position=position, end=end)
 
     return progress
@@ -248,104 +172,99 @@ class Process:
     """Everything that runs while a replica serves."""
 
     def __init__(
-        self, config: CellConfig, me: ReplicaConfig, secret: bytes | None, data_dir: DataDir, storage: Storage,
-        replica: Replica, position: int, core: str,
+        self, config: CellConfig, me: ReplicaConfig, secret: bytes | None, runtime: AsyncioRuntime, host: Host,
+        stop: StopRequest, core: str,
     ) -> None:
-        """Bind the addresses for clients and peers. Raises ServeError."""
+        """Recover the replica, and bind the addresses for clients and peers. Raises as `serve` does."""
         self.loop = asyncio.get_running_loop()
         self.me = me
-        self.replica = replica
-        self.storage = storage
-        self.ended: asyncio.Future[None] = self.loop.create_future()
-        self.failed: EdgeFailed | None = None  # the first failure, also one during the shutdown
+        self.runtime = runtime
+        self.host = host
+        self.lease_us = config.lease.replica_ms * 1000
+        self.ended = asyncio.Event()
+
+        def make_replica(own: Config) -> Replica:
+            settings = replica_config(config, me.name, secrets.randbits(64), secret=secret)
+            replica: Replica = load_core(core).Replica(settings | own | {"replay_work_max": REPLAY_WORK_MAX})
+            return replica
+
+        try:
+            storage, replica, found, *_ = host.recover(
+                make_replica, load_snapshot, beat_us=config.lease.beat_ms * 1000, touch=lambda: self.edge.touch(),
+                on_end=lambda _: self.ended.set(), progress=replay_progress(stop))
+        except OSError as error:
+            kind = NoRoomToStart if error.errno in LACKS | PASSES else ServeError
+            raise kind(f"the log can't be opened: {error}") from None
         self.clients_max = raise_file_limit(config.limits.clients_max)
         config = replace(config, limits=structs.replace(config.limits, clients_max=self.clients_max))
         self.commands = Commands(replica, config, me.name, lambda: self.edge.touch(), self.loop.call_later)
-        self.admin = Admin(replica, config, me.name, lambda: self.edge.profile(), data_dir.directory)
-        self.rows = RowLog(self.loop, replica)
-        self.slow_disk = SlowDisk(self.loop, replica, config.lease.replica_ms)
-        self.full_memory = FullMemory(self.loop, replica)
-        self.data_dir = data_dir
-        self.rebuild = Rebuild(self.loop, replica, data_dir)
-        self.faults = Faults(self.loop, replica, data_dir, self._fail)
-        self.commands.context.counters.memory_faults = self.faults.known
-        others = [member.id for member in config.replicas if member.id != me.id]
-        self.transfers = Transfers(self.loop, replica, data_dir, others, lambda: self.edge.touch(), self._fail)
-        retention = Retention(config.limits.past_s * 1000, config.limits.past_log_bytes)
-        files = SnapshotFiles(self.loop, replica, data_dir, storage, self.transfers.pinned, retention)
-        self.turns = Turns(self.loop, replica, others, lambda: self.edge.touch())
-        headroom = Headroom(replica, storage, files.written, lambda size: self.edge.keep_free(size))
-        self.snapshots = Snapshots(
-            self.loop, replica, data_dir, files, config.limits.snapshot_log_bytes, self.turns,
-            self.commands.context.saving, headroom, config.limits.snapshot_s)
-        notes = notes_of(data_dir, replica)
-        self.noting = Noting(self.loop, data_dir, notes)
-        greeter = Greeter(cell_terms(config, secret), me.id, data_dir.meta.incarnation, notes)
-        self.complaints = DisconnectLog(self._address)
-        counter = (data_dir.meta.boots + 1) << COUNTER_SHIFT
+        self.commands.context.counters.memory_faults = host.faults.known
+        self.admin = Admin(replica, config, me.name, lambda: self.edge.profile(), host.data_dir.directory)
+        self.monitors = (
+            RowLog(self.loop, replica), SlowDisk(self.loop, replica, config.lease.replica_ms),
+            FullMemory(self.loop, replica))
+        greeter = Greeter(cell_terms(config, secret), me.id, host.data_dir.meta.incarnation, host.notes)
         peers: list[tuple[str, int]] = [member.peer for member in config.replicas]
         try:
             self.listener = Listener(self.loop, me.client, self._on_client)
             self.links = Links(
-                self.loop, greeter, me.id, peers, counter, replica.meet_peer, self._on_peer, self._forgotten)
+                self.loop, greeter, me.id, peers, host.first_call, replica.meet_peer, self._on_peer, host.on_state_lost)
         except OSError as error:
             raise ServeError(error.strerror or str(error)) from None
-        hooks = Hooks(
-            self.commands.handle, self.commands.on_open, self.commands.on_close, self.links.lost, self._fail,
-            lambda master, instance: self._fail(TwoHistories(config, me, master, instance)), self.faults.found,
-            self._on_room, self.complaints.tell, self._on_parts, data_dir.keep_span,
-            ReadPace(config.lease.beat_ms / 1000).begins_at,
-        )
-        self.edge = load_edge(core)(
-            self.loop, replica, len(peers), me.id, storage, position, config.fsync, hooks
-        )
 
-    def open_admin(self) -> None:
-        """Bind the admin address. Raises ServeError."""
-        try:
-            self.admin.start()
-        except EdgeFailed as error:
-            raise ServeError(str(error)) from None
+        def on_divergence(master: int, instance: int) -> None:
+            host.fail(LogDiverged(me.name, config.replicas[master - 1].name, instance, str(me.data)))
+
+        hooks = Hooks(
+            self.commands.handle, self.commands.on_open, self.commands.on_close, self.links.lost, host.fail,
+            on_divergence, host.faults.found, host.on_disk_full, DisconnectLog(self._address).tell, host.on_parts,
+            host.data_dir.keep_span, host.catch_up.begins_at,
+        )
+        self.edge = load_edge(core)(self.loop, replica, len(peers), me.id, storage, found.position, config.fsync, hooks)
 
     async def run(self, stop: StopRequest) -> None:
-        """Serve until a stop is requested, then shut down cleanly. Raises EdgeFailed."""
+        """Serve until a stop is requested, then shut down cleanly. Raises ServeError, and the host's verdict."""
+        self._start()
+        stop.on_request(lambda: self.loop.call_soon_threadsafe(self.ended.set))
+        log.info("serving", client=str(self.me.client), peer=str(self.me.peer), pid=os.getpid())
+        await self.ended.wait()
+        if self.host.verdict is None:
+            await self._stop()
+        if self.host.verdict is not None:  # also one during the shutdown
+            raise self.host.verdict
+
+    def _start(self) -> None:
+        try:
+            self.admin.start()
+        except Fatal as error:
+            raise ServeError(str(error)) from None
+        settle()
         self.loop.set_exception_handler(self._on_exception)
-        stop.on_request(lambda: self.loop.call_soon_threadsafe(self._end))
-        self.rows.start()
-        self.slow_disk.start()
-        self.full_memory.start()
-        self.rebuild.start()
-        self.faults.start()
-        self.noting.start()
-        self.snapshots.start()
-        self.transfers.start()
-        self.replica.start(boot_us(), wall_ms())
+        warn_of_copy_on_write(str(self.me.data))
+        for monitor in self.monitors:
+            monitor.start()
+        store = self.host.store(self.commands.context.saving, self.edge.keep_free)
+        try:
+            self.host.start(store, self.lease_us)
+        except OSError as error:
+            raise self.host.disk_failed(error) from None
         self.edge.start()
         self.links.start()
         self.listener.start()
-        log.info("serving", client=str(self.me.client), peer=str(self.me.peer), pid=os.getpid())
-        await self.ended
+
+    async def _stop(self) -> None:
         log.info("stopping")
         self.listener.close()
         await self.links.close()
         await self.admin.stop()
-        async with _limited():
-            await self.edge.stop()
-            await self.rebuild.stop()
-            await self.noting.stop()
-        await self.snapshots.stop()
-        await self.transfers.stop()
-        self.faults.stop()
-        self.rows.stop()
-        self.slow_disk.stop()
-        self.full_memory.stop()
-        if self.failed is not None:
-            raise self.failed  # during the shutdown
-        self.storage.close()
-
-    def _on_parts(self, parts: list[tuple[int, int, int, int, int, bytes]]) -> None:
-        self.transfers.hear(parts)
-        self.turns.hear(parts)
+        try:
+            async with asyncio.timeout(self.host.limits.stop_s):
+                await self.edge.stop()
+        except TimeoutError:
+            raise self.host.disk_hangs() from None
+        await self.runtime.complete(self.host.stop)
+        for monitor in self.monitors:
+            monitor.stop()
 
     def _on_client(self, sock: Any, address: tuple) -> None:
         if self.edge.clients < self.clients_max:
@@ -361,31 +280,9 @@ class Process:
     def _on_peer(self, sock: Any, peer: int, channel: int) -> None:
         self.edge.adopt_peer(sock, peer, channel)
 
-    def _forgotten(self, lost: str) -> None:
-        with _marking(self.data_dir):
-            self.data_dir.disown()
-        self._fail(Disowned(lost))
-
     def _address(self, conn: int) -> str:
         client = self.commands.context.clients.get(conn)
         return client.address if client is not None else "at another replica"
-
-    def _on_room(self, reason: str) -> None:
-        self.transfers.limit(bool(reason))
-        if reason:
-            log.error("no new log file can be made, writes will be refused", reason=reason)
-            self.snapshots.make_room()
-        else:
-            log.info("there is room for the log again")
-
-    def _end(self) -> None:
-        if not self.ended.done():
-            self.ended.set_result(None)
-
-    def _fail(self, error: EdgeFailed) -> None:
-        self.failed = self.failed or error
-        if not self.ended.done():
-            self.ended.set_exception(error)
 
     def _on_exception(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         # An unexpected exception in a callback. The edge marks its own exceptions as fatal: they end the process, since
@@ -395,4 +292,4 @@ class Process:
             return  # a broken connection is nothing unexpected
         log.error(context["message"], exc_info=error)
         if context.get("fatal"):
-            self._fail(EdgeFailed(f"unexpected error: {error!r}"))
+            self.host.fail(Fatal(f"unexpected error: {error!r}"))

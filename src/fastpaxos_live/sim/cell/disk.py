@@ -8,7 +8,7 @@ no later sync writes it, and it is lost with the power unless the process writes
 
 import json
 from collections.abc import Callable, Mapping
-from errno import EIO, ENOENT
+from errno import EIO, ENOENT, ENOSPC
 from functools import lru_cache
 from random import Random
 
@@ -53,6 +53,8 @@ class SimFile:
         if self.removed:
             raise self._misused()
         error = self._disk.error("write")
+        if self._disk.capacity and offset + len(data) - len(self.data) > self._disk.free():
+            raise OSError(ENOSPC, "No space left on device")
         if error is not None:
             unit = self._disk.block_bytes  # a process is never killed within one
             data = data[: max(0, (offset + len(data) // 2) // unit * unit - offset)]
@@ -166,8 +168,9 @@ def _lease_us(meta: bytes) -> int:
 class Disk:
     """The directory of one replica on its disk."""
 
-    def __init__(self, path: str, block_bytes: int = SECTOR) -> None:
+    def __init__(self, path: str, block_bytes: int = SECTOR, capacity: int = 0) -> None:
         self.path = path
+        self.capacity = capacity  # bytes; 0: no limit
         self.block_bytes = block_bytes  # a power cut during a write may destroy up to this much
         self.files: dict[str, SimFile] = {}  # in the page cache
         self.trouble: Trouble | None = None
@@ -230,8 +233,8 @@ class Disk:
             self._change({name: SimFile(self)})
 
     def free(self) -> int:
-        """See `Directory`; a lack of room is a fault of single writes here."""
-        return 1 << 62
+        """See `Directory`."""
+        return max(0, self.capacity - sum(len(file.data) for file in self.files.values())) if self.capacity else 1 << 62
 
     def names(self) -> list[str]:
         """See `Directory`."""

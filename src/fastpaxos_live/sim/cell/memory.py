@@ -1,14 +1,12 @@
 """The memory of a simulated replica, in which a fault may change a bit (PML 6.2)."""
 
-from contextlib import suppress
 from random import Random
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...disk.evidence import Fault, keep_evidence, text_of
+from ...disk.memory_faults import Fault, text_of
 from ...spec.formats import FAULT_START
 from ...spec.limits import CHECKED_BYTES, DATABASES_MAX
 from ..judge.invariants import Violation
-from .disk import Died
 
 if TYPE_CHECKING:
     from .node import Node
@@ -17,10 +15,6 @@ VALUE_BYTES_MIN = 8  # a shorter value, such as a counter, may be written again 
 TRIES = 20  # to find a suitable value
 SWEEPS = 4  # SWAPDB may hide a key from one
 WEIGHED_EACH = 32  # turns between two counts of the memory that all entries take
-
-
-class WrongMemory(Exception):
-    """The process ends, since its memory does not have the bytes that were written to it."""
 
 
 class Flipped(NamedTuple):
@@ -87,7 +81,7 @@ class Memory:
         return True
 
     def is_found(self) -> bool:
-        """Return whether the replica has found a fault, and ended. Call this after a turn, before any output leaves."""
+        """Return whether the replica has found a fault, and ends. Call this after a turn, before any output leaves."""
         node = self.node
         found = node.replica.fault()
         if found is None:
@@ -102,9 +96,8 @@ class Memory:
         if not self.values and not self.sum or fault.what == FAULT_START:
             raise Violation(f"replica {node.id} is wrong about its memory or its disk: {text}")
         self.world.count("fault_found")
-        with suppress(OSError, Died):
-            keep_evidence(node.data_dir, fault, instance, node.wall_ms())
-        node.fail(WrongMemory(text))
+        node.halted = True
+        node.host.faults.found(found)
         return True
 
     def _weigh(self) -> None:

@@ -16,6 +16,7 @@ from ...peers.notes import Forgotten
 from ...spec.formats import FETCH, FETCHED, LEARN
 from ..judge.invariants import Violation
 from ..judge.trace import Fields, frames_of
+from .disk import Died
 from .handshake import Handshakes, Recording, feed_whole, judge, says_nonce_only, try_answer, try_call
 
 if TYPE_CHECKING:
@@ -189,6 +190,12 @@ class Network:
             self.close(conn)
             self.world.nodes[receiver].forget(str(error))
             return
+        except OSError:  # it could not record the peer's generation
+            self.close(conn)
+            return
+        except Died as error:
+            self.world.nodes[receiver].fail(error)
+            return
         conn.hellos[receiver] = handshake.peer
         del conn.greeting[receiver]
         if not conn.greeting:
@@ -308,7 +315,7 @@ class Network:
         self._travel(conn, receiver, data, damaged)
 
     def _travel(self, conn: Connection, receiver: int, data: bytes, damaged: bool) -> None:
-        time = self.world.now + self.delay()
+        time = self.world.now + self.delay() + (self.world.plan.distance_us if conn.high == self.replicas else 0)
         if time < conn.arrival[receiver]:
             time = conn.arrival[receiver]
         conn.arrival[receiver] = time

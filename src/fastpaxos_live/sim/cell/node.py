@@ -3,22 +3,25 @@
 Like the real edge it feeds all input, ends the turn, and drains. A stall stops it inside a turn, a pause between two.
 """
 
+from collections import Counter
 from collections.abc import Callable, Iterable
-from contextlib import suppress
 from copy import deepcopy
 from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, Any
 
 from ..._api import COMPLAINTS, Config
+from ...disk.compaction import Beginning
 from ...disk.datadir import DataDir, Identity, NoRoomToStart, open_data_dir
-from ...disk.files import Directory
 from ...disk.recovery import Recovery
 from ...disk.segments import file_number
 from ...disk.snapshots import load_snapshot
-from ...disk.startup import REFUSALS, start_up
+from ...disk.startup import REFUSALS, Started, start_up
 from ...disk.storage import log_damaged
-from ...peers.notes import Forgotten, Note, Notes, Past
+from ...host.exits import Fatal, Installed
+from ...host.host import Host
+from ...host.runtime import Task
+from ...host.saving import Saving
 from ...spec.limits import APPLY_WORK_MAX, FETCH_BYTES
 from ..cell.plan import draw_settings
 from ..judge import trace as t
@@ -29,7 +32,8 @@ from .memory import Memory
 from .network import Connection
 from .outbound import Outbound
 from .replay import Replay
-from .snapshots import Snapshots
+from .runtime import NOTES_US as NOTES_US
+from .runtime import VirtualRuntime, small_limits
 from .writer import Writer
 
 if TYPE_CHECKING:
@@ -38,17 +42,18 @@ if TYPE_CHECKING:
 
 PPM = 1_000_000
 WALL_MS = 1_700_000_000_000  # the wall clock when a run begins
-NOTES_US = 1_000_000  # between two writes of the notes about others' disks
+STOP_POLL_US = 1000  # between two checks whether a replica that stops has finished its write
 CLIENT_ITEMS = ("open_client", "feed_client", "close_client", "client_reads")
 SPINS_MAX = 200  # turns that a replica may ask for without any time passing
 
 
-def _load(replay: Replay, directory: Directory, cell_id: int, instance: int) -> Callable[[], bool]:
-    return load_snapshot(replay.made, directory, cell_id, instance)
-
-
 class Node:
     """Replica number `id` of the world's cell, running or not."""
+
+    # Of the newest incarnation.
+    host: Host
+    runtime: VirtualRuntime
+    saving: Saving
 
     def __init__(self, world: "World", id: int) -> None:
         random = world.random
@@ -58,7 +63,7 @@ class Node:
         self.boots = 0  # lives so far: events of an earlier life are void
         self.starts = 0  # lives so far that its disk knows of
         self.kernel = 0  # starts of the machine so far
-        self.disk = Disk(f"disk{id}", world.plan.block_bytes)
+        self.disk = Disk(f"disk{id}", world.plan.block_bytes, world.plan.disk_bytes)
         self.disk_slow_until = 0
         self.disk_hung_at = self.disk_hangs_until = 0  # no operation ends between these times
         self.started = 0  # by this replica's clock: when this life began
@@ -86,8 +91,9 @@ class Node:
         self.served_at = -1  # time of the last turn in which it served
         self.note = world.trace.event
         self.down_for_good = False
+        self.offline = False  # an operator keeps it from starting
+        self.events: Counter[str] = Counter()  # of its hosts' logs, by text
         self.writer = Writer(self)
-        self.snapshots = Snapshots(self)
         self.memory = Memory(self)
         self._reset()
 
@@ -100,6 +106,8 @@ class Node:
         self.undrained: dict[int, Link] = {}  # have output, or are to be closed, and no room
         self.roomy: list[int] = []  # have room again
         self.outbound = Outbound(self)
+        self.halted = False  # it takes no more turns, since its process is about to end
+        self.when_ended: list[Callable[[], None]] = []
         self.scheduled = False
         self.in_turn = False
         self.wake_at = 0
@@ -170,19 +178,29 @@ class Node:
 
     def _open_data_dir(self, disk: Disk, *, new: bool = False) -> DataDir:
         world = self.world
-        identity = Identity(world.cell_id, "sim", self.id, f"r{self.id}")
         plan = world.plan
         return open_data_dir(
-            disk, identity, new=new, replicas=plan.replicas, fsync=plan.fsync,
+            disk, self.identity, new=new, replicas=plan.replicas, fsync=plan.fsync,
             disk_id=world.cell_id ^ self.id ^ self.boots << 8, segment_bytes=plan.segment_bytes,
         )  # fmt: skip
 
-    def _boot_id(self) -> str:
+    @property
+    def identity(self) -> Identity:
+        """The owner of its directory."""
+        return Identity(self.world.cell_id, "sim", self.id, f"r{self.id}")
+
+    @property
+    def log_bytes(self) -> int:
+        """The length of its log from the first index on."""
+        return int(self.writer.durable - self.data_dir.meta.begins.position)
+
+    def boot_id(self) -> str:
+        """Return the boot id of its kernel."""
         return f"kernel {self.kernel}"
 
     def start(self) -> None:
         """Start the process: recovery from the disk, then silence."""
-        if self.replica is not None or self.refused or self.down_for_good:
+        if self.replica is not None or self.refused or self.down_for_good or self.offline:
             return
         world = self.world
         if world.now < self.disk_hangs_until:
@@ -192,23 +210,18 @@ class Node:
         self._change_settings()
         found = self._recover()
         if found is None:
+            self.runtime.is_dead = True
             self.disk.release()
             world.check.ended(self.id)
             return
         if found.tail != "clean":
             world.count("tail_" + found.tail)
-        replica: Any = self.replica
-        boot, wall = self.boot_us(), self.wall_ms()
-        self.started = boot
+        boot = self.started = self.boot_us()
         world.trace.event(world.now, self.id, t.START, found.position, boot)
-        replica.trace_rows(world.trace.with_rows)
-        replica.start(boot, wall)
         world.check.views[self.id].quiet_until = boot + self.data_dir.meta.lease_us
         self._look(boot)
         world.check.begun(self.id)
         world.network.start(self.id)
-        world.after(NOTES_US, self._keep_notes, self.boots)
-        self.snapshots.start()
         self._schedule_now()
 
     @property
@@ -238,20 +251,39 @@ class Node:
             if random.random() < plan.changes:
                 self.settings = draw_settings(random, plan.lease_us)
 
+    def _start_host(self) -> Started[Replay]:
+        world, plan = self.world, self.world.plan
+        random = Random(f"{world.seed} host {self.id} {self.boots}")
+        runtime = self.runtime = VirtualRuntime(world, self, random, self._on_host_event)
+        host = self.host = Host(
+            runtime, small_limits(plan, self._fetch_bytes()), self.disk, self.identity, new=False,
+            replicas=plan.replicas, fsync=plan.fsync, segment_bytes=plan.segment_bytes)
+        self.data_dir = host.data_dir
+        started = host.recover(
+            self._new_replica, load_snapshot, beat_us=plan.beat_us * self.settings.lease_percent // 100,
+            touch=lambda: None if runtime.is_dead else self.has_room(), on_end=self._on_verdict)
+        if started.snapshot:
+            world.count("snapshot_loaded")
+        if started.unused:
+            world.count("snapshot_unused")
+        if self.starts and not host.data_dir.meta.boots:
+            self._begin_anew()
+        self.notes, self.saving = host.notes, Saving()
+        self._first_index: Beginning = host.data_dir.meta.begins  # as the checks know it
+        self._received = 0  # bytes of a peer's snapshot, as the checks know them
+
+        def keep_free(size: int) -> None:
+            started.storage.headroom = size
+
+        started.replica.trace_rows(world.trace.with_rows)
+        host.start(host.store(self.saving, keep_free), self.lease_us)
+        return started
+
     def _recover(self) -> Recovery | None:
-        # Recovers as the server does. None: it does not start, or not yet.
+        # None: it does not start, or not yet.
         world = self.world
         try:
-            data_dir = self.data_dir = self._open_data_dir(self.disk)
-            started = start_up(data_dir, self._boot_id(), self._new_replica, load=_load)
-            if started.snapshot:
-                world.count("snapshot_loaded")
-            if started.unused:
-                world.count("snapshot_unused")
-            if self.starts and not data_dir.meta.boots:
-                self._begin_anew()
-            self.notes = self._recall_notes(started.replica.made)
-            data_dir.begin(world.plan.fsync, self._boot_id(), self.lease_us, started.replica.made.highest())
+            started = self._start_host()
         except (OSError, Died, NoRoomToStart) as error:
             self._event(t.CRASH, 0, 0, f"while it starts: {error!r}".encode())
             world.count("start_fails")
@@ -260,7 +292,7 @@ class Node:
         except REFUSALS as error:
             self._refuse(str(error))
             return None
-        found = started.found
+        found, data_dir = started.found, self.data_dir
         if self.damage and self.sure:
             raise Violation(f"replica {self.id} starts with a damaged disk: {self.damage}")
         if found.position < self.writer.durable:
@@ -275,32 +307,83 @@ class Node:
         self.writer.vouched_told = found.last
         return found
 
-    def _recall_notes(self, replica: Any) -> Notes:
-        data_dir = self.data_dir
-        notes = tuple((other, Note(*note)) for other, note in (data_dir.notes() or {}).items())
-        past = Past(data_dir.meta.generation, data_dir.lives(replica.highest()), self.world.cell_id ^ self.boots, notes)
-        return Notes(data_dir.meta.disk_id, past, replica, self._adopt)
+    def _on_host_event(self, event: str) -> None:
+        self.events[event] += 1
+        if event == "snapshot taken":
+            self.world.count("snapshots")
 
-    def _adopt(self, generation: int) -> None:
-        with suppress(OSError, Died):  # its next life adopts it again
-            self.data_dir.adopt(generation)
+    def observe_host(self) -> None:
+        """Show the checks what the host's last job has done to the disk."""
+        world, begins, receiver = self.world, self.data_dir.meta.begins, self.host.transfers.receiver
+        if begins != self._first_index:
+            self._first_index = begins
+            world.check.shortened(self.id, begins.position, begins.instance)
+            world.count("log_cut")
+            self.sure = False  # the damaged part may be gone
+        if receiver.offset != self._received:
+            if receiver.offset and not receiver.size:
+                world.count("snapshot_resumed")
+            world.fetched_at, self._received = world.now, receiver.offset
 
-    def _keep_notes(self, boots: int) -> None:
+    def _on_verdict(self, verdict: Fatal) -> None:
+        if isinstance(verdict, Installed):
+            self.world.count("snapshot_installed")
+            self.world.fetched_at = self.world.now
+        self.fail(verdict)
+
+    def request_snapshot(self, then: Callable[[str], None]) -> None:
+        """Ask the running replica for a snapshot, as SAVE does. `then` gets "" or why it failed, unless it dies."""
+        saving = self.saving
+        if saving.began is not None:  # that one may lack the latest writes
+            saving.waiting.append(lambda _: self.request_snapshot(then))
+            return
+        saving.waiting.append(lambda _: then(saving.refusal))
+        saving.ask()
+
+    def stop(self, then: Callable[[], None]) -> None:
+        """Stop the process as SIGTERM does; call `then` when it has ended, in whatever way."""
+        if self.replica is None:
+            then()
+            return
+        self.when_ended.append(then)
+        if not self.halted:
+            self.halted = True
+            self._stop_when_written(self.boots)
+
+    def _stop_when_written(self, boots: int) -> None:
         if boots != self.boots or self.replica is None:
             return
-        if self.world.now >= self.disk_hangs_until:
-            with suppress(OSError, Died):  # the next write is soon
-                past = self.notes.past()
-                self.data_dir.keep_notes(past.generation, dict(past.notes))
-        self.world.after(NOTES_US, self._keep_notes, boots)
+        writer = self.writer
+        if writer.writing is not None and writer.lacking:
+            self.crash()  # the write can't be finished
+        elif self.in_turn or writer.writing is not None or writer.keeping or self.world.now < self.disk_hangs_until:
+            self.world.after(STOP_POLL_US, self._stop_when_written, boots)
+        else:
+            Task(self.runtime, self._stop_host)
+
+    async def _stop_host(self) -> None:
+        try:
+            self.storage.sync()
+            await self.host.stop()
+        except (OSError, Died, Fatal) as error:
+            self._die(repr(error))
+        else:
+            self._die("stopped")
+
+    def files_replaced(self) -> None:
+        """Forget what was on its disk: it is rebuilt, or a tool has rewritten the directory."""
+        self.damage, self.refused, self.starts = "", False, 0
+        self.writer.durable = self.writer.vouched = self.writer.vouched_told = 0
+        self.world.check.renewed(self.id)
 
     def forget(self, lost: str) -> None:
         """End the process, which lacks something that others know its disk had; its next life begins anew."""
         if not self.damage:
             raise Violation(f"replica {self.id} hears that its disk lacks something, and it is sound: {lost}")
-        with suppress(OSError, Died):  # it will hear that again
-            self.data_dir.disown()
-        self.fail(Forgotten(lost))
+        try:
+            self.host.on_state_lost(lost)
+        except Died as error:  # it will hear that again
+            self.fail(error)
 
     def roll_back(self, files: dict[str, bytes]) -> None:
         """Put back earlier contents of its files."""
@@ -316,9 +399,8 @@ class Node:
         if not self.damage:
             raise Violation(f"replica {self.id} begins anew, and its disk is sound: {self.data_dir.lost}")
         self.world.count(f"renewed_{self.damage.partition('#')[0]}")
-        self.damage, self.mute, self.starts = "", True, 0
-        self.writer.durable = self.writer.vouched = self.writer.vouched_told = 0
-        self.world.check.renewed(self.id)
+        self.mute = True
+        self.files_replaced()
 
     def is_mute(self) -> bool:
         """Return whether it does not count yet, or may find so when it meets others, because its log is empty."""
@@ -326,9 +408,9 @@ class Node:
             self.mute = not self.replica.life()
         return self.mute or not self.writer.durable
 
-    def _new_replica(self, incarnation: int) -> Replay:
+    def _new_replica(self, own: Config) -> Replay:
         self.world.check.ended(self.id)  # a replica that was given a damaged log before
-        config = self._config(incarnation) | {"silence_us": self.data_dir.meta.lease_us}
+        config = self._config(own["incarnation"]) | own
         return Replay(self.world.new_replica(config), self._replayed, partial(self.world.check.loaded, self.id))
 
     def _replayed(self, entries: list[tuple[int, int]]) -> None:
@@ -358,7 +440,7 @@ class Node:
             return Replay(world.new_replica(self._config(incarnation)), entries.extend)
 
         try:
-            started = start_up(self._open_data_dir(disk), self._boot_id(), make, load=_load)
+            started = start_up(self._open_data_dir(disk), self.boot_id(), make, load=load_snapshot)
         except REFUSALS as error:
             raise Violation(f"the disk of replica {self.id} can't be used any more: {error}") from None
         position = started.found.position
@@ -369,6 +451,9 @@ class Node:
         entries += replica.applied()
         replica.start(self.boot_us(), self.wall_ms())
         world.check.revived(self.id, started.replica.begins, entries, replica.glance())
+
+    def _fetch_bytes(self) -> int:
+        return self.world.plan.fetch_bytes or min(self.world.plan.work_max, FETCH_BYTES)
 
     def _config(self, incarnation: int) -> Config:
         world, plan, own = self.world, self.world.plan, self.settings
@@ -388,7 +473,7 @@ class Node:
             wait_master_us=plan.wait_master_us, write_timeout_us=own.write_timeout_us, redirect=own.redirect,
             quorum_reads=plan.quorum_reads, memory_bytes_max=plan.memory_bytes_max, work_max=plan.work_max,
             # States are small here. So with short turns, catch-up has many parts, and values wait for their turn.
-            fetch_bytes=min(plan.work_max, FETCH_BYTES), apply_work_max=min(plan.work_max // 8, APPLY_WORK_MAX),
+            fetch_bytes=self._fetch_bytes(), apply_work_max=min(plan.work_max // 8, APPLY_WORK_MAX),
         )  # fmt: skip
 
     def crash(self) -> None:
@@ -423,6 +508,7 @@ class Node:
         world = self.world
         world.trace.event(world.now, self.id, t.CRASH, self.writer.durable, 0, how.encode())
         self.is_mute()  # remembers it while no process can say
+        self.runtime.is_dead = True
         self.disk.release()
         self.storage = None
         self.writer.end()
@@ -434,6 +520,8 @@ class Node:
         world.check.ended(self.id)
         links = dict.fromkeys(self.links.values())
         links |= dict.fromkeys(item[1] for item in self.received + self.inbox if item[0] == "open_client")
+        for then in self.when_ended:
+            world.at(world.now, then)
         self._reset()
         world.network.stop(self.id)
         for link in links:
@@ -495,11 +583,11 @@ class Node:
             self.world.at(due, self._wake, self.boots)
 
     def _begin(self, boots: int) -> None:
-        if boots != self.boots or self.replica is None or not self.scheduled:
+        if boots != self.boots or self.replica is None or not self.scheduled or self.halted:
             return
         world = self.world
-        if world.now < self.paused_until:
-            world.at(self.paused_until, self._begin, boots)
+        if world.now < self.paused_until or world.now < self.runtime.busy_until:
+            world.at(max(self.paused_until, self.runtime.busy_until), self._begin, boots)
             return
         self.scheduled = False
         self.in_turn = True
@@ -590,9 +678,6 @@ class Node:
         self.serving = serving
         lease_end = self.true_us(boot + seen[6]) if serving and not world.plan.quorum_reads else 0
         world.check.glance(self.id, seen, world.now, lease_end, self.memory.is_honest(seen[0], seen[4]))
-        if not self.data_dir.meta.incarnation and replica.is_back():
-            with suppress(OSError, Died):  # it tries again after its next turn
-                self.data_dir.count()
 
     # --- input
     def _event(self, event: int, a: int = 0, b: int = 0, data: bytes = b"") -> None:
@@ -705,7 +790,7 @@ class Node:
             self._event(t.WANT_SPAN, span)
             outputs.append((self.writer.write_span, span))
         if parts := replica.drain_parts():
-            outputs.append((self.snapshots.hear, parts))
+            outputs.append((self.host.on_parts, parts))
         reads = replica.drain_reads()
         if reads:
             outputs.append((self.writer.read, reads))

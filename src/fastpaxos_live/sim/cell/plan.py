@@ -1,8 +1,8 @@
 """The plan of a run, drawn before it begins: the cell, its network and disks, the load, and the rates of faults."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from random import Random
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from ...disk.snapshots import KEPT
 
@@ -72,8 +72,13 @@ class Plan:
     wall_offset_ms: tuple[int, ...]
     align: int = 64  # write groups begin at multiples of this
     block_bytes: int = 512  # a power cut during a write may destroy a whole block of this size
-    snapshot_us: int = 0  # mean time between two snapshots of a replica; 0: none
+    snapshot_us: int = 0  # between two snapshots of a replica whose data changes; 0: time does not count
+    snapshot_log_bytes: int = 0  # of log between two snapshots; 0: its size does not count
+    snapshot_step_us: int = 100  # for which one step of a snapshot blocks the loop
     snapshots_kept: int = KEPT  # the log begins after the oldest of them; 1: as if there were no room for another one
+    disk_bytes: int = 0  # capacity of each disk; 0: no limit
+    fetch_bytes: int = 0  # of one read for catch-up; 0: as much as `work_max` allows
+    limits: dict[str, Any] = field(default_factory=dict)  # fields of `HostLimits` that differ from `small_limits`
     quorum_reads: bool = False  # a majority answers before each read, whatever the lease says
     patience_us: int = 0  # silence of a master until others run for election; 0: a lease
     value_bytes_max: int = 1 << 20  # the largest argument of a request
@@ -81,6 +86,13 @@ class Plan:
     work_max: int = 1 << 20  # work for clients in the feeds of a turn, and again in its step
     bandwidth: int = 0  # bytes per second of each connection between replicas, each way; 0: enough
     send_bytes: int = 4 << 20  # bytes under way or unread, each way, at which a connection is full
+    distance_us: int = 0  # added to the delay of each message between the last replica and another one
+    # A client that writes at a constant rate (`sim/load/steady.py`); the run then checks compaction and catch-up.
+    steady_us: int = 0  # between two of its bursts; 0: there is no such client
+    steady_burst: int = 1  # keys that a burst changes, in turn
+    steady_keys: int = 1
+    steady_value_bytes: int = 0
+    steady_write_bytes: int = 1  # of a value, that one write changes
     # For each replica; () if all are alike.
     slow: tuple[int, ...] = ()  # factor for the times of its turns and its disk
     lease_percent: tuple[int, ...] = ()  # of the plan's lease times

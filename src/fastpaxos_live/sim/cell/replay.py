@@ -1,6 +1,7 @@
 """Recovery of a replica, observed by the checks."""
 
 from collections.abc import Callable
+from typing import Any
 
 from ..._api import Replica
 
@@ -8,7 +9,10 @@ REPLAY_BYTES = 64 << 10
 
 
 class Replay:
-    """A replica during recovery, fed in pieces so that the checks see everything that it applies."""
+    """A replica during recovery, fed in pieces so that the checks see everything that it applies.
+
+    All other methods are the replica's.
+    """
 
     def __init__(
         self, replica: Replica, applied: Callable[[list[tuple[int, int]]], None],
@@ -20,35 +24,14 @@ class Replay:
         self._applied = applied
         self._begins = begins
 
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self.made, name)
+
     def begin_log(self, position: int, instance: int, history: int, members: bytes) -> None:
         """Begin the log as Replica.begin_log does."""
         self.made.begin_log(position, instance, history, members)
         self.begins = instance
         self._begins(instance)
-
-    def beyond(self) -> int:
-        """Return what Replica.beyond does."""
-        return self.made.beyond()
-
-    def life(self) -> int:
-        """Return what Replica.life does."""
-        return self.made.life()
-
-    def highest(self) -> int:
-        """Return what Replica.highest does."""
-        return self.made.highest()
-
-    def newest(self) -> int:
-        """Return what Replica.newest does."""
-        return self.made.newest()
-
-    def members(self) -> bytes:
-        """Return what Replica.members does."""
-        return self.made.members()
-
-    def fits_snapshot(self, instance: int, history: int) -> bool:
-        """Return what Replica.fits_snapshot does."""
-        return self.made.fits_snapshot(instance, history)
 
     def feed_log(self, data: bytes) -> int:
         """Feed a part of the log, as Replica.feed_log does."""

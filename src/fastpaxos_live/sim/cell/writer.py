@@ -104,9 +104,10 @@ class Writer:
         # Makes the log's files up to that number. False: there is no room for now, or it failed.
         try:
             self.node.storage.prepare(number)
-        except NoRoom:
+        except NoRoom as error:
             self.world.count("no_room")
             if not self.lacking:
+                self.node.host.on_disk_full(str(error))
                 self.world.after(RETRY_US, self._prepare_again, self.node.boots)
             self.lacking = True
             self.node.post(("limit_log", self.node.storage.limit))
@@ -116,6 +117,7 @@ class Writer:
             return False
         if self.lacking and number >= self.node.storage.files - 1:
             self.lacking = False
+            self.node.host.on_disk_full("")
             self.node.post(("limit_log", 0))
         return True
 
@@ -165,6 +167,8 @@ class Writer:
             if self.node.replica is None:
                 return
             took = self.node.slow * (100 + int(400 * world.random.random()))
+            now_s = self.node.runtime.now()
+            took += int(1e6 * (self.node.host.catch_up.begins_at(now_s, length, self.durable) - now_s))
             self.read_at = max(self.read_at, self.node.disk_hangs_until, world.now + took)
             world.at(self.read_at, self._was_read, self.node.boots, position, data)
 

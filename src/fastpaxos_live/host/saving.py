@@ -1,6 +1,5 @@
 """The snapshots of a replica as clients see them: BGSAVE, SAVE, LASTSAVE and INFO."""
 
-import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
@@ -11,21 +10,24 @@ CANCELLED = "a client has cancelled it"
 class Saving:
     """The last snapshot, and the one under way."""
 
-    last: int = field(default_factory=lambda: int(time.time()))  # time of the last one (s), at first that of the start
-    instance: int = 0  # the last one in the newest snapshot, 0: there is no snapshot
+    last: int = 0  # time of the last one (s), at first that of the start
+    instance: int = 0  # the last instance in the newest snapshot, 0: there is no snapshot
     taken: int = 0  # since the start
     begun: int = 0  # the same, with those that failed and the one under way
     covers: int = 0  # changes of the data before the last one, as `_api.Counts` counts them
-    failed: bool = False  # the last one
+    failed: bool = False  # whether the last one did
     error: str = ""  # why it did, in one line
     seconds: int = -1  # that the last one took; -1: there was none
-    covering: int = 0  # the same for the one under way
+    covering: int = 0  # as `covers`, for the one under way
     began: float | None = None  # by the monotonic clock; None: none is under way
     asked: bool = False  # a client waits for the next one
     waiting: list[Callable[[bool], None]] = field(default_factory=list)  # called at its end: has it failed?
-    refusal: str = ""  # why those that were called last got no snapshot
+    refusal: str = ""  # why the last waiting clients got no snapshot
     cancelled: bool = False  # a client wants the one under way given up
+    # The host sets these.
     notify: Callable[[], None] = lambda: None  # called after `ask` and `cancel`
+    now: Callable[[], float] = float  # the monotonic clock
+    wall_ms: Callable[[], int] = int
 
     @property
     def busy(self) -> bool:
@@ -46,7 +48,7 @@ class Saving:
 
     def begin(self, changes: int) -> None:
         """Note the beginning of a snapshot, and the number of changes before it."""
-        self.asked, self.began, self.covering = False, time.monotonic(), changes
+        self.asked, self.began, self.covering = False, self.now(), changes
         self.begun += 1
 
     def end(self, instance: int, error: str = "") -> None:
@@ -55,7 +57,7 @@ class Saving:
             self.seconds, self.failed, self.error = self.elapsed(), not instance, error
         self.began, self.cancelled, was_cancelled = None, False, self.cancelled
         if instance:
-            self.last, self.instance, self.taken = int(time.time()), instance, self.taken + 1
+            self.last, self.instance, self.taken = self.wall_ms() // 1000, instance, self.taken + 1
             self.covers = self.covering
         self._answer(CANCELLED if was_cancelled and not instance else error)
 
@@ -67,4 +69,4 @@ class Saving:
 
     def elapsed(self) -> int:
         """Return how long the one under way has taken (s); -1: there is no such snapshot."""
-        return -1 if self.began is None else int(time.monotonic() - self.began)
+        return -1 if self.began is None else int(self.now() - self.began)

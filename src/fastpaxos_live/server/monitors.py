@@ -1,4 +1,4 @@
-"""Reports when there is no memory for more data, and when there is some again."""
+"""Warnings for operators: the memory is full, or the disk is too slow for the lease."""
 
 import asyncio
 
@@ -7,8 +7,11 @@ import structlog
 from .._api import Replica
 from .memory import PROCESS_BYTES, memory_bytes
 
-CHECK_S = 1.0
+CHECK_S = 1.0  # between two checks of the memory
 CALM_S = 60.0  # without a refused write, until the memory counts as free again
+LEASE_SYNCS = 6  # a lease should last this many syncs, since each election needs several
+FIRST_S = 1.0  # until the first check of the disk: by then the replica has written something
+AGAIN_S = 60.0
 
 log = structlog.get_logger()
 
@@ -24,7 +27,7 @@ class FullMemory:
         self._replica = replica
         self._timer: asyncio.TimerHandle | None = None
         self._refused = 0  # requests, at the last check
-        self._full_at: float | None = None  # when the memory was full last; None: it is not
+        self._full_at: float | None = None  # when the memory was last full; None: it is not
         self._memory = memory_bytes()
         self._limit = 0  # at the last check
 
@@ -54,3 +57,33 @@ class FullMemory:
         elif self._full_at is not None and now > self._full_at + CALM_S:
             self._full_at = None
             log.info("there is memory for more data again", used=memory["store"], maxmemory=memory["limit"])
+
+
+class SlowDisk:
+    """Compares the time of a sync with the lease, soon after the start and every minute.
+
+    It warns when the disk becomes slow, not each time that it still is.
+    """
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, replica: Replica, lease_ms: int) -> None:
+        self._loop = loop
+        self._replica = replica
+        self._lease_ms = lease_ms
+        self._timer: asyncio.TimerHandle | None = None
+        self._slow = False
+
+    def start(self) -> None:
+        self._timer = self._loop.call_later(FIRST_S, self._check)
+
+    def stop(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def _check(self) -> None:
+        sync_ms = self._replica.status()["disk_sync_us"] / 1000
+        self._timer = self._loop.call_later(AGAIN_S, self._check)
+        before, self._slow = self._slow, LEASE_SYNCS * sync_ms > self._lease_ms
+        if self._slow and not before:
+            needs = f"[lease] replica_ms = {round(LEASE_SYNCS * sync_ms)}"
+            log.warning(
+                "the disk is slow for this lease", sync_ms=round(sync_ms, 1), lease_ms=self._lease_ms, needs=needs)

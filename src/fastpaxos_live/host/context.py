@@ -1,0 +1,53 @@
+"""What all parts of a running host share."""
+
+from collections.abc import Callable, Collection, Coroutine
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any, TypeVar
+
+from .._api import Replica
+from ..disk.datadir import DataDir
+from ..disk.storage import Storage
+from .exits import Fatal
+from .limits import HostLimits
+from .runtime import ANY_THREAD, Event, Job, Runtime, Task
+
+T = TypeVar("T")
+
+
+@dataclass(slots=True)
+class Context:
+    """One incarnation's replica and files, and the ways to the outside."""
+
+    runtime: Runtime
+    limits: HostLimits
+    replica: Replica  # under `embed` it has only the methods of a log
+    data_dir: DataDir
+    storage: Storage
+    peers: Collection[int]  # all other replicas of the cell
+    touch: Callable[[], None]  # asks for a turn, since the replica has something to send
+    fail: Callable[[Fatal], None]  # ends the process
+    stopping: Event = field(default_factory=Event)
+
+    @property
+    def log(self) -> Any:
+        """The logger."""
+        return self.runtime.log
+
+    def now(self) -> float:
+        """Return the monotonic time in seconds."""
+        return self.runtime.now()
+
+    def spawn(self, work: Callable[..., Coroutine[Any, Any, None]], *args: object) -> Task:
+        """Start a task."""
+        return Task(self.runtime, partial(work, *args))
+
+    def submit(self, thread: str, work: Callable[..., T], *args: object) -> Job[T]:
+        """Queue blocking work for the named thread."""
+        job = Job(partial(work, *args))
+        self.runtime.submit(thread, job)
+        return job
+
+    async def run(self, work: Callable[..., T], *args: object, thread: str = ANY_THREAD) -> T:
+        """Do blocking work in a thread. Also raises RuntimeError, if no thread can be started."""
+        return await self.submit(thread, work, *args).result()

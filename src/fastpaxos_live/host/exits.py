@@ -1,0 +1,64 @@
+"""Why a replica's process ends, and whether another start helps. The exit codes are those of sysexits.h."""
+
+AGAIN = 75
+"""EX_TEMPFAIL: the next start helps."""
+
+STAY_DOWN = 65
+"""EX_DATAERR: no start helps before an operator has decided about the data."""
+
+
+class Fatal(Exception):
+    """The process must end at once; the text is the reason, in one line."""
+
+    exit_code = 1
+    expected = False  # nothing is wrong: the next start goes on
+
+
+class Installed(Fatal):
+    """A peer's snapshot has arrived, and the next start loads it."""
+
+    exit_code = AGAIN
+    expected = True
+
+
+class MustRebuild(Fatal):
+    """A peer knows that this disk has lost something. The next start rebuilds the replica."""
+
+    exit_code = AGAIN
+
+
+class MemoryCorrupt(Fatal):
+    """The memory has changed by itself. The next start restores the state from the disk."""
+
+    exit_code = AGAIN
+
+
+class StateDiverged(Fatal):
+    """The disk leads to a different state than a majority has. An operator must decide which one is wrong."""
+
+    exit_code = STAY_DOWN
+
+    def __init__(self, text: str, directory: str) -> None:
+        super().__init__(
+            f"{text}, for the second time in a row: its disk is wrong, or the others are. Copy {directory}, which "
+            "stays as it is; docs/operations.md says how to go on")
+
+
+class LogDiverged(Fatal):
+    """A disk has lost writes, and the cell chose a different entry where this replica knows a chosen one.
+
+    The process leaves its files alone: they may have the only copy of an acknowledged write.
+    """
+
+    exit_code = STAY_DOWN
+
+    def __init__(self, own: str, master: str, instance: int, directory: str) -> None:
+        super().__init__(
+            f"two histories: {own} and the master {master} know different values up to instance {instance}, since a "
+            f"disk was put back to an earlier state, or lost writes, and no replica noticed. Copy {directory}: only "
+            "this directory may have some acknowledged writes. docs/operations.md says how to go on")
+
+
+def reason_of(error: BaseException) -> str:
+    """Return the text of an error for a log line, without its number and file name."""
+    return getattr(error, "strerror", None) or str(error) or type(error).__name__

@@ -1,0 +1,87 @@
+"""Free space that the log leaves for the next snapshot.
+
+Only a snapshot allows compaction, and it needs space first. So a log that took the last byte would keep the disk full
+forever. It stops earlier instead, as long as a snapshot fits and would remove any of its files.
+"""
+
+from collections.abc import Callable
+from contextlib import suppress
+
+from ..disk.compaction import log_end
+from ..disk.files import UNFINISHED
+from ..disk.segments import file_number
+from .context import Context
+
+GROWTH_SHARE = 8  # the data may grow by 1/GROWTH_SHARE until the snapshot begins
+SPARE_FILES = 2  # with space for fewer log files, space is low
+
+
+class Headroom:
+    """Watches the free space of one replica's disk."""
+
+    def __init__(self, context: Context, written: Callable[[], int], keep_free: Callable[[int], None]) -> None:
+        """`written` returns the bytes of the snapshot under way. `keep_free` is that of the edge."""
+        self._context = context
+        self._replica = context.replica
+        self._storage = context.storage
+        self._written = written
+        self._keep_free = keep_free
+        self._spare = 0  # with a smaller surplus, the log gets no further file
+        self.surplus = 1 << 62  # free bytes beyond those for a snapshot; below 0 it may not fit
+
+    def start(self) -> None:
+        """Start before the log does: it may be about to take the space that the start has freed."""
+        with suppress(OSError):
+            self._note(self._free())
+        self._context.spawn(self._watch)
+
+    async def measure(self) -> None:
+        """Measure the free space now. If that fails, the last result stays."""
+        with suppress(OSError, RuntimeError):
+            free = await self._context.run(self._free)
+            if not self._context.stopping.is_set:  # the edge may be gone
+                self._note(free)
+
+    def snapshot_bytes(self) -> int:
+        """Return an upper bound for the size of a snapshot: an entry is shorter there than in memory."""
+        return self._replica.memory()["entries"] + self._context.limits.snapshot_state_bytes
+
+    def is_low(self) -> bool:
+        """Return whether the log is about to be stopped for the sake of a snapshot, or that may not fit.
+
+        Older snapshots must go then. Once the log has taken the rest of the disk, their space may not be enough.
+        """
+        return self.surplus < self._spare
+
+    def is_half_used(self, position: int) -> bool:
+        """Return whether the log from `position` on has used half of its space, and a snapshot would free a file.
+
+        The other half is for the writes during that snapshot.
+        """
+        grown = log_end(self._replica) - position
+        return self._spans_files(position) and self.surplus < grown + self._spare
+
+    def _spans_files(self, position: int) -> bool:
+        return log_end(self._replica) // self._storage.segment_bytes > position // self._storage.segment_bytes
+
+    async def _watch(self) -> None:
+        while not await self._context.stopping.wait(self._context.limits.space_check_s):
+            await self.measure()
+
+    def _free(self) -> int:
+        # Counts the log's unfinished file as free: the writer gives that up for the headroom.
+        directory = self._storage.directory
+        names = [name for name in directory.names() if name.endswith(UNFINISHED)]
+        begun = [name for name in names if file_number(name.removesuffix(UNFINISHED)) is not None]
+        return sum(map(directory.size, begun)) + directory.free()
+
+    def _note(self, free: int) -> None:
+        replica, storage = self._replica, self._storage
+        need = max(0, self.snapshot_bytes() - self._written())
+        self.surplus, self._spare = free - need, need // GROWTH_SHARE + SPARE_FILES * storage.segment_bytes
+        if self.surplus < 0 or not self._spans_files(storage.first * storage.segment_bytes):
+            self._keep_free(0)
+        elif replica.keeps(replica.delivered()):
+            self._keep_free(need + self._spare - storage.segment_bytes)  # the file that it prepares is a part of that
+        else:  # a snapshot needs all of its entries in the log, and the last ones may be waiting for that spare file
+            self._keep_free(need)

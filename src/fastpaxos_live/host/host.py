@@ -1,0 +1,185 @@
+"""The life cycle of a replica: open the directory, recover, serve, and end with a verdict or a clean stop.
+
+A `Host` is one incarnation. Its driver owns the sockets, the replica's turns and the log's writes:
+
+    host = Host(runtime, limits, directory, ...)    # locks the directory
+    host.recover(make_replica, load, ...)           # loads a snapshot and replays the log
+    host.start(host.store(saving, edge.keep_free))  # then the driver calls the `on_` methods
+    await host.stop()                               # after the edge has stopped
+
+After a verdict whose exit code is AGAIN, the driver may stop the host and go on with a new one in the same process.
+"""
+
+from collections.abc import Callable
+from typing import Any, Protocol, cast
+
+from .._api import Config, Replica
+from ..disk.datadir import Identity, open_data_dir
+from ..disk.files import Directory
+from ..disk.groups import Progress
+from ..disk.startup import SMALLER, Load, R, Started, start_up
+from ..disk.transfer import Part
+from ..peers.handshake import COUNTER_SHIFT
+from ..spec.formats import SNAPSHOT_TURN
+from .context import Context
+from .exits import Fatal, MustRebuild
+from .faults import MemoryFaults
+from .headroom import Headroom
+from .limits import HostLimits
+from .rebuild import keep_notes, load_notes, log_if_rebuilding, watch_rebuild
+from .runtime import ANY_THREAD, Runtime, join
+from .saving import Saving
+from .snapshot_files import SnapshotFiles
+from .snapshots import Snapshots, Turns
+from .throttle import CatchUpThrottle
+from .transfers import Transfers
+
+
+class Application(Protocol):
+    """The part that takes snapshots of the state above the log: of the store, or of a program."""
+
+    def start(self) -> None: ...
+
+    def on_disk_full(self, is_full: bool) -> None: ...
+
+    async def stop(self) -> None: ...
+
+
+class Host:
+    """One incarnation of a replica."""
+
+    def __init__(
+        self, runtime: Runtime, limits: HostLimits, directory: Directory, identity: Identity, *, new: bool,
+        replicas: int, fsync: str, segment_bytes: int,
+    ) -> None:
+        """Lock the directory; `new` formats it first. Raises one of `disk.startup.REFUSALS`."""
+        self.runtime = runtime
+        self.limits = limits
+        self.verdict: Fatal | None = None  # the first reason to end, also one during a stop
+        self._peers = [id for id in range(1, replicas + 1) if id != identity.replica_id]
+        self._fsync = fsync
+        self.data_dir = open_data_dir(
+            directory, identity, new=new, replicas=replicas, fsync=fsync, disk_id=runtime.random_id(),
+            segment_bytes=segment_bytes, saving=runtime.new_lock())
+
+    def recover(
+        self, make_replica: Callable[[Config], R], load: Load[R], *, beat_us: int, touch: Callable[[], None],
+        on_end: Callable[[Fatal], None], progress: Progress | None = None, smaller: str = SMALLER,
+    ) -> Started[R]:
+        """Restore the replica from its files, or begin a rebuild. Raises as `disk.startup.start_up` does.
+
+        `make_replica` gets the settings that come from the directory. Later the host calls `touch` when the replica
+        needs a turn, and `on_end` once with its verdict.
+        """
+        runtime, data_dir, log = self.runtime, self.data_dir, self.runtime.log
+
+        def make(incarnation: int) -> R:
+            meta = data_dir.meta
+            return make_replica(Config(
+                incarnation=incarnation, silence_us=meta.lease_us, disk_id=meta.disk_id,
+                segment_bytes=meta.segment_bytes))
+
+        began = runtime.now()
+        started = start_up(data_dir, runtime.boot_id(), make, runtime.new_lock(), progress, load, smaller)
+        found = started.found
+        log_if_rebuilding(data_dir, log)
+        for reason in started.unused:
+            log.warning("a snapshot can't be used", reason=reason)
+        if found.tail != "clean":
+            log.warning("the end of the log was cut", tail=found.tail, position=found.position)
+        seconds = round(runtime.now() - began, 3)
+        log.info("log replayed", position=found.position, snapshot=started.snapshot, seconds=seconds)
+        self._on_end = on_end
+        context = self.context = Context(
+            runtime, self.limits, cast(Replica, started.replica), data_dir, started.storage, self._peers, touch,
+            self.fail)
+        self.notes = load_notes(context)
+        self.first_call = (data_dir.meta.boots + 1) << COUNTER_SHIFT  # above all calls of earlier incarnations
+        self.catch_up = CatchUpThrottle(self.limits, beat_us / 1e6)
+        self.transfers = Transfers(context)
+        self.files = SnapshotFiles(context, self.transfers.pinned)
+        self.faults = MemoryFaults(context)
+        self._turns = Turns(context)
+        return started
+
+    def store(self, saving: Saving, keep_free: Callable[[int], None]) -> Application:
+        """Return the application for a replica of the key-value store. `keep_free` is that of the edge."""
+        headroom = Headroom(self.context, self.files.written, keep_free)
+        return Snapshots(self.context, self.files, self._turns, saving, headroom)
+
+    def start(self, application: Application, lease_us: int) -> None:
+        """Record the start in the directory, and start the replica, which grants that lease. Raises OSError."""
+        context, runtime = self.context, self.runtime
+        self.data_dir.begin(self._fsync, runtime.boot_id(), lease_us, context.replica.highest())
+        self._application = application
+        self._recording = [context.spawn(keep_notes, context, self.notes)]
+        if not self.data_dir.meta.incarnation:
+            self._recording.append(context.spawn(watch_rebuild, context))
+        self.faults.start()
+        application.start()
+        self.transfers.start()
+        context.replica.start(runtime.boot_us(), runtime.wall_ms())
+
+    # --- events from the driver
+    def on_parts(self, parts: list[Any]) -> None:
+        """Take the frames of `drain_parts`."""
+        for peer, type, *fields in parts:
+            part = Part._make(fields)
+            if type == SNAPSHOT_TURN:
+                self._turns.on_frame(peer, bool(part.offset))
+            else:
+                self.transfers.on_frame(peer, type, part)
+
+    def on_disk_full(self, reason: str) -> None:
+        """Note why the log can't grow; "": it can again."""
+        if reason:
+            self.runtime.log.error("no new log file can be made, writes will be refused", reason=reason)
+        else:
+            self.runtime.log.info("there is room for the log again")
+        self.transfers.is_disk_full = bool(reason)
+        self._application.on_disk_full(bool(reason))
+
+    def on_state_lost(self, what: str) -> None:
+        """End, since a peer knows that this disk has lost something. The next incarnation rebuilds the replica."""
+        try:
+            self.data_dir.disown()
+        except OSError as error:
+            self.fail(self.disk_failed(error))
+        else:
+            self.fail(MustRebuild(what))
+
+    def disk_failed(self, error: OSError) -> Fatal:
+        """Return the verdict for an error of the data directory."""
+        return Fatal(f"data directory {self.data_dir.directory.path}: {error}")
+
+    def disk_hangs(self) -> Fatal:
+        """Return the verdict for a disk that holds up a stop."""
+        return Fatal(f"the disk did not finish within {self.limits.stop_s:.0f} s")
+
+    def fail(self, verdict: Fatal) -> None:
+        """End the incarnation for this reason, unless there is an earlier one."""
+        if self.verdict is None:
+            self.verdict = verdict
+            self._on_end(verdict)
+
+    async def stop(self) -> None:
+        """End all tasks, and close the log. Without a verdict, record a clean stop. Raises Fatal.
+
+        The driver must have synced the log.
+        """
+        context = self.context
+        context.stopping.set()
+        if not await join(self.runtime, [task.ended for task in self._recording], self.limits.stop_s):
+            raise self.disk_hangs()
+        await self._application.stop()
+        await self.transfers.stop()
+        context.storage.close()
+        if self.verdict is not None:
+            return
+        job = context.submit(ANY_THREAD, self.data_dir.end)
+        if not await job.reported.wait(self.limits.stop_s):
+            raise self.disk_hangs()
+        try:
+            await job.result()
+        except OSError as error:
+            raise self.disk_failed(error) from None

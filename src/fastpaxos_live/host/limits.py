@@ -1,0 +1,59 @@
+"""All times and sizes of a host, in one record: the simulator makes them small enough to be reached."""
+
+from dataclasses import dataclass
+
+from ..disk.compaction import NOTHING, Retention
+from ..disk.snapshots import KEPT, SYNC_BYTES
+from ..spec.limits import FETCH_BYTES, SNAPSHOT_PART_BYTES
+
+
+@dataclass(frozen=True, slots=True)
+class HostLimits:
+    """The defaults are those of production. The first three come from the configuration."""
+
+    # --- when a snapshot is taken
+    snapshot_log_bytes: int = 0  # after this much log, or as much work; 0: the size of the log does not count
+    snapshot_period_s: float = 0  # after this time, if the data has changed; 0: time does not count
+    retention: Retention = NOTHING  # for point-in-time recovery
+    snapshots_kept: int = KEPT  # fewer: compact as on a full disk
+    snapshot_check_s: float = 1.0  # between two checks whether one is due
+    retry_s: float = 300.0  # after a failure, until one is due for any reason but more log ...
+    full_retry_s: float = 5.0  # ... or because the disk fills up, if it fits
+    outdated_bytes: int = 32 << 20  # see `snapshot_files.is_outdated`
+    turn_repeat_s: float = 1.0  # how often a replica announces that it is writing one
+
+    # --- while it is written (throttle.py)
+    snapshot_memory_percent: float = 100  # its budget for changed entries, as in `Status.snapshot_kept_percent`
+    snapshot_growth_bytes: int = 2 << 30  # its budget for the growth of the log, besides a multiple of its own size
+    sync_bytes: int = SYNC_BYTES  # written and synced in one step ...
+    urgent_sync_bytes: int = 4 << 20  # ... and under pressure: the log may write as much with each of its syncs
+    sleep_s_max: float = 0.08  # after a step: a slow disk or a busy processor delays the work enough
+    block_s_max: float = 0.025  # for which it blocks the loop at a time
+    poll_s: float = 0.05  # while it waits for the log or a peer, and between two checks of its budgets
+    confirm_s: float = 10.0  # how long a peer may take to confirm its state
+    log_wait_s: float = 5.0  # how long it waits for its last log entries while the disk is full
+    slow_step_s: float = 10.0  # a step that takes this long is logged
+
+    # --- free space
+    space_check_s: float = 0.5  # between two measurements
+    snapshot_state_bytes: int = 1 << 20  # of a snapshot besides its entries, at most
+    free_step_bytes: int = 1 << 20  # an obsolete file shrinks by at least this much in a step ...
+    free_at_once_bytes: int = 1 << 30  # ... or goes at once if less than this is free
+    freed_s: float = 1.5  # until the log has noticed that there is free space again
+
+    # --- transfer of snapshots, and catch-up
+    part_bytes: int = SNAPSHOT_PART_BYTES  # of a snapshot, in one frame
+    transfer_check_s: float = 0.5  # between two checks whether the replica needs one
+    answer_s: float = 2.0  # until a request for a part is repeated
+    transfer_retry_s: float = 10.0  # after a disk error; on a full disk, parts that are not needed stay this long
+    pin_s: float = 60.0  # a snapshot stays this long after each request for a part ...
+    pin_growth_bytes: int = 4 << 30  # ... until the log has grown by this much, besides a multiple of its size
+    fetch_bytes: int = FETCH_BYTES  # a full read of the log for catch-up
+
+    # --- life cycle
+    vote_check_s: float = 0.5  # between two checks whether a rebuild is complete, or a memory fault is explained
+    progress_s: float = 10.0  # between two log lines about a rebuild or a transfer
+    notes_s: float = 1.0  # between two writes of the notes about the peers' disks
+    evidence_s: float = 1.0  # for writing down a memory fault: the disk may hang, and the peers need a new master
+    stop_s: float = 10.0  # for each of the last writes at a stop ...
+    abandon_s: float = 3.0  # ... and for an operation on a snapshot, which the next start can clean up

@@ -1,0 +1,58 @@
+"""A replica that has lost data (PML 5.1): the notes with which its peers detect that, and its rebuild."""
+
+from typing import Any
+
+from ..disk.datadir import DataDir
+from ..peers.notes import Note, Notes, Past
+from .context import Context
+
+
+def load_notes(context: Context) -> Notes:
+    """Return the notes with which an incarnation begins, after the replay of its log."""
+    data_dir, replica = context.data_dir, context.replica
+    known = data_dir.notes()
+    if known is None:
+        context.log.warning("the notes about the other replicas' disks are damaged, and begin anew")
+    notes = tuple((peer, Note(*note)) for peer, note in (known or {}).items())
+    past = Past(data_dir.meta.generation, data_dir.lives(replica.highest()), context.runtime.random_id(), notes)
+    return Notes(data_dir.meta.disk_id, past, replica, data_dir.adopt)
+
+
+async def keep_notes(context: Context, notes: Notes) -> None:
+    """Write the notes now and then if they have changed, and when the host stops."""
+    kept, is_last = None, False
+    while not is_last:
+        is_last = await context.stopping.wait(context.limits.notes_s)
+        past = notes.past()
+        if past == kept:
+            continue
+        try:
+            await context.run(context.data_dir.keep_notes, past.generation, dict(past.notes))
+        except OSError as error:  # such as a full disk: older notes are better than none
+            context.log.warning("the notes about the other replicas' disks can't be written", reason=error.strerror)
+        kept = past
+
+
+def log_if_rebuilding(data_dir: DataDir, log: Any) -> None:
+    """Log why this start begins a rebuild, if it does."""
+    if data_dir.lost:
+        log.warning(
+            "this replica begins anew, and counts when it has learned everything from the others; "
+            "a new cell begins when all are started as new ones", reason=data_dir.lost)
+
+
+async def watch_rebuild(context: Context) -> None:
+    """Log the progress of a non-voting replica, and record in its directory when it votes again."""
+    logged_at = context.now()
+    while not context.replica.is_back():
+        if await context.stopping.wait(context.limits.vote_check_s):
+            return
+        if context.now() - logged_at >= context.limits.progress_s:
+            logged_at = context.now()
+            context.log.info("learning from the others", instance=context.replica.highest())
+    try:
+        await context.run(context.data_dir.count)
+    except OSError as error:
+        context.log.warning("meta.json can't be written", reason=error.strerror)
+    else:
+        context.log.info("this replica counts again")

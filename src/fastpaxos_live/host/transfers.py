@@ -1,0 +1,212 @@
+"""Transfers of snapshots (PML 5.5): to peers that need entries which all logs have compacted, and to this replica.
+
+A peer's snapshot takes effect at the next start. So the incarnation ends when the snapshot is complete.
+"""
+
+from collections import deque
+from collections.abc import Callable
+from math import inf
+from typing import NamedTuple, TypeVar
+
+from ..disk.compaction import beginning_after, log_end
+from ..disk.datadir import InstallFailed
+from ..disk.snapshots import BadSnapshot, Handle
+from ..disk.transfer import PARTS_MAX, Part, Receiver, Window, read_part
+from ..spec.formats import SNAPSHOT_FETCH, SNAPSHOT_PART
+from .context import Context
+from .exits import Fatal, Installed, reason_of
+from .limits import HostLimits
+from .runtime import Event, Task, join, sleep
+from .throttle import GROWTH
+
+THREAD = "transfer"
+
+T = TypeVar("T")
+
+
+class _Pin(NamedTuple):
+    until_s: float
+    until_position: int
+
+
+class Pins:
+    """Snapshots that stay, with the log after them, because peers are fetching them.
+
+    A pin also ends if the log grows much faster than the transfer goes. Such a receiver could not catch up with that
+    log afterwards, and it must not fill the disk of a healthy replica. A `position` is where the log ends.
+    """
+
+    def __init__(self, limits: HostLimits) -> None:
+        self._limits = limits
+        self._pins: dict[int, _Pin] = {}
+
+    def __bool__(self) -> bool:
+        return bool(self._pins)
+
+    def renew(self, now_s: float, position: int, instance: int, size: int) -> None:
+        """Note a request for a part of the snapshot with this instance, which has `size` bytes."""
+        self._expire(now_s)
+        first = self._pins.get(instance)
+        limit = position + self._limits.pin_growth_bytes + GROWTH * size if first is None else first.until_position
+        self._pins[instance] = _Pin(now_s + self._limits.pin_s, limit)
+
+    def extend(self, now_s: float) -> None:
+        """Note that a peer catches up from the log: after its snapshot, that may take longer than a pin lasts."""
+        self._expire(now_s)
+        self._pins = {at: pin._replace(until_s=now_s + self._limits.pin_s) for at, pin in self._pins.items()}
+
+    def held(self, now_s: float, position: int) -> set[int]:
+        """Return the instances of the snapshots that must stay."""
+        self._expire(now_s)
+        return {instance for instance, pin in self._pins.items() if position < pin.until_position}
+
+    def _expire(self, now_s: float) -> None:
+        self._pins = {instance: pin for instance, pin in self._pins.items() if now_s < pin.until_s}
+
+
+class Transfers:
+    """Both sides of one replica's transfers."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._replica = context.replica
+        self._limits = context.limits
+        self.receiver = Receiver(context.data_dir.directory, context.data_dir.meta.cell_id, context.peers)
+        self.is_disk_full = False  # then parts of a snapshot that the log does not need go soon
+        self._window = Window(context.limits.part_bytes)
+        self._asked_at = self._logged_at = -inf  # the last request to a peer, and the last line about the progress
+        self._arrived: deque[tuple[int, Part]] = deque()  # with their senders; the first one is being written
+        self._has_arrived = Event()
+        self._pins = Pins(context.limits)
+        self._reads_ahead = 0  # of the log, at the last check of the pins
+        self._tasks: list[Task] = []
+
+    def start(self) -> None:
+        self._tasks = [self._context.spawn(self._watch), self._context.spawn(self._receive)]
+
+    async def stop(self) -> None:
+        """Stop; the next start goes on with the parts of a snapshot that have arrived."""
+        self.receiver.abandoned = True
+        for task in self._tasks:
+            task.cancel()
+        last = self._context.submit(THREAD, lambda: None)
+        events = [last.reported, *(task.ended for task in self._tasks)]
+        if await join(self._context.runtime, events, self._limits.abandon_s):
+            self.receiver.close()
+
+    def pinned(self) -> set[int]:
+        """Return the snapshots that peers are fetching."""
+        return self._pins.held(self._context.now(), log_end(self._replica))
+
+    def on_frame(self, peer: int, type: int, part: Part) -> None:
+        """Take a peer's request for a part, or a part."""
+        if type == SNAPSHOT_FETCH:
+            self._tasks = [task for task in self._tasks if not task.ended.is_set]
+            self._tasks.append(self._context.spawn(self._send, peer, part))
+        elif type == SNAPSHOT_PART and len(self._arrived) < 2 * PARTS_MAX:  # any more answer repeated requests
+            self._arrived.append((peer, part))
+            self._has_arrived.set()
+
+    async def _run(self, work: Callable[..., T], *args: object) -> T:
+        return await self._context.run(work, *args, thread=THREAD)
+
+    # --- the sender
+    async def _send(self, peer: int, wanted: Part) -> None:
+        try:
+            part = await self._run(read_part, self._context.data_dir.directory, wanted, self._limits.part_bytes)
+        except (OSError, RuntimeError):
+            return  # the peer asks again
+        if part.instance:
+            self._pins.renew(self._context.now(), log_end(self._replica), part.instance, part.size)
+        self._replica.send_part(peer, SNAPSHOT_PART, *part)
+        self._context.touch()
+
+    def _extend_pins(self) -> None:
+        if self._pins and (reads := self._replica.reads_ahead()) != self._reads_ahead:
+            self._reads_ahead = reads
+            self._pins.extend(self._context.now())
+
+    # --- the receiver
+    async def _watch(self) -> None:
+        context = self._context
+        try:
+            await self._run(self.receiver.resume)
+        except OSError as error:
+            context.log.warning("a part of a snapshot can't be read, and comes again", reason=error.strerror)
+        if self.receiver.offset:  # it may take a while until the log shows that the snapshot is still needed
+            self._asked_at = context.now()
+        while True:
+            await sleep(self._limits.transfer_check_s)
+            self._extend_pins()
+            if self._arrived or context.now() < self._asked_at + self._limits.answer_s:
+                continue
+            self._ask()
+            if self.receiver.offset and self._is_useless():
+                await self._run(self.receiver.discard)
+
+    def _is_useless(self) -> bool:
+        # Has the log caught up after all? If no peer answers, as after a loss of power, it has not.
+        if self._replica.delivered() >= self.receiver.instance:
+            return True
+        return self.is_disk_full and self._context.now() > self._asked_at + self._limits.transfer_retry_s
+
+    def _ask(self, *, answered: bool = False) -> None:
+        if sources := self._replica.lacks():
+            receiver, now = self.receiver, self._context.now()
+            self._asked_at = now
+            wanted = receiver.ask(sources)
+            if answered:
+                requests = self._window.go_on(receiver.source, wanted, receiver.size, now)
+            else:
+                requests = self._window.begin(receiver.source, wanted, now)
+            for request in requests:
+                self._replica.send_part(receiver.source, SNAPSHOT_FETCH, *request)
+            self._context.touch()
+
+    async def _receive(self) -> None:
+        while True:
+            await self._has_arrived.wait()
+            while self._arrived:
+                try:
+                    await self._write(*self._arrived[0])
+                except Exception:  # such as a lack of memory: the part is requested again
+                    self._context.log.exception("a snapshot did not arrive")
+                self._arrived.popleft()
+            self._has_arrived.clear()
+
+    async def _write(self, peer: int, part: Part) -> None:
+        context, began = self._context, self._context.now()
+        try:
+            taken = await self._run(self.receiver.take, peer, part)
+            if isinstance(taken, Handle):
+                await self._install(peer, taken)
+            elif taken:
+                self._log_progress(peer)
+                await sleep(context.now() - began)  # take at most half of the disk's time
+                self._ask(answered=True)
+        except (OSError, RuntimeError, BadSnapshot) as error:
+            context.log.warning("a snapshot did not arrive", source=peer, reason=reason_of(error))
+            if isinstance(error, OSError):  # the disk can't take it, and each attempt costs all replicas
+                self._asked_at = context.now() + self._limits.transfer_retry_s
+            await self._run(self.receiver.discard)
+
+    def _log_progress(self, peer: int) -> None:
+        context, receiver = self._context, self.receiver
+        if context.now() >= self._logged_at + self._limits.progress_s:
+            self._logged_at = context.now()
+            context.log.info(
+                "getting a snapshot", source=peer, instance=receiver.instance, size=receiver.size,
+                percent=100 * receiver.offset // max(1, receiver.size))
+
+    async def _install(self, peer: int, handle: Handle) -> None:
+        context, replica = self._context, self._replica
+        if handle.instance <= replica.delivered():
+            await self._run(self.receiver.discard)  # the log has caught up after all
+            return
+        begins, votes = beginning_after(replica, handle), replica.life() > 0
+        try:
+            await self._run(lambda: context.data_dir.install(begins, counts=votes))
+        except InstallFailed as error:
+            context.fail(Fatal(str(error)))
+        else:
+            context.fail(Installed(f"got a snapshot with all up to instance {handle.instance} from replica {peer}"))
