@@ -13,11 +13,12 @@ from fastpaxos_live.cli.application import run
 from fastpaxos_live.disk.files import OBSOLETE, UNFINISHED
 from fastpaxos_live.disk.segments import file_name, file_number
 from fastpaxos_live.disk.snapshots import KEPT, snapshot_instance, snapshot_name
-from fastpaxos_live.server.again import AGAIN
-from fastpaxos_live.server.removals import ROOM_BYTES, STEP_BYTES
+from fastpaxos_live.host.exits import AGAIN
+from fastpaxos_live.host.limits import HostLimits
 from fastpaxos_live.spec.limits import SLOTS
 from fastpaxos_live.testing import Cell, Connection, request, wait_until
 
+STEP_BYTES, ROOM_BYTES = HostLimits().free_step_bytes, HostLimits().free_at_once_bytes
 KEYS = 3000
 VALUE = b"x" * 1000
 

@@ -18,8 +18,8 @@ NEAR_DATA = (
 DESTROYS = {"unlink", "rmtree", "truncate", "ftruncate"}
 MAY_DESTROY = {
     "disk/removal.py": None,  # all of it
-    "server/removals.py": None,  # frees the files that disk/removal.py hands to it
-    "server/files.py": {"os.unlink"},  # implements Directory.unlink
+    "host/removals.py": None,  # frees the files that disk/removal.py hands to it
+    "server/files.py": {"os.unlink", "os.ftruncate"},  # implements Directory.unlink and Runtime.truncate
     "server/access/secret.py": {"os.unlink"},  # its temporary file
     "cli/local.py": {"replica.data.unlink", "other.unlink", "unfinished.unlink"},  # a link, and copies of cell.toml
 }

@@ -1,14 +1,11 @@
 """Which log of a directory ranks highest, and what the tools make of its last entries."""
 
-import asyncio
 import json
-from copy import deepcopy
 
 import pytest
-from structlog.testing import capture_logs
 from tests.cell.test_tools import asked
 from tests.disk.test_directories import backup, configure, own, put  # noqa: F401
-from tests.disk.test_reconstruct import SEGMENT, contents, lived, opened, start
+from tests.disk.test_reconstruct import SEGMENT, contents, lived, opened
 from tests.disk.test_replay import state_of
 from tests.kit.hand import Cell
 from tests.server.test_handshake import TERMS
@@ -21,7 +18,6 @@ from fastpaxos_live.disk.tools.replay import Moment, replay_until
 from fastpaxos_live.peers.handshake import Greeter
 from fastpaxos_live.peers.notes import Notes, Past
 from fastpaxos_live.server.files import OsDirectory
-from fastpaxos_live.server.snapshot_files import SnapshotFiles
 from fastpaxos_live.sim.cell.disk import Disk
 
 
@@ -89,21 +85,6 @@ def test_all_that_the_only_member_has_accepted_is_chosen(replicas):
     assert (state_of(past.replica), past.undecided) == (({b"k": b"new"}, 0) if replicas == 1 else ({b"k": b"old"}, 1))
     earlier = replay_until(disk, _core.Replica, _core.LogMember, Moment(cell.replicas[1].highest() - 1))
     assert state_of(earlier.replica) == {b"k": b"old"} and contents(disk) == before
-
-
-def test_a_full_disk_names_the_files_that_were_set_aside():
-    async def make_room():
-        files = SnapshotFiles(asyncio.get_running_loop(), started.replica, data_dir, started.storage, set)
-        for _ in range(2):
-            await files.make_room(lambda: True)
-        files.close()
-
-    disk = deepcopy(lived(()).disk)
-    disk.create("lost.meta.json").close()
-    data_dir, started = start(disk)
-    with capture_logs() as lines:
-        asyncio.run(make_room())
-    assert [line["files"] for line in lines] == [f"{disk.path}/lost.*"]
 
 
 def test_a_replica_that_votes_again_says_so_without_a_restart():

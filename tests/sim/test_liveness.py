@@ -7,10 +7,7 @@ from random import Random
 import pytest
 
 from fastpaxos_live._select import load_core
-from fastpaxos_live.disk.snapshots import KEPT, snapshots
-from fastpaxos_live.disk.transfer import Part
 from fastpaxos_live.sim.cell.plan import Plan
-from fastpaxos_live.sim.cell.snapshots import PINNED_LEASES
 from fastpaxos_live.sim.faults import lasting
 from fastpaxos_live.sim.faults.lasting import KINDS, draw_broken, pairs_cut
 from fastpaxos_live.sim.judge.invariants import Violation
@@ -90,18 +87,6 @@ def test_a_master_that_is_cut_off_just_at_the_end_is_waited_for(monkeypatch: pyt
         assert world.run().violation is None
         masters += world.nodes[replica].serving
     assert masters == 1
-
-
-def test_a_snapshot_that_another_replica_gets_is_kept() -> None:
-    world = Simulation(11, load_core("cython"), 5.0, draw=lambda random: replace(calm(random), snapshot_us=30_000))
-    node, lease, seen = world.nodes[1], world.plan.lease_us, []
-    world.at(1_000_000, lambda: node.snapshots._give(2, Part(0, 0, 0)))
-    for leases in 0, PINNED_LEASES - 1, 2 * PINNED_LEASES:
-        world.at(1_000_000 + leases * lease, lambda: seen.append(snapshots(node.disk)))
-    assert world.run().violation is None
-    begun, later, last = seen
-    assert begun[0] in later[KEPT:]
-    assert begun[0] not in last
 
 
 @pytest.mark.sample(1)

@@ -16,7 +16,7 @@ from typing import Annotated, Any
 import typer
 from rich.live import Live
 
-from ..server.again import AGAIN, STAY_DOWN
+from ..host.exits import AGAIN, STAY_DOWN
 from ..server.config import CellConfig, parse_fsync
 from ..text import escape
 from .choices import Core

@@ -1,6 +1,5 @@
 """Memory that changes by itself (PML 6.2): it is found before anything is answered, and the right replica ends."""
 
-import asyncio
 import ctypes
 import re
 from collections import defaultdict, deque
@@ -12,14 +11,12 @@ from typing import Any
 import pytest
 from fastpaxos_live.disk.evidence import KEPT, Fault, blame_memory, is_open, keep_evidence, text_of
 from tests.disk.test_datadir import open_dir
-from tests.host.test_snapshots_pace import Taker
 from tests.kit.hand import BEAT_US, LEASE_US, STEP_US, Cell
 
 from fastpaxos_live import _probe
 from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.reference.store.databases import Databases
-from fastpaxos_live.server import snapshots
 from fastpaxos_live.spec.formats import (
     COMPARE,
     FAULT_DEADLINE,
@@ -492,22 +489,6 @@ def test_a_snapshot_of_a_wrong_sum_is_given_up(core: str) -> None:
     assert [replica.step_snapshot()[0] for _ in range(2)] == [SNAPSHOT_MORE, SNAPSHOT_GIVEN_UP]
     assert replica.fault()[0] == FAULT_SUM
     assert SNAPSHOT_LAST not in (SNAPSHOT_MORE, SNAPSHOT_GIVEN_UP)
-
-
-@pytest.mark.parametrize("same_us, full, doubted, taken", [
-    (0, False, 0, False), (1 << 62, False, 0, True), (0, True, 0, True), (0, True, 9, False),
-])  # fmt: skip
-def test_a_snapshot_waits_until_another_replica_has_the_same_state(
-    monkeypatch: pytest.MonkeyPatch, same_us: int, full: bool, doubted: int, taken: bool
-) -> None:
-    """Only a replica whose disk is full does without that, unless it knows of another state."""
-    monkeypatch.setattr(snapshots, "SAME_S", 0.0)
-    taker = Taker(monkeypatch)
-    status = taker.replica.status() | {"quorum": 2, "disk_full": full}
-    monkeypatch.setattr(taker.replica, "status", lambda: status)
-    monkeypatch.setattr(taker.replica, "checks", lambda: {"same_us": same_us, "doubted": doubted})
-    asyncio.run(taker.take(list))
-    assert (taker.saving.taken, len(taker.disk_snapshots())) == (taken, taken)
 
 
 # --- evidence

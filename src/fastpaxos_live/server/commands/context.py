@@ -12,9 +12,9 @@ import structlog
 
 from ..._api import Counts as CoreCounts
 from ..._api import Replica
+from ...host.saving import Saving
 from ..config import CellConfig
 from ..logging import RateLimit
-from ..saving import Saving
 from .reply import LATER, CommandError, encode, encode_error
 from .settings import Settings
 

@@ -18,10 +18,10 @@ from typing import NamedTuple
 from ... import __version__
 from ..._api import Checks, Memory, Status
 from ..._api import Counts as CoreCounts
+from ...host.saving import Saving
 from ...spec.commands import COMMANDS
 from ..config import CellConfig, ReplicaConfig
 from ..logging import lines_dropped
-from ..saving import Saving
 from .cluster import shard_id
 from .context import Counters
 

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple, Protocol
 
 from ..._api import Replica
 from ...disk.files import LACKS
+from ...host.exits import Fatal
 from ...spec.limits import BULK_WAITING_BYTES
 
 # The module that drives each core. The plain edge can drive both, but that has no advantage.
@@ -24,12 +25,7 @@ LINGER_S = 10.0  # how long a closing connection may take to read its last reply
 # such clients at all. A reply that the client does not want (CLIENT REPLY) counts as taken.
 GONE_S = 0.7
 
-
-class EdgeFailed(Exception):
-    """The process must end at once; the text is the reason, in one line."""
-
-    exit_code = 1
-    expected = False  # nothing is wrong: the next start goes on
+EdgeFailed = Fatal
 
 
 def report(loop: asyncio.AbstractEventLoop, error: Exception) -> None:
@@ -52,7 +48,7 @@ class Hooks(NamedTuple):
     on_complaint: Callable[[int, int], None]  # a client is closed for its own fault: (connection, index in COMPLAINTS)
     on_parts: Callable[[list[tuple[int, int, int, int, int, bytes]]], None]  # see `_api.Face.drain_parts`
     keep_span: Callable[[int], None]  # make durable how long grants may last; runs in a thread, one call at a time
-    read_at: Callable[[float, int, int], float]  # see `ReadPace.begins_at`; the times are those of `time.monotonic`
+    read_at: Callable[[float, int, int], float]  # see `CatchUpThrottle`; the times are those of `time.monotonic`
 
 
 class Edge(Protocol):
