@@ -219,8 +219,6 @@ def test_any_damage(saves, seeds):
         done = [damage(disk, random) for _ in range(random.choice((1, 1, 2, 3)))]
         try:
             check_tools(run, disk)
-        except REFUSALS as error:
-            assert "no file says" in str(error) and not least(run, disk), (seed, done)
         except AssertionError as error:
             error.add_note(f"seed {seed}: {done}")
             raise
@@ -281,6 +279,16 @@ def test_a_recovery_of_a_damaged_log_may_be_interrupted(instance, replicas):
         salvage(disk, survey(disk, _core.Replica), 100, "boot")
         assert state_of(start(disk)[1].replica) == run.states[wanted]
         assert_kept(run, flipped(run, instance), disk)
+
+
+def test_a_log_is_recovered_without_any_file_that_names_its_owner():
+    run = lived(())
+    disk = deepcopy(run.disk)
+    disk.lose(["meta.json", "reserve"])
+    for file in disk.files.values():
+        file.damage(bytes(SEGMENT_HEADER_BYTES) + file.data[SEGMENT_HEADER_BYTES:])
+    assert not survey_all(disk, _core.Replica, ME._replace(replica_id=2))[0]
+    check_recovery(run, deepcopy(disk), disk, max(run.states))
 
 
 def test_a_torn_first_group_after_a_crash_that_was_forgiven():

@@ -60,6 +60,9 @@ class DataDirError(Exception):
 class NoRoomToStart(DataDirError):
     """The disk is too full for meta.json. Another start may succeed."""
 
+class UnknownOwner(DataDirError):
+    """No meta.json and no header of a file says whose directory it is."""
+
 class InstallFailed(Exception):
     """A snapshot of another replica is here, but perhaps the next start will not use it. The text is one line."""
 
@@ -442,7 +445,7 @@ def check_owner(directory: Directory, identity: Identity) -> None:
                 f"data directory {directory.path} belongs to another replica: id {replica_id}, not "
                 f"{identity.replica_id} ({identity.replica})")
     if in_use and not owners:
-        raise DataDirError(f"data directory {directory.path}: no file says which cell it belongs to: move it away")
+        raise UnknownOwner(f"data directory {directory.path}: no file says which cell it belongs to: move it away")
 
 def _owners(directory: Directory, names: Sequence[str]) -> set[tuple[int, int]]:
     # Returns the ids of the cells and the replicas that these files name. A snapshot names no replica: 0.

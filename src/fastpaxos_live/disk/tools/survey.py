@@ -11,12 +11,13 @@ from ...codec.frames import value_encode
 from ...spec.formats import NOOP
 from ...spec.limits import SEGMENT_BYTES
 from ..compaction import Beginning
-from ..datadir import FORMAT, DataDirError, Identity, Meta, check_owner, log_headers, read_meta
+from ..datadir import FORMAT, DataDirError, Identity, Meta, UnknownOwner, check_owner, log_headers, read_meta
 from ..files import Directory, LostState
-from ..groups import is_whole, learned_group, reader_of
+from ..groups import BLOCK_BYTES, is_whole, learned_group, reader_of
 from ..names import META, RESERVE, snapshot_name
 from ..reconstruct import Damage, LogFiles, foreign_log, log_files, reconstruct, replay_config
 from ..removal import log_sets
+from ..segments import SEGMENT_HEADER_BYTES
 from ..snapshots import load_snapshot
 
 EPOCHS = 1 << 20  # by which the epoch jumps: more masterships than can have been lost
@@ -126,9 +127,12 @@ def known_metas(directory: Directory, identity: Identity | None = None) -> list[
     with suppress(LostState):  # the version before the last change
         metas.append(msgspec.structs.replace(read_meta(directory, RESERVE), clean=True))
     if identity is not None:
-        check_owner(directory, identity)
+        with suppress(UnknownOwner):  # each group of the log names its replica, under a checksum of the cell's id
+            check_owner(directory, identity)
+        sizes = [directory.size(name) - SEGMENT_HEADER_BYTES for name in directory.names() if "log." in name]
+        size = max((size for size in sizes if size > 0 and not size % BLOCK_BYTES), default=SEGMENT_BYTES)
         metas.append(Meta(
-            format=FORMAT, **identity._asdict(), disk_id=1, incarnation=0, segment_bytes=SEGMENT_BYTES, fsync="always",
+            format=FORMAT, **identity._asdict(), disk_id=1, incarnation=0, segment_bytes=size, fsync="always",
             boots=1, boot_id="", clean=True))
     if not metas:
         raise DataDirError(
