@@ -5,22 +5,22 @@ from fastpaxos_live.mutants.core_mutant import Mutant
 MUTANTS = (
     Mutant(
         "promise before the disk write", "reference/log/events",
-        "        if held.group <= self.log.disk.durable_group:\n",
-        "        if m.type == M.M_LOGGED or held.group <= self.log.disk.durable_group:\n",
+        "        if held.group <= self.disk.durable_group:\n",
+        "        if m.type == M.M_LOGGED or held.group <= self.disk.durable_group:\n",
         "restart",
     ),
     Mutant(
         "take a broken connection for the end of the lease", "reference/log/paxos",
-        "            self.events.raise_event(M.M_GONE, source=peer)\n",
-        "            if peer == self.acceptor.master:\n"
-        "                self.acceptor.until = min(self.acceptor.until, self.now)\n"
-        "            self.events.raise_event(M.M_GONE, source=peer)\n",
+        "            self.events.raise_event(M.M_GONE, source=id)\n",
+        "            if id == self.acceptor.master:\n"
+        "                self.acceptor.until = min(self.acceptor.until, self.time.now)\n"
+        "            self.events.raise_event(M.M_GONE, source=id)\n",
         "sever",
     ),
     Mutant(
         "begin a connection with the leftovers of the last one", "reference/log/peer",
-        "        link.input.clear()\n        link.output.clear()\n",
-        "        link.input.clear()\n",
+        "        self.input.clear()\n        self.output.clear()\n",
+        "        self.input.clear()\n",
         "relay",
     ),
     Mutant(
@@ -32,22 +32,23 @@ MUTANTS = (
     ),
     Mutant(
         "stay master while only the others' disks write", "reference/log/timers",
-        "if moved >= self.log.quorum:", "if False:",
+        "if moved >= members.quorum:", "if False:",
         "hang",
     ),
     Mutant(
         "leave the mastership though no other replica can write", "reference/log/timers",
-        "if moved >= self.log.quorum:", "if moved >= 0:",
+        "if moved >= members.quorum:", "if moved >= 0:",
         "hang",
     ),
     Mutant(
         "forget at a start what earlier lives granted", "reference/log/paxos",
-        'silence=max(config["lease_us"], config.get("silence_us", 0))', 'silence=config["lease_us"]',
+        "silence=max(s.lease_us, s.silence_us)", "silence=s.lease_us",
         "mixed",
     ),
     Mutant(
         "count a clock for each time that a promise arrives", "reference/log/events",
-        "self.walls[m.sender] = max(self.walls.get(m.sender, ahead), ahead)", "self.walls[len(self.walls)] = ahead",
+        "peer, ahead = self.peers[m.sender], ",
+        "peer, ahead = next((p for p in self.peers if not p.clock_known), self.peers[0]), ",
         "crowd",
     ),
     Mutant(
@@ -67,7 +68,7 @@ MUTANTS = (
     ),
     Mutant(
         "ask for chosen entries from one too high", "reference/log/catchup",
-        "FETCH, instance=self.fetch_first, ", "FETCH, instance=self.fetch_first + 1, ",
+        "FETCH, instance=self.first, ", "FETCH, instance=self.first + 1, ",
         "lossy",
     ),
     Mutant(
@@ -82,22 +83,22 @@ MUTANTS = (
     ),
     Mutant(
         "keep half a frame from one connection to the next", "reference/log/peer",
-        "        link.input.clear()\n", "",
+        "        self.input.clear()\n", "",
         "swarm",
     ),
     Mutant(
         "take any value that a peer sends", "reference/log/arrival",
-        "frame.instance > 0 and log.host.is_sound(frame.payload)", "frame.instance > 0",
+        "frame.instance > 0 and self.host.is_sound(frame.payload)", "frame.instance > 0",
         "malformed",
     ),
     Mutant(
         "go on with a log that can't be read", "reference/log/catchup",
-        "                if start < self.log.disk.vouched:\n                    return instance\n", "",
+        "                if start < self.disk.last_durable:\n                    return instance\n", "",
         "rotten",
     ),
     Mutant(
-        "compare histories of different lengths", "reference/log/history",
-        "entries.history_at(instance) != hash", "entries.index[instance - 2].history != hash",
+        "compare histories of different lengths", "reference/log/divergence",
+        "entries.hash_at(instance) != hash", "entries.index[instance - 2].hash != hash",
         "relay",
     ),
     Mutant(
@@ -106,7 +107,7 @@ MUTANTS = (
         "snapshots",
     ),
     Mutant(
-        "begin the log after a record whose successor is not durable", "reference/log/paxos",
+        "begin the log after a record whose successor is not durable", "reference/log/entries",
         "(disk.replaced, disk.replacing)", "()",
         "cuts",
     ),

@@ -1,16 +1,18 @@
-# The replicated log (PML 3, 4, 5.2).
+# The replicated log (PML 3, 4, 5.2). Start at paxos.pyx; it comes last, since Log contains the structs of the others.
 include "../../generated/machines.pxi"
 include "../../generated/messages.pxi"
-include "disk.pyx"
-include "paxos.pyx"
-include "members.pyx"
-include "events.pyx"
-include "entries.pyx"
-include "history.pyx"
-include "peer.pyx"
-include "arrival.pyx"
-include "room.pyx"
-include "catchup.pyx"
-include "pending.pyx"
-include "timers.pyx"
-include "replay.pyx"
+include "settings.pyx"    # settings and callbacks
+include "disk.pyx"        # write groups
+include "entries.pyx"     # entries by instance; compaction
+include "peer.pyx"        # links and progress of each peer
+include "members.pyx"     # who votes, with which disk
+include "space.pyx"       # free space on all disks
+include "pending.pyx"     # received frames that wait
+include "divergence.pyx"  # comparison of log hashes
+include "catchup.pyx"     # fetching and serving chosen entries
+include "questions.pyx"   # what the machines ask their host
+include "events.pyx"      # runs the machines; sends; applies
+include "arrival.pyx"     # the sources of events: frames, ...
+include "replay.pyx"      # ... the log on disk, ...
+include "timers.pyx"      # ... and time
+include "paxos.pyx"       # Log, and the interface

@@ -1,16 +1,35 @@
-# Catch-up (PML 4.2): asks peers for chosen entries that this replica lacks, and sends them such entries. These are read
-# back from this replica's log, at the place noted when they were applied.
+# Catch-up (PML 4.2): a replica that lags fetches chosen entries from a peer, which reads them from its log.
 #
-# Each FETCH has one answer: a part of the log, and FETCHED. The next FETCH asks for the entries after that part, so the
-# peer can answer it before it comes. The FETCH then only acknowledges the part before, and opens a window that doubles
-# with each round trip. Any other FETCH begins anew, with a single part.
+# Each FETCH has one reply: a part of the log, then FETCHED. The next FETCH asks for the entries after that part, so the
+# peer can send them before it arrives. That FETCH then only acknowledges the previous part, and widens a window that
+# doubles with each round trip. Any other FETCH resets the window to a single part. A learned entry is not a vote.
 
 cdef enum:
-    DOUBLINGS = 6     # of the wait for a peer's answer: one each time it did not answer
-    DISTANCE_MAX = 4  # more of them, for peers that answer, but later than they were waited for
-    FULL_BEATS = 20   # heartbeats between requests while the disk drops entries: it is full, or lags
+    DOUBLINGS = 6    # at most, of the timeout of a FETCH: one for each time that the peer did not reply
+    BACKOFF_MAX = 4  # further doublings, for peers that reply after the timeout
+    FULL_BEATS = 20  # heartbeats between FETCHes while the disk drops entries: it is full, or far behind
+
+cdef struct CatchUp:       # the side that asks; at most one FETCH is outstanding
+    uint32_t peer          # that was asked; 0: no FETCH is outstanding
+    uint64_t at            # when it was asked, or last sent something
+    uint64_t first         # the first instance asked for
+    uint32_t skip          # failed FETCHes since the last progress; each moves on to another peer
+    bint follows           # ACCEPTs have come without a gap since entries were last missed
+    uint32_t backoff       # doublings of every timeout, until catch-up is idle
+    uint64_t missing       # an instance that a peer has compacted, ...
+    uint32_t missing_skip  # ... and `skip` when the first peer said so
+
+cdef struct Wanted:    # entries that a peer asked for
+    uint32_t peer      # which asked
+    uint64_t instance  # the first one wanted
+
+cdef struct FetchServer:  # the side that replies, to any number of peers
+    Buf reads             # of Place: not handed to the disk yet
+    Buf wanted            # of Wanted: one for each outstanding read
+    uint64_t reads_ahead  # since the start
 
 
+# The side that asks.
 cdef void paxos_maybe_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogil:
     # Ask for entries if an ACCEPT or a heartbeat shows that this replica lags, and they are not on their way. An ACCEPT
     # without a gap before it is followed by all later ones. Catch-up would then bring each entry twice, and neither
@@ -18,10 +37,10 @@ cdef void paxos_maybe_fetch(Log *log, uint32_t peer, const Head *h) noexcept nog
     cdef Acceptor *a = &log.machines.acceptor
     cdef uint64_t known = u64_max(a.last, a.chosen) if h.number == a.reign else a.chosen
     debug_expect(h.type == ACCEPT or h.type == HEARTBEAT, b"a frame of no master shows a lag")
-    if log.pending_accepts:   # they may be all that it lacks
+    if log.pending.accepts:   # they may be all that it lacks
         return
     if h.type == ACCEPT and h.number >= a.promised and a.state != ACCEPTOR_MUTE and h.instance <= known:
-        log.follows = True
+        log.catchup.follows = True
     elif h.mark > a.chosen and (h.number >= a.promised or a.state == ACCEPTOR_MUTE):
         paxos_fetch(log, peer)
 
@@ -29,148 +48,187 @@ cdef void paxos_maybe_fetch(Log *log, uint32_t peer, const Head *h) noexcept nog
 cdef void paxos_seek(Log *log) noexcept nogil:
     # A replica whose disk is named may not know that yet, and without it there may be no master: ask all others.
     cdef Acceptor *a = &log.machines.acceptor
-    if a.state == ACCEPTOR_MUTE and log.now >= u64_max(a.until, log.fetch_at + 2 * log.settings.beat_us):
+    if a.state == ACCEPTOR_MUTE and log.now >= u64_max(a.until, log.catchup.at + 2 * log.settings.beat_us):
         paxos_fetch(log, log.me % log.replicas + 1)
 
 
 cdef bint paxos_may_fetch(Log *log) noexcept nogil:
     # Repeated requests would only delay a slow answer further.
-    cdef uint32_t doublings = min(log.fetch_silent[log.fetch_peer] + log.fetch_distance, <uint32_t>DOUBLINGS)
-    if log.fetch_peer and (log.now < log.fetch_at + (2 * log.settings.beat_us << doublings) or buf_size(&log.pending)):
+    cdef CatchUp *c = &log.catchup
+    cdef uint32_t doublings = min(log.peers[c.peer].fetch_timeouts + c.backoff, <uint32_t>DOUBLINGS)
+    if c.peer and (log.now < c.at + (2 * log.settings.beat_us << doublings) or buf_size(&log.pending.frames)):
         return False
-    if not log.short and disk_backlog(&log.disk) <= 2 * DISK_BYTES_HIGH:
+    if not log.disk.out_of_space and disk_backlog(&log.disk) <= 2 * DISK_BYTES_HIGH:
         return True
-    return log.now >= log.fetch_at + FULL_BEATS * log.settings.beat_us
+    return log.now >= log.catchup.at + FULL_BEATS * log.settings.beat_us
 
 
 cdef void paxos_fetch(Log *log, uint32_t peer) noexcept nogil:
     cdef Head h
     if peer == log.me:
         return
-    log.follows = False
+    log.catchup.follows = False
     if not paxos_may_fetch(log):
         paxos_drop(log, DROP_ASKED)
         return
-    if log.fetch_peer:  # no answer to the last request
-        log.fetch_silent[log.fetch_peer] += 1
-        log.fetch_skip += 1
-    elif log.now >= log.fetch_at + (2 * log.settings.beat_us << DOUBLINGS):
-        log.fetch_distance = 0
-    peer = (peer - (peer > log.me) - 1 + log.fetch_skip) % (log.replicas - 1) + 1  # among the peers
+    if log.catchup.peer:  # no answer to the last request
+        log.peers[log.catchup.peer].fetch_timeouts += 1
+        log.catchup.skip += 1
+    elif log.now >= log.catchup.at + (2 * log.settings.beat_us << DOUBLINGS):
+        log.catchup.backoff = 0
+    peer = (peer - (peer > log.me) - 1 + log.catchup.skip) % (log.replicas - 1) + 1  # among the peers
     peer += peer >= log.me
     expect(0 < peer <= log.replicas and peer != log.me, b"entries are asked for at no other replica")
-    log.fetch_peer = peer
-    log.fetch_at = log.now
-    log.fetch_first = log.machines.acceptor.chosen + 1
+    log.catchup.peer = peer
+    log.catchup.at = log.now
+    log.catchup.first = log.machines.acceptor.chosen + 1
     h = log_head(log, FETCH, 0)
-    h.instance = log.fetch_first
-    if log.applied + 1 == log.fetch_first:
-        h.extra = <uint64_t>HISTORY_KNOWN | <uint32_t>log.history
+    h.instance = log.catchup.first
+    if log.entries.applied + 1 == log.catchup.first:
+        h.extra = <uint64_t>HISTORY_KNOWN | <uint32_t>log.entries.hash
     log_send(log, peer, 1, &h, NULL, 0)
 
 
+cdef void catchup_note_learned(Log *log, Peer *sender) noexcept nogil:
+    # A peer has sent the next entry.
+    cdef uint32_t id
+    debug_expect(sender.fetch_sent, b"only a peer that sent an entry can have helped")
+    sender.fetch_helped = True
+    if sender.fetch_timeouts:
+        log.catchup.backoff = min(log.catchup.backoff + 1, <uint32_t>BACKOFF_MAX)
+    log.catchup.skip = 0
+    for id in range(1, log.replicas + 1):
+        log.peers[id].fetch_timeouts = 0
+
+
+cdef void paxos_on_fetched(Log *log, uint32_t peer, const Head *h) noexcept nogil:
+    if not paxos_ends_fetch(log, peer, h):
+        paxos_drop(log, DROP_NEEDLESS)
+        return
+    expect(0 < log.catchup.first <= log.machines.acceptor.chosen + 1, b"entries were asked for behind a gap")
+    log.catchup.peer = 0
+    log.peers[peer].fetch_timeouts = 0
+    if h.flags == FETCHED_DIFFERS:
+        paxos_differ(log, peer, log.catchup.first - 1)
+    elif h.flags == FETCHED_GONE:
+        paxos_note_gone(log, peer)
+    if h.instance == log.catchup.first:
+        log.catchup.skip += 1  # this peer has nothing or can't read it; asked again at once, it would answer the same
+    elif h.mark >= h.instance == log.machines.acceptor.chosen + 1 and not log.catchup.follows:
+        paxos_fetch(log, peer)
+
+
+cdef bint paxos_ends_fetch(Log *log, uint32_t id, const Head *h) noexcept nogil:
+    # Whether this FETCHED ends the outstanding FETCH. A late reply does if it brought the newest entries: its sender
+    # may have the next parts in transit. A reply to the retry of an earlier FETCH does not.
+    cdef Peer *peer = &log.peers[id]
+    cdef bint sent = peer.fetch_sent, helped = peer.fetch_helped
+    debug_expect(sent or not helped, b"only a peer that sent an entry can have helped")
+    peer.fetch_sent = peer.fetch_helped = False
+    if helped and h.instance == log.machines.acceptor.chosen + 1 > log.catchup.first > 0:
+        return True
+    return id == log.catchup.peer and not (sent and h.instance <= log.catchup.first)
+
+
+cdef void paxos_note_gone(Log *log, uint32_t peer) noexcept nogil:
+    cdef uint32_t id
+    debug_expect(peer != log.me, b"a replica does not fetch from itself")
+    if log.catchup.missing != log.catchup.first:
+        log.catchup.missing = log.catchup.first
+        log.catchup.missing_skip = log.catchup.skip
+        for id in range(1, log.replicas + 1):
+            log.peers[id].compacted = False
+    log.peers[peer].compacted = True
+
+
+cdef uint32_t log_lacks(Log *log) noexcept nogil:
+    # Return the peers, as bits, that have the next entry only in a snapshot; 0 while some log may still have it.
+    cdef CatchUp *c = &log.catchup
+    cdef uint32_t id, peers = 0
+    if c.missing == log.machines.acceptor.chosen + 1 and c.skip + 1 >= c.missing_skip + log.replicas:
+        for id in range(1, log.replicas + 1):
+            peers |= <uint32_t>log.peers[id].compacted << id
+    return peers
+
+
+# The side that replies.
 cdef void paxos_on_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogil:
-    cdef uint64_t first = h.instance
+    # Start the read for a FETCH, or reply why there is none.
+    cdef uint64_t first = h.instance, available
     cdef Place place
-    cdef uint64_t available
-    if paxos_is_answered(log, &log.streams[peer], first):
+    if paxos_is_answered(log, &log.peers[peer].window, first):
         return
-    if buf_size(&log.serving) >= SERVED_MAX * sizeof(Wanted):
+    if buf_size(&log.server.wanted) >= SERVED_MAX * sizeof(Wanted):
         paxos_drop(log, DROP_BUSY)
-        return
-    if first == 0 or first > log.applied:
+    elif first == 0 or first > log.entries.applied:
         paxos_fetched(log, peer, first, FETCHED_ALL)
-        return
-    if first <= log.begins:
+    elif first <= log.entries.compacted:
         paxos_fetched(log, peer, first, FETCHED_GONE)
-        return
-    if h.extra and paxos_history_at(log, first - 1) != <uint32_t>h.extra:
+    elif h.extra and paxos_history_at(log, first - 1) != <uint32_t>h.extra:
         paxos_fetched(log, peer, first, FETCHED_DIFFERS)
-        return
-    place = paxos_place(log, first)[0]
-    if log.disk.durable_position < place.position + place.length:
+    elif not log_keeps(log, first):
         paxos_fetched(log, peer, first, FETCHED_ALL)
-        return
-    available = log.disk.durable_position - place.position
-    place.length = <uint32_t>u64_max(place.length, u64_min(available, log.settings.fetch_bytes))
-    paxos_read(log, peer, first, &place)
+    else:
+        place = paxos_place(log, first)[0]
+        available = log.disk.durable_position - place.position
+        place.length = <uint32_t>u64_max(place.length, u64_min(available, log.settings.fetch_bytes))
+        paxos_read(log, peer, first, &place)
 
 
-cdef bint paxos_is_answered(Log *log, FetchWindow *stream, uint64_t first) noexcept nogil:
+cdef bint paxos_is_answered(Log *log, FetchWindow *window, uint64_t first) noexcept nogil:
     # Move the window for a request, and return whether the answer is on its way already.
-    cdef bint follows = stream.asked < first <= stream.next
+    cdef bint follows = window.asked < first <= window.next
     cdef uint64_t position
-    stream.asked = first
+    window.asked = first
     if not follows:
-        stream.next = stream.until = 0
-        stream.window = log.settings.fetch_bytes
+        window.next = window.until = 0
+        window.size = log.settings.fetch_bytes
         return False
-    if log.begins < first <= log.applied:
+    if paxos_is_indexed(log, first):
         position = paxos_place(log, first).position
         # If the link or the disk leaves it half empty, a wider window would only add needless parts at the end.
-        if position + stream.window // 2 < stream.end + stream.part:
-            stream.window = u64_min(stream.window + stream.part, FETCH_AHEAD_MAX * log.settings.fetch_bytes)
-        stream.until = position + stream.window
-    return first < stream.next or stream.reads
+        if position + window.size // 2 < window.end + window.part:
+            window.size = u64_min(window.size + window.part, FETCH_AHEAD_MAX * log.settings.fetch_bytes)
+        window.until = position + window.size
+    return first < window.next or window.reads
 
 
 cdef void paxos_read(Log *log, uint32_t peer, uint64_t first, const Place *place) noexcept nogil:
+    cdef FetchWindow *window = &log.peers[peer].window
     cdef Wanted want
-    debug_expect(buf_size(&log.serving) < SERVED_MAX * sizeof(Wanted), b"too many reads wait for the disk")
+    debug_expect(buf_size(&log.server.wanted) < SERVED_MAX * sizeof(Wanted), b"too many reads wait for the disk")
     want.peer = peer
     want.instance = first
-    buf_add(&log.reads, place, sizeof(Place))
-    buf_add(&log.serving, &want, sizeof(Wanted))
-    log.streams[peer].reads += 1
-    log.streams[peer].part = place.length
-    log.streams[peer].end = place.position + place.length
+    buf_add(&log.server.reads, place, sizeof(Place))
+    buf_add(&log.server.wanted, &want, sizeof(Wanted))
+    window.reads += 1
+    window.part = place.length
+    window.end = place.position + place.length
 
 
-cdef inline bint paxos_may_read_ahead(Log *log, uint32_t peer) noexcept nogil:
-    # Replies to forwarded requests share the channel, so only a part or two may wait in it.
-    cdef FetchWindow *stream = &log.streams[peer]
-    return stream.until and not stream.reads and buf_size(&log.links[peer][1].output) < log.settings.fetch_bytes
+cdef inline bint paxos_may_read_ahead(Log *log, Peer *peer) noexcept nogil:
+    # Whether to try the next part. Only one or two may be queued: forwarded requests share the channel.
+    return peer.window.until and not peer.window.reads and buf_size(&peer.links[1].output) < log.settings.fetch_bytes
 
 
-cdef inline bint paxos_reads_ahead(Log *log) noexcept nogil:
-    # Whether paxos_read_ahead has something to do.
-    cdef uint32_t peer
-    for peer in range(1, log.replicas + 1):
-        if paxos_may_read_ahead(log, peer):
-            return True
-    return False
-
-
-cdef void paxos_read_ahead(Log *log) noexcept nogil:
-    # Read the next part for each peer whose window has room. The rest after the last whole part waits for its request:
-    # by then it is longer, or not needed any more.
-    cdef FetchWindow *stream
+cdef void paxos_read_ahead(Log *log, uint32_t peer) noexcept nogil:
+    # Read the next part for a peer if it is within the window. The remainder after the last whole part waits for its
+    # FETCH: by then it is longer, or not needed any more.
+    cdef FetchWindow *window = &log.peers[peer].window
     cdef Place place
-    cdef uint32_t peer
-    for peer in range(1, log.replicas + 1):
-        if not paxos_may_read_ahead(log, peer):
-            continue
-        stream = &log.streams[peer]
-        debug_expect(stream.asked <= stream.next, b"entries are sent ahead that the peer has")
-        if log.begins < stream.next <= log.applied and buf_size(&log.serving) < SERVED_MAX * sizeof(Wanted):
-            place = paxos_place(log, stream.next)[0]
-            place.length = <uint32_t>u64_max(place.length, log.settings.fetch_bytes)
-            if place.position < stream.until and place.position + place.length <= log.disk.durable_position:
-                paxos_read(log, peer, stream.next, &place)
-                log.reads_ahead += 1
-                continue
-        stream.until = 0
+    debug_expect(window.asked <= window.next, b"read-ahead must not start before the last FETCH")
+    if paxos_is_indexed(log, window.next) and buf_size(&log.server.wanted) < SERVED_MAX * sizeof(Wanted):
+        place = paxos_place(log, window.next)[0]
+        place.length = <uint32_t>u64_max(place.length, log.settings.fetch_bytes)
+        if place.position < window.until and place.position + place.length <= log.disk.durable_position:
+            paxos_read(log, peer, window.next, &place)
+            log.server.reads_ahead += 1
+            return
+    window.until = 0
 
 
 cdef inline uint64_t log_reads_ahead(Log *log) noexcept nogil:
-    return log.reads_ahead
-
-
-cdef void paxos_end_stream(Log *log, uint32_t peer) noexcept nogil:
-    # The parts on their way to a peer, and from it, are lost.
-    log.streams[peer].asked = log.streams[peer].next = log.streams[peer].until = 0
-    log.fetch_sending &= ~(<uint32_t>1 << peer)
-    log.fetch_helping &= ~(<uint32_t>1 << peer)
+    return log.server.reads_ahead
 
 
 cdef void paxos_fetched(Log *log, uint32_t peer, uint64_t after, uint8_t why) noexcept nogil:
@@ -182,12 +240,12 @@ cdef void paxos_fetched(Log *log, uint32_t peer, uint64_t after, uint8_t why) no
 
 
 cdef bint log_read_next(Log *log, uint64_t *position, uint32_t *length) noexcept nogil:
-    cdef Place *place = <Place *>(log.reads.data + log.reads.start)
-    if not buf_size(&log.reads):
+    cdef Place *place = <Place *>(log.server.reads.data + log.server.reads.start)
+    if not buf_size(&log.server.reads):
         return False
     position[0] = place.position
     length[0] = place.length
-    buf_take(&log.reads, sizeof(Place))
+    buf_take(&log.server.reads, sizeof(Place))
     return True
 
 
@@ -196,25 +254,25 @@ cdef uint64_t log_read_done(Log *log, uint64_t position, const char *data, size_
     # or 0. Entries of the last group do not count: nothing proves that it was durable, so the next start would cut it
     # off, and lose entries that are still known here.
     cdef Wanted want
-    cdef FetchWindow *stream
+    cdef FetchWindow *window
     cdef Place *place
     cdef Head h, out
     cdef uint64_t instance, at
-    if not buf_size(&log.serving):
+    if not buf_size(&log.server.wanted):
         return 0
-    memcpy(&want, log.serving.data + log.serving.start, sizeof(Wanted))
-    buf_take(&log.serving, sizeof(Wanted))
+    memcpy(&want, log.server.wanted.data + log.server.wanted.start, sizeof(Wanted))
+    buf_take(&log.server.wanted, sizeof(Wanted))
     instance = want.instance
-    stream = &log.streams[want.peer]
-    stream.reads -= 1
-    while log.begins < instance <= log.applied:
+    window = &log.peers[want.peer].window
+    window.reads -= 1
+    while paxos_is_indexed(log, instance):
         place = paxos_place(log, instance)
         if place.position < position or place.position + place.length > position + size:
             break
         at = place.position - position
         memcpy(&h, data + at, HEADER_BYTES)
         if not frame_valid(log.seed, data + at, place.length) or h.instance != instance:
-            if place.position < log.disk.vouched:
+            if place.position < log.disk.last_durable:
                 return instance
             break
         out = log_head(log, LEARN, h.number)
@@ -223,65 +281,8 @@ cdef uint64_t log_read_done(Log *log, uint64_t position, const char *data, size_
             break
         instance += 1
     if instance == want.instance:
-        stream.until = 0
-    if stream.asked and not stream.reads:   # the connection is the same, and no later request has begun anew
-        stream.next = instance
+        window.until = 0
+    if window.asked and not window.reads:   # the connection is the same, and no later request has begun anew
+        window.next = instance
     paxos_fetched(log, want.peer, instance, FETCHED_ALL)
     return 0
-
-
-cdef void paxos_on_learn(Log *log, uint32_t peer, const Head *h, const char *data) noexcept nogil:
-    # Take a chosen entry if the disk keeps up and has room.
-    log.fetch_at = log.now   # even for a known entry: more are on their way
-    log.fetch_sending |= <uint32_t>1 << peer
-    if paxos_no_room(log, h, data + HEADER_BYTES):
-        return
-    if not paxos_learn(log, peer, h, data):
-        paxos_drop(log, DROP_NEEDLESS)
-        return
-    debug_expect(log.machines.acceptor.chosen == h.instance, b"an entry was learned that is not the last one chosen")
-    log.fetch_helping |= <uint32_t>1 << peer
-    if log.fetch_silent[peer]:
-        log.fetch_distance = min(log.fetch_distance + 1, <uint32_t>DISTANCE_MAX)
-    log.fetch_skip = 0
-    memset(log.fetch_silent, 0, sizeof(log.fetch_silent))
-    paxos_apply_chosen(log)
-
-
-cdef void paxos_note_gone(Log *log, uint32_t peer) noexcept nogil:
-    debug_expect(peer != log.me, b"a replica misses entries in its own log")
-    if log.gone_first != log.fetch_first:
-        log.gone = 0
-        log.gone_first = log.fetch_first
-        log.gone_skip = log.fetch_skip
-    log.gone |= <uint32_t>1 << peer
-
-
-cdef bint paxos_ends_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogil:
-    # Whether this FETCHED ends the request under way. A late answer does if it brought the newest entries: its sender
-    # may have the next parts on their way. An answer to a repetition of an earlier request does not.
-    cdef uint32_t bit = <uint32_t>1 << peer
-    cdef bint sent = log.fetch_sending & bit != 0, helped = log.fetch_helping & bit != 0
-    debug_expect(sent or not helped, b"an entry was learned from a peer that sent none")
-    log.fetch_sending &= ~bit
-    log.fetch_helping &= ~bit
-    if helped and h.instance == log.machines.acceptor.chosen + 1 > log.fetch_first > 0:
-        return True
-    return peer == log.fetch_peer and not (sent and h.instance <= log.fetch_first)
-
-
-cdef void paxos_on_fetched(Log *log, uint32_t peer, const Head *h) noexcept nogil:
-    if not paxos_ends_fetch(log, peer, h):
-        paxos_drop(log, DROP_NEEDLESS)
-        return
-    expect(0 < log.fetch_first <= log.machines.acceptor.chosen + 1, b"entries were asked for behind a gap")
-    log.fetch_peer = 0
-    log.fetch_silent[peer] = 0
-    if h.flags == FETCHED_DIFFERS:
-        paxos_differ(log, peer, log.fetch_first - 1)
-    elif h.flags == FETCHED_GONE:
-        paxos_note_gone(log, peer)
-    if h.instance == log.fetch_first:
-        log.fetch_skip += 1  # this peer has nothing or can't read it; asked again at once, it would answer the same
-    elif h.mark >= h.instance == log.machines.acceptor.chosen + 1 and not log.follows:
-        paxos_fetch(log, peer)

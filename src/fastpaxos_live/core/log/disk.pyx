@@ -1,8 +1,13 @@
-# The log as it goes to disk, in write groups at growing positions (PML 4.2, 5.1).
+# The write-ahead log: write groups at increasing positions (PML 4.2, 5.1).
 #
-# 1. Groups lie without gaps; each starts at a multiple of GROUP_ALIGN, or of `align` if that is larger.
-# 2. At most one group is being written. Frames appended meanwhile collect in the open group.
-# 3. A frame appended now is durable when `durable_group` reaches disk_frontier.
+# Invariants:
+#  1. There are no gaps between groups; each starts at a multiple of GROUP_ALIGN, or of `align` if that is larger.
+#  2. At most one group is being written; frames appended meanwhile collect in the open group.
+#  3. A frame appended now is durable when `durable_group` reaches disk_frontier.
+
+cdef enum:
+    STALL_US_MIN = 1000000  # the disk is stalled if a write takes longer than this, and than STALL_LEASES
+    STALL_LEASES = 4
 
 cdef struct LogDisk:
     uint64_t seed              # of checksums: the cell's id
@@ -10,25 +15,29 @@ cdef struct LogDisk:
     uint32_t incarnation       # of that replica; 0: it does not count
     uint32_t align             # groups end at multiples of this
     uint64_t segment           # bytes of the log in each file
+    uint64_t stall_us          # a longer write means that the disk is stalled
     Buf starts                 # of uint64_t: where the first group of each file begins
-    uint64_t begins            # position of the first group of all
+    uint64_t first             # position of the first group of all
     uint64_t base              # position of the open group
     Buf open                   # the open group, including room for its header; empty without frames
     Buf closed                 # the group being written
     uint64_t group             # index of the open group
     uint64_t durable_group     # all groups up to this index are durable
     uint64_t durable_position  # all bytes up to this position are durable
-    uint64_t vouched           # start of the last durable group: nothing after it proves that it was durable
+    uint64_t last_durable      # start of the last durable group: nothing after it proves that it was durable
     uint64_t sealed            # end of the last group that only shows that those before it were durable
     uint64_t writing           # index of the group being written; 0: none
     uint64_t writing_end       # position at which that group ends
+    uint64_t writing_since     # when the last group was handed to the disk
+    uint64_t sync_us           # how long a group takes to become durable, smoothed
     uint64_t replaced          # first record that one in the open group replaces; 0: none
     uint64_t replacing         # the same for the group being written
     bint sync                  # the open group holds a promise, which is synced whatever the policy
-    uint64_t marked            # chosen mark of the group before the open one
+    uint64_t chosen            # chosen mark of the group before the open one
     uint64_t limit             # the log may grow up to here by frames that can be refused; 0: there is no limit
     uint64_t end               # with a limit: end of the last file, if known
-    bint mute                  # the replica did not count when it wrote one of the groups replayed
+    bint out_of_space          # the next entry did not fit
+    bint was_nonvoting         # the replica did not count when it wrote one of the groups replayed
 
 
 cdef inline uint64_t disk_size(LogDisk *d) noexcept nogil:
@@ -50,15 +59,17 @@ cdef uint64_t disk_append(LogDisk *d, const char *frame, size_t length) noexcept
     return position
 
 
+cdef void paxos_note_promise(Log *log, uint64_t number) noexcept nogil:
+    cdef Head h = log_head(log, PROMISED, number)
+    frame_add(&log.scratch, log.seed, &h, NULL, 0)
+    disk_append(&log.disk, log.scratch.data + log.scratch.start, h.length)
+    buf_clear(&log.scratch)
+
+
 cdef inline void disk_replace(LogDisk *d, uint64_t position) noexcept nogil:
     # The frame appended last takes the place of the record at this position, once it is durable.
     if not d.replaced or position < d.replaced:
         d.replaced = position
-
-
-cdef inline const char *disk_last(LogDisk *d, size_t length) noexcept nogil:
-    # Return the frame of this length that was appended last. It does not move until the next append.
-    return d.open.data + d.open.end - length
 
 
 cdef inline uint64_t disk_frontier(LogDisk *d) noexcept nogil:
@@ -68,6 +79,16 @@ cdef inline uint64_t disk_frontier(LogDisk *d) noexcept nogil:
 
 cdef inline uint64_t disk_backlog(LogDisk *d) noexcept nogil:
     return d.base + disk_size(d) - d.durable_position
+
+
+cdef inline bint log_is_late(Log *log) noexcept nogil:
+    # Whether the disk lags.
+    return disk_backlog(&log.disk) > DISK_BYTES_HIGH
+
+
+cdef inline bint disk_is_stalled(LogDisk *d, uint64_t now) noexcept nogil:
+    # Whether a write hangs without an error.
+    return d.writing and now > d.writing_since + d.stall_us
 
 
 cdef inline uint64_t disk_end(LogDisk *d) noexcept nogil:
@@ -96,11 +117,18 @@ cdef inline bint disk_ends(LogDisk *d, uint64_t size) noexcept nogil:
 
 
 cdef inline uint64_t disk_left(LogDisk *d) noexcept nogil:
-    # Return how many bytes the log may still grow, at least 1; 0: there is no limit.
+    # Return by how much the log may still grow: 1 if the next entry does not fit, 0 if there is no limit.
     cdef uint64_t written = disk_written(d, 0)
     if not d.limit:
         return 0
-    return d.limit - written if written < d.limit else 1
+    return d.limit - written if written < d.limit and not d.out_of_space else 1
+
+
+cdef void log_limit(Log *log, uint64_t position, uint64_t end) noexcept nogil:
+    expect(not end or position <= end, b"the log's limit lies behind the end of its files")
+    log.disk.limit = position
+    log.disk.end = end
+    log.disk.out_of_space = False
 
 
 cdef void disk_note_start(LogDisk *d) noexcept nogil:
@@ -117,14 +145,50 @@ cdef uint64_t disk_start(LogDisk *d, uint64_t position) noexcept nogil:
     cdef size_t count = buf_size(&d.starts) // sizeof(d.base)
     while count and (starts[count - 1] > position or starts[count - 1] >= d.durable_position):
         count -= 1
-    return starts[count - 1] if count else d.begins
+    return starts[count - 1] if count else d.first
 
 
 cdef void disk_forget(LogDisk *d, uint64_t position) noexcept nogil:
     # The log begins at this start now.
-    d.begins = position
+    d.first = position
     while buf_size(&d.starts) and (<const uint64_t *>(d.starts.data + d.starts.start))[0] < position:
         buf_take(&d.starts, sizeof(d.base))
+
+
+cdef void paxos_seal(Log *log) noexcept nogil:
+    # When the log has rested for a while, show that the last group was durable. Without a later group, damage to it may
+    # look like a write that a crash cut short. The group that shows it must lie in another sector, or both are lost
+    # together: so the first seal fills up the sector, and a second one follows. A seal needs no sync for its own sake,
+    # and a full disk has no room.
+    cdef LogDisk *d = &log.disk
+    if log.now < log.disk.writing_since + SEAL_US or d.writing or disk_size(d) or d.limit or d.base == d.sealed:
+        return
+    debug_expect(d.durable_position == d.base, b"a log is sealed that does not rest")
+    paxos_note_promise(log, log.machines.acceptor.promised)
+    if d.base % SECTOR_BYTES:
+        while disk_end(d) % SECTOR_BYTES:
+            paxos_note_promise(log, log.machines.acceptor.promised)
+    else:
+        d.sealed = disk_end(d)
+    d.sync = False
+
+
+cdef size_t log_drain(Log *log, uint64_t *position, const char **data, bint *sync) noexcept nogil:
+    # Hand out the next group; return 0 without one. A log that can't grow records the chosen mark at once, since
+    # there may be no later group. Without the mark a restart would propose the same values again, and need as much room
+    # once more.
+    cdef Acceptor *a = &log.machines.acceptor
+    cdef size_t size
+    cdef uint32_t id
+    if log.disk.limit and log.disk.chosen < a.chosen and not disk_size(&log.disk) and not log.disk.writing:
+        paxos_note_promise(log, a.promised)
+    expect(a.chosen <= log.entries.highest, b"a value is known to be chosen that is not in the log")
+    size = disk_drain(&log.disk, a.promised, a.chosen, position, data, sync)
+    if size:
+        log.disk.writing_since = log.now
+        for id in range(1, log.replicas + 1):
+            log.peers[id].acked_before_write = log.machines.reign.acked[id]
+    return size
 
 
 cdef size_t disk_drain(
@@ -151,7 +215,7 @@ cdef size_t disk_drain(
     position[0] = d.base
     data[0] = d.closed.data + d.closed.start
     sync[0] = d.sync
-    d.marked = chosen
+    d.chosen = chosen
     d.base += h.length
     d.writing = d.group
     d.writing_end = d.base
@@ -168,21 +232,29 @@ cdef bint disk_durable(LogDisk *d, uint64_t position) noexcept nogil:
     if not d.writing or position < d.writing_end:
         return False
     d.durable_group = d.writing
-    d.vouched = d.durable_position
+    d.last_durable = d.durable_position
     d.durable_position = d.writing_end
     d.writing = d.replacing = 0
     buf_trim(&d.closed, 4 * BATCH_BYTES)
     return True
 
 
+cdef void disk_measure(LogDisk *d, uint64_t now) noexcept nogil:
+    # Update `sync_us` with the write that has just ended. One slow write, as on a machine that was suspended, says
+    # little about the next ones.
+    cdef uint64_t took = now - d.writing_since
+    expect(now >= d.writing_since, b"a write can't end before it began")
+    d.sync_us = (3 * d.sync_us + u64_min(took, 2 * d.sync_us + 1000)) // 4 if d.sync_us else took
+
+
 cdef void disk_replayed(LogDisk *d, const GroupHead *g) noexcept nogil:
     # Add the group just parsed to the log.
     debug_expect(g.length % GROUP_ALIGN == 0 and not d.writing and not disk_size(d), b"replay goes on behind the start")
     disk_note_start(d)
-    d.vouched = d.base
-    d.marked = g.chosen
+    d.last_durable = d.base
+    d.chosen = g.chosen
     d.base += g.length
-    d.mute = d.mute or not g.incarnation
+    d.was_nonvoting = d.was_nonvoting or not g.incarnation
     d.durable_position = d.base
     d.replaced = 0
 

@@ -1,19 +1,47 @@
-# Entries by instance, in a ring of SLOTS: accepted, learned, and the newest applied ones.
+# Log entries by instance: the newest ones in a ring of SLOTS, and an index of the applied ones on disk.
+#
+# Compaction removes the entries that a snapshot covers (PML 5.5). The log on disk then starts at a write group from
+# which on it has the last record of each later instance.
+
+cdef struct LogEntry:  # an entry that is accepted or learned
+    uint64_t instance  # 0: the slot is empty
+    uint64_t number    # sequence number at which it was accepted
+    uint64_t sent      # when it was proposed, by the proposer's clock
+    uint64_t position  # of its frame in the log
+    uint32_t length    # of that frame
+    bint needed        # even a replica with a full disk must take it
+    Buf value          # as proposed
+
+cdef struct Place:     # where the frame of an applied instance lies
+    uint64_t position  # in the log
+    uint32_t length    # of the frame, or of the bytes to read
+    uint32_t hash      # hash over all values up to this one
+
+cdef struct Entries:
+    LogEntry slots[SLOTS]    # by instance modulo SLOTS
+    uint64_t size            # of the values in them
+    uint64_t highest         # instance in the log, at any number
+    uint64_t applied         # last instance delivered ...
+    uint64_t hash            # ... and the log hash up to there
+    uint64_t compacted       # the entries up to this instance are only in snapshots ...
+    uint32_t compacted_hash  # ... and the log hash up to there
+    Buf index                # of Place, for each applied instance after that
+
 
 cdef inline LogEntry *paxos_entry(Log *log, uint64_t instance) noexcept nogil:
-    cdef LogEntry *e = &log.slots[instance % SLOTS]
+    cdef LogEntry *e = &log.entries.slots[instance % SLOTS]
     expect(e.instance == instance, b"an entry that must be here is not")
     return e
 
 
 cdef void paxos_store(Log *log, uint64_t position, const Message *m, const EventSource *source) noexcept nogil:
-    cdef LogEntry *e = &log.slots[m.instance % SLOTS]
+    cdef LogEntry *e = &log.entries.slots[m.instance % SLOTS]
     cdef Buf swap
     debug_expect(
-        log.applied < m.instance <= log.machines.acceptor.chosen + SLOTS and e.instance <= m.instance,
+        log.entries.applied < m.instance <= log.machines.acceptor.chosen + SLOTS and e.instance <= m.instance,
         b"an entry takes the slot of one that is still needed")
     debug_expect(position + HEADER_BYTES + source.size <= log.disk.base + GROUP_BYTES_MAX, b"an entry is nowhere")
-    log.bytes += source.size - buf_size(&e.value)
+    log.entries.size += source.size - buf_size(&e.value)
     if e.instance == m.instance:
         disk_replace(&log.disk, e.position)
     e.instance = m.instance
@@ -22,8 +50,8 @@ cdef void paxos_store(Log *log, uint64_t position, const Message *m, const Event
     e.position = position
     e.length = HEADER_BYTES + <uint32_t>source.size
     e.needed = m.yes
-    log.highest = u64_max(log.highest, m.instance)
-    log.short = False
+    log.entries.highest = u64_max(log.entries.highest, m.instance)
+    log.disk.out_of_space = False
     if source.own:
         swap = e.value
         e.value = source.own[0]
@@ -40,19 +68,19 @@ cdef void paxos_store(Log *log, uint64_t position, const Message *m, const Event
 cdef void paxos_forget(Log *log) noexcept nogil:
     # Free the values of old applied entries; the log has them as well. The newest one stays, and others as their bytes
     # allow.
-    cdef uint64_t instance = log.applied, total = 0
+    cdef uint64_t applied = log.entries.applied, instance = applied, total = 0
     cdef LogEntry *e
     cdef int _
     for _ in range(SLOTS):
-        e = &log.slots[instance % SLOTS]
+        e = &log.entries.slots[instance % SLOTS]
         if e.instance == instance and instance:
             total += buf_size(&e.value)
-            if total > SLOTS_BYTES_MAX and instance < log.applied:
+            if total > SLOTS_BYTES_MAX and instance < applied:
                 e.instance = e.number = 0
-                log.bytes -= buf_size(&e.value)
+                log.entries.size -= buf_size(&e.value)
                 buf_trim(&e.value, 0)
         instance -= 1
-    expect(log.slots[log.applied % SLOTS].instance == log.applied, b"the value applied last was forgotten")
+    expect(log.entries.slots[applied % SLOTS].instance == applied, b"the last applied entry must stay in memory")
 
 
 cdef uint32_t log_in_flight(Log *log, uint64_t *size) noexcept nogil:
@@ -67,59 +95,30 @@ cdef uint32_t log_in_flight(Log *log, uint64_t *size) noexcept nogil:
     return count
 
 
-cdef inline const Buf *log_value(Log *log, uint64_t instance) noexcept nogil:
-    # Return a value that this master has proposed and not applied yet.
-    return &paxos_entry(log, instance).value
-
-
-cdef inline uint64_t log_memory(const Log *log) noexcept nogil:
-    # Return the bytes of memory for values, and for the places of the others.
-    return log.bytes + buf_size(&log.pending) + buf_size(&log.index)
+cdef inline bint paxos_is_indexed(Log *log, uint64_t instance) noexcept nogil:
+    return log.entries.compacted < instance <= log.entries.applied
 
 
 cdef inline Place *paxos_place(Log *log, uint64_t instance) noexcept nogil:
-    debug_expect(
-        log.begins < instance <= log.begins + buf_size(&log.index) // sizeof(Place),
-        b"nobody noted where an instance is")
-    return <Place *>(log.index.data + log.index.start) + (instance - log.begins - 1)
+    debug_expect(paxos_is_indexed(log, instance), b"nobody noted where an instance is")
+    return <Place *>(log.entries.index.data + log.entries.index.start) + (instance - log.entries.compacted - 1)
 
 
-# Where the log begins. Its first part may be gone, since a snapshot has all values up to an instance (PML 5.5). Then
-# the log on the disk begins with the write group from which on it has the last record of each later instance.
-
-cdef void log_begin(
-    Log *log, uint64_t position, uint64_t instance, uint64_t history, const char *members, size_t size
-) noexcept nogil:
-    # Begin with a log whose first group is at `position`; its header has the promise in force. `members` is a value
-    # that names the replicas that count at `instance`.
-    expect(not log.applied and not log.disk.base, b"a log begins twice")
-    log.begins = log.applied = log.highest = instance
-    log.history = history
-    log.begins_history = <uint32_t>history
-    log.disk.begins = log.disk.base = log.disk.durable_position = log.disk.vouched = position
-    paxos_replay_record(log, 0, 0, instance)
-    paxos_reconfigure(log, members, size)
+cdef inline uint32_t paxos_history_at(Log *log, uint64_t instance) noexcept nogil:
+    # Return the hash over all values up to an applied instance that the log has, or the one before.
+    return log.entries.compacted_hash if instance == log.entries.compacted else paxos_place(log, instance).hash
 
 
-cdef uint64_t log_begins(Log *log) noexcept nogil:
-    # Return the instance up to which the log has no values.
-    return log.begins
-
-
-cdef void log_know_chosen(Log *log, uint64_t instance) noexcept nogil:
-    # A snapshot of this replica has all values up to this instance. So they are chosen, even if the log does not say
-    # so: its last mark may be older than the snapshot.
-    cdef uint64_t at = log.applied
-    while at < instance and log.slots[(at + 1) % SLOTS].instance == at + 1:
-        at += 1
-    if at == instance:
-        paxos_replay_record(log, 0, 0, instance)
+cdef bint log_leads_to(Log *log, uint64_t instance, uint64_t history) noexcept nogil:
+    # Whether that was the hash when this instance was applied.
+    cdef bint is_known = log.entries.compacted <= instance <= log.entries.applied
+    return is_known and paxos_history_at(log, instance) == <uint32_t>history
 
 
 cdef bint log_keeps(Log *log, uint64_t instance) noexcept nogil:
     # Whether the log on the disk has all values up to this applied instance, or a snapshot there has them.
     cdef Place *place
-    if instance <= log.begins:
+    if instance <= log.entries.compacted:
         return True
     place = paxos_place(log, instance)
     return place.position + place.length <= log.disk.durable_position
@@ -134,12 +133,12 @@ cdef uint64_t log_needs_from(Log *log, uint64_t instance) noexcept nogil:
     # acknowledged the entry with that one.
     cdef uint64_t position = log.disk.durable_position, at = instance
     cdef LogEntry *e
-    while at < u64_min(log.highest, instance + SLOTS):
+    while at < u64_min(log.entries.highest, instance + SLOTS):
         at += 1
-        if at <= log.applied:
+        if at <= log.entries.applied:
             position = u64_min(position, paxos_place(log, at).position)
         else:
-            e = &log.slots[at % SLOTS]
+            e = &log.entries.slots[at % SLOTS]
             if e.instance == at:
                 position = u64_min(position, e.position)
     if log.disk.replaced:
@@ -152,24 +151,13 @@ cdef uint64_t log_needs_from(Log *log, uint64_t instance) noexcept nogil:
 cdef void log_forget(Log *log, uint64_t instance, uint64_t position) noexcept nogil:
     # The log begins there now: forget where the values up to this instance were.
     cdef Buf rest
-    expect(log.begins <= instance <= log.applied, b"a log forgets what it never applied")
-    log.begins_history = paxos_history_at(log, instance)
-    buf_take(&log.index, (instance - log.begins) * sizeof(Place))
-    log.begins = instance
+    expect(log.entries.compacted <= instance <= log.entries.applied, b"a log forgets what it never applied")
+    log.entries.compacted_hash = paxos_history_at(log, instance)
+    buf_take(&log.entries.index, (instance - log.entries.compacted) * sizeof(Place))
+    log.entries.compacted = instance
     disk_forget(&log.disk, position)
-    if log.index.capacity > 4 * buf_size(&log.index) + BATCH_BYTES:
+    if log.entries.index.capacity > 4 * buf_size(&log.entries.index) + BATCH_BYTES:
         memset(&rest, 0, sizeof(rest))
-        buf_add(&rest, log.index.data + log.index.start, buf_size(&log.index))
-        buf_free(&log.index)
-        log.index = rest
-
-
-cdef uint32_t log_lacks(Log *log) noexcept nogil:
-    # Return the peers, as bits, that have what this replica lacks only in a snapshot; 0 while a log may still have it.
-    cdef bint all_asked = log.fetch_skip + 1 >= log.gone_skip + log.replicas
-    return log.gone if all_asked and log.gone_first == log.machines.acceptor.chosen + 1 else 0
-
-
-cdef inline void log_members(Log *log, Buf *value) noexcept nogil:
-    # Make a value that names the members in force.
-    members_seal(log, log.lives, log.out, True, value)
+        buf_add(&rest, log.entries.index.data + log.entries.index.start, buf_size(&log.entries.index))
+        buf_free(&log.entries.index)
+        log.entries.index = rest

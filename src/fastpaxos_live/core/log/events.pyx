@@ -1,51 +1,24 @@
-# Feeds events to the protocol's machines, and executes the actions that their rows ask for.
+# Runs the protocol's machines: passes them events, carries out their actions, and applies the chosen entries.
 
-# Questions of the machines to their host (spec/words.py).
-cdef inline uint64_t host_high(Machines *s) noexcept nogil:
-    return (<Log *>s.host).highest
+cdef struct Transition:        # one step of a machine, for traces
+    uint32_t row               # the row taken
+    uint32_t type              # of the event
+    uint64_t now               # us
+    uint64_t before[SNAPSHOT]  # all variables before ...
+    uint64_t after[SNAPSHOT]   # ... and after the step
 
+cdef struct EventSource:  # the frame that an event came with, or the value being proposed
+    const char *data      # the frame
+    size_t length         # of the frame
+    const char *value     # within the frame, or separate
+    size_t size           # of the value
+    Buf *own              # the value's buffer, if it may be taken over
+    uint64_t wall         # clock (ms) that came with a promise
 
-cdef inline uint64_t host_accepted_at(Machines *s, uint64_t instance) noexcept nogil:
-    cdef LogEntry *e = &(<Log *>s.host).slots[instance % SLOTS]
-    return e.number if e.instance == instance else 0
-
-
-cdef inline uint64_t host_sent_at(Machines *s, uint64_t instance) noexcept nogil:
-    return paxos_entry(<Log *>s.host, instance).sent
-
-
-cdef inline bint host_stalled(Machines *s) noexcept nogil:
-    return paxos_stalled(<Log *>s.host)
-
-
-cdef inline bint host_cramped(Machines *s) noexcept nogil:
-    return paxos_cramped(<Log *>s.host)
-
-
-cdef inline uint64_t host_above(Machines *s, uint64_t number) noexcept nogil:
-    return ((number >> 24) + 1) << 24 | <uint64_t>s.me << 16 | (<Log *>s.host).life
-
-
-cdef inline uint64_t host_left(Machines *s, uint64_t end) noexcept nogil:
-    cdef Log *log = <Log *>s.host
-    return end - log.now + TIMER_SLACK_US if end > log.now else 0
-
-
-cdef inline uint64_t host_jitter(Machines *s) noexcept nogil:
-    return (<Log *>s.host).jitter
-
-
-cdef inline uint64_t host_turn(Machines *s, uint32_t source) noexcept nogil:
-    cdef uint64_t step = u64_min(TURN_SYNCS * (<Log *>s.host).sync_us, s.lease_grant // 2)
-    return (s.me + s.replicas - source - 1) % s.replicas * u64_max(TURN_US_MIN, step)
-
-
-cdef inline uint64_t host_courtesy(Machines *s) noexcept nogil:
-    return u64_max(s.lease_grant // 2, u64_min(COURTESY_SYNCS * (<Log *>s.host).sync_us, 2 * s.lease_grant))
-
-
-cdef inline uint32_t host_owner(Machines *s, uint64_t number) noexcept nogil:
-    return number >> 16 & 0xFF
+cdef struct Held:    # a message that waits until a group is durable
+    uint64_t group   # index of that group
+    uint32_t to      # a replica, a set of replicas, or this replica for its machines
+    Message message  # sent unchanged
 
 
 cdef int paxos_step(Log *log, const Message *m, const EventSource *source) noexcept nogil:
@@ -92,38 +65,41 @@ cdef int paxos_raise(Log *log, uint32_t type) noexcept nogil:
 
 
 cdef void paxos_note_row(Log *log, int row, const Message *m, const EventSource *source) noexcept nogil:
-    cdef uint32_t slot
+    cdef uint32_t slot, id
     if row == ROW_ELECTION_SUSPECT:
-        log.jitter = paxos_random(log, log.settings.election_us)
+        log.jitter_us = paxos_random(log, log.settings.election_us)
     elif row == ROW_COORDINATOR_STAND:
         memset(log.offered, 0, sizeof(log.offered))
         for slot in range(SLOTS):
             buf_trim(&log.offers[slot], 0)
-        log.walled = 0
+        for id in range(1, log.replicas + 1):
+            log.peers[id].clock_known = False
     elif row == ROW_COORDINATOR_PROMISED or row == ROW_COORDINATOR_ELECTED:
         expect(source != NULL, b"a promise came without a clock")
         paxos_note_wall(log, m.sender, source.wall)
     elif row == ROW_REIGN_BEGIN:
-        log.noop_wanted = False
-        paxos_begin_reign(log)
         paxos_open(log)
 
 
-cdef void paxos_note_wall(Log *log, uint32_t peer, uint64_t wall) noexcept nogil:
+cdef void paxos_note_wall(Log *log, uint32_t id, uint64_t wall) noexcept nogil:
+    cdef Peer *peer = &log.peers[id]
     cdef int64_t ahead = <int64_t>u64_min(wall, TIME_MS_MAX) - <int64_t>(log.now // 1000)
-    expect(0 < peer <= log.replicas, b"a clock is no replica's")
-    if not (log.walled >> peer & 1) or log.ahead[peer] < ahead:   # delay only makes a clock look late
-        log.ahead[peer] = ahead
-    log.walled |= 1 << peer
+    expect(0 < id <= log.replicas, b"a promise must come from a replica of the cell")
+    if not peer.clock_known or peer.clock_ahead_ms < ahead:   # network delay only makes a clock look slow
+        peer.clock_ahead_ms = ahead
+    peer.clock_known = True
 
 
 cdef void paxos_open(Log *log) noexcept nogil:
-    # Pass the clocks of the replicas that promised, as they are now, to the host of a new master.
+    # This replica has won an election. Pass the clocks of those that promised, as they are now, to the layer above.
     cdef uint64_t walls[REPLICAS_MAX]
-    cdef uint32_t peer, count = 0
-    for peer in range(1, REPLICAS_MAX + 1):
-        if log.walled >> peer & 1:
-            walls[count] = <uint64_t>(log.ahead[peer] + <int64_t>(log.now // 1000))
+    cdef uint32_t id, count = 0
+    debug_expect(log.machines.reign.state == REIGN_OPENING, b"a mastership must begin with its opening")
+    log.noop_wanted = False
+    for id in range(1, log.replicas + 1):
+        log.peers[id].voter_heard_at = log.now   # only a master gets replies, so earlier silence means nothing
+        if log.peers[id].clock_known:
+            walls[count] = <uint64_t>(log.peers[id].clock_ahead_ms + <int64_t>(log.now // 1000))
             count += 1
     log.host.on_opening(log.host.self, walls, count, log_quorum(log))
 
@@ -154,11 +130,12 @@ cdef void paxos_execute(Log *log, const Action *action, const EventSource *sourc
     elif m.type == M_FETCH:
         paxos_fetch(log, m.source)
     elif m.type == M_LASTING:
-        log.lasting = m.span
+        log.lease_to_save = m.span
     elif m.type == M_WANT:
         log.noop_wanted = True
 
 
+# Chosen entries.
 cdef void paxos_apply_chosen(Log *log) noexcept nogil:
     # Deliver the values that the machines know as chosen to the layer above.
     cdef LogEntry *e
@@ -167,21 +144,22 @@ cdef void paxos_apply_chosen(Log *log) noexcept nogil:
     cdef ValueHead v
     cdef const char *value
     cdef size_t size
-    expect(log.applied <= log.machines.acceptor.chosen, b"a value was applied that is not known to be chosen")
+    expect(log.entries.applied <= log.machines.acceptor.chosen, b"a value was applied that is not known to be chosen")
     paxos_role(log)
-    while log.applied < log.machines.acceptor.chosen:
+    while log.entries.applied < log.machines.acceptor.chosen:
         if log.applying != NULL:
             log.applying(log.watcher, True)
-        while log.applied < log.machines.acceptor.chosen:
-            log.applied += 1
-            e = paxos_entry(log, log.applied)
+        while log.entries.applied < log.machines.acceptor.chosen:
+            log.entries.applied += 1
+            e = paxos_entry(log, log.entries.applied)
             place.position = e.position
             place.length = e.length
             value, size = e.value.data + e.value.start, buf_size(&e.value)
             memcpy(&v, value, VALUE_BYTES)
-            place.history = paxos_extend(log, v.checksum)
-            buf_add(&log.index, &place, sizeof(Place))
-            log.host.deliver(log.host.self, log.applied, value, size)
+            log.entries.hash = extend_log_hash(log.entries.hash, v.checksum)
+            place.hash = <uint32_t>log.entries.hash
+            buf_add(&log.entries.index, &place, sizeof(Place))
+            log.host.deliver(log.host.self, log.entries.applied, value, size)
             if v.kind == MEMBERS:
                 paxos_reconfigure(log, value, size)
             paxos_compare_late(log)
@@ -191,7 +169,7 @@ cdef void paxos_apply_chosen(Log *log) noexcept nogil:
             log.applying(log.watcher, False)
         if log_opening(log):   # only a new master waits for this event
             m = paxos_event(log, M_APPLIED)
-            m.instance = log.applied
+            m.instance = log.entries.applied
             paxos_step(log, &m, NULL)
             paxos_raise(log, M_GO)
             paxos_role(log)
@@ -201,20 +179,80 @@ cdef inline void paxos_role(Log *log) noexcept nogil:
     if log_serving(log) != log.served:
         log.served = not log.served
         expect(
-            not log.served or 0 < log.machines.reign.epoch <= log.applied,
+            not log.served or 0 < log.machines.reign.epoch <= log.entries.applied,
             b"a master serves before its epoch is applied")
         log.host.on_role(log.host.self)
 
 
-# Sends the machines' messages as frames, and feeds back those that are for this replica.
+cdef void paxos_regroup(Log *log) noexcept nogil:
+    # Tell the machines which replicas vote.
+    cdef Message m = paxos_event(log, M_RECONFIGURED)
+    cdef uint32_t id
+    expect(log.members.first_incarnation <= 1, b"only a members entry can raise the incarnation")
+    log.members.incarnation = log.disk.incarnation = paxos_life(log)
+    log.members.group = disk_frontier(&log.disk)
+    for id in range(1, log.replicas + 1):
+        m.members |= <uint32_t>(not log.members.records[id].out) << id
+    paxos_step(log, &m, NULL)
+    paxos_raise(log, M_INCLUDED if log.members.incarnation else M_EXCLUDED)
+
+
+# Messages that wait for the disk.
+cdef inline bint held_covers(const Held *held, const Held *earlier, uint64_t durable) noexcept nogil:
+    # Whether this is an ACK that makes an earlier one needless, once that group is durable.
+    return (
+        held.message.type == M_ACK and earlier.message.type == M_ACK and held.message.number == earlier.message.number
+        and held.to == earlier.to and held.group <= durable
+    )
+
+
+cdef void paxos_hold(Log *log, uint32_t to, const Message *m) noexcept nogil:
+    cdef Held held
+    cdef Held *last
+    held.group = disk_frontier(&log.disk)
+    held.to = to
+    held.message = m[0]
+    if held.group <= log.disk.durable_group:
+        paxos_send_message(log, to, m)
+        return
+    if buf_size(&log.held):
+        last = <Held *>(log.held.data + log.held.end - sizeof(Held))
+        debug_expect(last.group <= held.group, b"messages wait for the disk in another order than it writes")
+        if held_covers(&held, last, last.group):
+            last[0] = held   # each heartbeat brings one, however long the disk takes
+            return
+    buf_add(&log.held, &held, sizeof(Held))
+
+
+cdef void log_durable(Log *log, uint64_t position) noexcept nogil:
+    # The disk has reached this position: send the messages that waited for it, and of a run of ACKs only the last.
+    cdef Held held
+    cdef uint64_t done
+    if not disk_durable(&log.disk, position):
+        return
+    disk_measure(&log.disk, log.now)
+    done = log.disk.durable_group
+    while buf_size(&log.held):
+        memcpy(&held, log.held.data + log.held.start, sizeof(Held))
+        if held.group > done:
+            break
+        buf_take(&log.held, sizeof(Held))
+        if not (buf_size(&log.held) and held_covers(<Held *>(log.held.data + log.held.start), &held, done)):
+            paxos_send_message(log, held.to, &held.message)
+    paxos_apply_chosen(log)
+
+
+# Messages as frames.
+cdef inline bint paxos_goes_to(Log *log, uint32_t peer, uint32_t to) noexcept nogil:
+    return peer != log.me and (to >= ALL or peer == to)
+
 
 cdef void paxos_send_message(Log *log, uint32_t to, const Message *m) noexcept nogil:
-    # Send a message. This replica's machines take their copy at once, before any frame goes out.
+    # Send a message. This replica's machines take their copy at once, before any frame leaves.
     cdef EventSource own
     cdef Head h
     cdef uint32_t peer
-    cdef uint64_t stored
-    cdef HistoryRecord history
+    cdef HistoryRecord hashes
     cdef size_t size = 0
     if m.type == M_NACK and not paxos_may_ask_where(log, m.instance):
         paxos_drop(log, DROP_ASKED)
@@ -227,41 +265,43 @@ cdef void paxos_send_message(Log *log, uint32_t to, const Message *m) noexcept n
         paxos_step(log, m, &own)
     if not frame_of[m.type]:
         return
-    h = log_head(log, frame_of[m.type], m.number)
-    h.instance = m.high if m.high else m.instance
-    h.mark = m.mark
-    h.sent = paxos_room(log) if m.type == M_PROMISE else m.wait if m.type == M_PREVOTE_REPLY else m.sent
-    h.extra = paxos_extra(log, m)
-    if m.type == M_HEARTBEAT_ACK:
-        h.mark = log.same_sent if log.same_number == m.number else 0
-        if disk_frontier(&log.disk) <= log.disk.durable_group:
-            h.instance = log.machines.acceptor.chosen
-    h.flags = m.yes
+    h = paxos_head(log, m)
     if m.type == M_HEARTBEAT:
-        stored = u64_min(h.instance, log.machines.reign.acked[log.me])
-        h.flags = <uint8_t>u64_min(LATE_MAX, h.instance - stored)
-        history = paxos_history(log)
-        size = HISTORY_BYTES
+        hashes, size = paxos_history(log), HISTORY_BYTES
     for peer in range(1, log.replicas + 1):
         if paxos_goes_to(log, peer, to):
-            log_send(log, peer, 0, &h, <char *>&history, size)
+            log_send(log, peer, 0, &h, <char *>&hashes, size)
 
 
-cdef inline uint64_t paxos_extra(Log *log, const Message *m) noexcept nogil:
-    if m.type == M_ACK or m.type == M_HEARTBEAT_ACK or m.type == M_NACK:
-        return paxos_room(log)
-    return log.wall if m.type == M_PROMISE else m.span if m.type == M_HEARTBEAT else m.promised
+cdef inline Head paxos_head(Log *log, const Message *m) noexcept nogil:
+    # Return the header for a message. spec/formats.py has the meaning of each field, by type.
+    cdef Head h = log_head(log, frame_of[m.type], m.number)
+    h.instance, h.mark, h.sent, h.extra, h.flags = m.instance, m.mark, m.sent, m.promised, m.yes
+    if m.type == M_ACK or m.type == M_NACK:
+        h.extra = disk_left(&log.disk)
+    elif m.type == M_HEARTBEAT:
+        h.extra = m.span
+        h.flags = <uint8_t>u64_min(LATE_MAX, m.instance - u64_min(m.instance, log.machines.reign.acked[log.me]))
+    elif m.type == M_HEARTBEAT_ACK:
+        h.extra = disk_left(&log.disk)
+        h.mark = log.divergence.same_sent if log.divergence.same_number == m.number else 0
+        h.instance = log.machines.acceptor.chosen if disk_frontier(&log.disk) <= log.disk.durable_group else 0
+    elif m.type == M_PROMISE:
+        h.instance, h.sent, h.extra = m.high, disk_left(&log.disk), log.wall
+    elif m.type == M_PREVOTE_REPLY:
+        h.sent = m.wait
+    return h
 
 
 cdef bint paxos_may_ask_where(Log *log, uint64_t instance) noexcept nogil:
     cdef bint full = disk_full(&log.disk, BATCH_BYTES)
-    if log.pending_accepts:   # a heartbeat has overtaken them
+    if log.pending.accepts:   # a heartbeat has overtaken them
         return False
-    if (full or instance == log.where_instance) and log.now < log.where_at:
+    if (full or instance == log.nack_instance) and log.now < log.nack_at:
         return False
     debug_expect(instance > log.machines.acceptor.chosen, b"a value is asked for that is known to be chosen")
-    log.where_instance = instance
-    log.where_at = log.now + (4 * log.settings.beat_us if full else log.settings.beat_us // 4)
+    log.nack_instance = instance
+    log.nack_at = log.now + (4 * log.settings.beat_us if full else log.settings.beat_us // 4)
     return True
 
 
@@ -329,7 +369,7 @@ cdef void paxos_send_accept(Log *log, uint32_t to, const Message *m, const Event
     expect(
         paxos_step(log, &own, &source) == ROW_ACCEPTOR_ACCEPT, b"the master's own acceptor did not take its proposal")
     for peer in range(1, log.replicas + 1):
-        if paxos_goes_to(log, peer, to) and not lag_is_spared(log, peer):
+        if paxos_goes_to(log, peer, to) and log.now >= log.peers[peer].paused_until:
             paxos_send_bytes(log, peer, 0, source.data, source.length)
     buf_trim(&log.scratch, 2 * BATCH_BYTES)
     buf_free(&made)
@@ -339,9 +379,10 @@ cdef Buf *paxos_value(Log *log, const Message *m, Buf *made) noexcept nogil:
     # Return the members' or the epoch's value, or the one for an open instance: the offer, or in a gap a value without
     # effect.
     cdef uint64_t slot = m.instance % SLOTS
+    cdef const Buf *before = NULL
     expect(m.instance > log.machines.acceptor.chosen, b"a value is proposed where another one is chosen")
     if m.value == SPAN_MEMBERS:
-        paxos_members_value(log, made)
+        paxos_members_value(log, membership_joining(&log.machines), made)
         return made
     if m.value == SPAN_EPOCH:
         log.host.epoch_value(log.host.self, m.number, made)
@@ -349,113 +390,7 @@ cdef Buf *paxos_value(Log *log, const Message *m, Buf *made) noexcept nogil:
     if log.offered[slot] == m.instance:
         log.offered[slot] = 0
         return &log.offers[slot]
-    log.host.gap_value(
-        log.host.self, &paxos_entry(log, m.instance - 1).value if m.instance - 1 > log.applied else NULL, made)
+    if m.instance - 1 > log.entries.applied:
+        before = &paxos_entry(log, m.instance - 1).value
+    log.host.gap_value(log.host.self, before, made)
     return made
-
-
-# Write groups and the disk: keeps messages until the state they report is durable, and hands out the next group.
-
-cdef void paxos_note_promise(Log *log, uint64_t number) noexcept nogil:
-    cdef Head h = log_head(log, PROMISED, number)
-    frame_add(&log.scratch, log.seed, &h, NULL, 0)
-    disk_append(&log.disk, log.scratch.data + log.scratch.start, h.length)
-    buf_clear(&log.scratch)
-
-
-cdef void paxos_seal(Log *log) noexcept nogil:
-    # When the log has rested for a while, show that the last group was durable. Without a later group, damage to it may
-    # look like a write that a crash cut short. The group that shows it must lie in another sector, or both are lost
-    # together: so the first seal fills up the sector, and a second one follows. A seal needs no sync for its own sake,
-    # and a full disk has no room.
-    cdef LogDisk *d = &log.disk
-    if log.now < log.writing_since + SEAL_US or d.writing or disk_size(d) or d.limit or d.base == d.sealed:
-        return
-    debug_expect(d.durable_position == d.base, b"a log is sealed that does not rest")
-    paxos_note_promise(log, log.machines.acceptor.promised)
-    if d.base % SECTOR_BYTES:
-        while disk_end(d) % SECTOR_BYTES:
-            paxos_note_promise(log, log.machines.acceptor.promised)
-    else:
-        d.sealed = disk_end(d)
-    d.sync = False
-
-
-cdef void paxos_hold(Log *log, uint32_t to, const Message *m) noexcept nogil:
-    cdef Held held
-    cdef Held *last
-    held.group = disk_frontier(&log.disk)
-    held.to = to
-    held.message = m[0]
-    if held.group <= log.disk.durable_group:
-        paxos_send_message(log, to, m)
-        return
-    if buf_size(&log.held):
-        last = <Held *>(log.held.data + log.held.end - sizeof(Held))
-        debug_expect(last.group <= held.group, b"messages wait for the disk in another order than it writes")
-        if (
-            m.type == M_ACK and last.group == held.group and last.to == to and last.message.type == M_ACK
-            and last.message.number == m.number
-        ):
-            last[0] = held   # each heartbeat brings one, however long the disk takes
-            return
-    buf_add(&log.held, &held, sizeof(Held))
-
-
-cdef void log_durable(Log *log, uint64_t position) noexcept nogil:
-    # The disk has reached this position: send the messages that waited for it, and of a run of ACKs only the last.
-    cdef Held held
-    cdef Held *after
-    cdef uint64_t done, took
-    if not disk_durable(&log.disk, position):
-        return
-    expect(log.now >= log.writing_since, b"a write ended before it began")
-    took = log.now - log.writing_since
-    # One write that takes long, as on a machine that was asleep, says little about the next ones.
-    log.sync_us = (3 * log.sync_us + u64_min(took, 2 * log.sync_us + 1000)) // 4 if log.sync_us else took
-    done = log.disk.durable_group
-    while buf_size(&log.held):
-        memcpy(&held, log.held.data + log.held.start, sizeof(Held))
-        if held.group > done:
-            break
-        buf_take(&log.held, sizeof(Held))
-        if held.message.type == M_ACK and buf_size(&log.held):
-            after = <Held *>(log.held.data + log.held.start)
-            if (
-                after.group <= done and after.to == held.to and after.message.type == M_ACK
-                and after.message.number == held.message.number
-            ):
-                continue
-        paxos_send_message(log, held.to, &held.message)
-    paxos_apply_chosen(log)
-
-
-cdef void log_limit(Log *log, uint64_t position, uint64_t end) noexcept nogil:
-    expect(not end or position <= end, b"the log's limit lies behind the end of its files")
-    log.disk.limit = position
-    log.disk.end = end
-    log.short = False
-
-
-cdef inline bint log_is_late(Log *log) noexcept nogil:
-    # Whether the disk lags.
-    return disk_backlog(&log.disk) > DISK_BYTES_HIGH
-
-
-cdef size_t log_drain(Log *log, uint64_t *position, const char **data, bint *sync) noexcept nogil:
-    # Hand out the next group; return 0 without one. A log that can't grow records the chosen mark at once, since
-    # there may be no later group. Without the mark a restart would propose the same values again, and need as much room
-    # once more.
-    cdef Acceptor *a = &log.machines.acceptor
-    cdef size_t size
-    if (
-        log.disk.limit and log.disk.marked < a.chosen
-        and not disk_size(&log.disk) and not log.disk.writing
-    ):
-        paxos_note_promise(log, a.promised)
-    expect(a.chosen <= log.highest, b"a value is known to be chosen that is not in the log")
-    size = disk_drain(&log.disk, a.promised, a.chosen, position, data, sync)
-    if size:
-        log.writing_since = log.now
-        memcpy(log.writing_acked, log.machines.reign.acked, sizeof(log.writing_acked))
-    return size

@@ -1,21 +1,85 @@
-# Links to peers, two channels each. Frames leave in order, or not at all.
+# The state of each peer: its links, and its progress as its frames report it.
+#
+# A follower that lags still answers heartbeats, so it looks as healthy as the others. But it can't acknowledge a new
+# entry, and each ACCEPT takes bandwidth that it needs for catch-up. So the master pauses its ACCEPTs. Safety does not
+# depend on that: to the protocol, a withheld ACCEPT is a lost one.
 
+cdef enum:
+    PAUSE_BEATS = 4  # no ACCEPTs for this long after a follower reports a long gap; it reports it at each heartbeat
+
+cdef struct Link:  # one channel to a peer
+    bint up        # connected
+    Buf input      # received, not handled yet
+    Buf output     # to be sent
+    size_t bulk    # bytes of that up to the end of the last bulk frame
+
+cdef struct FetchWindow:  # the parts of the log on their way to one peer
+    uint64_t asked   # the instance that it asked for last
+    uint64_t next    # the first one that was not sent; 0: unknown
+    uint64_t part    # bytes of the last read ...
+    uint64_t end     # ... and the position after them
+    uint64_t size    # bytes that may be under way
+    uint64_t until   # parts that begin before this position are sent ahead; 0: no part until it asks again
+    uint32_t reads   # that are not answered yet
+
+cdef struct Peer:
+    # All that this replica tracks about one replica of the cell, like etcd's Progress. It has one for itself, too.
+    # Only the variables of the protocol's machines are elsewhere, since the model checker explores them: `acked` and
+    # `heard` in spec/reign.py, `after` and `got` in spec/coordinator.py.
+
+    # Its connection.
+    Link links[2]                # by channel
+    Buf text                     # its name and addresses in this replica's configuration; empty: unknown
+    uint64_t disk_id             # from its handshake; 0: unknown
+    bint responded               # since the handshake, it has replied or asked to rejoin ...
+    bint responded_as_voter      # ... and did so last as a voter
+    uint64_t voter_heard_at      # when its voting incarnation replied last, in this mastership
+    bint bulk_blocked            # channel 1 refused a bulk frame in this turn
+    # Its log.
+    uint64_t stored              # its disk has all entries up to here, as it reported
+    uint64_t committed           # all entries up to here are chosen, and on its disk
+    uint64_t before_gap          # it had all entries up to here when it last reported a gap
+    uint64_t goal                # this replica's commit index ...
+    uint64_t goal_at             # ... at this time
+    uint64_t caught_up_at        # it has all entries that were chosen at this time
+    uint64_t paused_until        # it gets no new entries until then
+    uint64_t resend_at           # its NACKs are ignored until then
+    uint64_t acked_before_write  # `reign.acked` when this replica's disk began its current write
+    uint64_t free_bytes          # by how much its log may still grow; 0: there is no limit
+    uint64_t free_at             # `free_bytes` accounts for all entries sent to it before this time
+    # Catch-up.
+    FetchWindow window           # for its FETCHes
+    uint32_t fetch_timeouts      # FETCHes of this replica that it left unanswered, in a row
+    bint fetch_sent              # it has sent an entry since its last FETCHED ...
+    bint fetch_helped            # ... and this replica learned one of them
+    bint compacted               # it has `CatchUp.missing` only in a snapshot
+    # Its promise to this replica.
+    bint clock_known             # the promise has arrived, with its wall clock ...
+    int64_t clock_ahead_ms       # ... which is this far ahead of the time since boot here
+    uint64_t repeat_number       # sequence number of the promise that it repeats after a reconnect
+    uint64_t repeat_from         # last entry received when the current repetition began ...
+    uint64_t repeat_before       # ... and when the previous one began
+
+
+# Links.
 cdef void log_open(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
-    cdef Link *link = &log.links[peer][channel]
+    cdef Link *link = &log.peers[peer].links[channel]
     expect(
         not buf_size(&link.input) and not buf_size(&link.output), b"a connection begins with what the last one left")
     link.up = True
 
 
 cdef void log_close(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
-    cdef Link *link = &log.links[peer][channel]
+    cdef Peer *p = &log.peers[peer]
+    cdef Link *link = &p.links[channel]
     cdef Message m
     cdef bint broken = link.up and channel == 0
     expect(0 < peer <= log.replicas and peer != log.me, b"a connection to no peer is closed")
     link.up = False
     link.bulk = 0
     if channel:
-        paxos_end_stream(log, peer)
+        p.window.asked = p.window.next = p.window.until = 0
+        p.fetch_sent = p.fetch_helped = False
     buf_trim(&link.input, 0)
     buf_trim(&link.output, 0)
     if broken:
@@ -25,48 +89,30 @@ cdef void log_close(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
 
 
 cdef inline bint log_is_open(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
-    return log.links[peer][channel].up
+    return log.peers[peer].links[channel].up
 
 
 cdef char *log_space(Log *log, uint32_t peer, uint32_t channel, size_t least, size_t *room) noexcept nogil:
     # Return where to put bytes that arrive: at least `least`, at most `room`.
-    cdef Buf *b = &log.links[peer][channel].input
+    cdef Buf *b = &log.peers[peer].links[channel].input
     buf_reserve(b, least)
     room[0] = b.capacity - b.end
     return b.data + b.end
 
 
-cdef bint log_fed(Log *log, uint32_t peer, uint32_t channel, size_t size) noexcept nogil:
-    # Handle `size` bytes that arrived. Return False if they are no frames of this peer.
-    cdef Buf *b = &log.links[peer][channel].input
-    expect(size <= b.capacity - b.end, b"more bytes came in than there was room for")
-    b.end += size
-    return paxos_feed(log, peer, channel)
-
-
 cdef size_t log_output(Log *log, uint32_t peer, uint32_t channel, const char **data) noexcept nogil:
-    cdef Buf *b = &log.links[peer][channel].output
+    cdef Buf *b = &log.peers[peer].links[channel].output
     data[0] = b.data + b.start
     return buf_size(b)
 
 
 cdef void log_sent(Log *log, uint32_t peer, uint32_t channel, size_t size) noexcept nogil:
-    cdef Buf *b = &log.links[peer][channel].output
-    expect(size <= buf_size(b), b"more bytes went out than waited")
-    buf_take(b, size)
-    log.links[peer][channel].bulk -= u64_min(size, log.links[peer][channel].bulk)
-    if not buf_size(b) and b.capacity > 4 * BATCH_BYTES:
-        buf_trim(b, 0)
-
-
-cdef inline Head log_head(Log *log, uint8_t type, uint64_t number) noexcept nogil:
-    cdef Head h
-    memset(&h, 0, sizeof(h))
-    h.type = type
-    h.sender = <uint8_t>log.me
-    h.incarnation = <uint16_t>log.life
-    h.number = number
-    return h
+    cdef Link *link = &log.peers[peer].links[channel]
+    expect(size <= buf_size(&link.output), b"more bytes went out than waited")
+    buf_take(&link.output, size)
+    link.bulk -= u64_min(size, link.bulk)
+    if not buf_size(&link.output) and link.output.capacity > 4 * BATCH_BYTES:
+        buf_trim(&link.output, 0)
 
 
 cdef inline bint paxos_has_room(size_t waiting, size_t length) noexcept nogil:
@@ -78,18 +124,18 @@ cdef inline bint paxos_has_room(size_t waiting, size_t length) noexcept nogil:
 
 
 cdef inline bint paxos_may_send(Log *log, uint32_t peer, uint32_t channel, size_t length) noexcept nogil:
-    cdef Link *link = &log.links[peer][channel]
+    cdef Link *link = &log.peers[peer].links[channel]
     return link.up and paxos_has_room(buf_size(&link.output), length)
 
 
 cdef inline void paxos_lose(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
-    paxos_drop(log, DROP_FULL if log.links[peer][channel].up else DROP_CLOSED)
+    paxos_drop(log, DROP_FULL if log.peers[peer].links[channel].up else DROP_CLOSED)
 
 
 cdef void paxos_send_bytes(Log *log, uint32_t peer, uint32_t channel, const char *frame, size_t length) noexcept nogil:
     # Like log_send, for a complete frame.
     if paxos_may_send(log, peer, channel, length):
-        buf_add(&log.links[peer][channel].output, frame, length)
+        buf_add(&log.peers[peer].links[channel].output, frame, length)
     else:
         paxos_lose(log, peer, channel)
 
@@ -100,7 +146,7 @@ cdef bint log_offer(
     # Queue a frame if the channel is open and has room. If not, the caller keeps the payload.
     if not paxos_may_send(log, peer, channel, HEADER_BYTES + size):
         return False
-    frame_add(&log.links[peer][channel].output, log.seed, h, payload, size)
+    frame_add(&log.peers[peer].links[channel].output, log.seed, h, payload, size)
     return True
 
 
@@ -117,87 +163,69 @@ cdef bint log_send(
 cdef bint log_takes_bulk(Log *log, uint32_t peer) noexcept nogil:
     # Whether a long frame on channel 1 would hardly delay short ones; if not, wake up when it would. Frames after the
     # last bulk do not count. So bulk has its turn, however many others there are.
-    debug_expect(log.links[peer][1].bulk <= buf_size(&log.links[peer][1].output), b"bulk waits that has left")
-    if log.links[peer][1].bulk < BULK_WAITING_BYTES:
-        return True
-    log.awaited |= <uint32_t>1 << peer
-    return False
+    cdef Link *link = &log.peers[peer].links[1]
+    debug_expect(link.bulk <= buf_size(&link.output), b"bulk waits that has left")
+    log.peers[peer].bulk_blocked |= link.bulk >= BULK_WAITING_BYTES
+    return link.bulk < BULK_WAITING_BYTES
 
 
 cdef inline void log_note_bulk(Log *log, uint32_t peer) noexcept nogil:
     # Note that the frame queued last on channel 1 is such a frame.
-    log.links[peer][1].bulk = buf_size(&log.links[peer][1].output)
+    log.peers[peer].links[1].bulk = buf_size(&log.peers[peer].links[1].output)
 
 
-cdef inline bint paxos_takes_more(Log *log) noexcept nogil:
-    # Whether a channel takes bulk again that refused it in this turn.
-    cdef uint32_t peer
-    if log.awaited:
-        for peer in range(1, log.replicas + 1):
-            if log.awaited >> peer & 1 and log.links[peer][1].bulk < BULK_WAITING_BYTES:
-                return True
-    return False
-
-
-cdef inline bint paxos_goes_to(Log *log, uint32_t peer, uint32_t to) noexcept nogil:
-    return peer != log.me and (to >= ALL or peer == to)
-
-
-# How far the followers of a master lag.
-#
-# A follower that lags answers heartbeats, so it looks as healthy as the others. But it can't acknowledge a new value,
-# and each one that it is sent takes as much of its link as it needs for catch-up. No decision of the protocol depends
-# on this file: an ACCEPT that is withheld is one that the network has lost.
-
-cdef enum:
-    SPARED_BEATS = 4  # after a follower has reported a long gap; it does so again at each heartbeat
-
-
-cdef inline void lag_note(Log *log, uint32_t peer, const Head *h) noexcept nogil:
-    # Note what a frame says about the progress of its sender.
-    debug_expect(h.sender == peer, b"a frame shows the progress of another replica than its sender")
+# Progress.
+cdef void peer_note_progress(Log *log, uint32_t id, const Head *h) noexcept nogil:
+    # Note what a frame says about the log of its sender.
+    cdef Peer *peer = &log.peers[id]
+    debug_expect(h.sender == id, b"a frame must report the progress of its sender")
     if h.type == ACK:
-        log.followers[peer].spared_until = 0
-        log.streams[peer].until = 0   # it takes ACCEPTs, which bring the same entries
+        peer.stored = u64_max(peer.stored, h.instance)
+        peer.paused_until = 0
+        peer.window.until = 0   # it takes ACCEPTs, which bring the same entries
     elif h.type == HEARTBEAT_ACK:
-        lag_measure(log, peer)
+        peer.stored = u64_max(peer.stored, h.instance)
+        peer.committed = u64_max(peer.committed, h.instance)
+        peer_measure_lag(log, peer, peer_has(log, id))
+    elif h.type == HEARTBEAT and h.flags < LATE_MAX and h.flags < h.instance and paxos_is_named(log, id, h.incarnation):
+        peer.stored = u64_max(peer.stored, h.instance - h.flags)
     elif h.type == NACK:
-        lag_note_gap(log, peer, u64_max(h.instance, 1))
+        peer_note_gap(log, peer, u64_max(h.instance, 1))
     elif h.type == REJOIN:
-        lag_note_gap(log, peer, h.mark + 1)
+        peer_note_gap(log, peer, h.mark + 1)
 
 
-cdef void lag_note_gap(Log *log, uint32_t peer, uint64_t first) noexcept nogil:
-    # Entries that are still in memory are sent again, and new ones connect to them.
-    cdef bint is_long = first <= log.applied and log.slots[first % SLOTS].instance != first
-    log.followers[peer].has = first - 1
-    log.followers[peer].spared_until = log.now + SPARED_BEATS * log.settings.beat_us if is_long else 0
+cdef void peer_note_gap(Log *log, Peer *peer, uint64_t first) noexcept nogil:
+    # Entries that are still in memory are sent again, and new ones follow them without a gap.
+    cdef bint is_long = first <= log.entries.applied and log.entries.slots[first % SLOTS].instance != first
+    peer.before_gap = first - 1
+    peer.paused_until = log.now + PAUSE_BEATS * log.settings.beat_us if is_long else 0
 
 
-cdef void lag_measure(Log *log, uint32_t peer) noexcept nogil:
-    cdef Follower *follower = &log.followers[peer]
-    cdef uint64_t has = lag_has(log, peer)
+cdef void peer_measure_lag(Log *log, Peer *peer, uint64_t has) noexcept nogil:
+    debug_expect(peer.caught_up_at <= log.now, b"a peer can't have caught up in the future")
     if has >= log.machines.acceptor.chosen:
-        follower.current_at = log.now
-        follower.spared_until = 0
-    elif has >= follower.goal:
-        follower.current_at = follower.goal_at
+        peer.caught_up_at = log.now
+        peer.paused_until = 0
+    elif has >= peer.goal:
+        peer.caught_up_at = peer.goal_at
     else:
         return
-    follower.goal = log.machines.acceptor.chosen
-    follower.goal_at = log.now
+    peer.goal = log.machines.acceptor.chosen
+    peer.goal_at = log.now
 
 
-cdef inline uint64_t lag_has(Log *log, uint32_t peer) noexcept nogil:
-    return u64_max(u64_max(log.machines.reign.acked[peer], log.reached[peer]), log.followers[peer].has)
+cdef inline uint64_t peer_has(Log *log, uint32_t id) noexcept nogil:
+    return u64_max(u64_max(log.machines.reign.acked[id], log.peers[id].committed), log.peers[id].before_gap)
 
 
-cdef inline bint lag_is_spared(Log *log, uint32_t peer) noexcept nogil:
-    # Whether a peer lags too far to take a new value.
-    return log.now < log.followers[peer].spared_until
-
-
-cdef bint lag_lags(Log *log, uint32_t peer) noexcept nogil:
-    # Whether a peer lacks values that were chosen long ago.
+cdef bint peer_lags(Log *log, uint32_t id) noexcept nogil:
+    # Whether a peer lacks entries that were chosen long ago.
     cdef uint64_t limit = u64_max(LAG_US_MIN, LAG_LEASES * log.machines.lease_grant)
-    return lag_has(log, peer) < log.machines.acceptor.chosen and log.now > log.followers[peer].current_at + limit
+    return peer_has(log, id) < log.machines.acceptor.chosen and log.now > log.peers[id].caught_up_at + limit
+
+
+cdef uint64_t log_stored(Log *log, uint32_t peer, uint64_t *disk) noexcept nogil:
+    # Return the instance up to which that replica's disk has everything, as it said itself.
+    disk[0] = log.peers[peer].disk_id
+    return log.peers[peer].stored

@@ -1,19 +1,22 @@
-# Replays the log at a start. A group is replayed only if all of it makes sense, so that no half of it counts.
+# Replays the log at a start.
+#
+# A write group is replayed whole or not at all. If its checksums are right, this replica wrote it, so one that can't be
+# replayed shows a bug or corruption.
 
 cdef bint paxos_group_is_sound(Log *log, const char *frames, size_t size, uint64_t mark) noexcept nogil:
     cdef uint64_t held[SLOTS]
-    cdef uint64_t chosen = log.applied
+    cdef uint64_t chosen = log.entries.applied
     cdef size_t at = 0
     cdef uint32_t i
     cdef Head h
     for i in range(SLOTS):
-        held[i] = log.slots[i].instance
+        held[i] = log.entries.slots[i].instance
     while at < size:
         memcpy(&h, frames + at, HEADER_BYTES)
         if h.type == ACCEPT or h.type == LEARN:
             if not h.instance or h.instance > <uint64_t>INSTANCE_MAX:
                 return False
-            if h.instance <= log.begins:   # a snapshot has the value chosen there
+            if h.instance <= log.entries.compacted:   # a snapshot has the value chosen there
                 at += h.length
                 continue
             if not paxos_reaches(held, &chosen, paxos_known_before(&h)) or h.instance <= chosen:
@@ -44,12 +47,28 @@ cdef bint paxos_reaches(const uint64_t *held, uint64_t *chosen, uint64_t mark) n
     return True
 
 
+cdef void log_begin(
+    Log *log, uint64_t position, uint64_t instance, uint64_t history, const char *members, size_t size
+) noexcept nogil:
+    # Begin with a log whose first group is at `position`; its header has the promise in force. `members` is a value
+    # that names the replicas that count at `instance`.
+    expect(not log.entries.applied and not log.disk.base, b"a log begins twice")
+    log.entries.compacted = log.entries.applied = log.entries.highest = instance
+    log.entries.hash = history
+    log.entries.compacted_hash = <uint32_t>history
+    log.disk.first = log.disk.base = log.disk.durable_position = log.disk.last_durable = position
+    paxos_replay_record(log, 0, 0, instance)
+    paxos_reconfigure(log, members, size)
+
+
 cdef size_t log_replay(Log *log, const char *data, size_t size) noexcept nogil:
     cdef size_t at = 0, cursor, end
-    cdef uint64_t work = log.work, most = log.settings.replay_work_max
+    cdef uint64_t work = log.pending.work, most = log.settings.replay_work_max
     cdef GroupHead g
     cdef Head h
-    while not 0 < most <= log.work - work and group_parse(log.seed, log.me, log.disk.base, data + at, size - at, &g):
+    while not 0 < most <= log.pending.work - work:
+        if not group_parse(log.seed, log.me, log.disk.base, data + at, size - at, &g):
+            break
         cursor = at + HEADER_BYTES
         end = cursor + g.size
         if not paxos_group_is_sound(log, data + cursor, g.size, g.chosen):
@@ -62,6 +81,16 @@ cdef size_t log_replay(Log *log, const char *data, size_t size) noexcept nogil:
         disk_replayed(&log.disk, &g)
         at += g.length
     return at
+
+
+cdef void log_know_chosen(Log *log, uint64_t instance) noexcept nogil:
+    # A snapshot of this replica has all values up to this instance. So they are chosen, even if the log does not say
+    # so: its last mark may be older than the snapshot.
+    cdef uint64_t at = log.entries.applied
+    while at < instance and log.entries.slots[(at + 1) % SLOTS].instance == at + 1:
+        at += 1
+    if at == instance:
+        paxos_replay_record(log, 0, 0, instance)
 
 
 cdef void paxos_replay_record(Log *log, uint64_t number, uint64_t instance, uint64_t mark) noexcept nogil:
@@ -83,7 +112,7 @@ cdef void paxos_remember(Log *log, const Message *m) noexcept nogil:
 cdef void paxos_replay_frame(Log *log, uint64_t position, const Head *h, const char *data) noexcept nogil:
     cdef EventSource source
     cdef Message m
-    if h.type == PROMISED or h.instance <= log.begins:
+    if h.type == PROMISED or h.instance <= log.entries.compacted:
         paxos_replay_record(log, 0 if h.type == LEARN else h.number, 0, 0)
         return
     paxos_replay_record(log, 0, 0, paxos_known_before(h))

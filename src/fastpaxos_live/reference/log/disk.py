@@ -1,66 +1,76 @@
-"""The log on its way to disk: write groups at increasing positions. PML 4.2 (the persistent log), 5.1.
+"""The write-ahead log: write groups at increasing positions (PML 4.2, 5.1).
 
 Invariants:
  1. There are no gaps between groups; each starts at a multiple of GROUP_ALIGN, or of `align` if that is larger.
  2. At most one group is being written; frames appended meanwhile collect in the open group.
- 3. A frame appended now is durable when `durable_group` reaches the `group` it was appended to.
+ 3. A frame appended now is durable when `durable_group` reaches `frontier()`.
 """
 
-from ...codec.frames import WriteGroup, group_encode
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from ...codec.frames import WriteGroup, frame_encode, group_encode
 from ...spec.formats import HEADER_BYTES, PROMISED
-from ...spec.limits import GROUP_ALIGN, SEGMENT_BYTES
+from ...spec.limits import DISK_BYTES_HIGH, GROUP_ALIGN, SEAL_US, SECTOR_BYTES, SEGMENT_BYTES
+from .settings import LogSettings
+
+STALL_US_MIN = 1_000_000  # the disk is stalled if a write takes longer than this, and than STALL_LEASES
+STALL_LEASES = 4
 
 
+class Write(NamedTuple):
+    """A write group for the disk."""
+
+    position: int
+    data: bytes
+    sync: bool  # it must be synced under any fsync policy
+
+
+@dataclass(slots=True)
 class LogDisk:
-    """The write groups of a log. Positions are in bytes from its beginning."""
+    """The write groups of a log. Positions are in bytes from its very first group."""
 
-    __slots__ = (
-        "seed", "replica", "incarnation", "align", "segment", "starts", "begins", "base", "frames", "size", "group",
-        "durable_group", "durable_position", "vouched", "sealed", "writing", "writing_end", "replaced", "replacing",
-        "sync", "marked", "limit", "end", "mute",
-    )
-
-    def __init__(
-        self, seed: int, replica: int, incarnation: int, align: int = GROUP_ALIGN, segment: int = SEGMENT_BYTES,
-    ) -> None:
-        self.seed = seed
-        self.replica = replica
-        self.incarnation = incarnation  # 0: the replica does not count
-        self.align = align  # groups end at multiples of this
-        self.segment = segment  # bytes of the log in each file
-        self.starts: list[int] = []  # where the first group of each file begins
-        self.begins = 0  # position of the first group of all
-        self.mute = False  # it did not count when it wrote one of the groups replayed
-        self.base = 0  # position of the open group
-        self.frames: list[bytes] = []  # of the open group
-        self.size = 0  # bytes of those frames
-        self.group = 1  # index of the open group
-        self.durable_group = 0
-        self.durable_position = 0
-        self.vouched = 0  # start of the last durable group, which no later group records as durable
-        self.sealed = 0  # end of the last group that only shows that those before it were durable
-        self.writing = 0  # index of the group being written, 0 if none
-        self.writing_end = 0
-        self.replaced = 0  # the first record that one in the open group replaces, 0: none ...
-        self.replacing = 0  # ... and the same for the group being written
-        self.sync = False  # the open group has a promise, which is synced under any policy
-        self.marked = 0  # the chosen mark in the header of the previous group
-        self.limit = 0  # writes that can be refused may extend the log up to here; 0: no limit
-        self.end = 0  # if there is a limit: the end of the last file, 0 if that is unknown
+    seed: int  # of checksums: the cell's id
+    replica: int
+    incarnation: int  # 0: the replica is non-voting
+    align: int = GROUP_ALIGN  # groups end at multiples of this
+    segment: int = SEGMENT_BYTES  # bytes of the log in each file
+    stall_us: int = STALL_US_MIN  # a longer write means that the disk is stalled
+    starts: list[int] = field(default_factory=list)  # position of the first group of each file
+    first: int = 0  # position of the first group after compaction
+    base: int = 0  # position of the open group
+    frames: list[bytes] = field(default_factory=list)  # of the open group ...
+    size: int = 0  # ... and their bytes
+    group: int = 1  # index of the open group
+    durable_group: int = 0  # all groups up to this index are durable
+    durable_position: int = 0  # all bytes up to here are durable
+    last_durable: int = 0  # start of the last durable group: no later group proves that it was durable
+    sealed: int = 0  # end of the last seal
+    writing: int = 0  # index of the group being written; 0: none
+    writing_end: int = 0  # position at which that group ends
+    writing_since: int = 0  # when the last group was handed to the disk
+    sync_us: int = 0  # how long a group takes to become durable, smoothed
+    replaced: int = 0  # first record that one in the open group replaces; 0: none
+    replacing: int = 0  # the same for the group being written
+    sync: bool = False  # the open group has a promise, which is synced under any policy
+    chosen: int = 0  # the commit index in the header of the previous group
+    limit: int = 0  # frames that can be refused may extend the log up to here; 0: there is no limit
+    end: int = 0  # with a limit: end of the last file; 0: unknown
+    out_of_space: bool = False  # the next entry did not fit
+    was_nonvoting: bool = False  # the replica wrote one of the replayed groups while it was non-voting
 
     def _note_start(self) -> None:
-        # A group begins at `base`.
         if not self.starts or self.starts[-1] // self.segment != self.base // self.segment:
             self.starts.append(self.base)
 
     def start(self, position: int) -> int:
-        """Return the last of these starts that is not after the position, and whose group is durable."""
+        """Return the last of `starts` that is not after the position, and whose group is durable."""
         durable = (start for start in self.starts if start < self.durable_position)
-        return max((start for start in durable if start <= position), default=self.begins)
+        return max((start for start in durable if start <= position), default=self.first)
 
-    def forget(self, position: int) -> None:
-        """Note that the log begins at this start now."""
-        self.begins, self.starts = position, [start for start in self.starts if start >= position]
+    def compact(self, position: int) -> None:
+        """Note that the groups before this start are gone."""
+        self.first, self.starts = position, [start for start in self.starts if start >= position]
 
     def append(self, frame: bytes) -> int:
         """Add a frame to the open group; return the position it will have."""
@@ -72,8 +82,12 @@ class LogDisk:
             self.sync = True
         return position
 
+    def append_promise(self, number: int) -> None:
+        """Add the record of a promise to the open group."""
+        self.append(frame_encode(self.seed, PROMISED, self.replica, self.incarnation, number))
+
     def replace(self, position: int) -> None:
-        """Note that the frame appended last takes the place of the record at that position, once it is durable."""
+        """Note that the frame appended last replaces the record at that position, once it is durable."""
         self.replaced = min(self.replaced or position, position)
 
     def frontier(self) -> int:
@@ -84,73 +98,107 @@ class LogDisk:
         """Return the number of bytes that are not durable yet."""
         return self.base + self.size - self.durable_position
 
-    def full(self, size: int) -> bool:
-        """Return whether a frame with `size` bytes of payload would exceed the limit."""
-        return 0 < self.limit < self._written(size)
+    def is_late(self) -> bool:
+        """Return whether the disk falls behind."""
+        return self.backlog() > DISK_BYTES_HIGH
 
-    def ends(self, size: int) -> bool:
-        """Return whether it would exceed even the reserve for writes that can't be refused."""
-        return self.limit > 0 and 0 < self.end < self._written(size)
+    def is_stalled(self, now: int) -> bool:
+        """Return whether a write hangs without an error."""
+        return self.writing > 0 and now > self.writing_since + self.stall_us
 
-    def left(self) -> int:
-        """Return how many bytes the log may still grow, at least 1; 0 means that there is no limit."""
-        return max(1, self.limit - self._written(0)) if self.limit else 0
+    def overhead(self) -> int:
+        """Return the most log space that an entry takes besides its value: a frame in a group of its own."""
+        return 2 * HEADER_BYTES + self.align
 
-    def _written(self, size: int) -> int:
+    def _end_with(self, size: int) -> int:
         # The end of the log after one more frame with `size` bytes of payload.
-        return self.base + self.size + size + self.record()
+        return self.base + self.size + size + self.overhead()
 
-    def open_end(self) -> int:
-        """Return where the open group ends if nothing is added to it."""
+    def is_full(self, size: int) -> bool:
+        """Return whether a frame with `size` bytes of payload would exceed the limit."""
+        return 0 < self.limit < self._end_with(size)
+
+    def is_exhausted(self, size: int) -> bool:
+        """Return whether it would exceed even the reserve for frames that can't be refused."""
+        return self.limit > 0 and 0 < self.end < self._end_with(size)
+
+    def free_bytes(self) -> int:
+        """Return by how much the log may still grow: 1 if the next entry does not fit, 0 if there is no limit."""
+        if not self.limit:
+            return 0
+        return 1 if self.out_of_space else max(1, self.limit - self._end_with(0))
+
+    def _open_end(self) -> int:
+        # Where the open group ends if nothing is added to it.
         end = self.base + HEADER_BYTES + self.size
         return end + -end % self.align
 
-    def record(self) -> int:
-        """Return the log space that a value takes besides its bytes, at most: a frame, in a separate group."""
-        return 2 * HEADER_BYTES + self.align
+    def seal(self, now: int, promised: int) -> None:
+        """When the log has been idle for a while, add a group that proves that the last one was durable.
 
-    def drain(self, promised: int, chosen: int) -> tuple[int, bytes, bool] | None:
-        """Close the open group; return its position, its bytes, and whether it must be synced."""
+        Without a later group, damage to the last one may look like a torn write. The proof must lie in another sector,
+        or both are lost together: so the first seal fills up the sector, and a second one follows. A seal needs no
+        sync of its own, and a full disk has no space for it.
+        """
+        if now < self.writing_since + SEAL_US or self.writing or self.frames or self.limit or self.base == self.sealed:
+            return
+        self.append_promise(promised)
+        if self.base % SECTOR_BYTES:
+            while self._open_end() % SECTOR_BYTES:
+                self.append_promise(promised)
+        else:
+            self.sealed = self._open_end()
+        self.sync = False
+
+    def drain(self, promised: int, chosen: int) -> Write | None:
+        """Close the open group and return it, unless it is empty or another one is being written.
+
+        A log that can't grow records the commit index at once, since there may be no later group to do it. Otherwise a
+        restart would propose the same entries again, and need the same space once more.
+        """
+        if self.limit and self.chosen < chosen and not self.frames and not self.writing:
+            self.append_promise(promised)
         if self.writing or not self.frames:
             return None
         data = group_encode(
             self.seed, self.replica, self.incarnation, self.base, self.align, promised, chosen, b"".join(self.frames))
+        write = Write(self.base, data, self.sync)
         self._note_start()
-        out = (self.base, data, self.sync)
-        self.marked = chosen
-        self.base += len(data)
-        self.writing = self.group
-        self.writing_end = self.base
+        self.chosen = chosen
+        self.writing_end = self.base = self.base + len(data)
+        self.writing, self.group = self.group, self.group + 1
         self.replacing, self.replaced = self.replaced, 0
-        self.group += 1
-        self.frames = []
-        self.size = 0
-        self.sync = False
-        return out
+        self.frames, self.size, self.sync = [], 0, False
+        return write
 
     def durable(self, position: int) -> bool:
-        """Note that the log is durable up to `position`; return whether that completes the group under way."""
+        """Note that the log is durable up to `position`; return whether that completes the group being written."""
         if not self.writing or position < self.writing_end:
             return False
         self.durable_group = self.writing
-        self.vouched = self.durable_position
+        self.last_durable = self.durable_position
         self.durable_position = self.writing_end
         self.writing = self.replacing = 0
         return True
 
+    def measure(self, now: int) -> None:
+        """Update `sync_us` with the write that has just ended."""
+        took = now - self.writing_since
+        # One slow write, as on a machine that was suspended, says little about the next ones.
+        self.sync_us = (3 * self.sync_us + min(took, 2 * self.sync_us + 1000)) // 4 if self.sync_us else took
+
     def replayed(self, group: WriteGroup) -> None:
         """Add a group that the replay found at `base`."""
         self._note_start()
-        self.mute = self.mute or not group.incarnation
-        self.marked = group.chosen
-        self.vouched = self.base
-        self.base += group.length
-        self.durable_position = self.base
+        self.was_nonvoting = self.was_nonvoting or not group.incarnation
+        self.chosen = group.chosen
+        self.last_durable = self.base
+        self.durable_position = self.base = self.base + group.length
         self.replaced = 0
 
 
 def disk_of(config: dict) -> LogDisk:
     """Return the empty log of a replica with these settings."""
-    return LogDisk(
-        config["cell_id"], config["replica"], config["incarnation"], config.get("align", GROUP_ALIGN),
-        config.get("segment_bytes", SEGMENT_BYTES))
+    s = LogSettings.of(config)
+    stall_us = max(STALL_US_MIN, STALL_LEASES * s.lease_us)
+    return LogDisk(s.cell_id, s.replica, s.incarnation, s.align, s.segment_bytes, stall_us)

@@ -1,53 +1,71 @@
-"""Accepted, learned and applied entries, by instance."""
+"""Log entries by instance: the newest ones in a ring of SLOTS, and an index of the applied ones on disk.
 
-from typing import TYPE_CHECKING, NamedTuple
+Compaction removes the entries that a snapshot covers (PML 5.5). The log on disk then starts at a write group from which
+on it has the last record of each later instance.
+"""
 
-from ...codec.frames import value_header
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from ...codec.frames import extend_log_hash
 from ...spec.formats import HEADER_BYTES
-from ...spec.limits import PLACE_BYTES, SLOTS, SLOTS_BYTES_MAX
-from .machines import Message
+from ...spec.limits import SLOTS, SLOTS_BYTES_MAX
+from .disk import LogDisk
+from .machines import Machines, Message
 
-if TYPE_CHECKING:
-    from .paxos import PaxosLog
+LOW_HALF = 0xFFFFFFFF  # the part of the log hash that the index keeps and replicas compare
 
 
 class Entry(NamedTuple):
-    """An accepted (or learned) entry."""
+    """An accepted or learned entry."""
 
     instance: int
-    number: int
-    sent: int
+    number: int  # sequence number at which it was accepted
+    sent: int  # when it was proposed, by the proposer's clock
     value: bytes
     position: int  # of its frame in the log
-    length: int
-    needed: bool  # even replicas with full disks must take it
+    length: int  # of that frame
+    needed: bool  # even a replica with a full disk must take it
 
 
 class Place(NamedTuple):
-    """The frame of an applied instance in the log."""
+    """Where the frame of an applied entry is in the log."""
 
     position: int
     length: int
-    history: int  # hash over all values up to this one
+    hash: int  # the log hash up to this entry
 
 
+class InFlight(NamedTuple):
+    """The entries that a master has proposed and does not know to be chosen."""
+
+    entries: int
+    size: int  # of their values
+
+
+@dataclass(slots=True)
 class Entries:
-    """The newest entries in memory, and the positions of applied ones in the log."""
+    """The entries of one replica's log."""
 
-    def __init__(self, log: "PaxosLog") -> None:
-        self.log = log
-        self.slots: list[Entry | None] = [None] * SLOTS
-        self.bytes = 0  # of the values in them
-        self.highest = 0  # instance in the log, at any number
-        self.applied = 0
-        self.begins = 0  # the values up to this instance are only in snapshots
-        self.begins_history = 0  # hash over them
-        self.index: list[Place] = []  # of each applied instance after that
+    machines: Machines
+    disk: LogDisk
+    slots: list[Entry | None] = field(default_factory=lambda: [None] * SLOTS)  # by instance modulo SLOTS
+    size: int = 0  # of the values in them
+    highest: int = 0  # instance in the log, at any number
+    applied: int = 0  # last instance delivered ...
+    hash: int = 0  # ... and the log hash up to there
+    compacted: int = 0  # the entries up to this instance are only in snapshots ...
+    compacted_hash: int = 0  # ... and the log hash up to there
+    index: list[Place] = field(default_factory=list)  # of each applied instance after that
+
+    def find(self, instance: int) -> Entry | None:
+        """Return an entry if it is in memory."""
+        entry = self.slots[instance % SLOTS]
+        return entry if entry is not None and entry.instance == instance else None
 
     def holds(self, instance: int) -> bool:
-        """Return whether the entry is in memory."""
-        entry = self.slots[instance % SLOTS]
-        return entry is not None and entry.instance == instance
+        """Return whether an entry is in memory."""
+        return self.find(instance) is not None
 
     def get(self, instance: int) -> Entry:
         """Return an entry that must be in memory."""
@@ -57,58 +75,81 @@ class Entries:
 
     def accepted_at(self, instance: int) -> int:
         """Return the number at which an entry was accepted there, or 0."""
-        entry = self.slots[instance % SLOTS]
-        return entry.number if entry is not None and entry.instance == instance else 0
+        entry = self.find(instance)
+        return entry.number if entry else 0
 
     def store(self, position: int, m: Message, value: bytes) -> None:
         """Store an entry whose frame is, or will be, at `position` in the log."""
-        if self.holds(m.instance):
-            self.log.disk.replace(self.get(m.instance).position)
-        self._put(m.instance, Entry(
-            m.instance, m.number, m.sent, value, position, HEADER_BYTES + len(value), bool(m.yes)))
+        slot = m.instance % SLOTS
+        if before := self.slots[slot]:
+            self.size -= len(before.value)
+            if before.instance == m.instance:
+                self.disk.replace(before.position)
+        self.slots[slot] = Entry(m.instance, m.number, m.sent, value, position, HEADER_BYTES + len(value), bool(m.yes))
+        self.size += len(value)
         self.highest = max(self.highest, m.instance)
-        self.log.rooms.short = False
+        self.disk.out_of_space = False
 
-    def _put(self, instance: int, entry: Entry | None) -> None:
-        before = self.slots[instance % SLOTS]
-        self.bytes += (len(entry.value) if entry else 0) - (len(before.value) if before else 0)
-        self.slots[instance % SLOTS] = entry
+    def note_applied(self, entry: Entry, checksum: int) -> None:
+        """Add the next entry to the index and the log hash."""
+        self.applied = entry.instance
+        self.hash = extend_log_hash(self.hash, checksum)
+        self.index.append(Place(entry.position, entry.length, self.hash & LOW_HALF))
 
-    def memory(self) -> int:
-        """Return the bytes of memory for values, and for the places of the others."""
-        return self.bytes + self.log.pending.bytes + PLACE_BYTES * len(self.index)
-
-    def place(self, instance: int) -> Place:
-        """Return where an applied instance is that the log has."""
-        assert self.begins < instance
-        return self.index[instance - self.begins - 1]
-
-    def history_at(self, instance: int) -> int:
-        """Return the hash over all values up to an applied instance that the log has, or the one before."""
-        return self.begins_history if instance == self.begins else self.place(instance).history
-
-    def apply_next(self) -> Entry:
-        """Return the next entry, and mark it as applied."""
-        self.applied += 1
-        entry = self.get(self.applied)
-        history = self.log.history.extend(value_header(entry.value).checksum)
-        self.index.append(Place(entry.position, entry.length, history))
-        return entry
-
-    def forget(self) -> None:
-        """Drop old applied values, which the log has as well, from memory.
-
-        The last one always stays, and others up to SLOTS_BYTES_MAX in all.
-        """
+    def evict(self) -> None:
+        """Drop old applied entries from memory. The last one stays, and others up to SLOTS_BYTES_MAX in all."""
         total = 0
         for instance in range(self.applied, max(0, self.applied - SLOTS), -1):
-            entry = self.slots[instance % SLOTS]
-            if entry is not None and entry.instance == instance:
+            if entry := self.find(instance):
                 total += len(entry.value)
                 if total > SLOTS_BYTES_MAX and instance < self.applied:
-                    self._put(instance, None)
+                    self.slots[instance % SLOTS] = None
+                    self.size -= len(entry.value)
 
-    def in_flight(self) -> tuple[int, int]:
-        """Return the number of instances proposed and not known as chosen, and the bytes of their values."""
-        first, last = self.log.acceptor.chosen + 1, self.log.reign.proposed
-        return max(0, last - first + 1), sum(len(self.get(i).value) for i in range(first, last + 1))
+    def in_flight(self) -> InFlight:
+        """Return how many entries are in flight, and their size."""
+        instances = range(self.machines.acceptor.chosen + 1, self.machines.reign.proposed + 1)
+        return InFlight(len(instances), sum(len(self.get(instance).value) for instance in instances))
+
+    def is_indexed(self, instance: int) -> bool:
+        """Return whether an instance is applied, and not compacted."""
+        return self.compacted < instance <= self.applied
+
+    def place(self, instance: int) -> Place:
+        """Return where an indexed instance is."""
+        assert self.compacted < instance
+        return self.index[instance - self.compacted - 1]
+
+    def hash_at(self, instance: int) -> int:
+        """Return the log hash up to an indexed instance, or up to the last compacted one."""
+        return self.compacted_hash if instance == self.compacted else self.place(instance).hash
+
+    def is_durable(self, instance: int) -> bool:
+        """See `_api.Face.keeps`."""
+        if instance <= self.compacted:
+            return True
+        place = self.place(instance)
+        return place.position + place.length <= self.disk.durable_position
+
+    def needs_from(self, instance: int) -> int:
+        """See `_api.Face.needs_from`.
+
+        An entry is accepted at most SLOTS above the commit index, so the records of higher instances come after all
+        those chosen up to here. While an entry's last record is not durable, the one that it replaces is needed, too:
+        this replica may have acknowledged the entry with that one.
+        """
+        disk = self.disk
+        positions = [
+            self.place(at).position if at <= self.applied else self.get(at).position
+            for at in range(instance + 1, min(self.highest, instance + SLOTS) + 1)
+            if at <= self.applied or self.holds(at)
+        ]
+        positions += [position for position in (disk.replaced, disk.replacing) if position]
+        return disk.start(min([disk.durable_position, *positions]))
+
+    def compact(self, instance: int, position: int) -> None:
+        """See `_api.Face.forget_log`."""
+        self.compacted_hash = self.hash_at(instance)
+        del self.index[: instance - self.compacted]
+        self.compacted = instance
+        self.disk.compact(position)

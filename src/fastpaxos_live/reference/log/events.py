@@ -1,404 +1,328 @@
-"""Pass events to the machines, and carry out the actions of their rows."""
+"""Runs the protocol's machines: passes them events, carries out their actions, and applies the chosen entries."""
 
 from collections import deque
-from typing import TYPE_CHECKING, NamedTuple
+from dataclasses import dataclass, field
+from typing import NamedTuple
 
-from ...codec.frames import Frame, frame_encode, value_header
+from ...codec.frames import frame_encode, value_header
 from ...spec.drops import DROP_ASKED
-from ...spec.formats import ACCEPT, ENTRY, MEMBERS, PROMISED, VALUE_BYTES
-from ...spec.limits import (
-    BATCH_BYTES,
-    COURTESY_SYNCS,
-    LATE_MAX,
-    SEAL_US,
-    SECTOR_BYTES,
-    SLOT_BYTES_LARGE,
-    TIME_MS_MAX,
-    TIMER_SLACK_US,
-    TRANSITIONS_MAX,
-    TURN_SYNCS,
-    TURN_US_MIN,
-)
+from ...spec.formats import ACCEPT, ENTRY, FRAMES, MEMBERS, OF_MACHINES, VALUE_BYTES
+from ...spec.limits import BATCH_BYTES, LATE_MAX, SLOT_BYTES_LARGE, TIME_MS_MAX
 from . import machines as M
-from .arrival import FRAME_OF
-
-if TYPE_CHECKING:
-    from .paxos import PaxosLog
+from .catchup import CatchUp
+from .disk import LogDisk
+from .divergence import Divergence
+from .entries import Entries
+from .members import Members
+from .peer import Peer
+from .pending import PendingFrames
+from .questions import Questions
+from .settings import Clock, Host, LogSettings
 
 STEPS_OF = {message: tuple(M.STEPS[index] for index in taken_by) for message, taken_by in M.TAKEN_BY.items()}
+FRAME_OF = {getattr(M, f"M_{FRAMES[type]}"): type for type in sorted(OF_MACHINES)}  # they have the same names
 # Rows that need more from the host than their actions.
 NOTED = {
     M.ROW_ELECTION_SUSPECT, M.ROW_COORDINATOR_STAND, M.ROW_COORDINATOR_PROMISED, M.ROW_COORDINATOR_ELECTED,
     M.ROW_REIGN_BEGIN,
 }  # fmt: skip
 
-Transition = tuple[int, int, int, tuple, tuple]  # time, row, type of the event, all variables before and after
+
+class Transition(NamedTuple):
+    """One step of a machine, for traces."""
+
+    now: int
+    row: int
+    type: int  # of the event
+    before: tuple[int, ...]  # all variables
+    after: tuple[int, ...]
 
 
 class EventSource(NamedTuple):
-    """The frame of an event, or the value that is being proposed."""
+    """The frame that an event came with, or the value being proposed."""
 
     data: bytes
     value: bytes
-    wall: int
+    wall: int  # clock (ms) that came with a promise
 
 
 NOTHING = EventSource(b"", b"", 0)
 
 
+class Held(NamedTuple):
+    """A message that waits until a write group is durable."""
+
+    group: int
+    to: int  # a replica, a set of replicas, or this replica for its machines
+    message: M.Message
+
+    def covers(self, earlier: "Held", durable: int) -> bool:
+        """Return whether this is an ACK that makes an earlier one needless, once that group is durable."""
+        m, before = self.message, earlier.message
+        return (
+            m.type == before.type == M.M_ACK and m.number == before.number and self.to == earlier.to
+            and self.group <= durable)
+
+
+@dataclass(slots=True)
 class Events:
-    """The host of the machines (spec/words.py)."""
+    """Runs one replica's machines."""
 
-    def __init__(self, log: "PaxosLog") -> None:
-        self.log = log
-        self.served = False  # whether this replica was master, as last reported to the layer above
-        self.lasting = 0  # the length of grants (us) that must become durable first; 0: there is nothing to do
-        self.noop_wanted = False  # a follower waits to join this reign: propose something
-        self.offers: dict[int, bytes] = {}  # values from promises, by instance
-        self.walls: dict[int, int] = {}  # by replica that promised: its wall clock minus the boot time here (ms)
-        self.transitions: deque[Transition] | None = None
+    settings: LogSettings
+    host: Host
+    clock: Clock
+    machines: M.Machines
+    questions: Questions
+    disk: LogDisk
+    entries: Entries
+    peers: list[Peer]
+    members: Members
+    pending: PendingFrames
+    divergence: Divergence
+    catchup: CatchUp
+    dropped: list[int]
+    held: deque[Held] = field(default_factory=deque)
+    offers: dict[int, bytes] = field(default_factory=dict)  # values that came with promises, by instance
+    served: bool = False  # whether this replica is master, as last reported to the layer above
+    lease_to_save: int = 0  # a lease duration (us) that must become durable before it is granted; 0: none
+    noop_wanted: bool = False  # a follower needs an entry of this master to start accepting: propose any
+    nack_at: int = 0  # until then this replica sends no further NACK ...
+    nack_instance: int = 0  # ... for this instance
+    transitions: deque[Transition] | None = None  # None: they are not recorded
 
-    # --- questions of the machines
-    def high(self) -> int:
-        return self.log.entries.highest
+    def is_opening(self) -> bool:
+        """Return whether this replica was elected and is taking over."""
+        m = self.machines
+        return m.coordinator.state == M.COORDINATOR_RECOVERING or m.reign.state == M.REIGN_OPENING
 
-    def accepted_at(self, instance: int) -> int:
-        return self.log.entries.accepted_at(instance)
-
-    def sent_at(self, instance: int) -> int:
-        return self.log.entries.get(instance).sent
-
-    def stalled(self) -> bool:
-        return self.log.stall.lasts()
-
-    def nameless(self) -> bool:
-        return self.log.members.nameless()
-
-    def changes(self, instance: int) -> bool:
-        return self.log.members.changes(instance)
-
-    def may_join(self, source: int) -> bool:
-        return self.log.members.may_join(source)
-
-    def cramped(self) -> bool:
-        return self.log.rooms.cramped()
-
-    def above(self, number: int) -> int:
-        return (number >> 24) + 1 << 24 | self.log.me << 16 | self.log.incarnation
-
-    def left(self, end: int) -> int:
-        return end - self.log.now + TIMER_SLACK_US if end > self.log.now else 0
-
-    def jitter(self) -> int:
-        return self.log.timers.jitter
-
-    def turn(self, source: int) -> int:
-        log = self.log
-        step = max(TURN_US_MIN, min(TURN_SYNCS * log.stall.sync_us, log.machines.lease_grant // 2))
-        return (log.me + log.replicas - source - 1) % log.replicas * step
-
-    def courtesy(self) -> int:
-        lease = self.log.machines.lease_grant
-        return max(lease // 2, min(COURTESY_SYNCS * self.log.stall.sync_us, 2 * lease))
-
-    def owner(self, number: int) -> int:
-        return number >> 16 & 0xFF
+    def may_propose(self) -> bool:
+        """Return whether this replica is master, and neither boosts nor changes the members."""
+        m = self.machines
+        return (
+            m.reign.state == M.REIGN_SERVING and m.boost.state == M.BOOST_IDLE
+            and m.membership.state == M.MEMBERSHIP_STABLE)
 
     # --- events
     def step(self, m: M.Message, source: EventSource = NOTHING) -> int:
         """Pass an event to every machine that takes it, carry out the actions, and return the last row taken."""
-        last = 0
-        machines = self.log.machines
-        tracing = self.transitions is not None
+        last, machines, transitions = M.IGNORED, self.machines, self.transitions
         for step in STEPS_OF[m.type]:
             out: list[M.Action] = []
-            before = M.snapshot(machines) if tracing else ()
+            before = () if transitions is None else M.snapshot(machines)
             row = step(machines, m, out)
             if not row:
                 continue
             last = row
-            self.log.timers.due = 0
-            if self.transitions is not None:
-                self.transitions.append((self.log.now, row, m.type, before, M.snapshot(machines)))
+            if transitions is not None:
+                transitions.append(Transition(self.clock.now, row, m.type, before, M.snapshot(machines)))
             if row in NOTED:
                 self._note_row(row, m, source)
             for action in out:
                 self._execute(action, source)
         return last
 
-    def take(self, m: M.Message, data: bytes, frame: Frame) -> int:
-        """Pass on an event that came with a frame, like `step`."""
-        return self.step(m, EventSource(data, frame.payload, frame.extra))
-
     def raise_event(self, type: int, **fields: int) -> int:
         """Pass on an event of this replica itself, like `step`."""
-        return self.step(M.Message(type, self.log.me, self.log.now, **fields))
-
-    def trace(self, on: bool) -> None:
-        """Start or stop recording transitions."""
-        if on != (self.transitions is not None):
-            self.transitions = deque(maxlen=TRANSITIONS_MAX) if on else None
-
-    def recorded(self) -> list[Transition]:
-        """Return the transitions recorded since the last call."""
-        recorded = list(self.transitions or ())
-        if self.transitions is not None:
-            self.transitions.clear()
-        return recorded
+        return self.step(M.Message(type, self.settings.replica, self.clock.now, **fields))
 
     def _note_row(self, row: int, m: M.Message, source: EventSource) -> None:
+        now = self.clock.now
         if row == M.ROW_ELECTION_SUSPECT:
-            self.log.timers.draw()
+            self.questions.draw_jitter()
         elif row == M.ROW_COORDINATOR_STAND:
-            self.offers, self.walls = {}, {}
-        elif row in (M.ROW_COORDINATOR_PROMISED, M.ROW_COORDINATOR_ELECTED):
-            ahead = min(source.wall, TIME_MS_MAX) - self.log.now // 1000  # a delay on the way only makes it smaller
-            self.walls[m.sender] = max(self.walls.get(m.sender, ahead), ahead)
+            self.offers = {}
+            for peer in self.peers:
+                peer.clock_known = False
         elif row == M.ROW_REIGN_BEGIN:
             self.noop_wanted = False
-            self.log.members.begin_reign()
-            walls = [ahead + self.log.now // 1000 for _, ahead in sorted(self.walls.items())]
-            self.log.host.on_opening(walls, self.log.quorum)
+            for peer in self.peers:
+                peer.voter_heard_at = now  # only a master gets replies, so earlier silence means nothing
+            walls = [peer.clock_ahead_ms + now // 1000 for peer in self.peers if peer.clock_known]
+            self.host.on_opening(walls, self.members.quorum)
+        else:  # a promise
+            peer, ahead = self.peers[m.sender], min(source.wall, TIME_MS_MAX) - now // 1000
+            if not peer.clock_known or peer.clock_ahead_ms < ahead:  # network delay only makes a clock look slow
+                peer.clock_known, peer.clock_ahead_ms = True, ahead
 
     def _execute(self, action: M.Action, source: EventSource) -> None:
-        m, log = action.message, self.log
+        m = action.message
         if action.kind == M.SEND:
             if action.after:
-                log.groups.hold(action.to, m)
+                self._hold(action.to, m)
             elif m.type == M.M_ACCEPT:
-                log.sending.accept(action.to, m, source)
+                self._send_accept(action.to, m, source)
             else:
-                log.sending.message(action.to, m)
+                self._send(action.to, m)
         elif action.kind == M.PERSIST:
             if m.type == M.M_LOGGED:
-                log.disk.append(log.wire.frame(PROMISED, number=m.number))
-                log.groups.hold(log.me, m)
+                self.disk.append_promise(m.number)
+                self._hold(self.settings.replica, m)
             else:
-                log.entries.store(log.disk.append(source.data), m, source.value)
+                self.entries.store(self.disk.append(source.data), m, source.value)
         elif m.type == M.M_KEEP:
             self.offers[m.instance] = source.value
         elif m.type == M.M_FETCH:
-            log.catchup.fetch(m.source)
+            self.catchup.fetch(m.source)
         elif m.type == M.M_LASTING:
-            self.lasting = m.span
+            self.lease_to_save = m.span
         elif m.type == M.M_WANT:
             self.noop_wanted = True
 
+    # --- chosen entries
     def apply_chosen(self) -> None:
         """Report a new role and all chosen entries to the layer above."""
-        log, entries = self.log, self.log.entries
-        self._role()
-        while entries.applied < log.acceptor.chosen:
-            while entries.applied < log.acceptor.chosen:
-                entry = entries.apply_next()
-                log.host.deliver(entry.instance, entry.value)
-                if value_header(entry.value).kind == MEMBERS:
-                    log.members.change(entry.value)
-                log.history.compare_late()
+        entries, acceptor = self.entries, self.machines.acceptor
+        self._report_role()
+        while entries.applied < acceptor.chosen:
+            while entries.applied < acceptor.chosen:
+                entry = entries.get(entries.applied + 1)
+                header = value_header(entry.value)
+                entries.note_applied(entry, header.checksum)
+                self.host.deliver(entry.instance, entry.value)
+                if header.kind == MEMBERS:
+                    self.members.apply(entry.value)
+                    self.reconfigure()
+                self.divergence.compare_early()
                 if len(entry.value) > SLOT_BYTES_LARGE:
-                    entries.forget()
-            if log.opening():  # only a new master waits for this
+                    entries.evict()
+            if self.is_opening():  # only a new master waits for this
                 self.raise_event(M.M_APPLIED, instance=entries.applied)
                 self.raise_event(M.M_GO)
-                self._role()
+                self._report_role()
 
-    def _role(self) -> None:
-        if self.log.serving() != self.served:
+    def _report_role(self) -> None:
+        if (self.machines.reign.state == M.REIGN_SERVING) != self.served:
             self.served = not self.served
-            self.log.host.on_role()
+            self.host.on_role()
 
+    def reconfigure(self) -> None:
+        """Tell the machines which replicas vote."""
+        members = self.members
+        members.incarnation = self.disk.incarnation = members.own_incarnation()
+        members.group = self.disk.frontier()
+        self.raise_event(M.M_RECONFIGURED, members=members.voters())
+        self.raise_event(M.M_INCLUDED if members.incarnation else M.M_EXCLUDED)
 
-class Sending:
-    """The sending side of one replica."""
-
-    def __init__(self, log: "PaxosLog") -> None:
-        self.log = log
-        self.where_at = 0
-        self.where_instance = 0
-
-    def _peers(self, to: int) -> list[int]:
-        return self.log.others if to >= M.ALL else [to]
-
-    def message(self, to: int, m: M.Message) -> None:
-        """Send a message; this replica's machines take theirs at once, before any frame leaves."""
-        type, log = m.type, self.log
-        if type == M.M_NACK and not self._may_ask_where(m.instance):
-            log.dropped[DROP_ASKED] += 1
-            return
-        if type == M.M_PROMISE:
-            self._entries(to, m)
-        if to == log.me or to == M.ALL:
-            log.events.step(m, EventSource(b"", b"", log.wall))
-            if to == log.me:
-                return
-        extra = log.wall if type == M.M_PROMISE else m.span if type == M.M_HEARTBEAT else m.promised
-        if type in (M.M_ACK, M.M_HEARTBEAT_ACK, M.M_NACK):
-            extra = log.rooms.own()
-        sent = log.rooms.own() if type == M.M_PROMISE else m.wait if type == M.M_PREVOTE_REPLY else m.sent
-        instance = m.high or m.instance
-        if type == M.M_HEARTBEAT_ACK and log.disk.frontier() <= log.disk.durable_group:
-            instance = log.acceptor.chosen
-        mark, flags, payload = m.mark, int(m.yes), b""
-        if type == M.M_HEARTBEAT_ACK:
-            mark = log.history.same_sent(m.number)
-        if type == M.M_HEARTBEAT:
-            payload = log.history.record()
-            flags = min(LATE_MAX, instance - min(instance, log.reign.acked[log.me]))
-        data = frame_encode(
-            log.seed, FRAME_OF[type], log.me, log.incarnation, m.number, instance, mark, sent, extra, flags, payload)
-        for peer in self._peers(to):
-            log.wire.send(peer, 0, data)
-
-    def _may_ask_where(self, instance: int) -> bool:
-        log = self.log
-        if log.pending.accepts:  # a heartbeat has overtaken them
-            return False
-        full = log.disk.full(BATCH_BYTES)
-        if (full or instance == self.where_instance) and log.now < self.where_at:
-            return False
-        self.where_instance = instance
-        self.where_at = log.now + (4 * log.beat_us if full else log.beat_us // 4)
-        return True
-
-    def _entries(self, to: int, promise: M.Message) -> None:
-        # Sends all entries above the chosen mark, in order, before the promise that counts them.
-        log = self.log
-        for instance in range(promise.mark + 1, promise.high + 1):
-            entry = log.entries.get(instance)
-            if to == log.me:
-                m = M.Message(
-                    M.M_ENTRY, log.me, log.now, number=promise.number, mark=promise.mark, instance=instance,
-                    accepted=entry.number)
-                log.events.step(m, EventSource(b"", entry.value, 0))
-            else:
-                log.wire.send(to, 0, log.wire.frame(
-                    ENTRY, number=promise.number, mark=promise.mark, instance=instance, extra=entry.number,
-                    payload=entry.value))
-
-    def accept(self, to: int, m: M.Message, source: EventSource) -> None:
-        """Propose a value, to this replica's acceptor first, or send an accepted one again."""
-        log = self.log
-        value = self._value(m, source)
-        m.yes = self._needed(m, value)
-        data = log.wire.frame(
-            ACCEPT, number=m.number, instance=m.instance, mark=m.mark, sent=m.sent, extra=m.span, flags=int(m.yes),
-            payload=value)
-        if to == M.ALL:
-            row = log.events.step(m, EventSource(data, value, 0))
-            assert row == M.ROW_ACCEPTOR_ACCEPT
-        for peer in self._peers(to):
-            if m.value == M.SPAN_LOGGED or not log.lag.is_spared(peer):
-                log.wire.send(peer, 0, data)
-
-    def _needed(self, m: M.Message, value: bytes) -> bool:
-        # Whether even a full disk must take the entry: a new master can't take over without it, a follower joins the
-        # reign with it, or it has found no majority for a lease.
-        log = self.log
-        if m.value == M.SPAN_LOGGED:
-            entry = log.entries.get(m.instance)
-            return entry.needed or m.instance > log.acceptor.chosen and log.now >= entry.sent + log.machines.lease_grant
-        return m.value != M.SPAN_VALUE or log.events.noop_wanted and len(value) == VALUE_BYTES
-
-    def _value(self, m: M.Message, source: EventSource) -> bytes:
-        log = self.log
-        if m.value == M.SPAN_VALUE:
-            return source.value
-        if m.value == M.SPAN_MEMBERS:
-            return log.members.value()
-        if m.value == M.SPAN_EPOCH:
-            return log.host.epoch_value(m.number)
-        if m.value == M.SPAN_LOGGED:
-            return log.entries.get(m.instance).value
-        offer = log.events.offers.pop(m.instance, b"")
-        if offer:
-            return offer
-        before = log.entries.get(m.instance - 1).value if m.instance - 1 > log.entries.applied else b""
-        return log.host.gap_value(before)
-
-
-class Held(NamedTuple):
-    """A message that waits until a group is durable; `to` is this replica's id for a message to its machines."""
-
-    group: int
-    to: int
-    message: M.Message
-
-
-def _repeats(held: Held, before: Held) -> bool:
-    return (held.group, held.to, M.M_ACK, held.message.number) == (
-        before.group, before.to, before.message.type, before.message.number)
-
-
-class Groups:
-    """The write groups of one replica's log."""
-
-    def __init__(self, log: "PaxosLog") -> None:
-        self.log = log
-        self.held: deque[Held] = deque()
-
-    def hold(self, to: int, m: M.Message) -> None:
-        """Send the message when everything appended so far is durable."""
-        held = Held(self.log.disk.frontier(), to, m)
-        if held.group <= self.log.disk.durable_group:
-            self._release(held)
-        elif m.type == M.M_ACK and self.held and _repeats(held, self.held[-1]):
+    # --- messages that wait for the disk
+    def _hold(self, to: int, m: M.Message) -> None:
+        # Send the message when everything appended so far is durable.
+        held = Held(self.disk.frontier(), to, m)
+        if held.group <= self.disk.durable_group:
+            self._send(to, m)
+        elif self.held and held.covers(self.held[-1], self.held[-1].group):
             self.held[-1] = held  # each heartbeat brings another ACK while the disk is slow
         else:
             self.held.append(held)
 
     def durable(self, position: int) -> None:
         """Send the messages that waited for this position; of a run of ACKs, only the last."""
-        if not self.log.disk.durable(position):
+        if not self.disk.durable(position):
             return
-        self.log.stall.end()
-        self.log.timers.due = 0  # the disk may have hung until now
-        done = self.log.disk.durable_group
+        self.disk.measure(self.clock.now)
+        done = self.disk.durable_group
         while self.held and self.held[0].group <= done:
             held = self.held.popleft()
-            if held.message.type == M.M_ACK and self.held:
-                after = self.held[0]
-                if (
-                    after.group <= done and after.to == held.to and after.message.type == M.M_ACK
-                    and after.message.number == held.message.number
-                ):
-                    continue
-            self._release(held)
-        self.log.events.apply_chosen()
+            if not (self.held and self.held[0].covers(held, done)):
+                self._send(held.to, held.message)
+        self.apply_chosen()
 
-    def _note_promise(self) -> None:
-        self.log.disk.append(self.log.wire.frame(PROMISED, number=self.log.acceptor.promised))
+    # --- messages as frames
+    def _receivers(self, to: int) -> list[Peer]:
+        me = self.settings.replica
+        return self.peers[1:me] + self.peers[me + 1 :] if to >= M.ALL else [self.peers[to]]
 
-    def seal(self) -> None:
-        """When the log has rested for a while, show that the last group was durable.
+    def _send(self, to: int, m: M.Message) -> None:
+        # This replica's machines take their copy at once, before any frame leaves.
+        type, me = m.type, self.settings.replica
+        if type == M.M_NACK and not self._may_nack(m.instance):
+            self.dropped[DROP_ASKED] += 1
+            return
+        if type == M.M_PROMISE:
+            self._send_entries(to, m)
+        if to == me or to == M.ALL:
+            self.step(m, EventSource(b"", b"", self.clock.wall))
+        if to != me:
+            data = self._frame(m)
+            for peer in self._receivers(to):
+                peer.links[0].send(data)
 
-        Without a later group, damage to it may look like a write that a crash cut short. The group that shows it must
-        lie in another sector, or both are lost together: so the first seal fills up the sector, and a second one
-        follows. A seal needs no sync for its own sake, and a full disk has no room for it.
-        """
-        disk = self.log.disk
-        rests = self.log.now >= self.log.stall.since + SEAL_US and not disk.writing and not disk.frames
-        if rests and not disk.limit and disk.base != disk.sealed:
-            self._note_promise()
-            if disk.base % SECTOR_BYTES:
-                while disk.open_end() % SECTOR_BYTES:
-                    self._note_promise()
+    def _frame(self, m: M.Message) -> bytes:
+        # spec/formats.py has the meaning of each field, by type.
+        type, disk, me = m.type, self.disk, self.settings.replica
+        instance, mark, sent, extra, flags, payload = m.instance, m.mark, m.sent, m.promised, int(m.yes), b""
+        if type == M.M_ACK or type == M.M_NACK:
+            extra = disk.free_bytes()
+        elif type == M.M_HEARTBEAT:
+            extra, payload = m.span, self.divergence.hashes()
+            flags = min(LATE_MAX, instance - min(instance, self.machines.reign.acked[me]))
+        elif type == M.M_HEARTBEAT_ACK:
+            extra = disk.free_bytes()
+            mark = self.divergence.same_sent if self.divergence.same_number == m.number else 0
+            instance = self.machines.acceptor.chosen if disk.frontier() <= disk.durable_group else 0
+        elif type == M.M_PROMISE:
+            instance, sent, extra = m.high, disk.free_bytes(), self.clock.wall
+        elif type == M.M_PREVOTE_REPLY:
+            sent = m.wait
+        return frame_encode(
+            disk.seed, FRAME_OF[type], me, self.members.incarnation, m.number, instance, mark, sent, extra, flags,
+            payload)
+
+    def _may_nack(self, instance: int) -> bool:
+        if self.pending.accepts:  # a heartbeat has overtaken them
+            return False
+        now, beat_us, is_full = self.clock.now, self.settings.beat_us, self.disk.is_full(BATCH_BYTES)
+        if (is_full or instance == self.nack_instance) and now < self.nack_at:
+            return False
+        self.nack_instance, self.nack_at = instance, now + (4 * beat_us if is_full else beat_us // 4)
+        return True
+
+    def _send_entries(self, to: int, promise: M.Message) -> None:
+        # All entries above the commit index go before the promise, in order.
+        for instance in range(promise.mark + 1, promise.high + 1):
+            entry = self.entries.get(instance)
+            if to == self.settings.replica:
+                m = M.Message(
+                    M.M_ENTRY, to, self.clock.now, number=promise.number, mark=promise.mark, instance=instance,
+                    accepted=entry.number)
+                self.step(m, EventSource(b"", entry.value, 0))
             else:
-                disk.sealed = disk.open_end()
-            disk.sync = False
+                self.peers[to].links[0].send(self.members.frame(
+                    ENTRY, number=promise.number, mark=promise.mark, instance=instance, extra=entry.number,
+                    payload=entry.value))
 
-    def _release(self, held: Held) -> None:
-        self.log.sending.message(held.to, held.message)
+    def _send_accept(self, to: int, m: M.Message, source: EventSource) -> None:
+        # Propose an entry, to this replica's acceptor first, or send an accepted one again.
+        value = self._value(m, source)
+        m.yes = self._is_needed(m, value)
+        data = self.members.frame(
+            ACCEPT, number=m.number, instance=m.instance, mark=m.mark, sent=m.sent, extra=m.span, flags=int(m.yes),
+            payload=value)
+        if to == M.ALL:
+            row = self.step(m, EventSource(data, value, 0))
+            assert row == M.ROW_ACCEPTOR_ACCEPT
+        for peer in self._receivers(to):
+            if m.value == M.SPAN_LOGGED or self.clock.now >= peer.paused_until:
+                peer.links[0].send(data)
 
-    def drain(self) -> tuple[int, bytes, bool] | None:
-        """Return the next group for the disk; see `_api.Replica.drain_disk`.
+    def _is_needed(self, m: M.Message, value: bytes) -> bool:
+        # Whether even a full disk must take the entry: a new master can't take over without it, a follower starts
+        # accepting with it, or it has been without a majority for a lease.
+        if m.value == M.SPAN_LOGGED:
+            entry = self.entries.get(m.instance)
+            is_open = m.instance > self.machines.acceptor.chosen
+            return entry.needed or is_open and self.clock.now >= entry.sent + self.settings.lease_us
+        return m.value != M.SPAN_VALUE or self.noop_wanted and len(value) == VALUE_BYTES
 
-        A log that can't grow records the chosen mark at once, because there may be no later group to do it. Otherwise a
-        restart would propose the same entries again, and need the same room once more.
-        """
-        acceptor, disk = self.log.acceptor, self.log.disk
-        if disk.limit and disk.marked < acceptor.chosen and not disk.frames and not disk.writing:
-            self._note_promise()
-        group = disk.drain(acceptor.promised, acceptor.chosen)
-        if group is not None:
-            self.log.stall.begin()
-        return group
+    def _value(self, m: M.Message, source: EventSource) -> bytes:
+        entries = self.entries
+        if m.value == M.SPAN_VALUE:
+            return source.value
+        if m.value == M.SPAN_MEMBERS:
+            return self.members.next_value(M.membership_joining(self.machines))
+        if m.value == M.SPAN_EPOCH:
+            return self.host.epoch_value(m.number)
+        if m.value == M.SPAN_LOGGED:
+            return entries.get(m.instance).value
+        if offer := self.offers.pop(m.instance, b""):
+            return offer
+        return self.host.gap_value(entries.get(m.instance - 1).value if m.instance - 1 > entries.applied else b"")

@@ -1,183 +1,121 @@
-"""The members (PML 5.1, 5.4): which disk of each replica counts.
+"""The members (PML 5.1, 5.4): which replicas vote, and with which disk.
 
-A value names the disks; from then on no other disk's answers count. A replica that lost its disk, or a part of it, has
-a new one, learns everything, and then the others decide, without it, on a value that names its new disk.
+A members entry in the log names the disk of each replica; from then on, votes from any other disk are ignored. A
+replica that lost its disk, or a part of it, gets a new disk id and catches up without voting. The others then choose a
+members entry that names its new disk.
 """
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import Any
 
-from ...codec.frames import Frame, Member, members_decode, members_encode, value_header
-from ...spec.formats import MEMBERS, REJOIN
-from ...spec.limits import MEMBER_TEXT_BYTES_MAX
-from . import machines as M
+from ...codec.frames import Frame, Member, frame_encode, members_decode, members_encode
+from ...spec.formats import REJOIN
+from .peer import Peer
+from .settings import Clock, LogSettings
 
-if TYPE_CHECKING:
-    from .paxos import PaxosLog
-
-GONE_LEASES = 4  # a life that was not heard for so long may be replaced
-
-
-class Life(NamedTuple):
-    """A disk of a replica."""
-
-    disk: int  # its id
-    incarnation: int  # how many disks that replica has had, this one included
+REPLACE_LEASES = 4  # a voter's disk may be replaced when it was not heard for this long
 
 
 class Members:
-    """One replica's knowledge of the members."""
+    """The members according to the last members entry applied."""
 
-    def __init__(self, log: "PaxosLog", config: dict) -> None:
-        self.log = log
-        self.lives = [Life(0, 1)] * (log.replicas + 1)  # those that count; disk 0: none is named, and any counts
-        # The name and the addresses of each replica, as the newest members have them, and as they are to have them.
-        self.texts = [b""] * (log.replicas + 1)
-        self.wanted = [b"", *(text.encode() for text in config.get("texts", [""] * log.replicas))]
-        if len(self.wanted) != log.replicas + 1 or len(max(self.wanted, key=len)) > MEMBER_TEXT_BYTES_MAX:
-            raise ValueError("each replica has a text, which is not too long for the log")
-        self.since = 0  # the write group whose durability covers the newest members
-        self.out = 0  # replicas that no majority needs
-        self.beyond = 0  # members that the newest value names, and the configuration lacks
-        self.disks = [0] * (log.replicas + 1)  # of all replicas, as they said when they connected; 0: unknown
-        self.disks[log.me] = config.get("disk_id", 0)
-        self.first = config["incarnation"]  # until a value names this replica's disk; 0: it does not count
-        self.spoke: set[int] = {log.me}  # replicas that answered, or wished to count, since they connected
-        self.answered: set[int] = {log.me}  # those of them that count
-        self.named_at = [0] * (log.replicas + 1)  # when the life that counts was heard last, in this reign
+    def __init__(self, settings: LogSettings, clock: Clock, peers: list[Peer]) -> None:
+        self.settings, self.clock, self.peers = settings, clock, peers
+        self.me, self.ids = settings.replica, range(1, settings.replicas + 1)
+        self.records = [Member(id, 0, 1, 0, b"") for id in range(settings.replicas + 1)]  # by replica
+        self.quorum = settings.replicas // 2 + 1  # a majority of those that are not `out`
+        self.unconfigured = 0  # members that the entry names, and the configuration lacks
+        self.has_unnamed = True  # the entry names no disk for some replica
+        self.has_moved = any(peer.text for peer in peers)  # it has another text than the configuration
+        self.incarnation = settings.incarnation  # in which this replica votes; 0: it is non-voting
+        self.first_incarnation = settings.incarnation  # the same until an entry names its disk
+        self.group = 0  # the write group whose durability covers the entry
 
-    def begin_reign(self) -> None:
-        """Note that this replica is master: it has heard no answers while it was none."""
-        self.named_at = [self.log.now] * (self.log.replicas + 1)
+    def frame(self, type: int, **fields: Any) -> bytes:
+        """Return a frame with the id and the incarnation of this replica."""
+        return frame_encode(self.settings.cell_id, type, self.me, self.incarnation, **fields)
 
-    def is_taken(self, peer: int, disk: int) -> bool:
+    def is_voter(self, id: int, incarnation: int) -> bool:
+        """Return whether this incarnation of a peer votes."""
+        member = self.records[id]
+        return member.incarnation == incarnation and member.disk_id in (0, self.peers[id].disk_id) and not member.out
+
+    def is_taken(self, id: int, disk_id: int) -> bool:
         """See `_api.Face.is_taken`."""
-        named = self.lives[peer].disk
-        return 0 != named == self.disks[peer] != disk and self.log.wire.links[peer][0].up
+        peer = self.peers[id]
+        return 0 != self.records[id].disk_id == peer.disk_id != disk_id and peer.links[0].up
 
-    def meet(self, peer: int, disk: int, begun: bool) -> None:
-        """See `_api.Face.meet_peer`.
-
-        An empty log that meets one that has begun is late, or was lost: it counts when a value names its disk.
-        """
-        me = self.log.me
-        empty = not self.log.entries.highest and not self.log.acceptor.promised
-        self.disks[peer] = disk
-        self.log.arrival.stored[peer] = 0
-        self.spoke.discard(peer)
-        self.answered.discard(peer)
-        self.log.timers.due = 0
-        if begun and empty and disk and self.disks[me] and self.first and not self.lives[me].disk:
-            self.first = 0
-            self.regroup()
-
-    def start(self) -> None:
-        """Begin after the replay."""
-        if self.log.disk.mute:
-            self.first = 0
-        self.regroup()
-
-    def life(self) -> int:
-        """Return the incarnation in which this replica counts, or 0."""
-        named = self.lives[self.log.me]
-        if self.is_out(self.log.me):
-            return 0
-        if not named.disk:
-            return int(self.first)
-        return named.incarnation if named.disk == self.disks[self.log.me] else 0
-
-    def is_out(self, peer: int) -> bool:
-        """Return whether no majority needs this replica, and it does not count."""
-        return bool(self.out >> peer & 1)
-
-    def is_named(self, peer: int, incarnation: int) -> bool:
-        """Return whether the answers of this incarnation of the peer count."""
-        named = self.lives[peer]
-        is_it = named.incarnation == incarnation and (not named.disk or named.disk == self.disks[peer])
-        return is_it and not self.is_out(peer)
-
-    def hears(self, peer: int, frame: Frame) -> bool:
-        """Note what an answer, or the wish to count again, says of its sender; return whether the frame counts."""
-        if frame.type == REJOIN:
-            self.answered.discard(peer)
-        elif not self.is_named(peer, frame.incarnation):
-            return False
-        else:
-            self.answered.add(peer)
-            self.named_at[peer] = self.log.now
-        self.spoke.add(peer)
-        self.log.timers.due = 0
+    def note_reply(self, id: int, frame: Frame) -> bool:
+        """Note what a reply, or a request to rejoin, says about its sender. Return False if it must be ignored."""
+        peer, is_reply = self.peers[id], frame.type != REJOIN
+        if is_reply:
+            if not self.is_voter(id, frame.incarnation):
+                return False
+            peer.voter_heard_at = self.clock.now
+        peer.responded, peer.responded_as_voter = True, is_reply
         return True
 
-    def is_here(self, peer: int) -> bool:
-        """Return whether the disk of this replica is known, and the replica connected."""
-        return self.disks[peer] != 0 and (peer == self.log.me or self.log.wire.links[peer][0].up)
+    def _is_present(self, id: int) -> bool:
+        # Whether the replica is connected, and its disk known.
+        return self.peers[id].disk_id != 0 and (id == self.me or self.peers[id].links[0].up)
 
-    def is_new(self, peer: int) -> bool:
-        """Return whether this replica counts, and its disk is not named yet."""
-        return not self.lives[peer].disk and not self.is_out(peer) and peer in self.answered and self.is_here(peer)
+    def _is_unnamed_voter(self, id: int) -> bool:
+        member = self.records[id]
+        return not member.disk_id and not member.out and self.peers[id].responded_as_voter and self._is_present(id)
 
-    def text(self, peer: int) -> bytes:
-        """Return the name and the addresses of this replica for the next value that names members."""
-        return self.wanted[peer] or self.texts[peer]
+    def _next_text(self, id: int) -> bytes:
+        return self.peers[id].text or self.records[id].text
 
-    def nameless(self) -> bool:
-        """Return whether it is time to name disks or addresses that are not named yet: when all replicas are there."""
-        replicas = range(1, self.log.replicas + 1)
-        moved = self.disks[self.log.me] and any(self.text(peer) != self.texts[peer] for peer in replicas)
-        return bool(moved or any(map(self.is_new, replicas))) and all(
-            self.is_here(peer) and peer in self.spoke for peer in replicas)
+    def needs_entry(self) -> bool:
+        """Return whether a members entry would name new disks or addresses, and all replicas are there for it."""
+        if not (self.has_unnamed or self.has_moved) or not self.peers[self.me].disk_id:
+            return False
+        return all(self._is_present(id) and self.peers[id].responded for id in self.ids) and (
+            self.has_moved or any(map(self._is_unnamed_voter, self.ids)))
 
-    def changes(self, instance: int) -> bool:
-        """Return whether the value at this instance names members."""
-        return value_header(self.log.entries.get(instance).value).kind == MEMBERS
+    def may_join(self, id: int) -> bool:
+        """Return whether a members entry may name the disk that this peer has now.
 
-    def may_join(self, peer: int) -> bool:
-        """Return whether a value may name the peer's disk as it is now.
-
-        Two processes may claim to be the same replica. The one that counts goes on as long as it is heard.
+        Two processes may claim to be the same replica. The one that votes stays for as long as it is heard.
         """
-        log = self.log
-        gone = log.now >= self.named_at[peer] + GONE_LEASES * log.machines.lease_grant
-        return self.is_here(peer) and self.disks[peer] != self.lives[peer].disk and gone
+        peer = self.peers[id]
+        is_gone = self.clock.now >= peer.voter_heard_at + REPLACE_LEASES * self.settings.lease_us
+        return self._is_present(id) and peer.disk_id != self.records[id].disk_id and is_gone
+
+    def next_value(self, joins: int) -> bytes:
+        """Return the next members entry: the disks named before, that of the replica that joins, and unnamed ones."""
+        members = []
+        for id in self.ids:
+            member, disk_id = self.records[id]._replace(text=self._next_text(id)), self.peers[id].disk_id
+            if id == joins != self.me:
+                member = member._replace(disk_id=disk_id, incarnation=member.incarnation + 1, out=0)
+            elif self._is_unnamed_voter(id):
+                member = member._replace(disk_id=disk_id)
+            members.append(member)
+        return members_encode(self.settings.cell_id, 0, members)
 
     def value(self) -> bytes:
-        """Return the value that names the members: the disks named before, the one that joins, and any that are new."""
-        log, joins = self.log, M.membership_joining(self.log.machines)
-        members = []
-        for peer in range(1, log.replicas + 1):
-            disk, incarnation = self.lives[peer]
-            out = self.is_out(peer)
-            if peer == joins != log.me:
-                disk, incarnation, out = self.disks[peer], incarnation + 1, False
-            elif self.is_new(peer):
-                disk = self.disks[peer]
-            members.append(Member(peer, out, incarnation, disk, self.text(peer)))
-        return members_encode(log.seed, 0, members)
-
-    def in_force(self) -> bytes:
         """See `_api.Face.members`."""
-        return members_encode(self.log.seed, 0, (
-            Member(peer, self.is_out(peer), life.incarnation, life.disk, self.texts[peer])
-            for peer, life in enumerate(self.lives) if peer))
+        return members_encode(self.settings.cell_id, 0, self.records[1:])
 
-    def change(self, value: bytes) -> None:
-        """Take a chosen value that names the members."""
-        self.out = self.beyond = 0
-        for peer, out, incarnation, disk, text in members_decode(value):
-            if peer <= self.log.replicas:
-                self.lives[peer] = Life(disk, incarnation)
-                self.texts[peer] = text
-                self.out |= out << peer
-            elif not out:
-                self.beyond += 1
-        self.regroup()
+    def apply(self, value: bytes) -> None:
+        """Apply a members entry. `Events.reconfigure` must follow."""
+        members = members_decode(value)
+        self.records[1:] = [members[id - 1] if id <= len(members) else self.records[id]._replace(out=0)
+                            for id in self.ids]  # fmt: skip
+        self.unconfigured = sum(not member.out for member in members[len(self.ids) :])
+        self.quorum = self.voters().bit_count() // 2 + 1
+        self.has_unnamed = not all(self.records[id].disk_id for id in self.ids)
+        self.has_moved = any(self._next_text(id) != self.records[id].text for id in self.ids)
 
-    def regroup(self) -> None:
-        """Let the machines know which replicas count."""
-        events = self.log.events
-        self.log.incarnation = self.log.disk.incarnation = self.life()
-        self.since = self.log.disk.frontier()
-        members = M.machines_all(self.log.machines) & ~self.out
-        self.log.quorum = members.bit_count() // 2 + 1
-        events.raise_event(M.M_RECONFIGURED, members=members)
-        events.raise_event(M.M_INCLUDED if self.log.incarnation else M.M_EXCLUDED)
+    def voters(self) -> int:
+        """Return the replicas of which a majority decides, as bits."""
+        return sum(1 << id for id in self.ids if not self.records[id].out)
+
+    def own_incarnation(self) -> int:
+        """Return the incarnation in which this replica may vote, or 0."""
+        member = self.records[self.me]
+        if member.out:
+            return 0
+        if not member.disk_id:
+            return self.first_incarnation
+        return member.incarnation if member.disk_id == self.peers[self.me].disk_id else 0

@@ -1,142 +1,161 @@
-"""The fault-tolerant log: its state and its interface. PML 3, 4, 5.2.
+"""The replicated log (PML 3, 4, 5.2): its parts and its interface.
 
-The log knows no keys and no clients. The layer above passes values to `propose`, and gets each chosen value, in order,
-through `deliver`. Every decision is a row of a machine (spec/); the other `log_` modules carry out the actions.
+The log knows no keys and no clients. The layer above passes a batch to `propose`, and gets each chosen entry, in order,
+through `Host.deliver`. The machines of spec/ make every decision of the protocol; the parts carry them out. Each part
+gets what it uses, and uses only those before it:
+
+    settings    settings, callbacks, time             pending     received frames that wait
+    disk        write groups                          divergence  comparison of log hashes
+    entries     entries by instance; compaction       catchup     fetching and serving chosen entries
+    peer        links and progress of each peer       questions   what the machines ask their host
+    members     who votes, with which disk            events      runs the machines; sends; applies
+    space       free space on all disks               arrival, replay, timers: the sources of events
 """
 
-from typing import Any, NamedTuple, Protocol
+from collections import deque
+from typing import Any, NamedTuple
 
-from ...codec.frames import Frame
 from ...spec.drops import DROP_REASONS
-from ...spec.limits import DISK_BYTES_HIGH, SLOTS
+from ...spec.limits import BULK_WAITING_BYTES, MEMBER_TEXT_BYTES_MAX, PLACE_BYTES, SLOTS, TRANSITIONS_MAX
 from . import machines as M
 from .arrival import Arrival
-from .catchup import CatchUp
-from .disk import disk_of
-from .entries import Entries
-from .events import Events, EventSource, Groups, Sending, Transition
-from .history import History
+from .catchup import CatchUp, FetchServer, Read
+from .disk import Write, disk_of
+from .divergence import Diverged, Divergence
+from .entries import LOW_HALF, Entries, InFlight
+from .events import Events, EventSource, Transition
 from .members import Members
-from .peer import Lag, Wire
-from .pending import Pending
+from .peer import Link, Peer, Progress
+from .pending import PendingFrames, SnapshotFrame
+from .questions import Questions, Random
 from .replay import Replay
-from .room import Rooms
-from .timers import Stall, Timers
+from .settings import Clock, Host, LogSettings
+from .space import Space
+from .timers import Timers
 
 RESENDS = 4  # a candidate repeats its PROPOSE this many times within a lease
-
-
-class Random:
-    """SplitMix64, the source of all randomness of a replica; both cores have the same."""
-
-    def __init__(self, seed: int) -> None:
-        self.state = seed & 0xFFFFFFFFFFFFFFFF
-
-    def __call__(self, below: int) -> int:
-        """Return an integer in 0..below-1 (0 for 0)."""
-        self.state = z = (self.state + 0x9E3779B97F4A7C15) & 0xFFFFFFFFFFFFFFFF
-        z = ((z ^ z >> 30) * 0xBF58476D1CE4E5B9) & 0xFFFFFFFFFFFFFFFF
-        z = ((z ^ z >> 27) * 0x94D049BB133111EB) & 0xFFFFFFFFFFFFFFFF
-        z ^= z >> 31
-        return z % below if below else 0
-
-
-class Host(Protocol):
-    """The functions of the layer above that the log calls."""
-
-    def deliver(self, instance: int, value: bytes) -> None: ...
-    def is_sound(self, value: bytes) -> bool: ...
-    def on_frame(self, peer: int, frame: Frame) -> bool: ...
-    def on_role(self) -> None: ...
-    def on_opening(self, walls: list[int], quorum: int) -> None: ...
-    def gap_value(self, before: bytes) -> bytes: ...
-    def epoch_value(self, number: int) -> bytes: ...
-    def show_state(self) -> int: ...
-    def hear_state(self, master: int, hash: int) -> bool: ...
-    def confirm_state(self, shown_at: int) -> None: ...
 
 
 class LogStatus(NamedTuple):
     """The status of a log. Dictionaries are by replica."""
 
-    number: int  # of the reign, or the last one promised
+    number: int  # of this master, or else the highest promised
     promised: int
-    chosen: int
+    chosen: int  # the commit index
     position: int  # the end of the log, including frames that the disk does not have yet
-    granted_us: int  # when the last grant to a master ends
-    disk_stalled_us: int  # how long the disk has hung, 0: it does not hang
-    disk_sync_us: int  # how long a write takes until it is durable, smoothed
+    granted_us: int  # when the last lease granted to a master ends
+    disk_stalled_us: int  # for how long the disk has been stalled; 0: it is not
+    disk_sync_us: int  # how long a write takes to become durable, smoothed
     disk_full: bool
     voting: bool
-    incarnation: int  # 0: this replica does not count
+    incarnation: int  # 0: this replica is non-voting
     quorum: int
     linked: list[int]  # replicas with both channels open
     heard: list[int]  # replicas heard within a lease; empty except for a master
-    lagging: list[int]  # those of them that lack values which were chosen long ago
+    lagging: list[int]  # those of them that lack entries which were chosen long ago
     silent_us: dict[int, int]  # time since they were heard, at a master
     acked: dict[int, int]  # the last instance acknowledged, at a master
 
 
+class Channel(NamedTuple):
+    """One of the two channels to a peer."""
+
+    peer: int
+    channel: int
+
+
+class Stored(NamedTuple):
+    """What a replica has reported about its disk."""
+
+    disk_id: int
+    instance: int  # it has all entries up to here
+
+
+def _machines(s: LogSettings) -> M.Machines:
+    patience = max(s.patience_us, s.lease_us)
+    return M.Machines(
+        None, s.replicas, me=s.replica, lease_grant=s.lease_us, silence=max(s.lease_us, s.silence_us),
+        lease_master=s.lease_master_us, heartbeat_period=s.beat_us, boost_period=s.boost_us,
+        resend=s.lease_us // RESENDS, patience=patience - s.lease_us, give_up=2 * patience, slots=SLOTS,
+        slots_for_epoch=SLOTS // 2)
+
+
+def _peers(s: LogSettings, texts: list[str], dropped: list[int]) -> list[Peer]:
+    peers = [Peer((Link(dropped), Link(dropped)), text.encode()) for text in ("", *texts)]
+    if len(texts) != s.replicas or any(len(peer.text) > MEMBER_TEXT_BYTES_MAX for peer in peers):
+        raise ValueError("each replica has a text, which is not too long for the log")
+    own = peers[s.replica]
+    own.disk_id, own.responded, own.responded_as_voter = s.disk_id, True, True
+    return peers
+
+
 class PaxosLog:
-    """One replica's log. The layer above calls its methods, and reads no fields."""
+    """One replica's log. The layer above calls its methods, and reads no fields.
+
+    A method without a docstring implements one of `_api.Face`, which documents it.
+    """
 
     def __init__(self, config: dict, host: Host) -> None:
-        self.host = host
-        self.random = Random(config["seed"])
-        self.seed = config["cell_id"]
-        self.me = config["replica"]
-        self.replicas = config["replicas"]
-        self.quorum = self.replicas // 2 + 1  # until a value names the members
-        self.others = [peer for peer in range(1, self.replicas + 1) if peer != self.me]
-        self.incarnation = config["incarnation"]  # in which it counts; 0: it does not
-        self.beat_us = config["beat_us"]
-        self.election_us = config["election_us"]
-        self.now = self.wall = 0
-        self.dropped = [0] * DROP_REASONS  # frames, by reason (spec/drops.py)
-        patience = max(config.get("patience_us", 0), config["lease_us"])
-        self.events = Events(self)
-        self.machines = M.Machines(
-            self.events, self.replicas, me=self.me, lease_grant=config["lease_us"],
-            silence=max(config["lease_us"], config.get("silence_us", 0)), lease_master=config["lease_master_us"],
-            heartbeat_period=self.beat_us, boost_period=config["boost_us"], resend=config["lease_us"] // RESENDS,
-            patience=patience - config["lease_us"], give_up=2 * patience, slots=SLOTS, slots_for_epoch=SLOTS // 2,
-        )  # fmt: skip
-        self.acceptor, self.reign = self.machines.acceptor, self.machines.reign
-        self.disk = disk_of(config)
-        self.entries = Entries(self)
-        self.history = History(self)
-        self.wire = Wire(self)
-        self.members = Members(self, config)
-        self.sending = Sending(self)
-        self.arrival = Arrival(self)
-        self.groups = Groups(self)
-        self.rooms = Rooms(self)
-        self.stall = Stall(self, config["lease_us"])
-        self.catchup = CatchUp(self, config)
-        self.pending = Pending(self, config)
-        self.lag = Lag(self)
-        self.timers = Timers(self)
+        s = self.settings = LogSettings.of(config)
+        clock = self.time = Clock()
+        dropped = self.dropped = [0] * DROP_REASONS  # frames, by reason (spec/drops.py)
+        machines = self.machines = _machines(s)
+        acceptor, reign = self.acceptor, self.reign = machines.acceptor, machines.reign
+        disk = self.disk = disk_of(config)
+        entries = self.entries = Entries(machines, disk)
+        peers = self.peers = _peers(s, config.get("texts", [""] * s.replicas), dropped)  # by replica
+        self.progress = Progress(clock, machines, entries, peers)
+        members = self.members = Members(s, clock, peers)
+        space = self.space = Space(reign, disk, entries, peers, members, dropped)
+        pending = self.pending = PendingFrames(acceptor, disk, dropped, s.apply_work_max)
+        divergence = self.divergence = Divergence(host, clock, acceptor, entries)
+        self.catchup = CatchUp(s, clock, acceptor, disk, entries, peers, members, pending, divergence, dropped)
+        self.server = FetchServer(s, acceptor, disk, entries, peers, members, dropped)
+        self.questions = machines.host = Questions(s, clock, disk, entries, members, space, Random(s.seed))
+        events = self.events = Events(
+            s, host, clock, machines, self.questions, disk, entries, peers, members, pending, divergence, self.catchup,
+            dropped)
+        self.arrival = Arrival(
+            s, host, clock, machines, peers, self.progress, members, space, pending, divergence, self.catchup,
+            self.server, events, dropped)
+        self.replayer = Replay(s, host, machines, disk, entries, members, pending, events)
+        self.timers = Timers(clock, machines, disk, peers, members, space, events)
+        self.links = {Channel(id, channel): peers[id].links[channel] for id in members.ids for channel in (0, 1)}
 
     # --- time
     def clock(self, now: int, wall: int) -> None:
         """Set the time: since boot in us, and the wall clock in ms."""
-        self.now, self.wall = now, wall
+        self.time.now, self.time.wall = now, wall
 
     def start(self) -> None:
         """Start the machines, after the replay and before anything else."""
-        self.timers.draw()
+        self.questions.draw_jitter()
         self.events.raise_event(M.M_START)
-        self.members.start()
-        self.stall.since = self.now
+        if self.disk.was_nonvoting:
+            self.members.first_incarnation = 0
+        self.events.reconfigure()
+        self.disk.writing_since = self.time.now
 
     def tick(self, nudge: bool = False) -> None:
-        """Run the timers that are due; `nudge` asks for a heartbeat."""
+        """Do the work that waits for a turn or a timer; `nudge` asks for a heartbeat."""
+        if not nudge:  # a nudge may come in the middle of a turn
+            self.arrival.resume()
+            for id, peer in enumerate(self.peers):
+                peer.bulk_blocked = False
+                if peer.window.until and self.server.may_read_ahead(peer):
+                    self.server.read_ahead(id)
+        self.timers.watch_disk()
+        self.disk.seal(self.time.now, self.acceptor.promised)
+        self.catchup.poll()
         self.timers.tick(nudge)
 
     def wakeup(self) -> int:
         """Return when the next tick has work to do, if nothing happens before."""
-        goes_on = self.pending.is_ready() or self.catchup.is_ready() or self.wire.is_ready()
-        return self.now if goes_on else self.timers.wakeup()
+        for peer in self.peers:
+            is_unblocked = peer.bulk_blocked and peer.links[1].bulk < BULK_WAITING_BYTES
+            if is_unblocked or peer.window.until and self.server.may_read_ahead(peer):
+                return self.time.now
+        return self.time.now if self.pending.is_ready() else self.timers.wakeup()
 
     # --- mastership
     def serving(self) -> bool:
@@ -145,7 +164,7 @@ class PaxosLog:
 
     def opening(self) -> bool:
         """Return whether this replica was elected and is taking over."""
-        return self.machines.coordinator.state == M.COORDINATOR_RECOVERING or self.reign.state == M.REIGN_OPENING
+        return self.events.is_opening()
 
     def candidate(self) -> bool:
         """Return whether this replica is trying to become master."""
@@ -154,51 +173,49 @@ class PaxosLog:
 
     def leader(self) -> int:
         """Return the replica that this one follows, or 0; from the end of its election on, that is itself."""
-        return self.me if self.reign.state != M.REIGN_IDLE else self.acceptor.master
+        return self.settings.replica if self.reign.state != M.REIGN_IDLE else self.acceptor.master
 
     def master(self) -> int:
         """Return the master that can be reached now, or 0."""
+        a, me = self.acceptor, self.settings.replica
         if self.serving():
-            return self.me
-        a = self.acceptor
-        known = a.master and a.master != self.me and self.now < a.until
-        return a.master if known and self.wire.links[a.master][1].up else 0
+            return me
+        return a.master if a.master != me and self.time.now < a.until and self.peers[a.master].links[1].up else 0
+
+    def pretend_deposed(self) -> None:
+        """Step down for no reason."""
+        self.events.raise_event(M.M_LOST)
+        self.events.apply_chosen()
 
     # --- the master's lease
     def may_read(self) -> bool:
         """Return whether the lease covers reads made before the clock was set."""
-        return M.reign_may_read(self.machines, self.now)
+        return M.reign_may_read(self.machines, self.time.now)
 
     def confirmed(self, since: int) -> bool:
         """Return whether a majority has answered a heartbeat that was sent at `since` or later."""
-        return M.reign_confirmed(self.machines, since, self.now)
+        return M.reign_confirmed(self.machines, since, self.time.now)
 
     def lease_left(self) -> int:
-        """Return the rest of the lease in us; 0 except for a master."""
-        if not self.serving():
-            return 0
-        return max(0, M.reign_base(self.machines, self.now) + self.machines.lease_master - self.now)
+        """Return the remaining time of the lease in us; 0 except for a master."""
+        m, now = self.machines, self.time.now
+        return max(0, M.reign_base(m, now) + m.lease_master - now) if self.serving() else 0
 
     def span_wanted(self) -> int:
-        """See `_api.Replica.span_wanted`."""
-        return self.events.lasting
+        return self.events.lease_to_save
 
-    def span_kept(self, span: int) -> None:
-        """Note that a span is durable; see `_api.Replica.span_kept`.
+    def span_kept(self, lease_us: int) -> None:
+        if lease_us == self.events.lease_to_save:  # any other duration is about to be overwritten
+            self.events.lease_to_save = 0
+            self.events.raise_event(M.M_KEPT, span=lease_us)
 
-        A span that is not wanted any more does not count: it will be overwritten.
-        """
-        if span == self.events.lasting:
-            self.events.lasting = 0
-            self.events.raise_event(M.M_KEPT, span=span)
-
-    # --- values
+    # --- entries
     def applied(self) -> int:
         """Return the last instance delivered."""
         return self.entries.applied
 
     def chosen(self) -> int:
-        """Return the instance up to which everything is known to be chosen."""
+        """Return the commit index: the instance up to which all entries are known to be chosen."""
         return self.acceptor.chosen
 
     def promised(self) -> int:
@@ -206,24 +223,29 @@ class PaxosLog:
         return self.acceptor.promised
 
     def proposed(self) -> int:
-        """Return the last instance that this master proposed a value for."""
+        """Return the last instance that this master proposed."""
         return self.reign.proposed
 
+    def highest(self) -> int:
+        return self.entries.highest
+
+    def newest(self) -> int:
+        return self.entries.accepted_at(self.entries.highest)
+
     def note_work(self, work: int) -> None:
-        """Note how much work all delivered values have caused besides their bytes; a turn ends by it."""
+        """Note how much work all delivered entries have caused besides their bytes; each turn has a budget of it."""
         self.pending.work = work
 
     def may_propose(self) -> bool:
-        """Return whether the master takes values now; it does not during a boost, or a change of the members."""
-        m = self.machines
-        return self.serving() and m.boost.state == M.BOOST_IDLE and m.membership.state == M.MEMBERSHIP_STABLE
+        """Return whether `propose` may be called."""
+        return self.events.may_propose()
 
     def wants_value(self) -> bool:
-        """Return whether a follower waits to join this reign, which takes a proposal of any value."""
+        """Return whether a follower needs an entry of this master to start accepting; an empty one will do."""
         return self.events.noop_wanted
 
-    def in_flight(self) -> tuple[int, int]:
-        """Return the number of instances proposed and not known as chosen, and the bytes of their values."""
+    def in_flight(self) -> InFlight:
+        """Return the number of entries proposed and not known as chosen, and their size."""
         return self.entries.in_flight()
 
     def value(self, instance: int) -> bytes:
@@ -231,256 +253,214 @@ class PaxosLog:
         return self.entries.get(instance).value
 
     def full(self, size: int = 0) -> bool:
-        """Return whether this replica, or too many peers, lack room for a value with `size` bytes of operations."""
-        return self.rooms.full(size)
+        """Return whether this replica, or too many peers, lack space for an entry with `size` bytes of operations."""
+        return self.space.is_full(size)
 
     def propose(self, value: bytes) -> None:
-        """Propose a value at the instance after `proposed`; `may_propose` must hold."""
-        row = self.events.step(M.Message(M.M_SUBMIT, self.me, self.now), EventSource(b"", value, 0))
+        """Propose a value at the instance after `proposed`."""
+        row = self.events.step(M.Message(M.M_SUBMIT, self.settings.replica, self.time.now), EventSource(b"", value, 0))
         assert row == M.ROW_REIGN_PROPOSE
         self.events.noop_wanted = False
         self.events.apply_chosen()
 
-    # --- peers
-    def check(self, peer: int, channel: int) -> None:
-        """Raise IndexError unless there may be such a connection."""
-        if not 1 <= peer <= self.replicas or not 0 <= channel <= 1:
-            raise IndexError("no such peer or channel")
+    def history_state(self) -> int:
+        """Return the log hash up to the last entry applied."""
+        return self.entries.hash
 
+    def leads_to(self, instance: int, hash: int) -> bool:
+        """Return whether this was the log hash when that instance was applied."""
+        entries = self.entries
+        return entries.compacted <= instance <= entries.applied and entries.hash_at(instance) == hash & LOW_HALF
+
+    def other_history(self) -> Diverged:
+        return self.divergence.found
+
+    # --- members
     def life(self) -> int:
-        """See `_api.Face.life`."""
-        return int(self.incarnation)
+        return self.members.incarnation
 
     def is_back(self) -> bool:
-        """See `_api.Face.is_back`."""
-        return self.incarnation > 0 and self.members.since <= self.disk.durable_group
+        return self.members.incarnation > 0 and self.members.group <= self.disk.durable_group
 
-    def highest(self) -> int:
-        """See `_api.Face.highest`."""
-        return self.entries.highest
+    def named(self) -> bytes:
+        """Return a members entry for the current members."""
+        return self.members.value()
 
-    def newest(self) -> int:
-        """See `_api.Face.newest`."""
-        return self.entries.accepted_at(self.entries.highest)
-
-    def stored(self) -> list[tuple[int, int]]:
-        """See `_api.Face.stored`."""
-        return list(zip(self.members.disks, self.arrival.stored, strict=True))
+    def beyond(self) -> int:
+        return self.members.unconfigured
 
     def is_taken(self, peer: int, disk_id: int) -> bool:
-        """See `_api.Face.is_taken`."""
         return self.members.is_taken(peer, disk_id)
 
-    def meet(self, peer: int, disk_id: int, begun: bool) -> None:
-        """See `_api.Face.meet_peer`."""
-        self.members.meet(peer, disk_id, begun)
+    def stored(self) -> list[Stored]:
+        return [Stored(peer.disk_id, peer.stored) for peer in self.peers]
+
+    def meet(self, id: int, disk_id: int, begun: bool) -> None:
+        """Note a peer's handshake; `begun`: its log is not empty.
+
+        If this log is empty and the peer's is not, this replica is late or has lost its disk. It then stops voting
+        until an entry names its disk.
+        """
+        peer, members, me = self.peers[id], self.members, self.settings.replica
+        peer.disk_id, peer.stored, peer.responded, peer.responded_as_voter = disk_id, 0, False, False
+        is_empty = not self.entries.highest and not self.acceptor.promised
+        is_unnamed = self.settings.disk_id and members.first_incarnation and not members.records[me].disk_id
+        if begun and disk_id and is_empty and is_unnamed:
+            members.first_incarnation = 0
+            self.events.reconfigure()
+
+    # --- links
+    def check(self, peer: int, channel: int) -> None:
+        """Raise IndexError unless there may be such a connection."""
+        if not 1 <= peer <= self.settings.replicas or not 0 <= channel <= 1:
+            raise IndexError("no such peer or channel")
 
     def open(self, peer: int, channel: int) -> None:
         """Open a channel."""
-        self.wire.links[peer][channel].up = True
-        self.timers.due = 0  # the room of linked peers counts
+        self.peers[peer].links[channel].up = True
 
-    def close(self, peer: int, channel: int) -> None:
-        """Close a channel; frames on their way are lost."""
-        broken = channel == 0 and self.wire.links[peer][channel].up
-        self.wire.close(peer, channel)
+    def close(self, id: int, channel: int) -> None:
+        """Close a channel; frames in transit are lost."""
+        peer = self.peers[id]
+        was_up = peer.links[channel].up
+        peer.links[channel].close()
         if channel:
-            self.catchup.end_stream(peer)
-        self.timers.due = 0
-        if broken:
-            self.events.raise_event(M.M_GONE, source=peer)
+            peer.window.asked = peer.window.next = peer.window.until = 0
+            peer.fetch_sent = peer.fetch_helped = False
+        elif was_up:
+            self.events.raise_event(M.M_GONE, source=id)
 
     def feed(self, peer: int, channel: int, data: bytes) -> bool:
-        """See `_api.Replica.feed_peer`."""
         return self.arrival.feed(peer, channel, data)
 
-    def outputs(self) -> list[tuple[int, int]]:
-        """See `_api.Replica.drain_peers`."""
-        return self.wire.waiting()
+    def outputs(self) -> list[Channel]:
+        """Return the channels with bytes to send."""
+        return [channel for channel, link in self.links.items() if link.output]
 
     def output(self, peer: int, channel: int) -> bytes:
-        """See `_api.Replica.drain_peer`."""
-        return self.wire.drain(peer, channel)
+        """Return those bytes, and clear them."""
+        return self.peers[peer].links[channel].drain()
 
     def frame(self, type: int, **fields: Any) -> bytes:
         """Return a frame of this replica."""
-        return self.wire.frame(type, **fields)
+        return self.members.frame(type, **fields)
 
     def may_send(self, peer: int, channel: int, length: int) -> bool:
-        """Return whether the channel is open and has room for a frame of `length` bytes."""
-        return self.wire.may_send(peer, channel, length)
+        """Return whether the channel is open and can queue a frame of `length` bytes."""
+        return self.peers[peer].links[channel].may_send(length)
 
     def offer(self, peer: int, channel: int, frame: bytes) -> bool:
-        """Queue a frame if the channel is open and has room; if not, return False, and the caller keeps the content."""
-        return self.wire.offer(peer, channel, frame)
+        """Queue a frame if `may_send`; if not, return False, and the caller keeps the content."""
+        return self.peers[peer].links[channel].offer(frame)
 
     def send(self, peer: int, channel: int, frame: bytes) -> bool:
         """Queue a frame; it is lost if the channel is closed or full, which the protocol tolerates."""
-        return self.wire.send(peer, channel, frame)
+        return self.peers[peer].links[channel].send(frame)
 
-    def takes_bulk(self, peer: int) -> bool:
-        """Return whether a long frame on channel 1 would hardly delay short ones; if not, wake up when it would."""
-        return self.wire.takes_bulk(peer)
+    def takes_bulk(self, id: int) -> bool:
+        """Return whether a long frame on channel 1 would hardly delay short ones; if not, wake up when it would.
+
+        Short frames after the last long one do not count, so they can't starve long ones.
+        """
+        peer = self.peers[id]
+        takes = peer.links[1].bulk < BULK_WAITING_BYTES
+        peer.bulk_blocked |= not takes
+        return takes
 
     def note_bulk(self, peer: int) -> None:
         """Note that the frame queued last on channel 1 is such a frame."""
-        self.wire.note_bulk(peer)
-
-    def other_history(self) -> tuple[int, int]:
-        """See `_api.Face.other_history`."""
-        return self.history.other
+        link = self.peers[peer].links[1]
+        link.bulk = len(link.output)
 
     # --- the disk
-    def replay(self, data: bytes | memoryview) -> int:
-        """See `_api.Replica.feed_log`."""
-        return Replay(self).feed(data)
+    def begin(self, position: int, instance: int, hash: int, members: bytes) -> None:
+        self.replayer.begin(position, instance, hash, members)
 
-    def drain(self) -> tuple[int, bytes, bool] | None:
-        """See `_api.Replica.drain_disk`."""
-        return self.groups.drain()
+    def replay(self, data: bytes | memoryview) -> int:
+        """Replay the whole write groups at the start of `data`; return their bytes."""
+        return self.replayer.feed(data)
+
+    def drain(self) -> Write | None:
+        """Return the next write group for the disk."""
+        write = self.disk.drain(self.acceptor.promised, self.acceptor.chosen)
+        if write is not None:
+            self.disk.writing_since = self.time.now
+            for peer, acked in zip(self.peers, self.reign.acked, strict=True):
+                peer.acked_before_write = acked
+        return write
 
     def durable(self, position: int) -> None:
-        """See `_api.Replica.durable`."""
-        self.groups.durable(position)
+        self.events.durable(position)
 
     def is_late(self) -> bool:
-        """Return whether the disk lags."""
-        return self.disk.backlog() > DISK_BYTES_HIGH
+        """Return whether the disk falls behind."""
+        return self.disk.is_late()
 
     def limit(self, position: int, end: int) -> None:
-        """See `_api.Replica.limit_log`."""
-        self.disk.limit, self.disk.end = position, end
-        self.rooms.short = False
-        self.timers.due = 0  # a boost may have waited for room
+        self.disk.limit, self.disk.end, self.disk.out_of_space = position, end, False
 
-    def reads(self) -> list[tuple[int, int]]:
-        """See `_api.Replica.drain_reads`."""
-        return self.catchup.drain_reads()
+    def reads(self) -> list[Read]:
+        """Return the reads that catch-up has asked for since the last call."""
+        reads, self.server.reads = self.server.reads, []
+        return reads
 
     def reads_ahead(self) -> int:
-        """See `_api.Face.reads_ahead`."""
-        return self.catchup.reads_ahead
+        return self.server.reads_ahead
 
     def read_done(self, position: int, data: bytes) -> int:
-        """See `_api.Replica.read_done`."""
-        return self.catchup.read_done(position, data)
+        return self.server.read_done(position, data)
 
     # --- snapshots and compaction
-    def history_state(self) -> int:
-        """Return the hash over all values applied."""
-        return self.history.state
-
-    def leads_to(self, instance: int, history: int) -> bool:
-        """Return whether that was the hash when this instance was applied."""
-        entries = self.entries
-        has = entries.begins <= instance <= entries.applied
-        return has and entries.history_at(instance) == history & 0xFFFFFFFF
-
-    def begin(self, position: int, instance: int, history: int, members: bytes) -> None:
-        """See `_api.Face.begin_log`."""
-        entries, disk = self.entries, self.disk
-        assert not entries.applied and not disk.base
-        entries.begins = entries.applied = entries.highest = instance
-        entries.begins_history = history & 0xFFFFFFFF
-        self.history.state = history
-        disk.begins = disk.base = disk.durable_position = disk.vouched = position
-        M.acceptor_step(self.machines, M.Message(M.M_RECORD, self.me, 0, mark=instance), [])
-        self.members.change(members)
-
     def begins(self) -> int:
-        """Return the instance up to which the log has no values."""
-        return self.entries.begins
-
-    def memory(self) -> int:
-        """Return the bytes of memory for the newest values, and for the places of all from the beginning on."""
-        return self.entries.memory()
+        """Return the last compacted instance."""
+        return self.entries.compacted
 
     def know_chosen(self, instance: int) -> None:
-        """Note that everything up to this instance is chosen, since a snapshot of this replica has it.
-
-        The log may not say so: its last mark may be older than the snapshot.
-        """
-        entries = self.entries
-        if all(map(entries.holds, range(entries.applied + 1, instance + 1))):
-            M.acceptor_step(self.machines, M.Message(M.M_RECORD, self.me, 0, mark=instance), [])
-            self.events.apply_chosen()
+        """Commit up to an instance that this replica's snapshot covers."""
+        self.replayer.know_chosen(instance)
 
     def keeps(self, instance: int) -> bool:
-        """See `_api.Face.keeps`."""
-        if instance <= self.entries.begins:
-            return True
-        position, length, _ = self.entries.place(instance)
-        return position + length <= self.disk.durable_position
+        return self.entries.is_durable(instance)
 
     def needs_from(self, instance: int) -> int:
-        """See `_api.Face.needs_from`.
-
-        An entry is accepted at most SLOTS above the chosen mark. So those further up come after all those chosen here.
-        While an entry's last record is on its way to the disk, the one that it replaces is needed, too: this replica
-        may have acknowledged the entry with that one.
-        """
-        entries, disk = self.entries, self.disk
-        places = [
-            entries.place(at).position if at <= entries.applied else entries.get(at).position
-            for at in range(instance + 1, min(entries.highest, instance + SLOTS) + 1)
-            if at <= entries.applied or entries.holds(at)
-        ]
-        places += [place for place in (disk.replaced, disk.replacing) if place]
-        return disk.start(min([disk.durable_position, *places]))
+        return self.entries.needs_from(instance)
 
     def forget(self, instance: int, position: int) -> None:
-        """See `_api.Face.forget_log`."""
-        entries = self.entries
-        entries.begins_history = entries.history_at(instance)
-        del entries.index[: instance - entries.begins]
-        entries.begins = instance
-        self.disk.forget(position)
+        self.entries.compact(instance, position)
 
     def lacks(self) -> list[int]:
-        """See `_api.Face.lacks`."""
-        catchup = self.catchup
-        all_asked = catchup.fetch_skip + 1 >= catchup.gone_skip + self.replicas
-        return sorted(catchup.gone) if all_asked and catchup.gone_first == self.acceptor.chosen + 1 else []
+        return self.catchup.snapshot_sources()
 
-    def named(self) -> bytes:
-        """See `_api.Face.members`."""
-        return self.members.in_force()
-
-    def beyond(self) -> int:
-        """See `_api.Face.beyond`."""
-        return self.members.beyond
-
-    def drain_parts(self) -> list[tuple[int, Frame]]:
-        """Return the frames about snapshots that have come, each with its sender."""
-        return self.arrival.parts.drain()
-
-    def pretend_deposed(self) -> None:
-        """See `_api.Replica.pretend_deposed`."""
-        self.events.raise_event(M.M_LOST)
-        self.events.apply_chosen()
+    def drain_parts(self) -> list[SnapshotFrame]:
+        return self.pending.drain_for_driver()
 
     # --- inspection
+    def memory(self) -> int:
+        """Return the bytes of memory for entries and their index."""
+        return self.entries.size + self.pending.size + PLACE_BYTES * len(self.entries.index)
+
     def status(self) -> LogStatus:
         """Return the status, which is for display."""
-        a, r, all, lease = self.acceptor, self.reign, range(1, self.replicas + 1), self.machines.lease_grant
-        heard = [id for id in all if self.serving() and (id == self.me or self.now < r.heard[id] + lease)]
+        a, r, disk, peers, ids = self.acceptor, self.reign, self.disk, self.peers, self.members.ids
+        now, me = self.time.now, self.settings.replica
+        heard = [id for id in ids if self.serving() and (id == me or now < r.heard[id] + self.settings.lease_us)]
         return LogStatus(
             number=r.number if r.state != M.REIGN_IDLE else a.promised,
             promised=a.promised,
             chosen=a.chosen,
-            position=self.disk.base + self.disk.size,
+            position=disk.base + disk.size,
             granted_us=a.until,
-            disk_stalled_us=self.now - self.stall.since if self.stall.lasts() else 0,
-            disk_sync_us=self.stall.sync_us,
-            disk_full=self.disk.limit != 0,
+            disk_stalled_us=now - disk.writing_since if disk.is_stalled(now) else 0,
+            disk_sync_us=disk.sync_us,
+            disk_full=disk.limit != 0,
             voting=a.state == M.ACCEPTOR_VOTING,
-            incarnation=self.incarnation,
-            quorum=self.quorum,
-            linked=[id for id in all if id == self.me or self.wire.both_up(id)],
+            incarnation=self.members.incarnation,
+            quorum=self.members.quorum,
+            linked=[id for id in ids if id == me or peers[id].links[0].up and peers[id].links[1].up],
             heard=heard,
-            lagging=[id for id in heard if id != self.me and self.lag.lags(id)],
-            silent_us={id: self.now - r.heard[id] for id in all},
-            acked={id: max(r.acked[id], self.arrival.reached[id]) for id in all},
+            lagging=[id for id in heard if id != me and self.progress.lags(id)],
+            silent_us={id: now - r.heard[id] for id in ids},
+            acked={id: max(r.acked[id], peers[id].committed) for id in ids},
         )
 
     def taken(self) -> list[int]:
@@ -493,8 +473,10 @@ class PaxosLog:
 
     def trace(self, on: bool) -> None:
         """Start or stop recording transitions."""
-        self.events.trace(on)
+        if on != (self.events.transitions is not None):
+            self.events.transitions = deque(maxlen=TRANSITIONS_MAX) if on else None
 
     def transitions(self) -> list[Transition]:
         """Return the transitions recorded since the last call."""
-        return self.events.recorded()
+        recorded = self.events.transitions or deque()
+        return [recorded.popleft() for _ in range(len(recorded))]

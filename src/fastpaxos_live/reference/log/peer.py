@@ -1,186 +1,188 @@
-"""Links to peers, with two channels each: frames leave in order, or not at all."""
+"""The state of each peer: its links, and its progress as its frames report it.
 
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+A follower that lags still answers heartbeats, so it looks as healthy as the others. But it can't acknowledge a new
+entry, and each ACCEPT takes bandwidth that it needs for catch-up. So the master pauses its ACCEPTs. Safety does not
+depend on that: to the protocol, a withheld ACCEPT is a lost one.
+"""
 
-from ...codec.frames import Frame, frame_encode
+from dataclasses import dataclass, field
+
+from ...codec.frames import Frame
 from ...spec.drops import DROP_CLOSED, DROP_FULL
-from ...spec.formats import ACK, HEARTBEAT_ACK, NACK, REJOIN
+from ...spec.formats import ACK, HEARTBEAT, HEARTBEAT_ACK, NACK, REJOIN
 from ...spec.limits import (
     BARE_BYTES,
-    BULK_WAITING_BYTES,
     CHANNEL_BYTES_MAX,
     CHANNEL_RESERVE,
     FRAME_BYTES_MAX,
     LAG_LEASES,
     LAG_US_MIN,
+    LATE_MAX,
     SHORT_BYTES,
 )
+from .entries import Entries
+from .machines import Machines
+from .settings import Clock
 
-if TYPE_CHECKING:
-    from .paxos import PaxosLog
-
-
-class Link:
-    """One channel to a peer."""
-
-    __slots__ = ("up", "input", "output", "bulk")
-
-    def __init__(self) -> None:
-        self.up = False
-        self.input = bytearray()
-        self.output = bytearray()
-        self.bulk = 0  # bytes of the output up to the end of the last bulk frame
+PAUSE_BEATS = 4  # no ACCEPTs for this long after a follower reports a long gap; it reports it at each heartbeat
 
 
 def has_room(waiting: int, length: int) -> bool:
     """Return whether a frame of `length` bytes may be queued after `waiting` bytes.
 
-    Bulk, even a single frame of the maximum length, must not keep out short frames. Otherwise a promise whose last
-    entry never fits after the others would never be given.
+    Long frames, even a single one of the maximum length, must not keep out short ones. Otherwise a promise whose last
+    entry never fits after the others would never be sent.
     """
     if length <= SHORT_BYTES:
         return waiting < FRAME_BYTES_MAX + CHANNEL_RESERVE + CHANNEL_RESERVE * (length <= BARE_BYTES)
     return waiting < CHANNEL_RESERVE or waiting + length <= CHANNEL_BYTES_MAX
 
 
-class Wire:
-    """The links of one replica."""
+@dataclass(slots=True)
+class Link:
+    """One channel to a peer. Frames leave in order, or not at all."""
 
-    def __init__(self, log: "PaxosLog") -> None:
-        self.log = log
-        self.seed, self.me = log.seed, log.me
-        self.links = [(Link(), Link()) for _ in range(log.replicas + 1)]
-        self.awaited: set[int] = set()  # peers whose channels took no more bulk in this turn
+    dropped: list[int]  # the log's counters, by reason
+    up: bool = False  # connected
+    input: bytearray = field(default_factory=bytearray)  # received, not handled yet
+    output: bytearray = field(default_factory=bytearray)  # to be sent
+    bulk: int = 0  # bytes of the output up to the end of the last bulk frame
 
-    def both_up(self, peer: int) -> bool:
-        """Return whether both channels are open."""
-        return self.links[peer][0].up and self.links[peer][1].up
+    def close(self) -> None:
+        """Close the channel; frames in transit are lost."""
+        self.up = False
+        self.bulk = 0
+        self.input.clear()
+        self.output.clear()
 
-    def close(self, peer: int, channel: int) -> None:
-        """Close a channel; frames on their way are lost."""
-        link = self.links[peer][channel]
-        link.up = False
-        link.bulk = 0
-        link.input.clear()
-        link.output.clear()
+    def may_send(self, length: int) -> bool:
+        """Return whether the channel is open and can queue a frame of `length` bytes."""
+        return self.up and has_room(len(self.output), length)
 
-    def frame(self, type: int, **fields: Any) -> bytes:
-        """Return a frame of this replica."""
-        return frame_encode(self.seed, type, self.me, self.log.incarnation, **fields)
-
-    def may_send(self, peer: int, channel: int, length: int) -> bool:
-        """Return whether the channel is open and has room for a frame of `length` bytes."""
-        link = self.links[peer][channel]
-        return link.up and has_room(len(link.output), length)
-
-    def offer(self, peer: int, channel: int, frame: bytes) -> bool:
-        """Queue a frame if the channel is open and has room; if not, return False, and the caller keeps the content."""
-        if not self.may_send(peer, channel, len(frame)):
+    def offer(self, frame: bytes) -> bool:
+        """Queue a frame if `may_send`; return whether it was queued."""
+        if not self.may_send(len(frame)):
             return False
-        self.links[peer][channel].output += frame
+        self.output += frame
         return True
 
-    def send(self, peer: int, channel: int, frame: bytes) -> bool:
-        """Queue a frame; it is lost if the channel is closed or full, which the protocol tolerates."""
-        if self.offer(peer, channel, frame):
+    def send(self, frame: bytes) -> bool:
+        """Queue a frame like `offer`, or count it as dropped."""
+        if self.offer(frame):
             return True
-        self.log.dropped[DROP_FULL if self.links[peer][channel].up else DROP_CLOSED] += 1
+        self.dropped[DROP_FULL if self.up else DROP_CLOSED] += 1
         return False
 
-    def takes_bulk(self, peer: int) -> bool:
-        """See `PaxosLog.takes_bulk`.
-
-        Frames after the last bulk do not count. So bulk has its turn, however many others there are.
-        """
-        if self.links[peer][1].bulk < BULK_WAITING_BYTES:
-            return True
-        self.awaited.add(peer)
-        return False
-
-    def note_bulk(self, peer: int) -> None:
-        """See `PaxosLog.note_bulk`."""
-        link = self.links[peer][1]
-        link.bulk = len(link.output)
-
-    def is_ready(self) -> bool:
-        """Return whether a channel takes bulk again that refused it in this turn."""
-        return any(self.links[peer][1].bulk < BULK_WAITING_BYTES for peer in self.awaited)
-
-    def waiting(self) -> list[tuple[int, int]]:
-        """Return the peers and channels with bytes to send."""
-        return [(peer, channel) for peer, links in enumerate(self.links) for channel in (0, 1) if links[channel].output]
-
-    def drain(self, peer: int, channel: int) -> bytes:
-        """Return the bytes that wait to be sent, and clear them."""
-        link = self.links[peer][channel]
-        if not link.output:
-            return b""
-        output = bytes(link.output)
-        link.output.clear()
-        link.bulk = 0
+    def drain(self) -> bytes:
+        """Return the queued bytes, and clear them."""
+        output = bytes(self.output)
+        self.output.clear()
+        self.bulk = 0
         return output
 
 
-SPARED_BEATS = 4  # after a follower has reported a long gap; it does so again at each heartbeat
+@dataclass(slots=True)
+class FetchWindow:
+    """Flow control for the parts of this log that one peer fetches (catchup.py)."""
+
+    asked: int = 0  # the instance that it asked for last
+    next: int = 0  # the first one that was not sent; 0: unknown
+    part: int = 0  # bytes of the last read ...
+    end: int = 0  # ... and the position after them
+    size: int = 0  # bytes that may be in flight
+    until: int = 0  # parts that start before this position are sent ahead; 0: no part until it asks again
+    reads: int = 0  # outstanding disk reads
 
 
 @dataclass(slots=True)
-class Follower:
-    """The progress of one peer."""
+class Peer:
+    """All that this replica tracks about one replica of the cell, like etcd's Progress. It has one for itself, too.
 
-    has: int = 0  # all up to this instance, when it last reported a gap
-    spared_until: int = 0  # until then it gets no new values
-    goal: int = 0  # the chosen mark here ...
+    Only the variables of the protocol's machines are elsewhere, since the model checker explores them: `acked` and
+    `heard` in spec/reign.py, `after` and `got` in spec/coordinator.py.
+    """
+
+    # Its connection.
+    links: tuple[Link, Link]  # by channel
+    text: bytes = b""  # its name and addresses in this replica's configuration; empty: unknown
+    disk_id: int = 0  # from its handshake; 0: unknown
+    responded: bool = False  # since the handshake, it has replied or asked to rejoin ...
+    responded_as_voter: bool = False  # ... and did so last as a voter
+    voter_heard_at: int = 0  # when its voting incarnation replied last, in this mastership
+    bulk_blocked: bool = False  # channel 1 refused a bulk frame in this turn
+    # Its log.
+    stored: int = 0  # its disk has all entries up to here, as it reported
+    committed: int = 0  # all entries up to here are chosen, and on its disk
+    before_gap: int = 0  # it had all entries up to here when it last reported a gap
+    goal: int = 0  # this replica's commit index ...
     goal_at: int = 0  # ... at this time
-    current_at: int = 0  # it has all that was chosen at this time
+    caught_up_at: int = 0  # it has all entries that were chosen at this time
+    paused_until: int = 0  # it gets no new entries until then
+    resend_at: int = 0  # its NACKs are ignored until then
+    acked_before_write: int = 0  # `reign.acked` when this replica's disk began its current write
+    free_bytes: int = 0  # by how much its log may still grow; 0: there is no limit
+    free_at: int = 0  # `free_bytes` accounts for all entries sent to it before this time
+    # Catch-up: from this replica, and then from it.
+    window: FetchWindow = field(default_factory=FetchWindow)
+    fetch_timeouts: int = 0  # FETCHes that it left unanswered, in a row
+    fetch_sent: bool = False  # it has sent an entry since its last FETCHED ...
+    fetch_helped: bool = False  # ... and this replica learned one of them
+    compacted: bool = False  # it has `CatchUp.missing` only in a snapshot
+    # Its promise to this replica.
+    clock_known: bool = False  # the promise has arrived, with its wall clock ...
+    clock_ahead_ms: int = 0  # ... which is this far ahead of the time since boot here
+    repeat_number: int = 0  # sequence number of the promise that it repeats after a reconnect
+    repeat_from: int = 0  # last entry received when the current repetition began ...
+    repeat_before: int = 0  # ... and when the previous one began
 
 
-class Lag:
-    """The progress of all peers, from their answers."""
+@dataclass(slots=True)
+class Progress:
+    """Keeps track of how far the log of each peer reaches."""
 
-    def __init__(self, log: "PaxosLog") -> None:
-        self.log = log
-        self.followers = {peer: Follower() for peer in log.others}
+    clock: Clock
+    machines: Machines
+    entries: Entries
+    peers: list[Peer]
 
-    def note(self, peer: int, frame: Frame) -> None:
-        """Note what a frame says about the progress of its sender."""
-        if frame.type == ACK:
-            self.followers[peer].spared_until = 0
-            self.log.catchup.pause_stream(peer)
-        elif frame.type == HEARTBEAT_ACK:
-            self._measure(peer)
-        elif frame.type == NACK:
+    def note(self, sender: int, frame: Frame, is_voter: bool) -> None:
+        """Note what a frame says about the log of its sender."""
+        peer, type = self.peers[sender], frame.type
+        if type == ACK:
+            peer.stored = max(peer.stored, frame.instance)
+            peer.paused_until = 0
+            peer.window.until = 0  # it takes ACCEPTs, which bring the same entries
+        elif type == HEARTBEAT_ACK:
+            peer.stored = max(peer.stored, frame.instance)
+            peer.committed = max(peer.committed, frame.instance)
+            self._measure_lag(peer, self._has(sender))
+        elif type == HEARTBEAT and is_voter and frame.flags < LATE_MAX:
+            peer.stored = max(peer.stored, frame.instance - frame.flags)
+        elif type == NACK:
             self._note_gap(peer, max(frame.instance, 1))
-        elif frame.type == REJOIN:
+        elif type == REJOIN:
             self._note_gap(peer, frame.mark + 1)
 
-    def _note_gap(self, peer: int, first: int) -> None:
-        # Entries that are still in memory are sent again, and new ones connect to them.
-        log, follower = self.log, self.followers[peer]
-        is_long = first <= log.entries.applied and not log.entries.holds(first)
-        follower.has = first - 1
-        follower.spared_until = log.now + SPARED_BEATS * log.beat_us if is_long else 0
+    def _note_gap(self, peer: Peer, first: int) -> None:
+        # Entries that are still in memory are sent again, and new ones follow them without a gap.
+        is_long = first <= self.entries.applied and not self.entries.holds(first)
+        peer.before_gap = first - 1
+        peer.paused_until = self.clock.now + PAUSE_BEATS * self.machines.heartbeat_period if is_long else 0
 
-    def _measure(self, peer: int) -> None:
-        log, follower, has = self.log, self.followers[peer], self._has(peer)
-        if has >= log.acceptor.chosen:
-            follower.current_at, follower.spared_until = log.now, 0
-        elif has >= follower.goal:
-            follower.current_at = follower.goal_at
+    def _measure_lag(self, peer: Peer, has: int) -> None:
+        now, chosen = self.clock.now, self.machines.acceptor.chosen
+        if has >= chosen:
+            peer.caught_up_at, peer.paused_until = now, 0
+        elif has >= peer.goal:
+            peer.caught_up_at = peer.goal_at
         else:
             return
-        follower.goal, follower.goal_at = log.acceptor.chosen, log.now
+        peer.goal, peer.goal_at = chosen, now
 
-    def _has(self, peer: int) -> int:
-        return int(max(self.log.reign.acked[peer], self.log.arrival.reached[peer], self.followers[peer].has))
+    def _has(self, id: int) -> int:
+        return max(self.machines.reign.acked[id], self.peers[id].committed, self.peers[id].before_gap)
 
-    def is_spared(self, peer: int) -> bool:
-        """Return whether a peer lags too far to take a new value."""
-        return self.log.now < self.followers[peer].spared_until
-
-    def lags(self, peer: int) -> bool:
-        """Return whether a peer lacks values that were chosen long ago."""
-        log = self.log
-        limit = max(LAG_US_MIN, LAG_LEASES * log.machines.lease_grant)
-        return bool(self._has(peer) < log.acceptor.chosen and log.now > self.followers[peer].current_at + limit)
+    def lags(self, id: int) -> bool:
+        """Return whether a peer lacks entries that were chosen long ago."""
+        limit = max(LAG_US_MIN, LAG_LEASES * self.machines.lease_grant)
+        return self._has(id) < self.machines.acceptor.chosen and self.clock.now > self.peers[id].caught_up_at + limit

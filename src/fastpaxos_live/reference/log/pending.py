@@ -1,93 +1,99 @@
-"""Frames with values that wait for their turn.
+"""Received frames that wait: entries for a later turn, and frames about snapshots for the driver.
 
-A few bytes of log can take long to apply, and a peer can send megabytes of them at once. So a turn ends by the work
-that its values caused, and later ones wait here. Heartbeats and replies to forwarded requests overtake them. Learned
-entries also wait for a disk that lags: that slows the peer down, whereas it would have to send dropped ones again.
+A few bytes of log can take long to apply, and a peer can send megabytes at once. So each turn has a budget of work, and
+further entries wait here. Heartbeats and replies to forwarded requests overtake them. Learned entries also wait while
+the disk is behind: that is backpressure on the peer, which would have to send dropped ones again.
 
-For the protocol, a frame that waits is one that the network has delayed.
+To the protocol, a frame that waits is one that the network has delayed.
 """
 
 from collections import deque
-from typing import TYPE_CHECKING
+from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from ...codec.frames import Frame
 from ...spec.drops import DROP_DISK_LATE
 from ...spec.formats import ACCEPT, FETCHED, HEADER_BYTES, LEARN
-from ...spec.limits import APPLY_WORK_MAX, PENDING_BYTES_MAX, SNAPSHOT_PARTS_BYTES_MAX
+from ...spec.limits import PENDING_BYTES_MAX, SNAPSHOT_PARTS_BYTES_MAX
+from .disk import LogDisk
+from .machines import Acceptor
 
-if TYPE_CHECKING:
-    from .paxos import PaxosLog
+PART_BYTES = 16  # counted for each frame besides its bytes, as in the compiled core
 
 
-class Pending:
+class Deferred(NamedTuple):
+    """A frame that waits for a later turn."""
+
+    frame: Frame
+    data: bytes  # as it came
+
+
+class SnapshotFrame(NamedTuple):
+    """A frame about a snapshot (PML 5.5). The driver handles it, since it has the files."""
+
+    peer: int
+    frame: Frame
+
+
+@dataclass(slots=True)
+class PendingFrames:
     """The frames that wait at one replica, in the order of their arrival."""
 
-    def __init__(self, log: "PaxosLog", config: dict) -> None:
-        self.log = log
-        self.frames: deque[tuple[int, Frame, bytes]] = deque()  # sender, decoded, as it came
-        self.bytes = 0
-        self.accepts = 0  # how many of them are ACCEPTs
-        self.work = 0  # of all values applied, as the layer above counts it ...
-        self.work_before = 0  # ... and the same at the last tick
-        self.work_max = config.get("apply_work_max", APPLY_WORK_MAX)
-        self.replay_work_max = config.get("replay_work_max", 0)
+    acceptor: Acceptor
+    disk: LogDisk
+    dropped: list[int]
+    work_max: int  # budget of a turn
+    frames: deque[Deferred] = field(default_factory=deque)
+    size: int = 0  # of those frames
+    accepts: int = 0  # how many of them are ACCEPTs
+    work: int = 0  # of all entries applied, as the layer above counts it ...
+    work_before: int = 0  # ... and the same at the last tick
+    snapshot_frames: list[SnapshotFrame] = field(default_factory=list)
+    snapshot_size: int = 0  # of those frames
 
-    def keeps(self, peer: int, frame: Frame, data: bytes) -> bool:
-        """Return whether a frame has to wait. If so, keep it; without room it is lost."""
-        if not self._waits(frame):
+    def defers(self, frame: Frame, data: bytes) -> bool:
+        """Return whether a frame has to wait. If so, queue it, or drop it if the queue is full."""
+        if not self._must_wait(frame):
             return False
-        if self.bytes >= PENDING_BYTES_MAX:
-            self.log.dropped[DROP_DISK_LATE] += 1
+        if self.size >= PENDING_BYTES_MAX:
+            self.dropped[DROP_DISK_LATE] += 1
             return True
-        self.frames.append((peer, frame, data))
-        self.bytes += PART_BYTES + len(data)
+        self.frames.append(Deferred(frame, data))
+        self.size += PART_BYTES + len(data)
         self.accepts += frame.type == ACCEPT
         return True
 
-    def _waits(self, frame: Frame) -> bool:
-        if frame.type == ACCEPT:  # one after a gap applies nothing, and must not take the room of those that fill it
-            a = self.log.acceptor
-            return self.accepts > 0 or self._is_busy() and frame.instance <= max(a.last, a.chosen) + 1
+    def _must_wait(self, frame: Frame) -> bool:
+        if frame.type == ACCEPT:  # one after a gap applies nothing, and must not displace those that fill the gap
+            a = self.acceptor
+            return self.accepts > 0 or self.is_busy() and frame.instance <= max(a.last, a.chosen) + 1
         if frame.type == LEARN:
-            return bool(self.frames) or self._is_busy() or self.log.is_late()
+            return bool(self.frames) or self.is_busy() or self.disk.is_late()
         return frame.type == FETCHED and bool(self.frames)
 
-    def _is_busy(self) -> bool:
-        return bool(self.work - self.work_before >= self.work_max)
+    def is_busy(self) -> bool:
+        """Return whether the budget of this turn is spent."""
+        return self.work - self.work_before >= self.work_max
 
     def is_ready(self) -> bool:
         """Return whether a frame waits only for the next turn."""
-        return bool(self.frames) and not (self.frames[0][1].type == LEARN and self.log.is_late())
+        return bool(self.frames) and not (self.frames[0].frame.type == LEARN and self.disk.is_late())
 
-    def go_on(self) -> None:
-        """Begin the work of a new turn, and take frames until it is done, or one read of catch-up is."""
-        self.work_before, taken = self.work, 0
-        while self.is_ready() and not self._is_busy() and taken < self.log.catchup.part_bytes:
-            peer, frame, data = self.frames.popleft()
-            self.bytes -= PART_BYTES + len(data)
-            self.accepts -= frame.type == ACCEPT
-            taken += len(data)
-            self.log.arrival.on_frame(peer, frame, data)
+    def pop(self) -> Deferred:
+        """Remove and return the oldest frame."""
+        deferred = self.frames.popleft()
+        self.size -= PART_BYTES + len(deferred.data)
+        self.accepts -= deferred.frame.type == ACCEPT
+        return deferred
 
-
-PART_BYTES = 16  # counted for each frame besides its bytes
-
-
-class Parts:
-    """The frames that were not drained yet."""
-
-    def __init__(self) -> None:
-        self.kept: list[tuple[int, Frame]] = []
-        self.bytes = 0
-
-    def keep(self, peer: int, frame: Frame) -> None:
-        """Keep a frame; without room it is lost, and the peer sends it again."""
+    def keep_for_driver(self, frame: Frame) -> None:
+        """Queue a frame about a snapshot. If the queue is full it is lost, and the peer sends it again."""
         size = HEADER_BYTES + len(frame.payload)
-        if self.bytes + size <= SNAPSHOT_PARTS_BYTES_MAX:
-            self.kept.append((peer, frame))
-            self.bytes += PART_BYTES + size
+        if self.snapshot_size + size <= SNAPSHOT_PARTS_BYTES_MAX:
+            self.snapshot_frames.append(SnapshotFrame(frame.sender, frame))
+            self.snapshot_size += PART_BYTES + size
 
-    def drain(self) -> list[tuple[int, Frame]]:
-        """Return the frames, each with its sender, and forget them."""
-        kept, self.kept, self.bytes = self.kept, [], 0
-        return kept
+    def drain_for_driver(self) -> list[SnapshotFrame]:
+        """Remove and return the frames about snapshots."""
+        frames, self.snapshot_frames, self.snapshot_size = self.snapshot_frames, [], 0
+        return frames

@@ -1,32 +1,31 @@
-# Room on the disks of this replica and its peers. Client writes are refused before a new master runs out of room.
+# Free space on the disks of this replica and its peers. Writes are refused while a new master can still take over.
+
+cdef inline void paxos_note_room(Log *log, Peer *peer, uint64_t free_bytes, uint64_t sent) noexcept nogil:
+    # Note the free space in a peer's reply to a frame that was sent at that time; 0: the time is unknown.
+    log.limited_peers += (free_bytes > 0) - (peer.free_bytes > 0)
+    peer.free_bytes = free_bytes
+    peer.free_at = u64_max(peer.free_at, sent)
+    debug_expect(log.limited_peers < log.replicas, b"only peers report their free space")
+
 
 cdef bint log_full(Log *log, uint64_t size) noexcept nogil:
     # Whether this replica's log, or those of too many peers, lack room for a value of `size` bytes. That includes room
     # to propose it and everything in flight once more, as a new master may have to.
     cdef uint64_t flying, need
     cdef uint32_t peer, lack = 0, fit = 1
-    if not (log.disk.limit or log.limited):
+    if not (log.disk.limit or log.limited_peers):
         return False
     need = log_in_flight(log, &flying) * disk_record(&log.disk)
     need += flying + 2 * size + disk_record(&log.disk)
     if disk_full(&log.disk, need):
         return True
     for peer in range(1, log.replicas + 1):
-        if log.links[peer][0].up:
-            if log.limited >> peer & 1 and log.rooms[peer] < need + paxos_unseen(log, peer):
+        if log.peers[peer].links[0].up:
+            if 0 < log.peers[peer].free_bytes < need + paxos_unseen(log, peer):
                 lack += 1
             else:
                 fit += 1
     return lack and fit < log_quorum(log)
-
-
-cdef bint paxos_cramped(Log *log) noexcept nogil:
-    # Whether a boost would use up room that is reserved for elections.
-    cdef uint32_t peer
-    for peer in range(1, log.replicas + 1):
-        if log.limited >> peer & 1 and log.links[peer][0].up:
-            return True
-    return log_full(log, VALUE_BYTES)
 
 
 cdef uint64_t paxos_unseen(Log *log, uint32_t peer) noexcept nogil:
@@ -35,26 +34,21 @@ cdef uint64_t paxos_unseen(Log *log, uint32_t peer) noexcept nogil:
     cdef uint64_t instance = r.proposed, size = 0
     cdef LogEntry *e
     while instance > r.acked[peer]:
-        e = &log.slots[instance % SLOTS]
-        if e.instance != instance or e.sent < log.told[peer]:
+        e = &log.entries.slots[instance % SLOTS]
+        if e.instance != instance or e.sent < log.peers[peer].free_at:
             break
         size += buf_size(&e.value) + disk_record(&log.disk)
         instance -= 1
     return size
 
 
-cdef inline uint64_t paxos_room(Log *log) noexcept nogil:
-    # Return how many bytes this replica's log may still grow, as reported to peers: 1 if the next entry does not fit.
-    cdef uint64_t left = disk_left(&log.disk)
-    return 1 if left and log.short else left
-
-
-cdef inline void paxos_note_room(Log *log, uint32_t peer, uint64_t room, uint64_t sent) noexcept nogil:
-    # `sent`: send time of the message that the peer answers; 0: unknown.
-    debug_expect(0 < peer <= log.replicas and peer != log.me, b"room is told of a disk that is no other replica's")
-    log.rooms[peer] = room
-    log.told[peer] = u64_max(log.told[peer], sent)
-    log.limited = log.limited & ~(<uint32_t>1 << peer) | <uint32_t>(room > 0) << peer
+cdef bint paxos_cramped(Log *log) noexcept nogil:
+    # Whether a boost would use up room that is reserved for elections.
+    cdef uint32_t peer
+    for peer in range(1, log.replicas + 1):
+        if log.peers[peer].free_bytes and log.peers[peer].links[0].up:
+            return True
+    return log_full(log, VALUE_BYTES)
 
 
 cdef bint paxos_no_room(Log *log, const Head *h, const char *value) noexcept nogil:
@@ -74,6 +68,6 @@ cdef bint paxos_no_room(Log *log, const Head *h, const char *value) noexcept nog
         memcpy(&v, value, VALUE_BYTES)
         if v.kind != OPERATIONS:
             return False
-    log.short = True
+    log.disk.out_of_space = True
     paxos_drop(log, DROP_DISK_FULL)
     return True

@@ -1,0 +1,73 @@
+# Answers to the questions that the protocol's machines ask their host; spec/words.py documents each.
+
+cdef uint64_t paxos_random(Log *log, uint64_t below) noexcept nogil:
+    # SplitMix64, the source of all randomness of a replica.
+    cdef uint64_t z
+    log.random += 0x9E3779B97F4A7C15ULL
+    z = log.random
+    z = (z ^ (z >> 30)) * 0xBF58476D1CE4E5B9ULL
+    z = (z ^ (z >> 27)) * 0x94D049BB133111EBULL
+    z ^= z >> 31
+    return z % below if below else 0
+
+
+cdef inline uint64_t host_jitter(Machines *s) noexcept nogil:
+    return (<Log *>s.host).jitter_us
+
+
+cdef inline uint64_t host_high(Machines *s) noexcept nogil:
+    return (<Log *>s.host).entries.highest
+
+
+cdef inline uint64_t host_accepted_at(Machines *s, uint64_t instance) noexcept nogil:
+    cdef LogEntry *e = &(<Log *>s.host).entries.slots[instance % SLOTS]
+    return e.number if e.instance == instance else 0
+
+
+cdef inline uint64_t host_sent_at(Machines *s, uint64_t instance) noexcept nogil:
+    return paxos_entry(<Log *>s.host, instance).sent
+
+
+cdef inline bint host_stalled(Machines *s) noexcept nogil:
+    return disk_is_stalled(&(<Log *>s.host).disk, (<Log *>s.host).now)
+
+
+cdef inline bint host_nameless(Machines *s) noexcept nogil:
+    return members_need_entry(<Log *>s.host)
+
+
+cdef bint host_changes(Machines *s, uint64_t instance) noexcept nogil:
+    cdef ValueHead v
+    cdef LogEntry *e = paxos_entry(<Log *>s.host, instance)
+    memcpy(&v, e.value.data + e.value.start, VALUE_BYTES)
+    return v.kind == MEMBERS
+
+
+cdef inline bint host_may_join(Machines *s, uint32_t source) noexcept nogil:
+    return members_may_join(<Log *>s.host, source)
+
+
+cdef inline bint host_cramped(Machines *s) noexcept nogil:
+    return paxos_cramped(<Log *>s.host)
+
+
+cdef inline uint64_t host_above(Machines *s, uint64_t number) noexcept nogil:
+    return ((number >> 24) + 1) << 24 | <uint64_t>s.me << 16 | (<Log *>s.host).members.incarnation
+
+
+cdef inline uint32_t host_owner(Machines *s, uint64_t number) noexcept nogil:
+    return number >> 16 & 0xFF
+
+
+cdef inline uint64_t host_left(Machines *s, uint64_t end) noexcept nogil:
+    cdef Log *log = <Log *>s.host
+    return end - log.now + TIMER_SLACK_US if end > log.now else 0
+
+
+cdef inline uint64_t host_turn(Machines *s, uint32_t source) noexcept nogil:
+    cdef uint64_t step = u64_min(TURN_SYNCS * (<Log *>s.host).disk.sync_us, s.lease_grant // 2)
+    return (s.me + s.replicas - source - 1) % s.replicas * u64_max(TURN_US_MIN, step)
+
+
+cdef inline uint64_t host_courtesy(Machines *s) noexcept nogil:
+    return u64_max(s.lease_grant // 2, u64_min(COURTESY_SYNCS * (<Log *>s.host).disk.sync_us, 2 * s.lease_grant))
