@@ -74,7 +74,7 @@ ASSERTS_NOTHING = {
     "replica_spoil",  # spoils the state on purpose
 }
 # What the parts of the core change.
-STATE = {"log": "Log|LogDisk|LogEntry|Link", "replica": "ReplicaState|Client|Clients|Batch"}
+STATE = {"log": "Log|LogDisk|LogEntry|Link|Peer|Members", "replica": "ReplicaState|Client|Clients|Batch"}
 # The folders of the reference core that each may import.
 BELOW = {
     "log": set(), "store": set(), "commands": {"store"}, "replica": {"log", "store", "commands"},
@@ -225,7 +225,7 @@ def test_no_imports_go_in_circles() -> None:
 
 def layer_of(module: str) -> str:
     """Return the layer of a module if the modules of that layer may name each other, else the module."""
-    found = re.match(r"fastpaxos_live\.(sim\.cell|reference\.(log|replica))(?=\.|_|$)", module)
+    found = re.match(r"fastpaxos_live\.(sim\.cell|reference\.replica)(?=\.|_|$)", module)
     return found[0] if found else module
 
 
