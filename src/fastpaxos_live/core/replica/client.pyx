@@ -13,7 +13,6 @@ cdef enum Listed:   # bits of Client.lists
     IN_POSTS = 4
     IN_CALLS = 8
 
-
 cdef struct Batch:
     Buf body            # a value whose header is still empty
     uint32_t count      # operations
@@ -124,7 +123,7 @@ cdef struct Clients:   # by id
     uint32_t capacity  # of `items`
 
 
-# Questions of its machines to their host.
+# Questions of its machines.
 cdef inline bint host_owed(const Client *c) noexcept nogil:
     return c.pending > 0
 
@@ -137,6 +136,78 @@ cdef inline bint host_passed(const Client *c) noexcept nogil:
     return c.peer > 0
 
 
+# The current request.
+cdef inline bint client_is_exec(const Client *c) noexcept nogil:
+    # Whether the client's read or write is a transaction.
+    return MULTIOPS[db_op_code(c.data.data)] and db_op_flags(c.data.data) & MULTIOP_PLAIN
+
+
+cdef bint transaction_frees(const Client *c) noexcept nogil:
+    # Whether this request ends a transaction, or the connection, and leaves nothing watched.
+    cdef RespName name
+    resp_name(resp_arg(&c.parser, c.input.data + c.input.start, 0), c.parser.args[0].size, &name)
+    return resp_is(&name, b"RESET") or resp_is(&name, b"QUIT")
+
+
+cdef inline bint client_fits(const Client *c) noexcept nogil:
+    # Whether there is a command with the client's last name, and with that many arguments.
+    return c.command and resp_arity_fits(resp_commands[c.command - 1].arity, c.parser.argc)
+
+
+cdef bint transaction_is_wrong(const Client *c) noexcept nogil:
+    # Whether there is no such command, or not with that many arguments. Other errors do not end a transaction.
+    return c.data.data[c.data.start] == c'-' and not client_fits(c)
+
+
+cdef void client_answer(Client *c, int kind, const char *text) noexcept nogil:
+    # The reply to the request just parsed is known. After one to RESP_UNWATCH nothing is watched any more.
+    c.kind = kind
+    buf_clear(&c.data)
+    buf_add(&c.data, text, strlen(text))
+
+
+cdef void transaction_fail(Client *c) noexcept nogil:
+    # Execute nothing of this transaction.
+    connection_wrong(c)
+    queue_drop(&c.queue)
+
+
+cdef void transaction_spoil(Client *c) noexcept nogil:
+    # The request just parsed is too large. If it would be a part of a transaction, that fails.
+    if c.transaction != TRANSACTION_OUTSIDE:
+        transaction_fail(c)
+
+
+cdef bint transaction_refuse(Client *c, const char *text) noexcept nogil:
+    transaction_fail(c)
+    client_answer(c, RESP_REPLY, text)
+    return True
+
+
+cdef inline void client_look_ahead(Client *c, Databases *all, DbPrefetch *a) noexcept nogil:
+    # Like db_prefetch_step, for the keys of reads that are not parsed yet.
+    cdef const char *key
+    cdef size_t key_size, length
+    cdef const char *here = c.input.data + c.input.start
+    cdef uint32_t slots = 1, entries = 1
+    a.end = c.input.data + c.input.end
+    if not here <= a.next < a.end:
+        a.next = here
+        a.slots = a.entries = 0
+        slots, entries = FDB_AHEAD_SLOTS, FDB_AHEAD_ENTRIES
+    while slots:
+        length = resp_peek(a.next, <size_t>(a.end - a.next), &key, &key_size)
+        if not length:
+            break
+        db_prefetch_slot(a, all.of[c.database], key, key_size)
+        a.next += length
+        slots -= 1
+    while entries:
+        db_prefetch_entry(a)
+        entries -= 1
+
+
+# Memory.
 cdef Client *client_new(
     uint32_t id, uint32_t peer, uint64_t stream, size_t value_bytes_max, size_t request_bytes_max,
     Counts *counts
@@ -163,6 +234,11 @@ cdef inline uint64_t client_bytes(const Client *c) noexcept nogil:
     if c.kind != RESP_NOTHING:
         bytes += buf_size(&c.data)
     return bytes
+
+
+cdef inline uint64_t client_waiting_bytes(Client *c) noexcept nogil:
+    # Return the bytes of replies that the client has not taken, here and on their way.
+    return buf_size(&c.output) + c.shipped - c.taken
 
 
 cdef void client_rest(Client *c) noexcept nogil:
@@ -211,22 +287,32 @@ cdef void client_unref(Client *c) noexcept nogil:
     free(c)
 
 
-cdef inline uint64_t client_waiting_bytes(Client *c) noexcept nogil:
-    # Return the bytes of replies that the client has not taken, here and on their way.
-    return buf_size(&c.output) + c.shipped - c.taken
+cdef inline void replica_weigh(ReplicaState *replica, Client *c) noexcept nogil:
+    # Count the bytes kept for this client again.
+    cdef uint64_t bytes = client_bytes(c) if c.connection != CONNECTION_GONE else 0
+    replica.clients_bytes += bytes - c.counted
+    c.counted = bytes
 
 
-cdef void client_too_large(Client *c) noexcept nogil:
-    # Answer the request just parsed with this error.
-    cdef char text[128]
-    debug_expect(not buf_size(&c.data), b"a request is answered before the one before it is done")
-    snprintf(
-        text, sizeof(text), b"-ERR request too large: at most %llu bytes an argument and %llu in all\r\n",
-        <unsigned long long>c.parser.value_bytes_max, <unsigned long long>c.parser.request_bytes_max)
-    c.kind = RESP_REPLY
-    buf_add(&c.data, text, strlen(text))
+cdef void replica_forget(ReplicaState *replica, Client *c) noexcept nogil:
+    # The client is gone. Lists and hooks that still refer to it find it empty.
+    connection_gone(c)
+    client_empty(c)
+    replica_weigh(replica, c)
 
 
+cdef void replica_complain(ReplicaState *replica, Client *c, uint32_t what) noexcept nogil:
+    cdef Complaint complaint
+    complaint.conn = COMPLAINT_FORWARDED if c.peer else c.id
+    complaint.what = what
+    buf_add(&replica.complaints, &complaint, sizeof(Complaint))
+
+
+cdef bint replica_has_complaints(ReplicaState *replica) noexcept nogil:
+    return buf_size(&replica.complaints) > 0
+
+
+# Lists and tables.
 cdef inline void client_push(Buf *list, Client *c) noexcept nogil:
     c.refs += 1
     buf_add(list, &c, sizeof(Client *))
@@ -240,6 +326,14 @@ cdef inline Client *client_pop(Buf *list) noexcept nogil:
     memcpy(&c, list.data + list.start, sizeof(Client *))
     buf_take(list, sizeof(Client *))
     return c
+
+
+cdef void list_drop(Buf *list) noexcept nogil:
+    cdef Client *c = client_pop(list)
+    while c != NULL:
+        client_unref(c)
+        c = client_pop(list)
+    buf_free(list)
 
 
 cdef inline Client *clients_get(Clients *clients, uint32_t id) noexcept nogil:
@@ -272,114 +366,34 @@ cdef void clients_drop(Clients *clients) noexcept nogil:
     clients.capacity = 0
 
 
-cdef void list_drop(Buf *list) noexcept nogil:
-    cdef Client *c = client_pop(list)
+cdef inline void client_mark_ready(ReplicaState *replica, Client *c) noexcept nogil:
+    if not c.lists & IN_TOUCHED and c.connection != CONNECTION_GONE:
+        c.lists |= IN_TOUCHED
+        client_push(&replica.streams_ready if c.peer else &replica.clients_ready, c)
+
+
+# Scheduling: clients run in order, until the work of a turn is used up.
+cdef bint replica_is_busy(ReplicaState *replica) noexcept nogil:
+    # Whether enough was done for now. The rest continues in the next turn, in order.
+    return replica.work >= replica.settings.work_max
+
+
+cdef inline void replica_worked(ReplicaState *replica, uint64_t work) noexcept nogil:
+    replica.work += work
+    replica.effort += work
+
+
+cdef void replica_queue(ReplicaState *replica, Client *c) noexcept nogil:
+    if not c.lists & IN_READY:
+        c.lists |= IN_READY
+        client_push(&replica.ready, c)
+
+
+cdef void replica_resume_waiting(ReplicaState *replica) noexcept nogil:
+    cdef Client *c = client_pop(&replica.waiting)
+    debug_expect(not replica.ahead, b"who waits overtakes who was ready before")
     while c != NULL:
+        replica_queue(replica, c)
         client_unref(c)
-        c = client_pop(list)
-    buf_free(list)
-
-
-cdef Batch *batch_new() noexcept nogil:
-    cdef Batch *b = <Batch *>memory_zeroed(sizeof(Batch))
-    buf_reserve(&b.body, VALUE_BYTES)
-    b.body.end += VALUE_BYTES
-    return b
-
-
-cdef void batch_free(Batch *b) noexcept nogil:
-    # Free a batch without running its hooks.
-    cdef Hook *hook
-    while buf_size(&b.hooks):
-        hook = <Hook *>(b.hooks.data + b.hooks.start)
-        client_unref(hook.client)
-        buf_take(&b.hooks, sizeof(Hook))
-    buf_free(&b.body)
-    buf_free(&b.hooks)
-    buf_free(&b.extra)
-    db_growth_free(&b.growth)
-    hashes_free(&b.written)
-    free(b)
-
-
-cdef inline void batch_answered(Batch *b, Answers *answers, uint64_t now, size_t size) noexcept nogil:
-    cdef Answer *answer = &answers.items[(answers.first + answers.count) % SLOTS]
-    if answers.count == SLOTS:
-        return
-    answers.count += 1
-    answer.sealed_us = b.sealed_us
-    answer.chosen_us = now
-    answer.operations = b.count
-    answer.bytes = size
-
-
-cdef inline void batch_add(Batch *b, const Buf *operation) noexcept nogil:
-    debug_expect(not b.sealed_us, b"an operation comes after its value was sealed")
-    buf_add(&b.body, operation.data + operation.start, db_op_size(operation.data + operation.start))
-    b.count += 1
-
-
-cdef inline bint batch_refuses(const Batch *b, uint64_t bytes, uint64_t since) noexcept nogil:
-    # Whether there is no room for a reply of this many bytes. `since`: when its request began to wait for room, or 0.
-    # If it has waited longer than this batch, it may exceed the limit. Otherwise it could wait forever, while others
-    # with shorter replies always come first.
-    if not b.expected or not bytes or b.expected + bytes <= BATCH_REPLIES_MAX:
-        return False
-    return b.expected > BATCH_REPLIES_MAX or not 0 < since < b.opened_us
-
-
-cdef inline bint batch_gives(Batch *b, uint64_t bytes, uint64_t since) noexcept nogil:
-    # Account for a reply, as batch_refuses describes. Return False if there is no room.
-    debug_expect(bytes < INSTANCE_MAX, b"a reply has no bound")
-    if batch_refuses(b, bytes, since):
-        return False
-    b.expected += bytes
-    return True
-
-
-cdef inline void batch_open_at(Batch *b, uint64_t now) noexcept nogil:
-    # A client is about to wait for this batch.
-    if not buf_size(&b.hooks):
-        b.opened_us = now
-
-
-cdef inline void batch_hook(
-    Batch *b, int kind, Client *c, uint16_t command, const char *data, size_t size
-) noexcept nogil:
-    # Queue a reply of the client after everything in this batch.
-    cdef Hook hook
-    debug_expect(c.refs > 0, b"a client has a place in a batch that was freed")
-    hook.kind = kind
-    hook.command = command
-    hook.client = c
-    hook.offset = buf_size(&b.extra)
-    hook.size = size
-    if size:
-        buf_add(&b.extra, data, size)
-    buf_add(&b.hooks, &hook, sizeof(Hook))
-    c.refs += 1
-    c.pending += 1
-    c.batch = b
-
-
-cdef inline void client_look_ahead(Client *c, Databases *all, DbPrefetch *a) noexcept nogil:
-    # Like db_prefetch_step, for the keys of reads that are not parsed yet.
-    cdef const char *key
-    cdef size_t key_size, length
-    cdef const char *here = c.input.data + c.input.start
-    cdef uint32_t slots = 1, entries = 1
-    a.end = c.input.data + c.input.end
-    if not here <= a.next < a.end:
-        a.next = here
-        a.slots = a.entries = 0
-        slots, entries = FDB_AHEAD_SLOTS, FDB_AHEAD_ENTRIES
-    while slots:
-        length = resp_peek(a.next, <size_t>(a.end - a.next), &key, &key_size)
-        if not length:
-            break
-        db_prefetch_slot(a, all.of[c.database], key, key_size)
-        a.next += length
-        slots -= 1
-    while entries:
-        db_prefetch_entry(a)
-        entries -= 1
+        c = client_pop(&replica.waiting)
+    replica.ahead = buf_size(&replica.ready) // sizeof(Client *)

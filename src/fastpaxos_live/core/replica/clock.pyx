@@ -33,3 +33,20 @@ cdef void mclock_begin(
 
 cdef inline uint64_t mclock_at(const MasterClock *c, uint64_t now) noexcept nogil:
     return c.base_ms + (now - c.base_us + 999) // 1000
+
+
+cdef void replica_clock(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms) noexcept nogil:
+    replica.now = u64_max(replica.now, boot_us)
+    replica.wall = wall_ms
+    log_clock(&replica.log, replica.now, wall_ms)
+
+
+cdef uint64_t replica_clock_ms(ReplicaState *replica) noexcept nogil:
+    # Return the master's log time. It is never earlier than a value, and advances with boot time.
+    return u64_max(u64_max(replica.sealed_ms, replica.time_ms), mclock_at(&replica.clock, replica.now))
+
+
+cdef inline uint64_t replica_shown_ms(ReplicaState *replica) noexcept nogil:
+    # Return the time that decides how long a key has left, for a read that is answered at once. This is the clock, but
+    # no later than a new master assumes that it may have been shown.
+    return u64_min(replica_clock_ms(replica), replica.time_ms + SHOWN_AHEAD_MS)

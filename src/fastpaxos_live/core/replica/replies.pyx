@@ -21,7 +21,10 @@ cdef extern from *:
     const char **ERR_NOT_DONE
     const char **ERR_UNKNOWN
 
+cdef const char *ERR_DISK_FULL = b"-ERR disk full, nothing was done\r\n"
 
+
+# Writing replies.
 cdef inline Buf *client_say(Client *c) noexcept nogil:
     # Return the buffer for the next reply, which must be written at once and completely. NULL: the connection ends, and
     # takes no more.
@@ -52,23 +55,25 @@ cdef inline void client_hear(Client *c, const char *reply, size_t size) noexcept
         connection_executed(c)
 
 
-cdef inline void client_relay(Client *c, const char *payload, size_t size, uint32_t count) noexcept nogil:
-    # Add replies that another replica wrote: the last bytes of `count` replies, and perhaps the beginning of another.
-    debug_expect(count <= c.forwarded, b"more replies come than requests were forwarded")
-    client_hear(c, payload, size)
-    buf_add(&c.output, payload, size)
-    c.replies += count
-    if count:
-        connection_whole(c)
-    elif size:
-        connection_part(c)
-
-
 cdef inline void client_drop_replies(Client *c) noexcept nogil:
     # Drop replies that must never be sent. The connection has to end.
     buf_leave(&c.output)
     c.replies = 0
     c.audible = 0
+
+
+cdef bint replica_reply(ReplicaState *replica, Client *c, const char *reply, size_t size) noexcept nogil:
+    cdef int what = connection_reply(c)
+    if what == DO_HOOK:
+        expect(c.batch != NULL, b"a reply waits behind no batch")
+        if c.hooked_bytes + size + sizeof(Hook) > HOOKED_BYTES_MAX or not batch_gives(c.batch, size + sizeof(Hook), 0):
+            return False
+        c.hooked_bytes += size + sizeof(Hook)
+        batch_hook(c.batch, LITERAL_HOOK, c, c.command, reply, size)
+    elif what:
+        client_write(c, reply, size)
+        client_mark_ready(replica, c)
+    return what != 0
 
 
 cdef inline void replica_count(
@@ -82,164 +87,11 @@ cdef inline void replica_count(
             &replica.counts, &replica.dbs.shared.failures, read + db_op_size(read), size - db_op_size(read))
 
 
-# The outcome of a batch.
-cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, size_t size, Batch *b) noexcept nogil:
-    cdef size_t at = VALUE_BYTES
-    cdef size_t next = b.hooks.start
-    cdef Hook *hook
-    cdef Client *c
-    cdef Buf *output
-    cdef size_t before
-    cdef DbPrefetch ahead
-    db_prefetch_begin(&replica.dbs, &ahead, value + at, value + size)
-    while next < b.hooks.end:
-        hook = <Hook *>(b.hooks.data + next)
-        c = hook.client
-        output = client_say(c)
-        before = buf_size(output) if output != NULL else 0
-        if hook.kind == WRITE_HOOK:
-            expect(at < size, b"more clients wait for a value than it has operations")
-            db_prefetch_step(&replica.dbs, &ahead)
-            db_run(&replica.dbs, value + at, replica.time_ms, c.resp, output)
-            at += db_op_size(value + at)
-            if output != NULL:
-                client_hear(c, output.data + output.start + before, buf_size(output) - before)
-            count_reply(&replica.counts, output, before, hook.command)
-            if buf_size(&replica.dbs.shared.failures):
-                count_failures(
-                    &replica.counts, &replica.dbs.shared.failures, b.extra.data + hook.offset, hook.size)
-        elif output != NULL:
-            if hook.kind == LITERAL_HOOK:
-                buf_add(output, b.extra.data + hook.offset, hook.size)
-                count_known(&replica.counts, output, before)
-            elif hook.kind == LATE_READ_HOOK and not replica_serving(replica):
-                # The read may have come after another master served newer values.
-                buf_add(output, ERR_NOT_DONE[CHANGED], strlen(ERR_NOT_DONE[CHANGED]))
-                count_known(&replica.counts, output, before)
-            else:
-                db_run(&replica.dbs, b.extra.data + hook.offset, replica.time_ms, c.resp, output)
-                replica_count(replica, c, hook.command, b.extra.data + hook.offset, hook.size, output, before)
-                replica.reads += 1
-                if hook.kind == LATE_READ_HOOK:
-                    replica_hold(replica, c)  # the same may hold here, if the lease has ended
-        client_reply_done(replica, c)
-        next += sizeof(Hook)
-
-
-cdef bint replica_hook_read(ReplicaState *replica, Client *c, Batch *b, int kind) noexcept nogil:
-    # Hook the client's read into this batch, if both have room for it and its reply.
-    cdef uint64_t bound
-    debug_expect(buf_size(&c.data) > 0, b"a read asks for nothing")
-    if c.hooked_reads == HOOKED_READS_MAX:
-        return False
-    if c.wanted and batch_refuses(b, c.wanted, c.waiting_since):
-        return False   # to find the bound again may take long
-    bound = replica_reply_bound(replica, c) + buf_size(&c.data)
-    if c.pending and c.hooked_bytes + bound > HOOKED_BYTES_MAX:
-        return False
-    if not batch_gives(b, bound, c.waiting_since):
-        c.wanted = bound
-        return False
-    c.hooked_reads += 1
-    c.hooked_bytes += bound
-    batch_open_at(b, replica.now)
-    batch_hook(b, kind, c, c.command, c.data.data, buf_size(&c.data))
-    if client_is_exec(c):
-        watch_renew(replica, b.extra.data + b.extra.end - buf_size(&c.data), buf_size(&replica.open.body), False)
-    return True
-
-
-cdef inline const char *hook_error(const Batch *b, const Hook *hook, int reason, size_t *size) noexcept nogil:
-    # Return the reply of a hook whose batch has no effect.
-    cdef const char *text
-    if hook.kind == LITERAL_HOOK:
-        size[0] = hook.size
-        return b.extra.data + hook.offset
-    text = ERR_DISK_FULL if reason == FULL else ERR_NOT_DONE[reason]
-    size[0] = strlen(text)
-    return text
-
-
-cdef void replica_fail(ReplicaState *replica, Batch *b) noexcept nogil:
-    # Another value was chosen in its place, so these operations were definitely not applied.
-    cdef size_t next = b.hooks.start, size
-    cdef Hook *hook
-    cdef const char *reply
-    while next < b.hooks.end:
-        hook = <Hook *>(b.hooks.data + next)
-        reply = hook_error(b, hook, CHANGED, &size)
-        client_write(hook.client, reply, size)
-        client_reply_done(replica, hook.client)
-        next += sizeof(Hook)
-
-
-cdef void replica_fail_open(ReplicaState *replica, int reason) noexcept nogil:
-    # Fail the open batch, which will not be proposed. A client that still waits for values in flight gets its reply
-    # after them.
-    cdef Batch *b = replica.open
-    cdef Batch *last = NULL
-    cdef size_t next = b.hooks.start, size
-    cdef Hook *hook
-    cdef Client *c
-    cdef uint32_t i
-    cdef const char *reply
-    replica.open = batch_new()
-    for i in range(SLOTS):
-        if replica.flights[i] != NULL and (last == NULL or last.instance < replica.flights[i].instance):
-            last = replica.flights[i]
-    while next < b.hooks.end:
-        expect((<Hook *>(b.hooks.data + next)).client.pending > 0, b"a client does not wait for its place")
-        (<Hook *>(b.hooks.data + next)).client.pending -= 1
-        next += sizeof(Hook)
-    next = b.hooks.start
-    while next < b.hooks.end:
-        hook = <Hook *>(b.hooks.data + next)
-        c = hook.client
-        reply = hook_error(b, hook, reason, &size)
-        if reason == FULL and hook.kind == READ_HOOK:
-            replica_read_all_the_same(replica, hook, last, b.extra.data + hook.offset)
-        elif c.pending and last != NULL:
-            batch_hook(last, LITERAL_HOOK, c, hook.command, reply, size)
-        else:
-            client_write(c, reply, size)
-        next += sizeof(Hook)
-    next = b.hooks.start
-    while next < b.hooks.end:   # now that all replies are written: the connection may end here
-        c = (<Hook *>(b.hooks.data + next)).client
-        client_mark_ready(replica, c)
-        client_resume(replica, c)
-        next += sizeof(Hook)
-    batch_free(b)
-
-
-cdef void replica_read_all_the_same(
-    ReplicaState *replica, const Hook *hook, Batch *last, const char *op
-) noexcept nogil:
-    # Answer a read that was queued after writes for which the disk has no room.
-    cdef Client *c = hook.client
-    cdef Buf *output
-    cdef size_t before
-    expect(replica_serving(replica), b"a read is answered by a replica that is not the master")
-    if c.pending and last != NULL:
-        batch_hook(last, LATE_READ_HOOK, c, hook.command, op, hook.size)
-    elif db_is_due(&replica.dbs, op, replica_clock_ms(replica)):
-        client_write(c, ERR_DISK_FULL, strlen(ERR_DISK_FULL))   # the value that would carry the time has no room either
-    else:
-        output = client_say(c)
-        if output == NULL:
-            return
-        before = buf_size(output)
-        db_run(&replica.dbs, op, replica_shown_ms(replica), c.resp, output)
-        replica_count(replica, c, hook.command, op, hook.size, output, before)
-        replica.reads += 1
-        replica_hold(replica, c)
-
-
-cdef inline void client_reply_done(ReplicaState *replica, Client *c) noexcept nogil:
-    expect(c.pending > 0, b"a client gets more replies than it waits for")
-    c.pending -= 1
-    client_mark_ready(replica, c)
-    client_resume(replica, c)
+cdef void replica_hold(ReplicaState *replica, Client *c) noexcept nogil:
+    # Hold the reply of a read, and all replies after it, until the lease check.
+    if connection_shown(c):
+        client_push(&replica.reads_held, c)
+    c.held_since = 0
 
 
 cdef void client_resume(ReplicaState *replica, Client *c) noexcept nogil:
@@ -298,16 +150,7 @@ cdef void replica_mute(ReplicaState *replica, Client *c, int how) noexcept nogil
     c.audible = buf_size(&c.output)
 
 
-# Ends.
-cdef void replica_not_done(ReplicaState *replica, Client *c, uint32_t count, int reason) noexcept nogil:
-    # Answer the next `count` requests, which no other replica has seen.
-    cdef uint32_t _
-    for _ in range(count):
-        client_write(c, ERR_NOT_DONE[reason], strlen(ERR_NOT_DONE[reason]))
-    client_mark_ready(replica, c)
-    client_resume(replica, c)
-
-
+# The end of a connection.
 cdef void client_fail_unknown(ReplicaState *replica, Client *c, int reason) noexcept nogil:
     # The outcome of this client's requests is unknown. After a reply that says so the connection ends.
     cdef int what = connection_lost(c)
@@ -328,30 +171,3 @@ cdef inline void replica_ended(ReplicaState *replica, Client *c, int what, int r
     if what & DO_LOOK:
         c.reason = reason
         client_mark_ready(replica, c)
-
-
-# Time.
-cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
-    # No client waits much longer than write_timeout. A proposed value may still be chosen; the open batch is dropped.
-    cdef uint64_t limit = replica.settings.write_timeout_us, instance
-    cdef Batch *b
-    cdef size_t at
-    if replica.now < replica.check_at:
-        return
-    replica.check_at = replica.now + limit // 10
-    for instance in range(log_applied(&replica.log) + 1, log_applied(&replica.log) + 1 + SLOTS):
-        b = replica.flights[instance % SLOTS]
-        if b == NULL or replica.now - b.sealed_us <= limit:
-            continue
-        debug_expect(b.instance == instance, b"a batch has the place of another one")
-        replica.flights[instance % SLOTS] = NULL
-        replica_keep_growth(replica, b)
-        at = b.hooks.start
-        while at < b.hooks.end:
-            client_fail_unknown(replica, (<Hook *>(b.hooks.data + at)).client, LATE)
-            at += sizeof(Hook)
-        batch_free(b)
-        replica_weigh_flights(replica)
-    if buf_size(&replica.open.hooks) and replica.now - replica.open.opened_us > limit:
-        replica_fail_open(replica, LATE)
-    replica_time_out_streams(replica, limit + limit // 8)   # later than on the master, whose answer is more precise

@@ -1,8 +1,7 @@
-# Executes the requests of each connection in order. If an earlier one is outstanding, the reply becomes a hook in its
-# batch.
+# Parses and dispatches requests, one after the other on each connection. A request is answered at once only if no
+# earlier one is outstanding. Otherwise its reply is a hook in the batch of the outstanding ones.
 
-cdef const char *ERR_COST = (
-    b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n")
+cdef const char *ERR_NOT_HERE = b"-ERR this command is not forwarded\r\n"
 
 
 cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
@@ -169,122 +168,23 @@ cdef bint replica_execute_other(ReplicaState *replica, Client *c) noexcept nogil
     return replica_pass(replica, c)
 
 
-cdef bint replica_pass(ReplicaState *replica, Client *c) noexcept nogil:
-    # Execute a request about data at a replica that is not the master.
-    cdef char moved[MOVED_BYTES]
-    cdef uint32_t master
-    if not connection_pass(c):
-        return False
-    if c.peer and not log_opening(&replica.log):
-        return replica_reply(replica, c, ERR_NOT_DONE[CHANGED], strlen(ERR_NOT_DONE[CHANGED]))
-    if not client_is_exec(c) and replica_moved(replica, c, moved):   # another replica lacks the queued commands
-        return replica_refuse(replica, c, moved)
-    master = replica_elsewhere(replica, c)
-    if master:
-        return replica_forward(replica, c, master)
-    if replica.masterless and replica.now - replica.masterless > replica.settings.wait_master_us:
-        return replica_refuse(replica, c, ERR_NO_MASTER)
-    client_push(&replica.waiting, c)
-    return False
+cdef bint transaction_depart(ReplicaState *replica, Client *c) noexcept nogil:
+    # Execute a transaction that ends in another database. Return False until the outcome is known: the database of the
+    # next request depends on it.
+    cdef bint sent = not connection_depart(c) or transaction_send(replica, c)
+    cdef int what = connection_follow(c)
+    debug_expect(c.queue.next != c.database, b"a transaction ends where it began")
+    if what & DO_SELECT:
+        c.database = c.queue.next
+    return sent and what != 0
 
 
-cdef uint32_t replica_elsewhere(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Return the master, if that is another replica.
-    if c.peer or replica_serving(replica) or log_opening(&replica.log):
-        return 0
-    return log_master(&replica.log)
-
-
-cdef bint replica_moved(ReplicaState *replica, const Client *c, char *moved) noexcept nogil:
-    # Write the redirection to the master that this request gets. Return False if it gets none, as without keys.
-    cdef int redirect = replica.settings.redirect
-    cdef uint32_t master = 0
-    if redirect == REDIRECT_MOVED or (redirect == REDIRECT_AUTO and c.redirect):
-        master = replica_elsewhere(replica, c)
-    if not master or (c.readonly and c.kind != RESP_WRITE) or not db_op_keys(c.data.data):
-        return False
-    snprintf(moved, MOVED_BYTES, b"-MOVED %u %s\r\n", resp_slot(c.data.data), replica.addresses[master])
-    return True
-
-
-cdef bint replica_refuse(ReplicaState *replica, Client *c, const char *error) noexcept nogil:
-    # Reply that the request is not executed. Return False if that has to wait.
-    cdef bint done = replica_reply(replica, c, error, strlen(error))
-    if done and not c.peer:
-        count_refused(&replica.counts, c.command)
-    return done
-
-
-cdef bint replica_reply(ReplicaState *replica, Client *c, const char *reply, size_t size) noexcept nogil:
-    cdef int what = connection_reply(c)
-    if what == DO_HOOK:
-        expect(c.batch != NULL, b"a reply waits behind no batch")
-        if c.hooked_bytes + size + sizeof(Hook) > HOOKED_BYTES_MAX or not batch_gives(c.batch, size + sizeof(Hook), 0):
-            return False
-        c.hooked_bytes += size + sizeof(Hook)
-        batch_hook(c.batch, LITERAL_HOOK, c, c.command, reply, size)
-    elif what:
-        client_write(c, reply, size)
-        client_mark_ready(replica, c)
-    return what != 0
-
-
-cdef inline bint replica_is_too_costly(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Whether the client's read or write would hold up the cell for too long. A repetition gets its first reply.
-    return not db_is_cheap(c.data.data) and db_cost(&replica.dbs, c.data.data) > COST_MAX and not (
-        db_is_settled(&replica.dbs, c.data.data))
-
-
-cdef bint replica_write(ReplicaState *replica, Client *c) noexcept nogil:
-    cdef Batch *b = replica.open
-    cdef size_t size = db_op_size(c.data.data)
-    cdef uint64_t bound = 0, given = 0
-    cdef bint full
-    debug_expect(replica_serving(replica), b"a replica writes that is not the master")
-    if not connection_write(c):
-        return False
-    if log_full(&replica.log, buf_size(&b.body) + buf_size(&c.data)):
-        return replica_refuse(replica, c, ERR_DISK_FULL)
-    if replica_lacks_memory(replica, c):
-        return replica_refuse_memory(replica, c)
-    full = buf_size(&b.body) - VALUE_BYTES >= replica.settings.batch_bytes
-    full = full or log_is_late(&replica.log) or replica_may_fill(replica)
-    if c.wanted and (full or batch_refuses(b, c.wanted, c.waiting_since)):
-        return replica_wait_for_room(replica, c)   # to find the bound again may take long
-    if replica_is_too_costly(replica, c):
-        return not c.pending and replica_refuse(replica, c, ERR_COST)   # its own writes may make values shorter
-    if db_gives_value(c.data.data):
-        bound = given = replica_reply_bound(replica, c)
-    elif db_takes_long(c.data.data) or db_op_count(c.data.data) > COST_FREE_KEYS:
-        bound = replica_reply_bound(replica, c)
-        if db_op_code(c.data.data) == OP_BITFIELD and not db_op_flags(c.data.data) & FIELD_ALONE:
-            given = buf_size(&c.data)   # each step is longer than its result
-    if given and c.pending and c.hooked_bytes + given > HOOKED_BYTES_MAX:
-        return False   # replies that are made while a batch is applied can't be stopped half-way
-    if full or not batch_gives(b, bound, c.waiting_since):
-        c.wanted = bound
-        return replica_wait_for_room(replica, c)
-    replica.room_at = replica.now
-    batch_open_at(b, replica.now)
-    c.hooked_bytes += given
-    batch_add(b, &c.data)
-    if client_is_exec(c):
-        watch_renew(replica, b.body.data + b.body.end - size, buf_size(&b.body) - size, False)
-    replica_note_growth(replica, c)
-    batch_hook(b, WRITE_HOOK, c, c.command, c.data.data + size, buf_size(&c.data) - size)
-    return True
-
-
-cdef bint replica_wait_for_room(ReplicaState *replica, Client *c) noexcept nogil:
-    # A client waits no longer than write_timeout, whatever the disk or a majority does. Its later requests do not wait
-    # again unless some request has found room since.
-    debug_expect(replica.now >= c.waiting_since, b"a client waits since later than now")
-    if c.waiting_since and replica.now - c.waiting_since > replica.settings.write_timeout_us:
-        c.late_at = replica.now
-    if c.late_at and replica.room_at <= c.late_at:
-        return replica_refuse(replica, c, ERR_NOT_DONE[LATE])
-    c.late_at = 0
-    if not c.waiting_since:
-        c.waiting_since = replica.now
-    client_push(&replica.waiting, c)
-    return False
+cdef bint transaction_send(ReplicaState *replica, Client *c) noexcept nogil:
+    # Return False if the transaction has to wait, so that it departs again.
+    cdef bint sent
+    debug_expect(c.transaction == TRANSACTION_AWAITED, b"nothing notes whether a transaction is executed")
+    c.kind = RESP_WRITE if db_op_code(c.data.data) == OP_MULTIOP else RESP_READ
+    sent = replica_execute(replica, c)
+    c.kind = RESP_DEPART
+    replica_worked(replica, buf_size(&c.data) if sent else 0)
+    return sent

@@ -1,19 +1,12 @@
-# The replica: clients above, the log below. A driver feeds it, lets it take turns, and drains its output. The Python
-# class is in api/replica.pyx.
-
-cdef enum Redirect:
-    REDIRECT_AUTO
-    REDIRECT_MOVED
-    REDIRECT_FORWARD
+# A replica, between its clients and its log: its state, its turn, and the callbacks of the log. A driver feeds it, lets
+# it take turns, and drains its output, through api/ports.pyx or the class in api/replica.pyx.
+#
+# A SET takes this way: replica_run (requests.pyx) parses it, admit_write (admission.pyx) adds it to the open batch,
+# replica_seal (batch.pyx) proposes that, and replica_deliver (batch.pyx) applies it and answers the client.
 
 cdef enum:
     APPLIED_MAX = 4096
     RETRY_US = 1000  # before retrying a send that found the channel full
-    MOVED_BYTES = 320  # for a redirection
-
-cdef const char *ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
-cdef const char *ERR_DISK_FULL = b"-ERR disk full, nothing was done\r\n"
-cdef const char *ERR_NOT_HERE = b"-ERR this command is not forwarded\r\n"
 
 cdef struct Applied:
     uint64_t instance  # of the value
@@ -135,24 +128,6 @@ cdef void replica_free(ReplicaState *replica) noexcept nogil:
     log_free(&replica.log)
 
 
-# Time.
-cdef void replica_clock(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms) noexcept nogil:
-    replica.now = u64_max(replica.now, boot_us)
-    replica.wall = wall_ms
-    log_clock(&replica.log, replica.now, wall_ms)
-
-
-cdef uint64_t replica_clock_ms(ReplicaState *replica) noexcept nogil:
-    # Return the master's log time. It is never earlier than a value, and advances with boot time.
-    return u64_max(u64_max(replica.sealed_ms, replica.time_ms), mclock_at(&replica.clock, replica.now))
-
-
-cdef inline uint64_t replica_shown_ms(ReplicaState *replica) noexcept nogil:
-    # Return the time that decides how long a key has left, for a read that is answered at once. This is the clock, but
-    # no later than a new master assumes that it may have been shown.
-    return u64_min(replica_clock_ms(replica), replica.time_ms + SHOWN_AHEAD_MS)
-
-
 cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms) noexcept nogil:
     # The order matters: reads are executed before the clock for their lease check is sampled.
     replica_clock(replica, boot_us, wall_ms)
@@ -195,6 +170,10 @@ cdef inline bint replica_serving(ReplicaState *replica) noexcept nogil:
     return log_serving(&replica.log)
 
 
+cdef inline uint64_t replica_memory_used(const ReplicaState *replica) noexcept nogil:
+    return replica.dbs.shared.memory + log_memory(&replica.log) + replica.clients_bytes
+
+
 cdef void replica_watch_master(ReplicaState *replica) noexcept nogil:
     cdef uint32_t master = log_master(&replica.log)
     debug_expect(master <= replica.settings.log.replicas, b"the master is no replica of the cell")
@@ -205,12 +184,52 @@ cdef void replica_watch_master(ReplicaState *replica) noexcept nogil:
         replica.masterless = replica.now
 
 
-cdef void replica_seal_expiry(ReplicaState *replica) noexcept nogil:
-    # An idle master seals a value for its time, so that keys due vanish on every replica.
-    cdef uint64_t due = db_next_deadline(&replica.dbs)
-    if log_full(&replica.log, VALUE_BYTES):
+cdef void replica_progress(ReplicaState *replica) noexcept nogil:
+    # Retry the waiting clients once all that were ready have had their turn. Earlier, the two groups would alternate
+    # forever; later, a client that always has more requests would take every turn.
+    cdef Client *c
+    replica.work = 0
+    if not replica.ahead:
+        replica_resume_waiting(replica)
+    while True:
+        while not replica_is_busy(replica):
+            c = client_pop(&replica.ready)
+            if c == NULL:
+                break
+            debug_expect(c.lists & IN_READY, b"a client has a turn for which it did not stand in line")
+            c.lists &= ~IN_READY
+            if replica.ahead:
+                replica.ahead -= 1
+            replica_run(replica, c)
+            client_unref(c)
+        if not replica_seal(replica) or not buf_size(&replica.waiting) or replica_is_busy(replica):
+            return
+        replica_resume_waiting(replica)
+
+
+# Callbacks of the log; the others are in batch.pyx, compare.pyx and forward.pyx.
+cdef bint replica_is_sound(void *self, const char *value, size_t size) noexcept nogil:
+    return db_value_is_sound((<ReplicaState *>self).settings.log.cell_id, value, size)
+
+
+cdef void replica_on_role(void *self) noexcept nogil:
+    # Mastership began or ended.
+    cdef ReplicaState *replica = <ReplicaState *>self
+    cdef Client *c
+    if replica_serving(replica):
+        debug_expect(replica.dbs.shared.epoch > 0, b"a mastership begins before its epoch")
+        replica.elections += 1
         return
-    if replica_serving(replica) and replica.now >= replica.sweep_at and 0 < due and due <= replica_clock_ms(replica):
-        debug_expect(replica.dbs.shared.epoch > 0, b"a master seals a value before any epoch began")
-        replica.sweep_at = replica.now + replica.settings.log.beat_us
-        replica.open.force = True
+    replica_fail_open(replica, CHANGED)
+    c = client_pop(&replica.reads_held)
+    while c != NULL:
+        if c.sending == SENDING_HELD:
+            replica_close(replica, c, CHANGED)
+        client_unref(c)
+        c = client_pop(&replica.reads_held)
+
+
+cdef void replica_on_opening(void *self, const uint64_t *walls, uint32_t count, uint32_t quorum) noexcept nogil:
+    cdef ReplicaState *replica = <ReplicaState *>self
+    mclock_begin(&replica.clock, replica.time_ms, replica.wall, walls, count, quorum, replica.now)
+    replica.sealed_ms = 0

@@ -8,8 +8,6 @@
 # The master keeps the tests of watched keys. For the client of another replica it keeps them with the stream of its
 # requests. Once that stream has ended, the next EXEC replies as if a key had changed.
 
-cdef const char *FORWARDED = b"FPL.EXEC"   # the name of a forwarded transaction; only other replicas may send it
-
 cdef const char *QUEUED = b"+QUEUED\r\n"
 cdef const char *ERR_NESTED = b"-ERR MULTI calls can not be nested\r\n"
 cdef const char *ERR_WATCH = b"-ERR WATCH inside MULTI is not allowed\r\n"
@@ -21,96 +19,9 @@ cdef const char *ERR_EXEC_ARITY = (
 cdef const char *ERR_DISCARD = b"-ERR DISCARD without MULTI\r\n"
 cdef const char *ERR_LONG = (
     b"-ERR a transaction has at most 65536 commands and watched keys, of 33554432 bytes in all\r\n")
-cdef const char *ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most 524288\r\n"
-
-
-cdef bint transaction_frees(const Client *c) noexcept nogil:
-    # Whether this request ends a transaction, or the connection, and leaves nothing watched.
-    cdef RespName name
-    resp_name(resp_arg(&c.parser, c.input.data + c.input.start, 0), c.parser.args[0].size, &name)
-    return resp_is(&name, b"RESET") or resp_is(&name, b"QUIT")
-
-
-cdef bint transaction_bars(const Client *c) noexcept nogil:
-    # Whether this is a command of Redis that it refuses after MULTI.
-    cdef RespName name
-    resp_name(resp_arg(&c.parser, c.input.data + c.input.start, 0), c.parser.args[0].size, &name)
-    return resp_is(&name, b"SHUTDOWN") or resp_is(&name, b"SYNC") or resp_is(&name, b"PSYNC")
-
-
-cdef inline bint client_fits(const Client *c) noexcept nogil:
-    # Whether there is a command with the client's last name, and with that many arguments.
-    return c.command and resp_arity_fits(resp_commands[c.command - 1].arity, c.parser.argc)
-
-
-cdef inline bint client_is_exec(const Client *c) noexcept nogil:
-    # Whether the client's read or write is a transaction.
-    return MULTIOPS[db_op_code(c.data.data)] and db_op_flags(c.data.data) & MULTIOP_PLAIN
-
-
-cdef inline const char *transaction_refusal(uint64_t count, size_t size, uint64_t keys) noexcept nogil:
-    # Return the error if a transaction is too long, else NULL. `size` includes the head of the operation.
-    if count > PARTS_MAX or size > PARTS_BYTES_MAX + OP_BYTES + ITEM_BYTES:
-        return ERR_LONG
-    return ERR_MANY_KEYS if keys > REQUEST_KEYS_MAX else NULL
-
-
-cdef inline bint client_has_many_keys(const Client *c) noexcept nogil:
-    return buf_size(&c.data) > ITEM_BYTES * REQUEST_KEYS_MAX and c.kind <= RESP_WRITE and (
-        db_op_keys(c.data.data + c.data.start) > REQUEST_KEYS_MAX)
 
 
 # Requests, as they come.
-cdef void client_answer(Client *c, int kind, const char *text) noexcept nogil:
-    # The reply to the request just parsed is known. After one to RESP_UNWATCH nothing is watched any more.
-    c.kind = kind
-    buf_clear(&c.data)
-    buf_add(&c.data, text, strlen(text))
-
-
-cdef void transaction_fail(Client *c) noexcept nogil:
-    # Execute nothing of this transaction.
-    connection_wrong(c)
-    queue_drop(&c.queue)
-
-
-cdef void transaction_spoil(Client *c) noexcept nogil:
-    # The request just parsed is too large. If it would be a part of a transaction, that fails.
-    if c.transaction != TRANSACTION_OUTSIDE:
-        transaction_fail(c)
-
-
-cdef bint transaction_refuse(Client *c, const char *text) noexcept nogil:
-    transaction_fail(c)
-    client_answer(c, RESP_REPLY, text)
-    return True
-
-
-cdef void transaction_leave(Client *c) noexcept nogil:
-    # End the transaction, if there is one.
-    debug_expect(c.transaction != TRANSACTION_OUTSIDE or not buf_size(&c.queue.op), b"requests are queued for nothing")
-    if c.transaction != TRANSACTION_OUTSIDE:
-        connection_done(c)
-        c.database = c.queue.home
-        queue_drop(&c.queue)
-
-
-cdef bint transaction_is_wrong(const Client *c) noexcept nogil:
-    # Whether there is no such command, or not with that many arguments. Other errors do not end a transaction.
-    return c.data.data[c.data.start] == c'-' and not client_fits(c)
-
-
-cdef bint transaction_lacks_memory(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Queueing takes memory, whatever the request is. Another replica than the master knows this only at EXEC.
-    debug_expect(c.transaction != TRANSACTION_OUTSIDE, b"a request is refused as a part of no transaction")
-    if not replica_is_full(replica) or not replica_serving(replica) or c.kind == RESP_EXEC or c.kind == RESP_DISCARD:
-        return False
-    if transaction_frees(c) if c.kind == RESP_CALL else c.kind == RESP_REPLY and transaction_is_wrong(c):
-        return False
-    replica.refused_memory += 1
-    return True
-
-
 cdef bint transaction_take(ReplicaState *replica, Client *c) noexcept nogil:
     # Take a request that is about a transaction, or comes after MULTI. Return whether it is refused.
     cdef bint inside = c.transaction != TRANSACTION_OUTSIDE
@@ -147,7 +58,30 @@ cdef bint transaction_take(ReplicaState *replica, Client *c) noexcept nogil:
     return False
 
 
+cdef bint transaction_bars(const Client *c) noexcept nogil:
+    # Whether this is a command of Redis that it refuses after MULTI.
+    cdef RespName name
+    resp_name(resp_arg(&c.parser, c.input.data + c.input.start, 0), c.parser.args[0].size, &name)
+    return resp_is(&name, b"SHUTDOWN") or resp_is(&name, b"SYNC") or resp_is(&name, b"PSYNC")
+
+
+cdef void transaction_leave(Client *c) noexcept nogil:
+    # End the transaction, if there is one.
+    debug_expect(c.transaction != TRANSACTION_OUTSIDE or not buf_size(&c.queue.op), b"requests are queued for nothing")
+    if c.transaction != TRANSACTION_OUTSIDE:
+        connection_done(c)
+        c.database = c.queue.home
+        queue_drop(&c.queue)
+
+
 # The queue.
+cdef inline const char *transaction_refusal(uint64_t count, size_t size, uint64_t keys) noexcept nogil:
+    # Return the error if a transaction is too long, else NULL. `size` includes the head of the operation.
+    if count > PARTS_MAX or size > PARTS_BYTES_MAX + OP_BYTES + ITEM_BYTES:
+        return ERR_LONG
+    return ERR_MANY_KEYS if keys > REQUEST_KEYS_MAX else NULL
+
+
 cdef void queue_open(Queue *q) noexcept nogil:
     buf_clear(&q.op)
     buf_reserve(&q.op, OP_BYTES + ITEM_BYTES)
@@ -248,40 +182,6 @@ cdef void transaction_seal(Client *c) noexcept nogil:
     c.data = op
     c.kind = RESP_WRITE if c.queue.writes else RESP_READ
     queue_empty(&c.queue)
-
-
-cdef bint transaction_depart(ReplicaState *replica, Client *c) noexcept nogil:
-    # Execute a transaction that ends in another database. Return False until the outcome is known: the database of the
-    # next request depends on it.
-    cdef bint sent = not connection_depart(c) or transaction_send(replica, c)
-    cdef int what = connection_follow(c)
-    debug_expect(c.queue.next != c.database, b"a transaction ends where it began")
-    if what & DO_SELECT:
-        c.database = c.queue.next
-    return sent and what != 0
-
-
-cdef bint transaction_send(ReplicaState *replica, Client *c) noexcept nogil:
-    # Return False if the transaction has to wait, so that it departs again.
-    cdef bint sent
-    debug_expect(c.transaction == TRANSACTION_AWAITED, b"nothing notes whether a transaction is executed")
-    c.kind = RESP_WRITE if db_op_code(c.data.data) == OP_MULTIOP else RESP_READ
-    sent = replica_execute(replica, c)
-    c.kind = RESP_DEPART
-    replica_worked(replica, buf_size(&c.data) if sent else 0)
-    return sent
-
-
-cdef void transaction_pack(Client *c) noexcept nogil:
-    # Add the transaction to the requests for another replica. No argument is too long for a request.
-    cdef size_t at = 0, size = buf_size(&c.data), most = c.parser.value_bytes_max, part
-    debug_expect(client_is_exec(c), b"another request is forwarded as a transaction")
-    reply_number(&c.outbox, b'*', <int64_t>(1 + (size + most - 1) // most))
-    reply_bulk(&c.outbox, FORWARDED, strlen(FORWARDED))
-    while at < size:
-        part = u64_min(size - at, most)
-        reply_bulk(&c.outbox, c.data.data + at, part)
-        at += part
 
 
 cdef bint transaction_arrives(Client *c, const char *data) noexcept nogil:

@@ -1,5 +1,6 @@
-"""The part of the driver's interface that belongs to the log; `_api.Face` documents it."""
+"""The part of the driver's interface that belongs to the log; `_api.LogInterface` documents it."""
 
+from ... import _api
 from ...codec.frames import members_are_sound
 from ...spec.drops import DROPS
 from ...spec.formats import OF_DRIVER
@@ -8,8 +9,8 @@ from ..log.machines import MESSAGES, ROWS, SNAPSHOT
 from ..log.paxos import PaxosLog
 
 
-class Face:
-    """The reference implementation of `_api.Face`."""
+class LogInterface:
+    """The reference implementation of `_api.LogInterface`."""
 
     log: PaxosLog
 
@@ -47,9 +48,9 @@ class Face:
     def reads_ahead(self) -> int:
         return self.log.reads_ahead()
 
-    def drain_parts(self) -> list[tuple[int, int, int, int, int, bytes]]:
+    def drain_parts(self) -> list[_api.SnapshotFrame]:
         return [
-            (peer, frame.type, frame.instance, frame.extra, frame.sent, frame.payload)
+            _api.SnapshotFrame(peer, frame.type, frame.instance, frame.extra, frame.sent, frame.payload)
             for peer, frame in self.log.drain_parts()
         ]
 
@@ -66,7 +67,7 @@ class Face:
     def beyond(self) -> int:
         return self.log.beyond()
 
-    def life(self) -> int:
+    def incarnation(self) -> int:
         return self.log.life()
 
     def is_back(self) -> bool:
@@ -78,11 +79,11 @@ class Face:
     def newest(self) -> int:
         return self.log.newest()
 
-    def stored(self) -> list[tuple[int, int]]:
-        return self.log.stored()
+    def stored(self) -> list[_api.PeerDisk]:
+        return [_api.PeerDisk(*disk) for disk in self.log.stored()]
 
-    def other_history(self) -> tuple[int, int]:
-        return self.log.other_history()
+    def log_divergence(self) -> _api.Divergence:
+        return _api.Divergence(*self.log.other_history())
 
     def is_taken(self, peer: int, disk_id: int) -> bool:
         self.log.check(peer, 0)
@@ -92,12 +93,20 @@ class Face:
         self.log.check(peer, 0)
         self.log.meet(peer, disk_id, begun)
 
+    def open_peer(self, peer: int, channel: int) -> None:
+        self.close_peer(peer, channel)
+        self.log.open(peer, channel)
+
+    def close_peer(self, peer: int, channel: int) -> None:
+        self.log.check(peer, channel)
+        self.log.close(peer, channel)
+
     def feed_peer(self, peer: int, channel: int, data: bytes) -> bool:
         self.log.check(peer, channel)
         return self.log.feed(peer, channel, data)
 
-    def drain_peers(self) -> list[tuple[int, int]]:
-        return self.log.outputs()
+    def drain_peers(self) -> list[_api.Channel]:
+        return [_api.Channel(*output) for output in self.log.outputs()]
 
     def drain_peer(self, peer: int, channel: int) -> bytes:
         self.log.check(peer, channel)
@@ -106,11 +115,11 @@ class Face:
     def durable(self, position: int) -> None:
         self.log.durable(position)
 
-    def drain_disk(self) -> tuple[int, bytes, bool] | None:
-        return self.log.drain()
+    def drain_disk(self) -> _api.DiskWrite | None:
+        return _api.DiskWrite(*group) if (group := self.log.drain()) else None
 
-    def drain_reads(self) -> list[tuple[int, int]]:
-        return self.log.reads()
+    def drain_reads(self) -> list[_api.DiskRead]:
+        return [_api.DiskRead(*read) for read in self.log.reads()]
 
     def limit_log(self, position: int, end: int = 0) -> None:
         self.log.limit(position, end)
@@ -118,10 +127,10 @@ class Face:
     def read_done(self, position: int, data: bytes) -> int:
         return self.log.read_done(position, data)
 
-    def span_wanted(self) -> int:
+    def lease_duration_wanted(self) -> int:
         return self.log.span_wanted()
 
-    def span_kept(self, span_us: int) -> None:
+    def lease_duration_stored(self, span_us: int) -> None:
         self.log.span_kept(span_us)
 
     def rows(self) -> dict[str, int]:
@@ -133,10 +142,14 @@ class Face:
     def trace_rows(self, on: bool) -> None:
         self.log.trace(on)
 
-    def drain_rows(self) -> list[tuple[int, str, str, dict[str, tuple[int, int]]]]:
+    def drain_rows(self) -> list[_api.Transition]:
         return [
-            (now, ROWS[row - 1], MESSAGES[type], {
+            _api.Transition(now, ROWS[row - 1], MESSAGES[type], {
                 name: (old, new) for name, old, new in zip(SNAPSHOT, before, after, strict=True) if old != new
             })
             for now, row, type, before, after in self.log.transitions()
         ]  # fmt: skip
+
+    # The names of earlier releases.
+    life, other_history = incarnation, log_divergence
+    span_wanted, span_kept = lease_duration_wanted, lease_duration_stored

@@ -1,15 +1,16 @@
 """A log for applications other than the store (PML figure 2): every member gets the same values in the same order.
 
-The log knows no keys and no clients. The application that proposes a value seals it (`log_frame.value_encode`).
+The log knows no keys and no clients. The application that proposes a value seals it (`codec.frames.value_encode`).
 """
 
 from xxhash import xxh64_intdigest
 
+from ..._api import Chosen, Message
 from ...codec.frames import Frame, members_are_sound, value_encode, value_header
 from ...spec.formats import EPOCH, HEADER_BYTES, MEMBERS, NOOP, STREAM_DATA, VALUE_BYTES
 from ...spec.limits import FLIGHT_BYTES_MAX, FRAME_BYTES_MAX, HEARD_BYTES_MAX
 from ..log.paxos import PaxosLog
-from .log import Face
+from .log import LogInterface
 
 
 class Member:
@@ -17,12 +18,12 @@ class Member:
 
     def __init__(self, cell_id: int) -> None:
         self.cell_id = cell_id
-        self.chosen: list[tuple[int, bytes]] = []
-        self.heard: list[tuple[int, bytes]] = []
+        self.chosen: list[Chosen] = []
+        self.heard: list[Message] = []
         self.heard_bytes = 0
 
     def deliver(self, instance: int, value: bytes) -> None:
-        self.chosen.append((instance, value))
+        self.chosen.append(Chosen(instance, value))
 
     def is_sound(self, value: bytes) -> bool:
         if len(value) < VALUE_BYTES:
@@ -35,7 +36,7 @@ class Member:
     def on_frame(self, peer: int, frame: Frame) -> bool:
         if frame.type != STREAM_DATA or self.heard_bytes > HEARD_BYTES_MAX:
             return False
-        self.heard.append((peer, frame.payload))
+        self.heard.append(Message(peer, frame.payload))
         self.heard_bytes += 16 + len(frame.payload)
         return True
 
@@ -61,7 +62,7 @@ class Member:
         pass
 
 
-class LogMember(Face):
+class LogMember(LogInterface):
     """The reference implementation of `_api.LogMember`."""
 
     def __init__(self, config: dict) -> None:
@@ -87,15 +88,6 @@ class LogMember(Face):
     def wakeup(self) -> int:
         return max(self.now, self.log.wakeup())
 
-    def open_peer(self, peer: int, channel: int) -> None:
-        self.log.check(peer, channel)
-        self.log.close(peer, channel)
-        self.log.open(peer, channel)
-
-    def close_peer(self, peer: int, channel: int) -> None:
-        self.log.check(peer, channel)
-        self.log.close(peer, channel)
-
     def _may(self, size: int) -> bool:
         # Whether the log takes a value of `size` bytes now.
         if not self.log.may_propose() or self.log.full(size - VALUE_BYTES):
@@ -111,7 +103,7 @@ class LogMember(Face):
         self.log.propose(value)
         return True
 
-    def drain_values(self) -> list[tuple[int, bytes]]:
+    def drain_values(self) -> list[Chosen]:
         chosen, self.host.chosen = self.host.chosen, []
         return chosen
 
@@ -121,7 +113,7 @@ class LogMember(Face):
             raise ValueError("what a member is sent fits into a frame")
         return self.log.offer(peer, 1, self.log.frame(STREAM_DATA, payload=data))
 
-    def drain_heard(self) -> list[tuple[int, bytes]]:
+    def drain_heard(self) -> list[Message]:
         heard, self.host.heard, self.host.heard_bytes = self.host.heard, [], 0
         return heard
 

@@ -1,15 +1,17 @@
 """The interface of the reference core for a driver; `_api.Replica` documents every public method."""
 
-from ...spec.limits import INLINE_BYTES_MAX, STALLED_BYTES_MAX, WORK_CALL
+from typing import Any
+
+from ... import _api
+from ...spec.limits import INLINE_BYTES_MAX, INSTANCE_MAX, SESSIONS_AT, STALLED_BYTES_MAX
 from ..replica import connection as machine
-from ..replica.client import IN_READY, IN_TOUCHED
+from ..replica.client import IN_READY, IN_TOUCHED, Client
 from ..replica.state import ReplicaState
 from ..store.scrub import flip, flip_fact
-from .log import Face
-from .status import status
+from .log import LogInterface
 
 
-class Replica(Face, ReplicaState):
+class Replica(LogInterface, ReplicaState):
     """One replica of a cell; the reference implementation of `_api.Replica`."""
 
     def feed_log(self, data: bytes | memoryview) -> int:
@@ -17,200 +19,238 @@ class Replica(Face, ReplicaState):
         self.dbs.shared.sweep(self.dbs.shared.junk)  # a replay has no turns
         return consumed
 
+    # --- clients
     def open_client(self, conn: int) -> None:
-        self.clients[conn] = client = self.new_client(conn, 0, 0)
-        client.active_at = self.now
+        self.clients.open(conn).active_at = self.times.now
 
     def feed_client(self, conn: int, data: bytes) -> None:
-        client = self.clients[conn]
+        client = self.clients.local[conn]
         client.input += data
-        client.active_at = self.now
-        self.counted.bytes_in += len(data)
-        self.turns.work(len(data))
-        if not machine.connection_waits(client) and not client.lists & IN_READY:
-            self.requests.run(client)
-        self.keeping.weigh(client)
-        if len(client.input) > self.client_bytes_max and client.connection != machine.CONNECTION_CALLING:
-            self.keeping.overfed(client)
+        client.active_at = self.times.now
+        self.counters.bytes_in += len(data)
+        self.scheduler.charge(len(data))
+        self._run(client)
+        self.clients.account(client)
+        self.limits.limit_input(client)
 
     def end_client(self, conn: int) -> None:
-        client = self.clients[conn]
-        machine.connection_end(client)
+        machine.connection_end(self.clients.local[conn])
+        self._run(self.clients.local[conn])
+
+    def _run(self, client: Client) -> None:
         if not machine.connection_waits(client) and not client.lists & IN_READY:
             self.requests.run(client)
 
     def close_client(self, conn: int) -> None:
-        client = self.clients.pop(conn)
+        client = self.clients.local.pop(conn)
         self.forwarding.hang_up(client)
-        self.keeping.forget(client)
+        self.clients.forget(client)
 
     def cut_client(self, conn: int) -> None:
-        self.keeping.cut(self.clients[conn])
+        self.limits.cut(self.clients.local[conn])
 
     def wants_client(self, conn: int) -> bool:
-        client = self.clients[conn]
+        client = self.clients.local[conn]
         if machine.connection_ends(client) or client.receiving == machine.RECEIVING_ENDED:
             return False
         limit = STALLED_BYTES_MAX
         if client.connection == machine.CONNECTION_OPEN:
-            # Room for the largest request, and for a line that is too long to be part of it.
-            limit += self.request_bytes_max + INLINE_BYTES_MAX
+            # Space for the largest request, and for a line that is too long to be part of it.
+            limit += self.clients.request_bytes_max + INLINE_BYTES_MAX
         elif client.output and client.sending != machine.SENDING_HELD and (
             client.connection != machine.CONNECTION_CALLING
         ):
-            return True  # it may send everything before it takes a reply; feed_client has the limit
+            return True  # it may send everything before it reads a reply; `ClientLimits` has the limit
         return len(client.input) < limit
 
     def is_closing(self, conn: int) -> bool:
-        client = self.clients[conn]
+        client = self.clients.local[conn]
         return client.connection == machine.CONNECTION_CLOSING and client.sending != machine.SENDING_HELD
 
     def drain_clients(self) -> list[int]:
-        touched, self.clients_ready = self.clients_ready, []
+        touched, self.clients.local_touched = self.clients.local_touched, []
         for client in touched:
             client.lists &= ~IN_TOUCHED
-            self.keeping.weigh(client)
+            self.clients.account(client)
         return [client.id for client in touched if client.connection != machine.CONNECTION_GONE]
 
     def drain_client(self, conn: int, most: int = 0) -> bytes:
-        client = self.clients[conn]
+        client = self.clients.local[conn]
         if client.sending == machine.SENDING_HELD or self.dbs.shared.fault:
             return b""
-        if client.hearing != machine.HEARING_ALL and client.audible < len(client.output):
+        if client.hearing != machine.HEARING_ALL and client.unmuted < len(client.output):
             self.replies.omit(client)
         size = min(most or len(client.output), len(client.output))
         output = bytes(client.output[:size])
         del client.output[:size]
         if client.hearing != machine.HEARING_ALL:
-            client.audible -= size
-        client.active_at = self.now
-        self.counted.bytes_out += size
-        self.keeping.weigh(client)
+            client.unmuted -= size
+        client.active_at = self.times.now
+        self.counters.bytes_out += size
+        self.clients.account(client)
         if not client.output:
-            self.replies.emptied(client)
+            self.replies.on_drained(client)
         return output
 
-    def drain_complaints(self) -> list[tuple[int, int]]:
-        complaints, self.keeping.complaints = self.keeping.complaints, []
+    def drain_complaints(self) -> list[_api.Complaint]:
+        complaints, self.clients.complaints = self.clients.complaints, []
         return complaints
 
-    def drain_calls(self) -> list[tuple[int, list[bytes]]]:
-        while self.calls_pending and self.called < self.turns.most:
-            client = self.calls_pending.popleft()
-            if client.connection == machine.CONNECTION_CALLING:
-                self.called += WORK_CALL
-                return [(client.id, client.parser.args)]
-        return []
+    def drain_calls(self) -> list[_api.Call]:
+        return self.requests.drain_calls()
 
     def answer(self, conn: int, reply: bytes, close: bool = False, refused: bool = False) -> None:
-        client = self.clients[conn]
-        self.called += len(reply)
-        if client.transaction == machine.TRANSACTION_OUTSIDE:
-            client.write(reply)
-        else:
-            self.transactions.answered(client, reply, refused)
-        if machine.connection_answered(client):
-            self.replies.omit(client)
-        if close:
-            machine.connection_finish(client)
-        self.mark_ready(client)
-        self.turns.queue(client)
+        self.requests.answer(self.clients.local[conn], reply, close, refused)
 
     def set_client(self, conn: int, resp: int, redirect: bool, readonly: bool = False) -> None:
-        client = self.clients[conn]
+        client = self.clients.local[conn]
         client.resp = resp
         client.redirect = redirect
         client.readonly = readonly
 
     def mute_client(self, conn: int, how: int) -> None:
-        self.replies.mute(self.clients[conn], how)
+        self.replies.mute(self.clients.local[conn], how)
 
     def omitted_bytes(self, conn: int) -> int:
-        return self.clients[conn].omitted
+        return self.clients.local[conn].omitted
 
     def select_client(self, conn: int, database: int) -> None:
-        self.clients[conn].database = database
+        self.clients.local[conn].database = database
 
-    def client_seen(self, conn: int) -> tuple[str, int, int, int]:
-        client = self.clients[conn]
+    def client_seen(self, conn: int) -> _api.ClientInfo:
+        client = self.clients.local[conn]
         queued = client.queue.counts[1] if machine.transaction_queues(client) else -1
-        return client.command, self.now - client.active_at, client.database, queued
+        return _api.ClientInfo(client.command, self.times.now - client.active_at, client.database, queued)
 
     def limit_idle(self, us: int) -> None:
-        self.idle_us = us
-        self.idle_at = self.now
+        self.limits.idle_us = us
+        self.limits.idle_at = self.times.now
 
-    def open_peer(self, peer: int, channel: int) -> None:
-        self.close_peer(peer, channel)
-        self.log.open(peer, channel)
+    def limit_memory(self, size: int) -> None:
+        self.admission.memory_max = size or INSTANCE_MAX
 
+    # --- peers
     def close_peer(self, peer: int, channel: int) -> None:
-        self.log.check(peer, channel)
-        self.log.close(peer, channel)
+        super().close_peer(peer, channel)
         if channel == 1:
             self.forwarding.on_channel_closed(peer)
 
-    def status(self) -> dict:
-        return status(self)
+    # --- inspection
+    def status(self) -> dict[str, Any]:
+        seen, serving = self.log.status(), self.log.serving()
+        databases = {number: _api.DatabaseSize(*size) for number, size in self.dbs.sizes().items()}
+        peers = seen.silent_us.keys() - {self.config["replica"]} if serving else ()
+        return {
+            "role": "master" if serving else "candidate" if self.log.candidate() else "replica",
+            "serving": serving,
+            "master": self.log.master(),
+            "last_master": self.last_master,
+            "sequence_number": seen.number,
+            "epoch": self.dbs.shared.epoch,
+            "instance_committed": seen.chosen,
+            "instance_applied": self.log.applied(),
+            "lease_us_left": self.log.lease_left(),
+            "granted_us": seen.granted_us,
+            "voting": seen.voting,
+            "incarnation": seen.incarnation,
+            "quorum": seen.quorum,
+            "heard": seen.heard,
+            "lagging": seen.lagging,
+            "followers": {id: _api.Follower(seen.acked[id], seen.silent_us[id]) for id in sorted(peers)},
+            "linked": seen.linked,
+            "databases": databases,
+            "keys": sum(size.keys for size in databases.values()),
+            "keys_expiring": sum(size.expiring for size in databases.values()),
+            "sessions": self.dbs.of(SESSIONS_AT).size,
+            "state_sum": self.dbs.state_sum,
+            "operations": self.batches.operations,
+            "apply_work": self.dbs.handled,
+            "reads": self.counters.reads,
+            "clients": len(self.clients.local),
+            "log_position": seen.position,
+            "log_begins": self.log.begins(),
+            "snapshot_kept_percent": self.dbs.kept_percent(),
+            "disk_full": seen.disk_full,
+            "time_ms": self.times.time_ms,
+            "promised": seen.promised,
+            "elections": self.elections,
+            "clock_refused_ms": self.times.refused_ms,
+            "disk_stalled_ms": seen.disk_stalled_us // 1000,
+            "disk_sync_us": seen.disk_sync_us,
+        }
 
-    def counts(self) -> dict:
-        return self.counted.shown(self.dbs.shared)
+    def counts(self) -> dict[str, Any]:
+        return self.counters.report(self.dbs.shared)
 
-    def memory(self) -> dict:
-        return self.memory_limit.shown()
+    def memory(self) -> dict[str, int]:
+        used, limit = self.memory_used(), self.admission.memory_max
+        return {
+            "used": used,
+            "peak": max(self.memory_peak, used),
+            "store": self.dbs.shared.memory,
+            "entries": self.dbs.shared.memory - self.dbs.table_memory,
+            "log": self.log.memory(),
+            "clients": self.clients.bytes,
+            "limit": limit if limit < INSTANCE_MAX else 0,
+            "refused": self.admission.refused_memory,
+        }
 
-    def limit_memory(self, size: int) -> None:
-        self.memory_limit.set(size)
+    def checks(self) -> dict[str, int]:
+        return self.comparing.checks()
 
-    def weighed(self) -> tuple[int, int]:
-        return self.dbs.shared.memory, self.dbs.weighed()
-
-    def effort(self) -> tuple[int, int]:
-        return self.turns.worked, self.turns.heaviest
-
-    def glance(self) -> tuple[int, int, int, int, int, bool, int]:
+    def glance(self) -> _api.Progress:
         log = self.log
-        return (
+        return _api.Progress(
             log.applied(), log.chosen(), log.promised(), self.dbs.shared.epoch, self.dbs.state_sum, log.serving(),
             log.lease_left())
 
-    def work(self) -> tuple[int, int, int, int, int, int]:
-        return self.operations, *self.dbs.shared.work()
+    def fault(self) -> _api.MemoryFault | None:
+        return _api.MemoryFault(*fault) if (fault := self.dbs.fault()) else None
 
     def newest(self) -> int:
-        return self.log.newest() or self.opened
+        return self.log.newest() or self.batches.opened
 
-    def begin_snapshot(self) -> tuple[int, int, int, int, int, int, int] | None:
+    # --- snapshots
+    def begin_snapshot(self) -> _api.SnapshotHandle | None:
         dbs, log = self.dbs, self.log
         if not dbs.begin_snapshot():
             return None
-        return (
-            log.applied(), log.history_state(), self.time_ms, dbs.shared.epoch, self.opened, dbs.all_keys,
+        return _api.SnapshotHandle(
+            log.applied(), log.history_state(), self.times.time_ms, dbs.shared.epoch, self.batches.opened, dbs.all_keys,
             dbs.state_sum)
 
-    def step_snapshot(self) -> tuple[int, int, int, int, bytes]:
-        return self.dbs.step_snapshot()
+    def step_snapshot(self) -> _api.SnapshotStep:
+        return _api.SnapshotStep(*self.dbs.step_snapshot())
 
     def end_snapshot(self) -> None:
         self.dbs.end_snapshot()
 
     def load_snapshot(self, instance: int, time_ms: int, epoch: int, opened: int) -> None:
         self.loaded = instance
-        self.time_ms = self.dbs.shared.time_ms = time_ms
-        self.dbs.shared.epoch, self.opened = epoch, opened
+        self.times.time_ms = self.dbs.shared.time_ms = time_ms
+        self.dbs.shared.epoch, self.batches.opened = epoch, opened
 
     def feed_snapshot(self, section: int, version: int, database: int, count: int, chunk: bytes) -> bool:
         return self.dbs.load(section, version, database, count, chunk)
 
+    # --- `_api.ReplicaTesting`
     def get(self, key: bytes, database: int = 0) -> bytes | None:
         entry = self.dbs.of(database).peek(key)
         return None if entry is None else entry.value
 
-    def fault(self) -> tuple[int, int, bytes, bytes, int] | None:
-        return self.dbs.fault()
+    def applied(self) -> list[tuple[int, int]]:
+        applied = list(self.applied_log)
+        self.applied_log.clear()
+        return applied
 
-    def checks(self) -> dict:
-        return self.comparing.checks()
+    def weighed(self) -> tuple[int, int]:
+        return self.dbs.shared.memory, self.dbs.weighed()
+
+    def effort(self) -> _api.Effort:
+        return _api.Effort(self.scheduler.total, self.scheduler.heaviest)
+
+    def work(self) -> _api.StoreWork:
+        return _api.StoreWork(self.batches.operations, *self.dbs.shared.work())
 
     def flip(self, database: int, place: int, bit: int) -> tuple[bytes, int] | None:
         return flip(self.dbs.of(database), place, bit)
@@ -223,8 +263,3 @@ class Replica(Face, ReplicaState):
 
     def pretend_deposed(self) -> None:
         self.log.pretend_deposed()
-
-    def applied(self) -> list[tuple[int, int]]:
-        applied = list(self.history)
-        self.history.clear()
-        return applied

@@ -1,46 +1,67 @@
-"""The clients of a replica, and the batch that collects their operations. PML 4.2 (batching)."""
+"""Clients: their state, the batch in which they wait (PML 4.2), and the order in which they run."""
 
+from collections import deque
 from dataclasses import dataclass, field
 
+from ..._api import FORWARDED, Complaint
+from ...codec.ops import op_code
 from ...spec.formats import ITEM_BYTES, OP_BYTES
-from ...spec.limits import ARGUMENT_BYTES, BATCH_REPLIES_MAX
-from ..commands.dispatch import NOTHING
-from ..commands.growth import Growth
+from ...spec.limits import ARGUMENT_BYTES, BATCH_REPLIES_MAX, FORWARDED_BYTES_MAX, OUTPUT_BYTES_MAX, REQUEST_SLACK
+from ...spec.operations import MULTIOP_PLAIN, MULTIOPS
+from ..commands.bounds import Growth
+from ..commands.dispatch import COMMANDS
 from ..commands.parse import Parser
+from ..commands.request import NOTHING, REPLY
 from . import connection as machine
 from .counts import Counts
 
-# Kinds of hooks. A hook is a place in the order of a connection's replies.
+# Kinds of hooks. A hook is a deferred reply: it is written, in order, when its batch is applied.
 WRITE_HOOK, READ_HOOK, LATE_READ_HOOK, LITERAL_HOOK = range(4)  # late: the read came after its batch was sealed
 
-# The replica's lists that contain a client: bits of `Client.lists`.
-IN_READY, IN_TOUCHED, IN_POSTS = 1, 2, 4
-
-# Why a connection was ended, as in `_api.COMPLAINTS`, and the id for a stream, which has no connection here.
-UNTAKEN, CROWDED, HTTP, TLS = range(4)
-FORWARDED = 0xFFFFFFFF
+IN_READY, IN_TOUCHED, IN_BLOCKED = 1, 2, 4  # bits of `Client.lists`: the lists that contain the client
 
 LISTING_BYTES = 40  # of a `Listing` in the compiled core, without its keys
 
 
+@dataclass(slots=True)
+class Stream:
+    """One end of a forwarded connection: at the origin, which the client is connected to, or at the master."""
+
+    id: int = 0  # generation << 32 | the client's id, chosen by the origin
+    answered: int = 0  # requests with a reply
+    # At the origin.
+    master: int = 0  # the replica that the stream goes to; 0: there is no stream
+    outbox: bytearray = field(default_factory=bytearray)  # requests that are not sent yet ...
+    unsent: int = 0  # ... and their number
+    sent: int = 0  # requests sent
+    unanswered: int = 0  # of these, requests without a reply
+    request_bytes: int = 0  # of the requests since the last time that all were answered
+    progress_at: int = 0  # when replies last came, or the oldest unanswered request left or found the channel full
+    received_bytes: int = 0  # of replies
+    reported_bytes: int = 0  # of these, reported to the master as read by the client
+    # At the master.
+    expected: int = 0  # the number of the next request
+    sent_bytes: int = 0  # of replies
+    read_bytes: int = 0  # of these, read by the client
+    end_reason: int = 0  # why the connection ends, for the origin
+
+
+@dataclass(slots=True)
 class Queue:
     """What a client has prepared for EXEC; `Transactions` fills it."""
 
-    __slots__ = ("watched", "watching", "away", "parts", "commands", "counts", "keys", "home", "next")
+    watched: bytearray = field(default_factory=bytearray)  # a test for each key that is watched here ...
+    watching: int = 0  # ... and their number
+    watch_stream: int = 0  # the stream with which the master watches the other keys; 0: none
+    parts: bytearray | None = None  # since MULTI: these tests, then operations
+    commands: bytearray = field(default_factory=bytearray)  # the number of each command in `parts`
+    counts: list[int] = field(default_factory=lambda: [0, 0, 0])  # the lengths of the three lists of a MultiOp
+    keys: int = 0  # in `parts`
+    home: int = 0  # the database in which the transaction began ...
+    next: int = 0  # ... and that in which it ended, if it was another one
 
-    def __init__(self) -> None:
-        self.watched = bytearray()  # a test for each key that is watched here
-        self.watching = 0  # the number of these
-        self.away = 0  # the stream with which the master watches the others, 0: no stream
-        self.parts: bytearray | None = None  # since MULTI: these tests, then operations
-        self.commands = bytearray()  # the number of each command in `parts`
-        self.counts = [0, 0, 0]  # the lengths of the three lists of a MultiOp
-        self.keys = 0  # in `parts`
-        self.home = 0  # the database in which the transaction began ...
-        self.next = 0  # ... and that in which it ended, if it was another one
-
-    def bytes(self) -> int:
-        """Return the number of bytes kept, which is the same in both cores."""
+    def size(self) -> int:
+        """Return the number of buffered bytes, which is the same in both cores."""
         size = 0 if self.parts is None else OP_BYTES + ITEM_BYTES + len(self.parts)
         return size + len(self.commands) + len(self.watched)
 
@@ -49,8 +70,8 @@ class Queue:
         self.parts = None
         self.commands.clear()
 
-    def empty(self) -> None:
-        """Free all buffers."""
+    def clear(self) -> None:
+        """Drop the watched keys, too."""
         self.watched.clear()
         self.watching = 0
         self.drop()
@@ -58,132 +79,99 @@ class Queue:
 
 @dataclass(slots=True)
 class Listing:
-    """A KEYS that runs in steps; `replica_keys` fills it."""
+    """A KEYS that runs in steps; `Reads` fills it."""
 
     epoch: int  # in which it began
-    clock_ms: int  # when it began: keys that were due by then are not listed
-    said_us: int  # when the replica that forwards it last heard of it
-    next: int = 0  # the place in the order of SCAN where it goes on
+    clock_ms: int  # when it began: keys that had expired by then are not listed
+    keepalive_at: int  # when the origin of a forwarded request last heard of it
+    next: int = 0  # the SCAN cursor at which it goes on
     count: int = 0  # keys found so far ...
     keys: bytearray = field(default_factory=bytearray)  # ... as in the reply
 
 
+@dataclass(slots=True, eq=False)
 class Client:
-    """A connection, or the stream of one that another replica forwards (`peer` is that replica, else 0)."""
+    """A connection to this replica, or one that a peer forwards to it."""
 
-    __slots__ = (
-        "id", "peer", "stream", "connection", "sending", "receiving", "transaction", "hearing", "lists", "resp",
-        "database", "redirect", "readonly", "counts", "command", "active_at", "input", "parser", "kind", "data",
-        "consumed", "output", "replies", "audible", "omitted", "pending", "hooked_reads", "hooked_bytes", "counted",
-        "batch", "held_since", "last_word", "reason", "waiting_since", "wanted", "late_at", "outbox", "outbox_count",
-        "forward_peer", "forward_seq", "forwarded", "forward_bytes", "forward_at", "received", "reported", "expected",
-        "answered", "shipped", "taken", "queue", "listing",
-    )
-
-    def __init__(
-        self, id: int, peer: int, stream: int, value_bytes_max: int, request_bytes_max: int, counts: Counts
-    ) -> None:
-        self.id = id
-        self.peer = peer
-        self.stream = stream  # generation << 32 | id, as the forwarding replica numbers it
-        # Its machines. spec/connection.py defines their states, and the events that lead to them.
-        self.connection = machine.CONNECTION_OPEN
-        self.sending = machine.SENDING_FREE
-        self.receiving = machine.RECEIVING_COMING
-        self.transaction = machine.TRANSACTION_OUTSIDE
-        self.hearing = machine.HEARING_ALL
-        self.queue = Queue()
-        self.lists = 0  # bits: IN_READY and so on
-        self.resp = 2
-        self.database = 0  # of its requests
-        self.redirect = False  # wants MOVED, since it sent CLUSTER or READONLY ...
-        self.readonly = False  # ... but its reads are answered here
-        self.counts = counts  # those of its replica
-        self.command = ""  # the last one that came, "" if it is unknown
-        self.active_at = 0  # when data last came or went
-        self.input = bytearray()
-        self.parser = Parser(value_bytes_max, request_bytes_max)
-        self.kind = NOTHING  # of the parsed request, from `encode`, until it is executed
-        self.data = b""  # it is followed by the numbers of its commands if it is a transaction
-        self.listing: Listing | None = None  # of that request, if it is a KEYS that has begun
-        self.consumed = 0  # bytes of input that the parsed request took
-        self.output = bytearray()
-        self.replies = 0  # requests answered in `output`
-        self.audible = 0  # if the client does not want all: of `output`, the first bytes that it does want
-        self.omitted = 0  # bytes of the replies that it did not want, so far
-        self.pending = 0  # hooks that have not run yet
-        self.hooked_bytes = 0  # upper bound of the replies in them, without those of writes that return no value
-        self.counted = 0  # its share of Keeping.bytes
-        self.hooked_reads = 0  # reads hooked since the last time without hooks
-        self.batch: Batch | None = None  # the batch with its last hook; None without hooks
-        self.held_since = 0  # when the lease check of a reply that is held back failed, 0 if it has not
-        self.last_word = b""  # the last reply, after those to all earlier requests
-        self.reason = 0  # why it ends, for the replica that forwards this stream
-        self.waiting_since = 0  # since when its request has waited for room, 0 if it does not
-        self.wanted = 0  # bytes of room that this request did not find for its reply, 0: it was not refused
-        self.late_at = 0  # when a request had waited too long, 0 if there was room since
-        # Forwarding, at the replica that the client is connected to.
-        self.outbox = bytearray()  # requests to be forwarded
-        self.outbox_count = 0
-        self.forward_peer = 0  # the replica that the stream goes to, or 0
-        self.forward_seq = 0  # requests forwarded on this stream
-        self.forwarded = 0  # of them, not answered yet
-        self.forward_bytes = 0
-        self.forward_at = 0  # when the oldest unanswered one may have left, or found the channel full
-        self.received = 0  # bytes of replies received on this stream ...
-        self.reported = 0  # ... and of these, how many the master knows as taken by the client
-        # Forwarding: at the master, `expected` is the number of the next request; at both ends, `answered` counts
-        # replies.
-        self.expected = 0
-        self.answered = 0
-        # At the master: bytes of replies sent on the stream, and how many of these the client has taken.
-        self.shipped = 0
-        self.taken = 0
+    id: int  # chosen by the driver of the replica that the client is connected to
+    peer: int  # that replica if it is another one, else 0
+    parser: Parser
+    counts: Counts  # of this replica
+    stream: Stream
+    queue: Queue = field(default_factory=Queue)
+    # Its machines. spec/connection.py and spec/replies.py define their states, and the events that lead to them.
+    connection: int = machine.CONNECTION_OPEN
+    sending: int = machine.SENDING_FREE
+    receiving: int = machine.RECEIVING_COMING
+    transaction: int = machine.TRANSACTION_OUTSIDE
+    hearing: int = machine.HEARING_ALL
+    lists: int = 0  # bits: IN_READY and so on
+    resp: int = 2
+    database: int = 0
+    redirect: bool = False  # it wants MOVED, since it sent CLUSTER or READONLY ...
+    readonly: bool = False  # ... except for reads
+    active_at: int = 0  # when data last came or went
+    accounted: int = 0  # its share of `Clients.bytes`
+    # Its current request.
+    input: bytearray = field(default_factory=bytearray)
+    command: str = ""  # "" if it is unknown
+    kind: int = NOTHING  # from `encode`, until the request is executed
+    data: bytes = b""  # its reply or its operation; after a transaction come the numbers of its commands
+    listing: Listing | None = None  # if it is a KEYS that has begun
+    consumed: int = 0  # bytes of input that it took
+    waiting_since: int = 0  # since when it waits for admission; 0: it does not
+    reply_bound: int = 0  # the size of its reply for which the batch had no space; 0: there was no such refusal
+    timed_out_at: int = 0  # when a request had waited too long; 0 if one was admitted since
+    # Its replies.
+    output: bytearray = field(default_factory=bytearray)
+    replies: int = 0  # requests answered in `output`
+    unmuted: int = 0  # under CLIENT REPLY OFF or SKIP: the first bytes of `output`, which are still to be sent
+    omitted: int = 0  # bytes of replies that CLIENT REPLY has discarded so far
+    pending: int = 0  # hooks that have not run yet
+    hooked_bytes: int = 0  # upper bound of their replies, without those of writes that return no value
+    hooked_reads: int = 0  # reads hooked since the last time without hooks
+    batch: "Batch | None" = None  # the batch with its last hook; None without hooks
+    held_since: int = 0  # when the lease check of a held reply first failed; 0: it has not
+    last_reply: bytes = b""  # a protocol error, to be sent after the replies to all earlier requests
 
     # --- questions of the machines
     def owed(self) -> bool:
         return self.pending > 0
 
     def away(self) -> bool:
-        return bool(self.forwarded or self.outbox_count)
+        return bool(self.stream.unanswered or self.stream.unsent)
 
     def passed(self) -> bool:
         return self.peer > 0
 
+    # --- the current request
+    def answer(self, reply: bytes, kind: int = REPLY) -> None:
+        """Replace the request by its reply. With the kind UNWATCH, nothing is watched afterwards."""
+        self.kind, self.data = kind, reply
+
+    def abort_transaction(self) -> None:
+        """Make the next EXEC fail, if a transaction is open."""
+        machine.connection_wrong(self)
+        self.queue.drop()
+
+    def reject(self, error: bytes) -> None:
+        """Replace the request by an error, which also aborts an open transaction."""
+        self.abort_transaction()
+        self.answer(error)
+
     # --- replies
-    def say(self) -> bytearray | None:
-        """Return the buffer for the next reply, which must be written at once and whole.
-
-        The reply is counted here and nowhere else, so that replies and their number always agree. Return None if the
-        connection ends and takes no more.
-        """
-        if not machine.connection_hears(self):
-            return None
-        self.replies += 1
-        return self.output
-
     def write(self, reply: bytes) -> None:
         """Write the reply to the next request, unless the connection ends."""
         if machine.connection_hears(self):
-            self.end_with(reply)
+            self.write_last(reply)
 
-    def end_with(self, reply: bytes) -> None:
-        """Write the last reply, after the connection's machine has ended the connection and asked for it."""
+    def write_last(self, reply: bytes) -> None:
+        """Write a reply although the connection's machine has just ended the connection."""
         self.replies += 1
         self.output += reply
         self.counts.reply(reply)
 
-    def relay(self, payload: bytes, count: int) -> None:
-        """Pass on replies from another replica: `payload` completes `count` of them."""
-        self.hear(payload)
-        self.output += payload
-        self.replies += count
-        if count:
-            machine.connection_whole(self)
-        elif payload:
-            machine.connection_part(self)
-
-    def hear(self, reply: bytes) -> None:
+    def note_exec_reply(self, reply: bytes) -> None:
         """Note whether a transaction was executed, from the beginning of its reply: an array that is not null."""
         if self.transaction == machine.TRANSACTION_AWAITED and reply[:1] == b"*" and reply[1:2] != b"-":
             machine.connection_executed(self)
@@ -192,11 +180,21 @@ class Client:
         """Drop replies that must never be sent; the connection has to end."""
         self.output.clear()
         self.replies = 0
-        self.audible = 0
+        self.unmuted = 0
 
-    def kept_bytes(self) -> int:
-        """Return the number of bytes kept for this client, which is the same in both cores."""
-        size = len(self.input) + len(self.output) + len(self.outbox) + self.queue.bytes()
+    def unread_bytes(self) -> int:
+        """Return the size of the replies that the client has not read, here and on their way."""
+        return len(self.output) + self.stream.sent_bytes - self.stream.read_bytes
+
+    def must_report(self) -> bool:
+        """Return whether to tell the master how much the client has read: it sends OUTPUT_BYTES_MAX more at most."""
+        unreported = self.stream.received_bytes - self.stream.reported_bytes
+        return bool(self.stream.master and not self.output and unreported >= OUTPUT_BYTES_MAX // 4)
+
+    # --- buffers
+    def size(self) -> int:
+        """Return the number of buffered bytes, which is the same in both cores."""
+        size = len(self.input) + len(self.output) + len(self.stream.outbox) + self.queue.size()
         calling = self.connection == machine.CONNECTION_CALLING
         if self.parser.under_way() or self.kind != NOTHING or calling:
             size += ARGUMENT_BYTES * len(self.parser.args)
@@ -206,72 +204,159 @@ class Client:
             size += len(self.data) + (0 if self.listing is None else LISTING_BYTES + len(self.listing.keys))
         return size
 
-    def empty(self) -> None:
-        """Free all buffers; hooks may still refer to this client."""
+    def drop_requests(self) -> None:
+        """Drop all requests that are not executed or sent yet; the connection has to end."""
         self.input.clear()
-        self.output.clear()
-        self.outbox.clear()
-        self.outbox_count = 0
-        self.queue.empty()
-        self.listing = None
-        self.kind = NOTHING
-
-    def waiting_bytes(self) -> int:
-        """Return the number of bytes of replies that the client has not taken, here and on their way."""
-        return len(self.output) + self.shipped - self.taken
+        self.parser.forget()
+        self.stream.outbox.clear()
+        self.stream.unsent = 0
+        self.queue.clear()
+        self.kind, self.data, self.listing = NOTHING, b"", None
 
 
+def is_exec(client: Client) -> bool:
+    """Return whether the client's read or write is a transaction."""
+    return op_code(client.data, 0) in MULTIOPS and client.data[17] & MULTIOP_PLAIN > 0
+
+
+def is_reset(client: Client) -> bool:
+    """Return whether the request ends a transaction, or the connection, and leaves nothing watched."""
+    return client.parser.args[0].upper() in (b"RESET", b"QUIT")
+
+
+def has_arity(client: Client) -> bool:
+    """Return whether the request names a command, and has a valid number of arguments for it."""
+    return bool(client.command) and COMMANDS[client.command.upper().encode()].fits(len(client.parser.args))
+
+
+def is_malformed(client: Client) -> bool:
+    """Return whether the request has an error for its name or arity. Other errors do not abort a transaction."""
+    return client.kind == REPLY and client.data.startswith(b"-") and not has_arity(client)
+
+
+@dataclass(slots=True, eq=False)
 class Batch:
-    """Operations that are one value, or will be, and the clients that wait for them."""
+    """The operations of one log entry, and the clients that wait for it."""
 
-    __slots__ = (
-        "body", "count", "hooks", "opened_us", "expected", "growth", "force", "checksum", "sealed_us", "written",
-        "indexed",
-    )  # fmt: skip
+    body: bytearray = field(default_factory=bytearray)
+    count: int = 0  # operations
+    # Kind, client, command, and data: a reply, a read, or the rest of the client's request after its write.
+    hooks: list[tuple[int, Client, str, bytes]] = field(default_factory=list)
+    opened_us: int = 0  # when the first client began to wait
+    reply_bytes: int = 0  # upper bound of the replies that contain values
+    growth: Growth = field(default_factory=Growth)  # how its operations may enlarge the store
+    written: set[int] = field(default_factory=set)  # hashes of the keys that it writes, once `watch.py` has asked
+    indexed: int = 0  # bytes of the operations whose keys are in `written`
+    force: bool = False  # seal it even without operations, to advance the log time
+    checksum: int = 0  # of the log entry, once sealed
+    sealed_us: int = 0
 
-    def __init__(self) -> None:
-        self.body = bytearray()
-        self.count = 0
-        # Kind, client, command, and data: a reply, or the rest of the client's request without its write.
-        self.hooks: list[tuple[int, Client, str, bytes]] = []
-        self.opened_us = 0  # when the first client began to wait
-        self.expected = 0  # upper bound of the replies with values, in bytes
-        self.growth = Growth()  # what its operations may do
-        self.written: set[int] = set()  # the keys that its writes name, once a transaction has asked: `replica_watch`
-        self.indexed = 0  # bytes of the operations whose keys are in `written`
-        self.force = False  # seal even without operations, for a value that carries the time
-        self.checksum = 0  # of the value, once sealed
-        self.sealed_us = 0
+    def lacks_space(self, size: int, since: int = 0) -> bool:
+        """Return whether a reply of `size` bytes would exceed the limit for the replies of one batch.
 
-    def add(self, operation: bytes) -> None:
-        """Add an operation."""
-        self.body += operation
-        self.count += 1
-
-    def refuses(self, size: int, since: int = 0) -> bool:
-        """Return whether there is no room for a reply of `size` bytes.
-
-        `since`: when its request began to wait for room, or 0. If it has waited longer than this batch, it may exceed
-        the limit. Otherwise it could wait forever, while others with shorter replies always come first.
+        `since`: when its request began to wait, or 0. If it has waited longer than this batch, it may exceed the limit.
+        Otherwise it could starve, while others with shorter replies always come first.
         """
-        if not self.expected or not size or self.expected + size <= BATCH_REPLIES_MAX:
+        if not self.reply_bytes or not size or self.reply_bytes + size <= BATCH_REPLIES_MAX:
             return False
-        return self.expected > BATCH_REPLIES_MAX or not 0 < since < self.opened_us
+        return self.reply_bytes > BATCH_REPLIES_MAX or not 0 < since < self.opened_us
 
-    def gives(self, size: int, since: int = 0) -> bool:
-        """Reserve room for a reply, as `refuses` describes; return False if there is no room."""
-        if self.refuses(size, since):
+    def reserve(self, size: int, since: int = 0) -> bool:
+        """Reserve space for a reply; return False if `lacks_space`."""
+        if self.lacks_space(size, since):
             return False
-        self.expected += size
+        self.reply_bytes += size
         return True
 
-    def open_at(self, now: int) -> None:
-        """Note the time if no client waits for this batch yet."""
-        if not self.hooks:
-            self.opened_us = now
-
     def hook(self, kind: int, client: Client, command: str, data: bytes) -> None:
-        """Queue a reply of `client` after everything in this batch."""
+        """Defer a reply of `client` until everything that is in this batch now is applied."""
         self.hooks.append((kind, client, command, data))
         client.pending += 1
         client.batch = self
+
+
+class Scheduler:
+    """The order in which clients run, and the work that they may do in one turn."""
+
+    def __init__(self, work_max: int) -> None:
+        self.ready: deque[Client] = deque()  # clients that can run
+        self.waiting: list[Client] = []  # clients that wait for admission, or for a master; retried once a turn
+        self.ahead = 0  # that many clients of `ready` come before those of `waiting`
+        self.work_max = work_max
+        self.spent = 0  # work since the feeds of this turn began, or since its scheduling did
+        self.total = 0  # work since the start
+        self.heaviest = 0  # the most work for one request
+
+    def is_busy(self) -> bool:
+        """Return whether this turn has done enough; the rest goes on in the next turn, in the same order."""
+        return self.spent >= self.work_max
+
+    def charge(self, work: int) -> None:
+        self.spent += work
+        self.total += work
+
+    def queue(self, client: Client) -> None:
+        if not client.lists & IN_READY:
+            client.lists |= IN_READY
+            self.ready.append(client)
+
+    def pop(self) -> Client:
+        client = self.ready.popleft()
+        client.lists &= ~IN_READY
+        self.ahead = max(self.ahead - 1, 0)
+        return client
+
+    def retry_waiting(self) -> None:
+        waiting, self.waiting = self.waiting, []
+        for client in waiting:
+            self.queue(client)
+        self.ahead = len(self.ready)
+
+
+class Clients:
+    """All clients of one replica, and the memory of their buffers."""
+
+    def __init__(self, config: dict, counts: Counts) -> None:
+        self.counts = counts
+        self.value_bytes_max = config["value_bytes_max"]
+        self.request_bytes_max = config.get("request_bytes_max", self.value_bytes_max + REQUEST_SLACK)
+        self.local: dict[int, Client] = {}  # by id
+        self.forwarded: list[dict[int, Client]] = [{} for _ in range(config["replicas"] + 1)]  # by origin and id
+        self.local_touched: list[Client] = []  # the driver must look at them
+        self.forwarded_touched: list[Client] = []  # their origins must get replies
+        self.bytes = 0  # in all buffers, as last accounted
+        self.complaints: list[Complaint] = []
+
+    def open(self, id: int, peer: int = 0, stream: int = 0) -> Client:
+        """Add a client of this replica, or one that `peer` forwards."""
+        most = max(self.request_bytes_max, FORWARDED_BYTES_MAX if peer else 0)  # a transaction may exceed any request
+        client = Client(id, peer, Parser(self.value_bytes_max, most), self.counts, Stream(stream))
+        (self.forwarded[peer] if peer else self.local)[id] = client
+        return client
+
+    def by_id(self) -> list[Client]:
+        """Return the clients of this replica, in the order in which the compiled core has them."""
+        return [self.local[id] for id in sorted(self.local)]
+
+    def touch(self, client: Client) -> None:
+        """Note that the client has output, ends, or may be read from again."""
+        if not client.lists & IN_TOUCHED and client.connection != machine.CONNECTION_GONE:
+            client.lists |= IN_TOUCHED
+            (self.forwarded_touched if client.peer else self.local_touched).append(client)
+
+    def account(self, client: Client) -> None:
+        """Update the client's share of `bytes`."""
+        size = client.size() if client.connection != machine.CONNECTION_GONE else 0
+        self.bytes += size - client.accounted
+        client.accounted = size
+
+    def forget(self, client: Client) -> None:
+        """Mark a client as gone, and free its buffers; hooks may still refer to it."""
+        machine.connection_gone(client)
+        client.drop_requests()
+        client.output.clear()
+        self.account(client)
+
+    def complain(self, client: Client, reason: int) -> None:
+        """Record for the driver that a connection ends through its client's fault."""
+        self.complaints.append(Complaint(FORWARDED if client.peer else client.id, reason))

@@ -1,29 +1,39 @@
-"""The master's clock: how it begins and advances. docs/protocol.md, "Time", has the argument."""
+"""The clocks of a replica: boot time, log time, and the master's clock. docs/protocol.md, "Time", has the argument."""
+
+from ...spec.limits import SHOWN_AHEAD_MS
 
 CLOCK_BOUND_MS = 1000  # clocks that differ by less agree
 
 
-class MasterClock:
-    """The time that this replica would give a value that it seals."""
-
-    __slots__ = ("base_ms", "base_us", "refused_ms")
+class Clock:
+    """The times that the parts of a replica share."""
 
     def __init__(self) -> None:
-        self.base_ms = 0  # the clock showed this ...
+        self.now = 0  # us since boot
+        self.wall = 0  # ms
+        self.time_ms = 0  # log time: the maximum over all applied log entries
+        self.sealed_ms = 0  # the time of the last batch sealed here
+        self.base_ms = 0  # the master's clock showed this ...
         self.base_us = 0  # ... at this boot time, and advances at the rate of boot time
-        self.refused_ms = 0  # by how much the clock of a replica that promised was ahead, and was not believed
+        self.refused_ms = 0  # how far ahead the wall clock of a replica was that the new master did not trust
 
-    def begin(self, in_force: int, wall: int, walls: list[int], quorum: int, now: int) -> None:
-        """Begin a mastership; `walls` has the wall clock of each replica that promised, this one included."""
+    def begin(self, walls: list[int], quorum: int) -> None:
+        """Start the master's clock; `walls` has the wall clock of each replica that promised, this one included."""
         agreed = sorted(walls, reverse=True)[quorum - 1]  # the clocks of a majority have reached this
-        self.base_ms = max(in_force, wall if wall <= agreed else min(wall, agreed + CLOCK_BOUND_MS))
-        self.base_us = now
+        wall = self.wall
+        self.base_ms = max(self.time_ms, wall if wall <= agreed else min(wall, agreed + CLOCK_BOUND_MS))
+        self.base_us = self.now
         self.refused_ms = max(0, max(walls) - self.base_ms - CLOCK_BOUND_MS)
+        self.sealed_ms = 0
 
-    def at(self, now: int) -> int:
-        """Return the clock's time (ms) at the boot time `now`, rounded up.
+    def master_ms(self) -> int:
+        """Return the time for a batch that is sealed now; it is never earlier than that of a log entry.
 
-        The wall clock at the beginning was cut to milliseconds. Without rounding up, a client that sets a deadline by
-        that clock could see more time left than there is.
+        It rounds up, because the wall clock at its start was cut to milliseconds. Otherwise a client that sets a
+        deadline by that wall clock could see a TTL that is too long.
         """
-        return self.base_ms - (self.base_us - now) // 1000
+        return max(self.sealed_ms, self.time_ms, self.base_ms - (self.base_us - self.now) // 1000)
+
+    def shown_ms(self) -> int:
+        """Return the time for TTLs in an immediate read: no later than a new master assumes that reads have shown."""
+        return min(self.master_ms(), self.time_ms + SHOWN_AHEAD_MS)

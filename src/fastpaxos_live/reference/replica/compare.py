@@ -1,99 +1,97 @@
-"""Compare the state of this replica with that of the others (PML 6.2).
+"""Detect state divergence between replicas, and scrub the store (PML 6.2).
 
-Equal logs give equal states, unless the memory of a replica has changed by itself, or a snapshot was wrong. So each
-heartbeat has a hash over the master's state, and a follower that has applied exactly the same instance compares its
-own. Its answer to the next one says that both were the same. If they differ, either may be wrong, and both ask the
-others for theirs. A replica that differs from a majority must end. If there is no majority, all entries are checked
-soon, which shows a fault in one of them.
+Equal logs give equal states, unless a replica's memory is corrupted, or a snapshot was wrong. So each heartbeat has a
+hash of the master's state, and a follower that has applied exactly the same instance compares its own. Its answer to
+the next heartbeat confirms a match. After a mismatch either may be wrong, and both ask the other replicas for their
+hashes. A replica that differs from a majority must stop. Without a majority the scrubber speeds up, to find a corrupted
+entry.
 """
 
 from collections import Counter
 from struct import Struct
-from typing import TYPE_CHECKING
 
 from xxhash import xxh64_intdigest
 
 from ...codec.frames import Frame
 from ...spec.formats import COMPARE, FAULT_START, FAULT_STATE
 from ...spec.limits import SCRUB_BYTES, SCRUB_HASTE_US, SCRUB_US, STATES_COMPARED
+from ..log.paxos import PaxosLog
+from ..store.databases import Databases
 from ..store.scrub import Scrubber
-
-if TYPE_CHECKING:
-    from .state import ReplicaState
+from .clock import Clock
 
 _STATE = Struct("<4Q")
 
 
 class Comparing:
-    """What one replica knows of the others' states, and the check of its entries."""
+    """What one replica knows of the others' states, and its scrubber."""
 
-    def __init__(self, replica: "ReplicaState") -> None:
-        self.replica = replica
-        self.scrubber = Scrubber(replica.dbs)
+    def __init__(self, config: dict, clock: Clock, log: PaxosLog, dbs: Databases) -> None:
+        self.config, self.clock, self.log, self.dbs = config, clock, log, dbs
+        self.scrubber = Scrubber(dbs)
         self.scrub_at = 0
         self.known: dict[int, tuple[int, int]] = {}  # by instance modulo STATES_COMPARED: the instance, the hash after
         self.equal = 0  # heartbeats of a master with the same state
-        self.shown_at = 0  # when a heartbeat of this replica first had its state, 0: none did
-        self.same_at = 0  # another replica had the same state as this one at this time, 0: none had in this life
-        self.asked = [0] * (replica.config["replicas"] + 1)  # by peer: the instance after which it asks for the state
-        self.doubted = 0  # another replica has another state after this instance, 0: no doubt is open
-        self.asked_at = 0  # when the others were last asked for theirs
-        self.differed_at = 0  # when another state was last heard of
-        self.own = 0  # the hash of this replica after the doubted instance
-        self.hashes: dict[int, int] = {}  # the same by replica, of those that count
+        self.shown_at = 0  # when a heartbeat of this process first had its hash; 0: none did
+        self.same_at = 0  # when another replica last had the same state as this process; 0: none had
+        self.asked = [0] * (config["replicas"] + 1)  # by peer: the instance after which it wants the hash
+        self.diverged = 0  # the states differ after this instance, and no majority has decided; 0: they don't
+        self.asked_at = 0  # when the others were last asked for their hashes
+        self.differed_at = 0  # when a different hash last came
+        self.own = 0  # the hash of this replica after the instance `diverged`
+        self.hashes: dict[int, int] = {}  # the same by voting replica
 
     def _state(self) -> int:
-        # Returns the hash over the present state, and notes it.
-        replica = self.replica
-        instance = replica.log.applied()
-        fields = replica.dbs.state_sum, replica.dbs.shared.stamp, replica.time_ms, replica.dbs.shared.epoch
+        # Returns the hash of the current state, and records it.
+        instance = self.log.applied()
+        fields = self.dbs.state_sum, self.dbs.shared.stamp, self.clock.time_ms, self.dbs.shared.epoch
         hash = xxh64_intdigest(_STATE.pack(*fields), instance) & 0xFFFFFFFF or 1
         self.known[instance % STATES_COMPARED] = instance, hash
         return hash
 
-    def show(self) -> int:
+    def heartbeat_hash(self) -> int:
         """Return the hash for a heartbeat."""
-        self.shown_at = self.shown_at or self.replica.now
+        self.shown_at = self.shown_at or self.clock.now
         return self._state()
 
-    def hear(self, master: int, hash: int) -> bool:
+    def on_heartbeat(self, master: int, hash: int) -> bool:
         """Compare with the master's state after the last instance applied here; return whether it is the same."""
         own = self._state()
         if hash != own:
-            self._doubt(master, hash, self.replica.log.applied(), own)
+            self._diverge(master, hash, self.log.applied(), own)
             return False
         self.equal += 1
-        self.same_at = self.replica.now
+        self.same_at = self.clock.now
         return True
 
-    def confirm(self, shown_at: int) -> None:
-        """Note that a follower had the same state as this replica when this sent a heartbeat at that time."""
-        if 0 < self.shown_at <= shown_at:  # in this life
+    def on_confirmed(self, shown_at: int) -> None:
+        """Note that a follower has confirmed the hash in the heartbeat that was sent at `shown_at`."""
+        if 0 < self.shown_at <= shown_at:  # this process sent it
             self.same_at = max(self.same_at, shown_at)
 
     def on_frame(self, peer: int, frame: Frame) -> None:
-        """Take the hash over another replica's state, and answer with that over this one's if it is asked for.
+        """Take the hash of another replica's state, and answer with this replica's if the peer asks for it.
 
         If this replica has not applied that instance yet, it answers when it has.
         """
         instance, hash = frame.instance, frame.extra & 0xFFFFFFFF
         if not instance or not hash:
             return
-        counted = peer if frame.incarnation else 0
-        if instance == self.doubted:
-            self._count(counted, hash)
+        voter = peer if frame.incarnation else 0
+        if instance == self.diverged:
+            self._count(voter, hash)
         if not frame.flags:
             return
         known, own = self.known.get(instance % STATES_COMPARED, (0, 0))
         if known == instance:
             self._send(peer, instance, own, 0)
             if hash != own:
-                self._doubt(counted, hash, instance, own)
-        elif instance > self.replica.log.applied():
+                self._diverge(voter, hash, instance, own)
+        elif instance > self.log.applied():
             self.asked[peer] = instance
 
     def on_applied(self, instance: int) -> None:
-        """Answer those that asked for the state after this instance."""
+        """Answer the peers that asked for the hash after this instance."""
         if instance in self.asked:
             own = self._state()
             for peer, asked in enumerate(self.asked):
@@ -102,34 +100,32 @@ class Comparing:
                     self.asked[peer] = 0
 
     def _send(self, peer: int, instance: int, hash: int, asks: int) -> None:
-        log = self.replica.log
-        log.send(peer, 1, log.frame(COMPARE, instance=instance, extra=hash, flags=asks))
+        self.log.send(peer, 1, self.log.frame(COMPARE, instance=instance, extra=hash, flags=asks))
 
-    def _doubt(self, peer: int, hash: int, instance: int, own: int) -> None:
-        # One of the two is wrong. Once a lease the others are asked which one.
-        replica = self.replica
-        self.differed_at = replica.now
-        if not instance or self.asked_at and replica.now < self.asked_at + replica.config["lease_us"]:
+    def _diverge(self, peer: int, hash: int, instance: int, own: int) -> None:
+        # One of the two is wrong. Ask the others which one, at most once a lease.
+        self.differed_at = self.clock.now
+        if not instance or self.asked_at and self.clock.now < self.asked_at + self.config["lease_us"]:
             return
-        self.doubted, self.asked_at, self.own = instance, replica.now, own
+        self.diverged, self.asked_at, self.own = instance, self.clock.now, own
         self.hashes = {}
-        self._count(replica.me if replica.log.life() else 0, own)
+        self._count(self.config["replica"] if self.log.life() else 0, own)
         self._count(peer, hash)
-        for other in range(1, replica.config["replicas"] + 1):
-            if other != replica.me:
+        for other in range(1, self.config["replicas"] + 1):
+            if other != self.config["replica"]:
                 self._send(other, instance, own, 1)
 
     def _count(self, peer: int, hash: int) -> None:
-        # Notes the state of a replica (0: one that does not count), and decides if a majority has the same.
+        # Notes the state of a replica (0: a non-voting one), and decides if a majority has the same.
         if peer:
             self.hashes[peer] = hash
         replicas = Counter(self.hashes.values())
-        majority = self.replica.log.status().quorum
+        majority = self.log.status().quorum
         if replicas[self.own] >= majority:
-            self.doubted = 0
+            self.diverged = 0
         elif max(replicas.values(), default=0) >= majority:
-            self.replica.dbs.shared.blame(FAULT_STATE if self.same_at else FAULT_START)
-            self.doubted = 0
+            self.dbs.shared.blame(FAULT_STATE if self.same_at else FAULT_START)
+            self.diverged = 0
 
     def checks(self) -> dict:
         """Return the checks so far, as `_api.Checks` has them."""
@@ -137,15 +133,15 @@ class Comparing:
             "sweeps": self.scrubber.sweeps,
             "entries": self.scrubber.entries,
             "compared": self.equal,
-            "doubted": self.doubted,
+            "doubted": self.diverged,
             "same_us": self.same_at,
         }
 
     def scrub(self) -> None:
-        """Check some entries, now and then; more often while another replica has another state."""
-        now = self.replica.now
-        if self.doubted and now > self.differed_at + 2 * self.replica.config["lease_us"]:
-            self.doubted = 0  # nothing differs any more
+        """Check some entries, now and then; more often during a state divergence."""
+        now = self.clock.now
+        if self.diverged and now > self.differed_at + 2 * self.config["lease_us"]:
+            self.diverged = 0  # nothing differs any more
         if now >= self.scrub_at:
-            rests = max(1, self.scrubber.step() // SCRUB_BYTES)
-            self.scrub_at = now + rests * (SCRUB_HASTE_US if self.doubted else SCRUB_US)
+            steps = max(1, self.scrubber.step() // SCRUB_BYTES)
+            self.scrub_at = now + steps * (SCRUB_HASTE_US if self.diverged else SCRUB_US)

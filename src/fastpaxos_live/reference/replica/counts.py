@@ -18,9 +18,10 @@ class Counts:
     def __init__(self) -> None:
         self.requests = 0  # from this replica's clients
         self.calls: dict[str, int] = {}  # of these, by command, without those rejected
-        self.rejected: dict[str, int] = {}  # not executed, as for the number of their arguments or a lack of memory
+        self.rejected: dict[str, int] = {}  # not executed, for example for their arity or a lack of memory
         self.failed: dict[str, int] = {}  # calls with an error as their reply
         self.errors = dict.fromkeys(ERRORS, 0)
+        self.reads = 0  # answered here
         self.expired = 0
         self.bytes_in = 0
         self.bytes_out = 0
@@ -31,7 +32,7 @@ class Counts:
     def request(self, command: str, error: bool, rejected: bool) -> None:
         """Count a request; `command` is "" if it is unknown.
 
-        `error`: it makes no sense, so the reply is known. `rejected`: as in Redis, that is no call.
+        `error`: the request is invalid. `rejected`: it is not executed, so as in Redis it does not count as a call.
         """
         self.requests += 1
         if rejected:
@@ -42,7 +43,7 @@ class Counts:
             _add(self.failed, command)
 
     def refuse(self, command: str) -> None:
-        """Note that a request is not executed which was counted as a call."""
+        """Count a request as rejected that was counted as a call."""
         self.calls[command] -= 1
         _add(self.rejected, command)
 
@@ -63,14 +64,14 @@ class Counts:
                 _add(self.failed, NAMES[parts[number]] if parts[number] < len(NAMES) else "")
         shared.failures.clear()
 
-    def look(self, now: int) -> None:
+    def update_rate(self, now: int) -> None:
         """Update the rate; called once a turn."""
         if now - self.rate_at >= RATE_US:
             self.rate = (self.requests - self.rate_from) * RATE_US // (now - self.rate_at)
             self.rate_at = now
             self.rate_from = self.requests
 
-    def shown(self, shared: Shared) -> dict:
+    def report(self, shared: Shared) -> dict:
         """Return the counters as `_api.Counts` has them."""
         return {
             "requests": self.requests,

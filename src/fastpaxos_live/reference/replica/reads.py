@@ -1,82 +1,116 @@
-"""Reads, and the lease check before their replies leave (PML 5.2)."""
+"""Reads at the master, and the lease check before their replies leave (PML 5.2)."""
 
-from typing import TYPE_CHECKING
-
-from ...codec.ops import op_code
+from ...codec.ops import asks_time, op_code, op_database, op_decode
 from ...spec.limits import SHOWN_AHEAD_MS
 from ...spec.operations import DUE_TAKES_LONG, OP_KEYS
-from ..commands.apply import asks_time, is_due, is_left_time
+from ..commands.apply import is_due, is_left_time
 from ..commands.bounds import reply_bound
+from ..commands.scan import list_step
+from ..log.paxos import PaxosLog
+from ..store.databases import Databases
 from . import connection as machine
-from .client import LATE_READ_HOOK, READ_HOOK, Client
-from .keys import list_keys
-from .replies import ERR_DISK_FULL
-from .requests import ERR_COST
+from .admission import Admission
+from .batch import Batches
+from .client import LATE_READ_HOOK, READ_HOOK, Client, Clients, Listing, Scheduler, is_exec
+from .clock import Clock
+from .forward import Forwarding
+from .replies import ERR_DISK_FULL, MASTER_CHANGED, Replies
+from .watch import renew
 
-if TYPE_CHECKING:
-    from .state import ReplicaState
 
-
-class Reading:
+class Reads:
     """The reads of one replica's clients."""
 
-    def __init__(self, replica: "ReplicaState") -> None:
-        self.replica = replica
+    def __init__(
+        self, config: dict, clock: Clock, log: PaxosLog, dbs: Databases, clients: Clients, scheduler: Scheduler,
+        replies: Replies, batches: Batches, forwarding: Forwarding, admission: Admission,
+    ) -> None:
+        self.config, self.clock, self.log, self.dbs, self.clients = config, clock, log, dbs, clients
+        self.scheduler, self.replies, self.batches = scheduler, replies, batches
+        self.forwarding, self.admission = forwarding, admission
+        self.early_beat_at = 0  # when a heartbeat was last sent early, for replies that wait
 
     def read(self, client: Client) -> bool:
-        replica = self.replica
+        """Execute a read, or defer it behind the client's writes; return False if it has to wait."""
         if client.sending == machine.SENDING_HELD and client.held_since:
-            # Replies of earlier reads wait for a heartbeat. This one would need a later one, and keep them back, too.
-            replica.turns.waiting.append(client)
+            # Replies of earlier reads wait for a heartbeat. This one would need a later one, and delay them, too.
+            self.scheduler.waiting.append(client)
             return False
         what = machine.connection_read(client)
         if not what:
             return False
         if op_code(client.data, 0) == OP_KEYS:
-            return what == machine.DO_RUN and list_keys(replica, client)
+            return what == machine.DO_RUN and self._list_keys(client)
         if what == machine.DO_HOOK:
             assert client.batch is not None
-            if client.batch is replica.open:
-                return replica.replies.hook_read(client, client.batch, READ_HOOK)
+            if client.batch is self.batches.open:
+                return self.admission.admit_deferred_read(client, client.batch, READ_HOOK)
             if asks_time(client.data, 0):
-                return self._read_behind_time(client)
-            return replica.replies.hook_read(client, client.batch, LATE_READ_HOOK)
-        if replica.requests.is_too_costly(client):
-            return replica.requests.refuse(client, ERR_COST)
-        if is_due(replica.dbs, client.data, 0, replica.clock_ms()) or self._is_ahead(client.data):
-            return self._read_behind_time(client)
-        replica.replies.read(client, replica.shown_ms())
-        self.hold(client)
+                return self._read_through_log(client)
+            return self.admission.admit_deferred_read(client, client.batch, LATE_READ_HOOK)
+        if error := self.admission.admit_read(client):
+            return self.admission.refuse(client, error)
+        if is_due(self.dbs, client.data, 0, self.clock.master_ms()) or self._is_ahead(client.data):
+            return self._read_through_log(client)
+        data = renew(self.dbs, self.log, self.batches, client.data, True) if is_exec(client) else client.data
+        self.replies.read(client, client.command, data, self.clock.shown_ms(), hold=True)
         return True
 
     def _is_ahead(self, read: bytes) -> bool:
         # Whether the read would show a time that a new master does not know of. While the disk is full, it shows an
         # earlier one.
-        replica = self.replica
         return (
-            replica.clock_ms() > replica.time_ms + SHOWN_AHEAD_MS
-            and is_left_time(replica.dbs, read, 0)
-            and not replica.log.full(len(replica.open.body))
+            self.clock.master_ms() > self.clock.time_ms + SHOWN_AHEAD_MS
+            and is_left_time(self.dbs, read, 0)
+            and not self.batches.is_disk_full()
         )
 
-    def _read_behind_time(self, client: Client) -> bool:
-        # Answers the read after a value that carries the time.
-        replica = self.replica
-        if replica.log.full(len(replica.open.body)):
-            return replica.requests.refuse(client, ERR_DISK_FULL)
-        if not replica.replies.hook_read(client, replica.open, READ_HOOK):
+    def _read_through_log(self, client: Client) -> bool:
+        # Answers the read after a log entry that advances the log time.
+        if self.batches.is_disk_full():
+            return self.admission.refuse(client, ERR_DISK_FULL)
+        if not self.admission.admit_deferred_read(client, self.batches.open, READ_HOOK):
             if op_code(client.data, 0) in DUE_TAKES_LONG:  # `is_due` has listed its keys
-                replica.turns.work(reply_bound(replica.dbs, client.data))
-            return False if client.pending else replica.requests.wait_for_room(client)
-        replica.room_at = replica.now
-        replica.open.force = True
+                self.scheduler.charge(reply_bound(self.dbs, client.data))
+            return False if client.pending else self.admission.wait(client)
+        self.admission.admitted_at = self.clock.now
+        self.batches.open.force = True
         return True
 
-    def hold(self, client: Client) -> None:
-        """Hold back the reply of a read, and all later ones, until the lease check."""
-        if machine.connection_shown(client):
-            self.replica.reads_held.append(client)
-        client.held_since = 0
+    def _list_keys(self, client: Client) -> bool:
+        """Take the next step of the client's KEYS; return whether it has its reply.
+
+        KEYS walks the table in the order of SCAN, and other clients run between its steps. So it has SCAN's guarantee:
+        each key that exists from its beginning to its end is listed, and none twice. All steps belong to one epoch, so
+        the lease check after the last one covers them all.
+        """
+        listing, shared, now = client.listing, self.dbs.shared, self.clock.now
+        if listing is None or listing.epoch != shared.epoch:  # steps of another epoch may have been stale
+            listing = client.listing = Listing(shared.epoch, self.clock.master_ms(), now)
+        if is_due(self.dbs, client.data, 0, listing.clock_ms):
+            if self.batches.is_disk_full():
+                return self.admission.refuse(client, ERR_DISK_FULL)
+            return self.admission.wait_for_expiry(client)
+        [(pattern, _)] = op_decode(client.data, 0).items
+        step = list_step(self.dbs.of(op_database(client.data, 0)), pattern, listing.next)
+        self.scheduler.charge(step.work)
+        listing.next = step.next
+        listing.count += len(step.keys)
+        listing.keys += b"".join(step.keys)
+        if not step.error and step.next:
+            silent = client.peer and now - listing.keepalive_at > self.config["write_timeout_us"] // 4
+            if silent and self.forwarding.keep_alive(client):
+                listing.keepalive_at = now
+            self.scheduler.queue(client)
+            return False
+        reply = step.error or b"*%d\r\n" % listing.count + listing.keys
+        client.output += reply
+        client.replies += 1
+        client.counts.result(reply, client.command, b"", shared)
+        client.counts.reads += 1
+        client.listing = None
+        self.replies.hold(client)
+        return True
 
     def release(self) -> None:
         """Check the lease (PML 5.2): after the reads, with a clock sampled after them, before their replies leave.
@@ -85,26 +119,30 @@ class Reading:
         that heartbeat at this master's number, no other replica can have been master at the time of the read. With
         `quorum_reads` the lease covers nothing, so no answer depends on clocks.
         """
-        replica = self.replica
-        covered = not replica.config.get("quorum_reads", False) and replica.log.may_read()
-        still = []
-        for client in replica.reads_held:
+        log, now = self.log, self.clock.now
+        covered = not self.config.get("quorum_reads", False) and log.may_read()
+        held, self.replies.held = self.replies.held, []
+        for client in held:
             if client.sending != machine.SENDING_HELD or client.connection == machine.CONNECTION_GONE:
                 continue
             if not covered and not client.held_since:
-                client.held_since = replica.now
-            if covered or replica.log.confirmed(client.held_since):
+                client.held_since = now
+            if covered or log.confirmed(client.held_since):
                 machine.connection_covered(client)
-                replica.mark_ready(client)
+                self.clients.touch(client)
                 if client.connection == machine.CONNECTION_WAITING:
-                    replica.turns.queue(client)
+                    self.scheduler.queue(client)
             else:
-                still.append(client)
-        replica.reads_held = still
-        if still and (replica.now >= replica.nudged + replica.config["beat_us"] // 4 or self._is_answered()):
-            replica.nudged = replica.now
-            replica.log.tick(nudge=True)
+                self.replies.held.append(client)
+        # If the last early heartbeat is confirmed, the replies that still wait came after it.
+        beat_at = self.early_beat_at
+        if self.replies.held and (now >= beat_at + self.config["beat_us"] // 4 or log.confirmed(beat_at)):
+            self.early_beat_at = now
+            log.tick(nudge=True)
 
-    def _is_answered(self) -> bool:
-        # The replies that still wait came after the last heartbeat that was sent for others.
-        return self.replica.log.confirmed(self.replica.nudged)
+    def fail_held(self) -> None:
+        """End the connections whose replies wait for a lease check: this replica is no longer the master."""
+        held, self.replies.held = self.replies.held, []
+        for client in held:
+            if client.sending == machine.SENDING_HELD:
+                self.replies.close(client, MASTER_CHANGED)

@@ -1,25 +1,20 @@
-"""The outcome of requests: replies, and the end of connections that still wait for one.
+"""Replies, in the order of their requests, and the end of connections that still wait for one.
 
-Replies go into the buffer that `Client.say` returns, which counts them. If no reply is known to be right, the client
-gets an error that says so, if possible, and the connection ends: nothing follows a missing reply.
+If the outcome of a request is unknown, the client gets an error that says so, if possible, and the connection ends:
+nothing follows a missing reply.
 """
 
-from typing import TYPE_CHECKING
-
 from ...codec.ops import op_size
-from ...spec.formats import VALUE_BYTES
-from ...spec.limits import HOOKED_BYTES_MAX, HOOKED_READS_MAX
-from ..commands.apply import is_due, run
+from ...spec.limits import HOOKED_BYTES_MAX
+from ..commands.apply import run
+from ..store.databases import Databases
 from . import connection as machine
-from .client import LATE_READ_HOOK, LITERAL_HOOK, READ_HOOK, WRITE_HOOK, Batch, Client
-from .transaction import is_exec
-from .watch import renew
+from .client import LITERAL_HOOK, Client, Clients, Scheduler
 
-if TYPE_CHECKING:
-    from .state import ReplicaState
+HOOK_BYTES = 32  # size of a hook, without its reply
 
-# Why a request has no result. Only requests that no other replica can have taken were certainly not executed.
-CHANGED, LATE, CUT_OFF, NOT_TAKEN, FULL = range(5)  # a replica that forwards sees the last but one as CUT_OFF
+# Why a request has no result. Only requests that no other replica can have received were certainly not executed.
+MASTER_CHANGED, TIMED_OUT, CUT_OFF, NOT_READ, DISK_FULL = range(5)  # the origin of a stream sees NOT_READ as CUT_OFF
 REASONS = (
     b"the master changed", b"no majority answered within write_timeout_ms", b"the connection to the master broke",
     b"the replies were not taken",
@@ -30,167 +25,108 @@ ERR_UNKNOWN = tuple(b"-UNKNOWN %b, it is not known whether this was done\r\n" % 
 
 
 class Replies:
-    """The replies of one replica to its clients, and to the streams that peers forward."""
+    """The replies of one replica to its clients, forwarded ones included."""
 
-    def __init__(self, replica: "ReplicaState") -> None:
-        self.replica = replica
+    def __init__(self, dbs: Databases, clients: Clients, scheduler: Scheduler) -> None:
+        self.dbs = dbs
+        self.clients = clients
+        self.scheduler = scheduler
+        self.held: list[Client] = []  # their replies wait for the lease check
 
-    # --- the outcome of a batch
-    def apply(self, value: bytes, batch: Batch) -> None:
-        """Apply a value that this replica proposed, and answer the clients that wait for it."""
-        replica = self.replica
-        at = VALUE_BYTES
-        for kind, client, command, data in batch.hooks:
-            if kind == WRITE_HOOK:
-                self._run(client, command, value, at, data, replica.time_ms)
-                at += op_size(value, at)
-            elif kind == LITERAL_HOOK:
-                client.write(data)
-            elif kind == LATE_READ_HOOK and not replica.serving():
-                client.write(ERR_NOT_DONE[CHANGED])  # it may have come after other clients saw newer values
-            elif self._read(client, command, data, replica.time_ms):
-                replica.reads += 1
-                if kind == LATE_READ_HOOK:
-                    replica.reading.hold(client)  # this one, too, if the lease has ended
-            self._reply_done(client)
+    # --- writing replies
+    def reply(self, client: Client, reply: bytes) -> bool:
+        """Write a known reply, or defer it behind the client's earlier ones; return False if it has to wait."""
+        what = machine.connection_reply(client)
+        if what == machine.DO_HOOK:
+            assert client.batch is not None
+            size = len(reply) + HOOK_BYTES
+            if client.hooked_bytes + size > HOOKED_BYTES_MAX or not client.batch.reserve(size):
+                return False
+            client.hooked_bytes += size
+            client.batch.hook(LITERAL_HOOK, client, client.command, reply)
+        elif what:
+            client.write(reply)
+            self.clients.touch(client)
+        return what != 0
 
-    def hook_read(self, client: Client, batch: Batch, kind: int) -> bool:
-        """Queue the client's read in this batch; return False if either has no room for the read and its reply."""
-        if client.hooked_reads == HOOKED_READS_MAX:
-            return False
-        if client.wanted and batch.refuses(client.wanted, client.waiting_since):
-            return False  # to find the bound again may take long
-        bound = self.replica.keeping.reply_bound(client) + len(client.data)
-        if client.pending and client.hooked_bytes + bound > HOOKED_BYTES_MAX:
-            return False
-        if not batch.gives(bound, client.waiting_since):
-            client.wanted = bound
-            return False
-        client.hooked_reads += 1
-        client.hooked_bytes += bound
-        batch.open_at(self.replica.now)
-        data = renew(self.replica, client.data, False) if is_exec(client) else client.data
-        batch.hook(kind, client, client.command, data)
-        return True
+    def execute(self, client: Client, command: str, data: bytes, at: int, parts: bytes, time_ms: int) -> bool:
+        """Execute the operation at `at`, and write its reply; return False if the connection takes no more replies.
 
-    def _read(self, client: Client, command: str, data: bytes, time_ms: int) -> bool:
-        return self._run(client, command, data, 0, data[op_size(data, 0) :], time_ms)
-
-    def _run(self, client: Client, command: str, data: bytes, at: int, parts: bytes, time_ms: int) -> bool:
-        # Returns whether the client still takes the reply. `parts` has the numbers of a transaction's commands.
-        replica = self.replica
-        output = client.say()
-        if output is None:
-            run(replica.dbs, data, at, time_ms, client.resp, None)
-            return False
-        before = len(output)
-        run(replica.dbs, data, at, time_ms, client.resp, output)
-        client.hear(bytes(output[before : before + 2]))
-        replica.counted.result(bytes(output[before:]), command, parts, replica.dbs.shared)
-        return True
-
-    def read(self, client: Client, time_ms: int) -> None:
-        """Write the reply to a read that waits for nothing."""
-        data = renew(self.replica, client.data, True) if is_exec(client) else client.data
-        self._read(client, client.command, data, time_ms)
-        self.replica.reads += 1
-
-    def fail(self, batch: Batch) -> None:
-        """Answer the clients of a batch that lost its instance to another value: it was definitely not applied."""
-        for kind, client, _, data in batch.hooks:
-            client.write(data if kind == LITERAL_HOOK else ERR_NOT_DONE[CHANGED])
-            self._reply_done(client)
-
-    def fail_open(self, reason: int) -> None:
-        """Answer the clients of the open batch, which will not be proposed.
-
-        A client that still waits for values in flight gets these replies after theirs.
+        `parts` has the numbers of a transaction's commands.
         """
-        flights = self.replica.flights
-        last = flights[max(flights)] if flights else None
-        batch, self.replica.open = self.replica.open, Batch()
-        for _, client, _, _ in batch.hooks:
-            client.pending -= 1
-        for kind, client, command, data in batch.hooks:
-            reply = data if kind == LITERAL_HOOK else ERR_NOT_DONE[reason]
-            if reason == FULL and kind == READ_HOOK:
-                self._read_all_the_same(client, command, last, data)
-            elif client.pending and last is not None:
-                last.hook(LITERAL_HOOK, client, command, reply)
-            else:
-                client.write(reply)
-        for _, client, _, _ in batch.hooks:  # after all their replies are written: this may be the end
-            self.replica.mark_ready(client)
-            self.resume(client)
+        if not machine.connection_hears(client):
+            run(self.dbs, data, at, time_ms, client.resp, None)
+            return False
+        client.replies += 1
+        before = len(client.output)
+        run(self.dbs, data, at, time_ms, client.resp, client.output)
+        reply = bytes(client.output[before:])
+        client.note_exec_reply(reply)
+        client.counts.result(reply, command, parts, self.dbs.shared)
+        return True
 
-    def _read_all_the_same(self, client: Client, command: str, last: Batch | None, data: bytes) -> None:
-        # A read that was queued after writes for which the disk has no room.
-        replica = self.replica
-        if client.pending and last is not None:
-            last.hook(LATE_READ_HOOK, client, command, data)
-        elif is_due(replica.dbs, data, 0, replica.clock_ms()):
-            client.write(ERR_DISK_FULL)  # a value that carries the time has no room either
-        elif self._read(client, command, data, replica.shown_ms()):
-            replica.reads += 1
-            replica.reading.hold(client)
+    def read(self, client: Client, command: str, data: bytes, time_ms: int, hold: bool) -> None:
+        """Execute a read, and write its reply; `hold`: it needs a lease check."""
+        if self.execute(client, command, data, 0, data[op_size(data, 0) :], time_ms):
+            client.counts.reads += 1
+            if hold:
+                self.hold(client)
 
-    def _reply_done(self, client: Client) -> None:
-        client.pending -= 1
-        self.replica.mark_ready(client)
-        self.resume(client)
+    def hold(self, client: Client) -> None:
+        """Hold back the reply of a read, and all later ones, until the lease check."""
+        if machine.connection_shown(client):
+            self.held.append(client)
+        client.held_since = 0
 
     def resume(self, client: Client) -> None:
         """Let a client go on if nothing before its next request is outstanding."""
         if client.connection == machine.CONNECTION_GONE or not machine.connection_quiet(client):
             return
         client.batch = None
-        client.hooked_reads = client.hooked_bytes = 0
-        client.forward_bytes = 0
+        client.hooked_reads = client.hooked_bytes = client.stream.request_bytes = 0
         what = machine.connection_settled(client)
         if what & machine.DO_OMIT:
             self.omit(client)
         if what & machine.DO_LAST:
-            if client.last_word:
-                client.end_with(client.last_word)
-            self.replica.mark_ready(client)
+            if client.last_reply:
+                client.write_last(client.last_reply)
+            self.clients.touch(client)
         elif what & machine.DO_QUEUE:
-            self.replica.turns.queue(client)
+            self.scheduler.queue(client)
+
+    def wake(self, client: Client) -> None:
+        """Offer the replies that were just written to the driver, and `resume` the client."""
+        self.clients.touch(client)
+        self.resume(client)
 
     # --- replies that leave the buffer
-    def emptied(self, client: Client) -> None:
+    def on_drained(self, client: Client) -> None:
         """Let a client's requests go on, and the master send more replies: nothing is left to be sent."""
         client.replies = 0
-        if client.connection == machine.CONNECTION_FULL or self.replica.forwarding.must_report(client):
-            self.replica.turns.queue(client)
+        if client.connection == machine.CONNECTION_FULL or client.must_report():
+            self.scheduler.queue(client)
 
     def omit(self, client: Client) -> None:
-        """Discard the replies that the client does not want."""
-        client.omitted += len(client.output) - client.audible
-        del client.output[client.audible :]
+        """Discard the replies that the client has turned off."""
+        client.omitted += len(client.output) - client.unmuted
+        del client.output[client.unmuted :]
         if not client.output:
-            self.emptied(client)
+            self.on_drained(client)
 
     def mute(self, client: Client, how: int) -> None:
-        """Choose the replies that the client gets from here on, as `_api.Replica.mute_client` describes."""
+        """Execute CLIENT REPLY, as `_api.Replica.mute_client` describes."""
         assert machine.connection_quiet(client)
         if client.hearing != machine.HEARING_ALL:
             self.omit(client)
         (machine.connection_unmute, machine.connection_skip, machine.connection_mute)[how](client)
-        client.audible = len(client.output)
+        client.unmuted = len(client.output)
 
-    # --- ends
-    def not_done(self, client: Client, count: int, reason: int) -> None:
-        """Answer the next `count` requests, which no other replica has seen."""
-        for _ in range(count):
-            client.write(ERR_NOT_DONE[reason])
-        self.replica.mark_ready(client)
-        self.resume(client)
-
+    # --- the end of a connection
     def fail_unknown(self, client: Client, reason: int) -> None:
         """End a connection whose requests have an unknown outcome; the last reply says so."""
         what = machine.connection_lost(client)
         if what & machine.DO_TELL:
-            client.end_with(ERR_UNKNOWN[reason])
+            client.write_last(ERR_UNKNOWN[reason])
         self._ended(client, what, reason)
 
     def close(self, client: Client, reason: int) -> None:
@@ -201,27 +137,5 @@ class Replies:
         if what & machine.DO_DROP:
             client.drop_replies()
         if what & machine.DO_LOOK:
-            client.reason = reason
-            self.replica.mark_ready(client)
-
-    # --- time
-    def time_out(self) -> None:
-        """Answer requests that have waited for longer than write_timeout.
-
-        Values already proposed may still be chosen; the open batch is dropped.
-        """
-        replica = self.replica
-        if replica.now < replica.check_at:
-            return
-        limit = replica.config["write_timeout_us"]
-        replica.check_at = replica.now + limit // 10
-        for instance in sorted(replica.flights):
-            if replica.now - replica.flights[instance].sealed_us > limit:
-                batch = replica.flights.pop(instance)
-                replica.keeping.keep_growth(instance, batch)
-                for _, client, _, _ in batch.hooks:
-                    self.fail_unknown(client, LATE)
-                replica.memory_limit.look()
-        if replica.open.hooks and replica.now - replica.open.opened_us > limit:
-            self.fail_open(LATE)
-        replica.forwarding.time_out(limit + limit // 8)  # after the master's answer, because the master knows more
+            client.stream.end_reason = reason
+            self.clients.touch(client)

@@ -1,0 +1,336 @@
+# Admission: every reason to refuse or delay a request, in the order in which a request meets them.
+#
+#  1. admit_request, after parsing: it is too large, or has too many keys.
+#  2. admit_queued, after MULTI: the memory is full. transaction.pyx has the rules of MULTI itself.
+#  3. replica_route, at a replica that is not the master: redirect it, forward it, or wait for a master.
+#  4. admit_write, at the master: the disk is full; the memory is full; it is too costly; the batch or the replies of
+#     the batch are full, so it waits, up to write_timeout.
+#  5. admit_read, admit_deferred_read: it is too costly; the replies of the batch are full.
+#
+# Unless noted, a function returns False if the request has to wait and be retried.
+#
+# Only the master checks the memory limit, before a write gets into the log: a log entry has its effect on every
+# replica, whatever that replica's limit is. The log and the clients' buffers do not count, as deleting keys would not
+# shrink them. The limits for these buffers are at the end of this file.
+
+cdef enum Redirect:
+    REDIRECT_AUTO
+    REDIRECT_MOVED
+    REDIRECT_FORWARD
+
+cdef enum:
+    MOVED_BYTES = 320    # for a redirection
+    IDLE_US = 1_000_000  # between two checks for idle clients
+
+cdef const char *ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most 524288\r\n"
+cdef const char *ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
+cdef const char *ERR_MEMORY = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
+cdef const char *ERR_EXEC_MEMORY = (
+    b"-EXECABORT Transaction discarded because of: OOM command not allowed when used memory > 'maxmemory'.\r\n")
+cdef const char *ERR_COST = (
+    b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n")
+
+
+# 1. After parsing.
+cdef void client_too_large(Client *c) noexcept nogil:
+    # Answer the request just parsed with this error.
+    cdef char text[128]
+    debug_expect(not buf_size(&c.data), b"a request is answered before the one before it is done")
+    snprintf(
+        text, sizeof(text), b"-ERR request too large: at most %llu bytes an argument and %llu in all\r\n",
+        <unsigned long long>c.parser.value_bytes_max, <unsigned long long>c.parser.request_bytes_max)
+    c.kind = RESP_REPLY
+    buf_add(&c.data, text, strlen(text))
+
+
+cdef inline bint client_has_many_keys(const Client *c) noexcept nogil:
+    return buf_size(&c.data) > ITEM_BYTES * REQUEST_KEYS_MAX and c.kind <= RESP_WRITE and (
+        db_op_keys(c.data.data + c.data.start) > REQUEST_KEYS_MAX)
+
+
+# 2. After MULTI.
+cdef bint transaction_lacks_memory(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Queueing takes memory, whatever the request is. Another replica than the master knows this only at EXEC.
+    debug_expect(c.transaction != TRANSACTION_OUTSIDE, b"a request is refused as a part of no transaction")
+    if not replica_is_full(replica) or not replica_serving(replica) or c.kind == RESP_EXEC or c.kind == RESP_DISCARD:
+        return False
+    if transaction_frees(c) if c.kind == RESP_CALL else c.kind == RESP_REPLY and transaction_is_wrong(c):
+        return False
+    replica.refused_memory += 1
+    return True
+
+
+# 3. At a replica that is not the master.
+cdef bint replica_pass(ReplicaState *replica, Client *c) noexcept nogil:
+    # Execute a request about data at a replica that is not the master.
+    cdef char moved[MOVED_BYTES]
+    cdef uint32_t master
+    if not connection_pass(c):
+        return False
+    if c.peer and not log_opening(&replica.log):
+        return replica_reply(replica, c, ERR_NOT_DONE[CHANGED], strlen(ERR_NOT_DONE[CHANGED]))
+    if not client_is_exec(c) and replica_moved(replica, c, moved):   # another replica lacks the queued commands
+        return replica_refuse(replica, c, moved)
+    master = replica_elsewhere(replica, c)
+    if master:
+        return replica_forward(replica, c, master)
+    if replica.masterless and replica.now - replica.masterless > replica.settings.wait_master_us:
+        return replica_refuse(replica, c, ERR_NO_MASTER)
+    client_push(&replica.waiting, c)
+    return False
+
+
+cdef uint32_t replica_elsewhere(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Return the master, if that is another replica.
+    if c.peer or replica_serving(replica) or log_opening(&replica.log):
+        return 0
+    return log_master(&replica.log)
+
+
+cdef bint replica_moved(ReplicaState *replica, const Client *c, char *moved) noexcept nogil:
+    # Write the redirection to the master that this request gets. Return False if it gets none, as without keys.
+    cdef int redirect = replica.settings.redirect
+    cdef uint32_t master = 0
+    if redirect == REDIRECT_MOVED or (redirect == REDIRECT_AUTO and c.redirect):
+        master = replica_elsewhere(replica, c)
+    if not master or (c.readonly and c.kind != RESP_WRITE) or not db_op_keys(c.data.data):
+        return False
+    snprintf(moved, MOVED_BYTES, b"-MOVED %u %s\r\n", resp_slot(c.data.data), replica.addresses[master])
+    return True
+
+
+# 4. Writes at the master.
+cdef bint replica_write(ReplicaState *replica, Client *c) noexcept nogil:
+    cdef Batch *b = replica.open
+    cdef size_t size = db_op_size(c.data.data)
+    cdef uint64_t bound = 0, given = 0
+    cdef bint full
+    debug_expect(replica_serving(replica), b"a replica writes that is not the master")
+    if not connection_write(c):
+        return False
+    if log_full(&replica.log, buf_size(&b.body) + buf_size(&c.data)):
+        return replica_refuse(replica, c, ERR_DISK_FULL)
+    if replica_lacks_memory(replica, c):
+        return replica_refuse_memory(replica, c)
+    full = buf_size(&b.body) - VALUE_BYTES >= replica.settings.batch_bytes
+    full = full or log_is_late(&replica.log) or replica_may_fill(replica)
+    if c.wanted and (full or batch_refuses(b, c.wanted, c.waiting_since)):
+        return replica_wait_for_room(replica, c)   # to find the bound again may take long
+    if replica_is_too_costly(replica, c):
+        return not c.pending and replica_refuse(replica, c, ERR_COST)   # its own writes may make values shorter
+    if db_gives_value(c.data.data):
+        bound = given = replica_reply_bound(replica, c)
+    elif db_takes_long(c.data.data) or db_op_count(c.data.data) > COST_FREE_KEYS:
+        bound = replica_reply_bound(replica, c)
+        if db_op_code(c.data.data) == OP_BITFIELD and not db_op_flags(c.data.data) & FIELD_ALONE:
+            given = buf_size(&c.data)   # each step is longer than its result
+    if given and c.pending and c.hooked_bytes + given > HOOKED_BYTES_MAX:
+        return False   # replies that are made while a batch is applied can't be stopped half-way
+    if full or not batch_gives(b, bound, c.waiting_since):
+        c.wanted = bound
+        return replica_wait_for_room(replica, c)
+    replica.room_at = replica.now
+    batch_open_at(b, replica.now)
+    c.hooked_bytes += given
+    batch_add(b, &c.data)
+    if client_is_exec(c):
+        watch_renew(replica, b.body.data + b.body.end - size, buf_size(&b.body) - size, False)
+    replica_note_growth(replica, c)
+    batch_hook(b, WRITE_HOOK, c, c.command, c.data.data + size, buf_size(&c.data) - size)
+    return True
+
+
+cdef inline bint replica_exceeds(const ReplicaState *replica) noexcept nogil:
+    # Whether the store exceeds the limit.
+    return replica.dbs.shared.memory > replica.settings.memory_bytes_max
+
+
+cdef bint replica_is_full(ReplicaState *replica) noexcept nogil:
+    # The same, unless hidden keys are still to be removed: then there is soon more memory.
+    cdef uint64_t due = db_next_deadline(&replica.dbs)
+    return replica_exceeds(replica) and (due == 0 or due > replica.dbs.shared.time_ms)
+
+
+cdef inline bint replica_lacks_memory(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Whether there is no memory for a client's write. A repetition needs none, and gets its first reply.
+    return replica_exceeds(replica) and db_op_has(c.data.data, NEEDS_MEMORY) and not (
+        db_is_settled(&replica.dbs, c.data.data))
+
+
+cdef bint replica_refuse_memory(ReplicaState *replica, Client *c) noexcept nogil:
+    # Refuse a client's write. Return False if that has to wait.
+    cdef const char *text = ERR_EXEC_MEMORY if client_is_exec(c) else ERR_MEMORY
+    cdef bint done
+    debug_expect(replica_exceeds(replica), b"a write is refused for which there is memory")
+    if not replica_is_full(replica):
+        replica.open.force = True   # each value removes some of the hidden keys
+        return replica_wait_for_room(replica, c)
+    done = replica_refuse(replica, c, text)
+    replica.refused_memory += done
+    return done
+
+
+cdef inline bint replica_may_fill(const ReplicaState *replica) noexcept nogil:
+    # Whether the store does not exceed the limit, but may do so by far with the writes under way. They often need much
+    # less: if they replace values, or do nothing. So further writes wait for their outcome.
+    cdef uint64_t more = replica.flying_memory + replica.open.growth.memory, most = replica.settings.memory_bytes_max
+    return not replica_exceeds(replica) and replica.dbs.shared.memory + more > most + most // GROWN_SHARE
+
+
+cdef inline bint replica_is_too_costly(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Whether the client's read or write would hold up the cell for too long. A repetition gets its first reply.
+    return not db_is_cheap(c.data.data) and db_cost(&replica.dbs, c.data.data) > COST_MAX and not (
+        db_is_settled(&replica.dbs, c.data.data))
+
+
+cdef uint64_t replica_reply_bound(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Return an upper bound for the reply to the client's request, whatever is applied before.
+    cdef Growths growths
+    replica_growths(replica, &growths)
+    return db_reply_bound(&replica.dbs, c.data.data, &growths)
+
+
+cdef inline bint batch_refuses(const Batch *b, uint64_t bytes, uint64_t since) noexcept nogil:
+    # Whether there is no room for a reply of this many bytes. `since`: when its request began to wait for room, or 0.
+    # If it has waited longer than this batch, it may exceed the limit. Otherwise it could wait forever, while others
+    # with shorter replies always come first.
+    if not b.expected or not bytes or b.expected + bytes <= BATCH_REPLIES_MAX:
+        return False
+    return b.expected > BATCH_REPLIES_MAX or not 0 < since < b.opened_us
+
+
+cdef inline bint batch_gives(Batch *b, uint64_t bytes, uint64_t since) noexcept nogil:
+    # Account for a reply, as batch_refuses describes. Return False if there is no room.
+    debug_expect(bytes < INSTANCE_MAX, b"a reply has no bound")
+    if batch_refuses(b, bytes, since):
+        return False
+    b.expected += bytes
+    return True
+
+
+# 5. Reads at the master.
+cdef bint replica_hook_read(ReplicaState *replica, Client *c, Batch *b, int kind) noexcept nogil:
+    # Hook the client's read into this batch, if both have room for it and its reply.
+    cdef uint64_t bound
+    debug_expect(buf_size(&c.data) > 0, b"a read asks for nothing")
+    if c.hooked_reads == HOOKED_READS_MAX:
+        return False
+    if c.wanted and batch_refuses(b, c.wanted, c.waiting_since):
+        return False   # to find the bound again may take long
+    bound = replica_reply_bound(replica, c) + buf_size(&c.data)
+    if c.pending and c.hooked_bytes + bound > HOOKED_BYTES_MAX:
+        return False
+    if not batch_gives(b, bound, c.waiting_since):
+        c.wanted = bound
+        return False
+    c.hooked_reads += 1
+    c.hooked_bytes += bound
+    batch_open_at(b, replica.now)
+    batch_hook(b, kind, c, c.command, c.data.data, buf_size(&c.data))
+    if client_is_exec(c):
+        watch_renew(replica, b.extra.data + b.extra.end - buf_size(&c.data), buf_size(&replica.open.body), False)
+    return True
+
+
+# Refusing and waiting.
+cdef bint replica_refuse(ReplicaState *replica, Client *c, const char *error) noexcept nogil:
+    # Reply that the request is not executed. Return False if that has to wait.
+    cdef bint done = replica_reply(replica, c, error, strlen(error))
+    if done and not c.peer:
+        count_refused(&replica.counts, c.command)
+    return done
+
+
+cdef bint replica_wait_for_room(ReplicaState *replica, Client *c) noexcept nogil:
+    # A client waits no longer than write_timeout, whatever the disk or a majority does. Its later requests do not wait
+    # again unless some request has found room since.
+    debug_expect(replica.now >= c.waiting_since, b"a client waits since later than now")
+    if c.waiting_since and replica.now - c.waiting_since > replica.settings.write_timeout_us:
+        c.late_at = replica.now
+    if c.late_at and replica.room_at <= c.late_at:
+        return replica_refuse(replica, c, ERR_NOT_DONE[LATE])
+    c.late_at = 0
+    if not c.waiting_since:
+        c.waiting_since = replica.now
+    client_push(&replica.waiting, c)
+    return False
+
+
+# Connections that buffer too much, or are idle.
+cdef void replica_overfed(ReplicaState *replica, Client *c) noexcept nogil:
+    # The client neither takes its replies nor stops sending requests.
+    if not connection_hears(c):
+        return
+    replica_complain(replica, c, COMPLAINT_UNTAKEN)
+    replica_hang_up(replica, c)
+    if c.pending or c.forwarded:
+        client_fail_unknown(replica, c, NOT_TAKEN)
+    else:
+        if c.sending == SENDING_FREE:
+            client_write(c, ERR_NOT_DONE[NOT_TAKEN], strlen(ERR_NOT_DONE[NOT_TAKEN]))
+        replica_close(replica, c, NOT_TAKEN)
+    replica_drop_input(replica, c)
+
+
+cdef void replica_relieve(ReplicaState *replica) noexcept nogil:
+    # End the connections that use most memory, until there is room.
+    cdef uint32_t left = EVICTIONS_MAX
+    cdef uint32_t peer
+    cdef Client *c
+    while left and replica.clients_bytes > replica.settings.clients_bytes_max:
+        left -= 1
+        c = clients_largest(&replica.clients, NULL)
+        for peer in range(1, replica.settings.log.replicas + 1):
+            c = clients_largest(&replica.streams[peer], c)
+        if c == NULL:
+            return
+        replica_complain(replica, c, COMPLAINT_CROWDED)
+        replica_cut(replica, c)
+
+
+cdef Client *clients_largest(Clients *clients, Client *largest) noexcept nogil:
+    # Return the client that uses most memory, or `largest` if that uses more.
+    cdef Client *c
+    cdef uint32_t i
+    for i in range(clients.capacity):
+        c = clients.items[i]
+        if c != NULL and c.counted:
+            if largest == NULL or c.counted > largest.counted:
+                largest = c
+    return largest
+
+
+cdef void replica_cut(ReplicaState *replica, Client *c) noexcept nogil:
+    # End a connection at once, whatever its client waits for.
+    replica_hang_up(replica, c)
+    client_drop_replies(c)
+    replica_close(replica, c, CUT_OFF)
+    replica_drop_input(replica, c)
+
+
+cdef void replica_drop_input(ReplicaState *replica, Client *c) noexcept nogil:
+    # Drop the input of a connection that ends.
+    debug_expect(not connection_hears(c), b"requests are dropped that wait for an answer")
+    buf_leave(&c.input)
+    buf_leave(&c.outbox)
+    buf_leave(&c.data)
+    resp_forget(&c.parser)
+    queue_empty(&c.queue)
+    c.outbox_count = 0
+    c.consume = 0
+    c.kind = RESP_NOTHING
+    replica_weigh(replica, c)
+
+
+cdef void replica_end_idle(ReplicaState *replica) noexcept nogil:
+    # Like Redis's `timeout`: end clients that neither send nor take anything, and wait for nothing.
+    cdef Client *c
+    cdef uint32_t i
+    if not replica.idle_us or replica.now < replica.idle_at:
+        return
+    replica.idle_at = replica.now + IDLE_US
+    for i in range(replica.clients.capacity):
+        c = replica.clients.items[i]
+        debug_expect(c == NULL or replica.now >= c.active_at, b"a client was active later than now")
+        if c != NULL and replica.now - c.active_at > replica.idle_us and connection_finish(c):
+            client_mark_ready(replica, c)

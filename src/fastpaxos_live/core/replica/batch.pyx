@@ -1,0 +1,424 @@
+# Batches: proposes the open one, applies chosen log entries, and answers the clients that wait for them (PML 4.2).
+
+
+cdef Batch *batch_new() noexcept nogil:
+    cdef Batch *b = <Batch *>memory_zeroed(sizeof(Batch))
+    buf_reserve(&b.body, VALUE_BYTES)
+    b.body.end += VALUE_BYTES
+    return b
+
+
+cdef void batch_free(Batch *b) noexcept nogil:
+    # Free a batch without running its hooks.
+    cdef Hook *hook
+    while buf_size(&b.hooks):
+        hook = <Hook *>(b.hooks.data + b.hooks.start)
+        client_unref(hook.client)
+        buf_take(&b.hooks, sizeof(Hook))
+    buf_free(&b.body)
+    buf_free(&b.hooks)
+    buf_free(&b.extra)
+    db_growth_free(&b.growth)
+    hashes_free(&b.written)
+    free(b)
+
+
+cdef inline void batch_add(Batch *b, const Buf *operation) noexcept nogil:
+    debug_expect(not b.sealed_us, b"an operation comes after its value was sealed")
+    buf_add(&b.body, operation.data + operation.start, db_op_size(operation.data + operation.start))
+    b.count += 1
+
+
+cdef inline void batch_open_at(Batch *b, uint64_t now) noexcept nogil:
+    # A client is about to wait for this batch.
+    if not buf_size(&b.hooks):
+        b.opened_us = now
+
+
+cdef inline void batch_hook(
+    Batch *b, int kind, Client *c, uint16_t command, const char *data, size_t size
+) noexcept nogil:
+    # Queue a reply of the client after everything in this batch.
+    cdef Hook hook
+    debug_expect(c.refs > 0, b"a client has a place in a batch that was freed")
+    hook.kind = kind
+    hook.command = command
+    hook.client = c
+    hook.offset = buf_size(&b.extra)
+    hook.size = size
+    if size:
+        buf_add(&b.extra, data, size)
+    buf_add(&b.hooks, &hook, sizeof(Hook))
+    c.refs += 1
+    c.pending += 1
+    c.batch = b
+
+
+cdef inline void batch_answered(Batch *b, Answers *answers, uint64_t now, size_t size) noexcept nogil:
+    cdef Answer *answer = &answers.items[(answers.first + answers.count) % SLOTS]
+    if answers.count == SLOTS:
+        return
+    answers.count += 1
+    answer.sealed_us = b.sealed_us
+    answer.chosen_us = now
+    answer.operations = b.count
+    answer.bytes = size
+
+
+# Writes under way.
+cdef void replica_growths(ReplicaState *replica, Growths *growths) noexcept nogil:
+    # Find what may be applied before the next operation.
+    cdef uint64_t instance
+    cdef Batch *b
+    growths.count = 0
+    if log_applied(&replica.log) < replica.late_until:
+        db_growths_add(growths, &replica.late)
+    for instance in range(log_applied(&replica.log) + 1, log_proposed(&replica.log) + 1):
+        b = replica.flights[instance % SLOTS]
+        if b != NULL:
+            db_growths_add(growths, &b.growth)
+    db_growths_add(growths, &replica.open.growth)
+
+
+cdef void replica_note_growth(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Note what the client's write may do, which was added to the open batch.
+    cdef Growths growths
+    growths.count = 0
+    if db_op_has(c.data.data, LENGTHENS):   # of these, some depend on what others do
+        replica_growths(replica, &growths)
+    db_growth_note(&replica.dbs, c.data.data, &replica.open.growth, &growths)
+
+
+cdef void replica_keep_growth(ReplicaState *replica, const Batch *b) noexcept nogil:
+    # No client waits for this batch any more, but its value can still be chosen.
+    expect(b.sealed_us > 0, b"a batch that was not proposed can be chosen")
+    if log_applied(&replica.log) >= replica.late_until:
+        db_growth_free(&replica.late)
+    replica.late_until = u64_max(replica.late_until, b.instance)
+    db_growth_join(&replica.late, &b.growth)
+
+
+cdef void replica_weigh_flights(ReplicaState *replica) noexcept nogil:
+    # Account for the values in flight, which have changed.
+    cdef Growths growths
+    cdef uint32_t i
+    replica_growths(replica, &growths)
+    expect(growths.count > 0, b"there is no open batch")
+    replica.flying_memory = 0
+    for i in range(growths.count - 1):
+        replica.flying_memory += growths.items[i].memory
+
+
+# Proposing.
+cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
+    # Propose the open batch, if it is not empty and the window has room.
+    cdef Batch *b = replica.open
+    cdef ValueHead v
+    cdef uint64_t size
+    cdef uint64_t instance
+    cdef uint32_t flying
+    if not log_may_propose(&replica.log) or not (b.count or b.force or log_wants_value(&replica.log)):
+        return False
+    flying = log_in_flight(&replica.log, &size)
+    if flying >= replica.settings.window or (flying and size + buf_size(&b.body) > FLIGHT_BYTES_MAX):
+        return False
+    if (b.count or b.force) and log_full(&replica.log, buf_size(&b.body)):   # there was room when the operations came
+        replica_fail_open(replica, FULL)
+        return False
+    replica.sealed_ms = replica_clock_ms(replica)
+    v.checksum = 0
+    v.time_ms = replica.sealed_ms
+    v.epoch = replica.dbs.shared.epoch
+    v.count = b.count
+    v.kind = OPERATIONS
+    value_seal(&b.body, replica.settings.log.cell_id, &v)
+    b.checksum = v.checksum
+    b.sealed_us = replica.now
+    replica.open = batch_new()
+    instance = log_proposed(&replica.log) + 1
+    log_propose(&replica.log, &b.body)
+    if buf_size(&b.hooks):
+        expect(replica.flights[instance % SLOTS] == NULL, b"two values in flight have the same place")
+        b.instance = instance
+        replica.flights[instance % SLOTS] = b
+        replica.flying_memory += b.growth.memory
+    else:
+        batch_free(b)
+    return True
+
+
+cdef void replica_seal_expiry(ReplicaState *replica) noexcept nogil:
+    # An idle master seals a value for its time, so that keys due vanish on every replica.
+    cdef uint64_t due = db_next_deadline(&replica.dbs)
+    if log_full(&replica.log, VALUE_BYTES):
+        return
+    if replica_serving(replica) and replica.now >= replica.sweep_at and 0 < due and due <= replica_clock_ms(replica):
+        debug_expect(replica.dbs.shared.epoch > 0, b"a master seals a value before any epoch began")
+        replica.sweep_at = replica.now + replica.settings.log.beat_us
+        replica.open.force = True
+
+
+cdef void replica_gap_value(void *self, const Buf *before, Buf *value) noexcept nogil:
+    cdef ReplicaState *replica = <ReplicaState *>self
+    cdef ValueHead v, previous
+    memset(&v, 0, sizeof(v))
+    v.time_ms = replica.time_ms
+    if before != NULL:
+        memcpy(&previous, before.data + before.start, VALUE_BYTES)
+        v.time_ms = previous.time_ms
+    v.kind = NOOP
+    buf_clear(value)
+    buf_reserve(value, VALUE_BYTES)
+    value.end += VALUE_BYTES
+    value_seal(value, replica.settings.log.cell_id, &v)
+
+
+cdef void replica_epoch_value(void *self, uint64_t number, Buf *value) noexcept nogil:
+    cdef ReplicaState *replica = <ReplicaState *>self
+    cdef uint64_t features = FEATURES
+    cdef ValueHead v
+    memset(&v, 0, sizeof(v))
+    v.time_ms = replica_clock_ms(replica)
+    v.kind = EPOCH
+    buf_clear(value)
+    buf_reserve(value, VALUE_BYTES)
+    value.end += VALUE_BYTES
+    buf_add(value, &number, sizeof(number))
+    buf_add(value, &features, sizeof(features))
+    value_seal(value, replica.settings.log.cell_id, &v)
+
+
+# Applying.
+cdef void replica_deliver(void *self, uint64_t instance, const char *value, size_t size) noexcept nogil:
+    # Apply a chosen value. A batch of another epoch has no effect.
+    cdef ReplicaState *replica = <ReplicaState *>self
+    cdef ValueHead v
+    cdef Batch *b = replica.flights[instance % SLOTS]
+    cdef size_t at = VALUE_BYTES
+    cdef DbPrefetch ahead
+    cdef bint done = False
+    expect(instance == log_applied(&replica.log), b"a value is applied out of turn")
+    memcpy(&v, value, VALUE_BYTES)
+    if instance <= replica.loaded:   # the snapshot has its effects
+        replica_note_applied(replica, instance, v.checksum)
+        return
+    if v.kind == EPOCH:
+        replica.dbs.shared.least_ms = replica.time_ms + SHOWN_AHEAD_MS
+    replica.time_ms = u64_max(replica.time_ms, v.time_ms)
+    replica.counts.expired += db_expire(&replica.dbs, replica.time_ms)
+    if b != NULL:
+        if b.instance == instance:
+            replica.flights[instance % SLOTS] = NULL
+        else:
+            b = NULL
+    if v.kind == EPOCH:
+        replica_open_epoch(replica, value, size)
+    elif v.kind == MEMBERS:
+        db_leap(&replica.dbs, v.epoch)
+    elif v.kind == OPERATIONS and v.epoch == replica.dbs.shared.epoch:
+        replica.operations += v.count
+        if b != NULL and b.checksum == v.checksum:
+            replica_apply_with_hooks(replica, value, size, b)
+            batch_answered(b, &replica.answers, replica.now, size)
+            done = True
+        else:
+            db_prefetch_begin(&replica.dbs, &ahead, value + at, value + size)
+            while at < size:
+                db_prefetch_step(&replica.dbs, &ahead)
+                db_run(&replica.dbs, value + at, replica.time_ms, 2, NULL)
+                at += db_op_size(value + at)
+    if b != NULL:
+        if not done:
+            replica_fail(replica, b)
+        batch_free(b)
+    replica_weigh_flights(replica)
+    log_note_work(&replica.log, replica.dbs.handled)
+    replica_note_applied(replica, instance, v.checksum)
+    if replica.comparing.questions:
+        compare_answer(replica, instance)
+
+
+cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t size) noexcept nogil:
+    cdef uint64_t features = 0
+    expect(size >= VALUE_BYTES + EPOCH_BYTES, b"an epoch has no number")
+    replica.dbs.shared.epoch += 1
+    memcpy(&replica.opened, value + VALUE_BYTES, EPOCH_BYTES)
+    if size == VALUE_BYTES + EPOCH_BYTES_MAX:
+        memcpy(&features, value + VALUE_BYTES + EPOCH_BYTES, sizeof(features))
+    if features & FEATURE_VERSIONS:
+        db_count_versions(&replica.dbs)
+    created_begin(&replica.dbs.shared.created, db_stamp(&replica.dbs.shared))
+
+
+cdef void replica_note_applied(ReplicaState *replica, uint64_t instance, uint64_t checksum) noexcept nogil:
+    cdef Applied *applied
+    if replica.history_count:
+        applied = &replica.history[(replica.history_count - 1) % APPLIED_MAX]
+        expect(applied.instance + 1 == instance, b"values are applied out of order")
+    applied = &replica.history[replica.history_count % APPLIED_MAX]
+    applied.instance = instance
+    applied.checksum = checksum
+    replica.history_count += 1
+
+
+cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, size_t size, Batch *b) noexcept nogil:
+    cdef size_t at = VALUE_BYTES
+    cdef size_t next = b.hooks.start
+    cdef Hook *hook
+    cdef Client *c
+    cdef Buf *output
+    cdef size_t before
+    cdef DbPrefetch ahead
+    db_prefetch_begin(&replica.dbs, &ahead, value + at, value + size)
+    while next < b.hooks.end:
+        hook = <Hook *>(b.hooks.data + next)
+        c = hook.client
+        output = client_say(c)
+        before = buf_size(output) if output != NULL else 0
+        if hook.kind == WRITE_HOOK:
+            expect(at < size, b"more clients wait for a value than it has operations")
+            db_prefetch_step(&replica.dbs, &ahead)
+            db_run(&replica.dbs, value + at, replica.time_ms, c.resp, output)
+            at += db_op_size(value + at)
+            if output != NULL:
+                client_hear(c, output.data + output.start + before, buf_size(output) - before)
+            count_reply(&replica.counts, output, before, hook.command)
+            if buf_size(&replica.dbs.shared.failures):
+                count_failures(
+                    &replica.counts, &replica.dbs.shared.failures, b.extra.data + hook.offset, hook.size)
+        elif output != NULL:
+            if hook.kind == LITERAL_HOOK:
+                buf_add(output, b.extra.data + hook.offset, hook.size)
+                count_known(&replica.counts, output, before)
+            elif hook.kind == LATE_READ_HOOK and not replica_serving(replica):
+                # The read may have come after another master served newer values.
+                buf_add(output, ERR_NOT_DONE[CHANGED], strlen(ERR_NOT_DONE[CHANGED]))
+                count_known(&replica.counts, output, before)
+            else:
+                db_run(&replica.dbs, b.extra.data + hook.offset, replica.time_ms, c.resp, output)
+                replica_count(replica, c, hook.command, b.extra.data + hook.offset, hook.size, output, before)
+                replica.reads += 1
+                if hook.kind == LATE_READ_HOOK:
+                    replica_hold(replica, c)  # the same may hold here, if the lease has ended
+        client_reply_done(replica, c)
+        next += sizeof(Hook)
+
+
+cdef inline void client_reply_done(ReplicaState *replica, Client *c) noexcept nogil:
+    expect(c.pending > 0, b"a client gets more replies than it waits for")
+    c.pending -= 1
+    client_mark_ready(replica, c)
+    client_resume(replica, c)
+
+
+# Failures.
+cdef inline const char *hook_error(const Batch *b, const Hook *hook, int reason, size_t *size) noexcept nogil:
+    # Return the reply of a hook whose batch has no effect.
+    cdef const char *text
+    if hook.kind == LITERAL_HOOK:
+        size[0] = hook.size
+        return b.extra.data + hook.offset
+    text = ERR_DISK_FULL if reason == FULL else ERR_NOT_DONE[reason]
+    size[0] = strlen(text)
+    return text
+
+
+cdef void replica_fail(ReplicaState *replica, Batch *b) noexcept nogil:
+    # Another value was chosen in its place, so these operations were definitely not applied.
+    cdef size_t next = b.hooks.start, size
+    cdef Hook *hook
+    cdef const char *reply
+    while next < b.hooks.end:
+        hook = <Hook *>(b.hooks.data + next)
+        reply = hook_error(b, hook, CHANGED, &size)
+        client_write(hook.client, reply, size)
+        client_reply_done(replica, hook.client)
+        next += sizeof(Hook)
+
+
+cdef void replica_fail_open(ReplicaState *replica, int reason) noexcept nogil:
+    # Fail the open batch, which will not be proposed. A client that still waits for values in flight gets its reply
+    # after them.
+    cdef Batch *b = replica.open
+    cdef Batch *last = NULL
+    cdef size_t next = b.hooks.start, size
+    cdef Hook *hook
+    cdef Client *c
+    cdef uint32_t i
+    cdef const char *reply
+    replica.open = batch_new()
+    for i in range(SLOTS):
+        if replica.flights[i] != NULL and (last == NULL or last.instance < replica.flights[i].instance):
+            last = replica.flights[i]
+    while next < b.hooks.end:
+        expect((<Hook *>(b.hooks.data + next)).client.pending > 0, b"a client does not wait for its place")
+        (<Hook *>(b.hooks.data + next)).client.pending -= 1
+        next += sizeof(Hook)
+    next = b.hooks.start
+    while next < b.hooks.end:
+        hook = <Hook *>(b.hooks.data + next)
+        c = hook.client
+        reply = hook_error(b, hook, reason, &size)
+        if reason == FULL and hook.kind == READ_HOOK:
+            replica_read_all_the_same(replica, hook, last, b.extra.data + hook.offset)
+        elif c.pending and last != NULL:
+            batch_hook(last, LITERAL_HOOK, c, hook.command, reply, size)
+        else:
+            client_write(c, reply, size)
+        next += sizeof(Hook)
+    next = b.hooks.start
+    while next < b.hooks.end:   # now that all replies are written: the connection may end here
+        c = (<Hook *>(b.hooks.data + next)).client
+        client_mark_ready(replica, c)
+        client_resume(replica, c)
+        next += sizeof(Hook)
+    batch_free(b)
+
+
+cdef void replica_read_all_the_same(
+    ReplicaState *replica, const Hook *hook, Batch *last, const char *op
+) noexcept nogil:
+    # Answer a read that was queued after writes for which the disk has no room.
+    cdef Client *c = hook.client
+    cdef Buf *output
+    cdef size_t before
+    expect(replica_serving(replica), b"a read is answered by a replica that is not the master")
+    if c.pending and last != NULL:
+        batch_hook(last, LATE_READ_HOOK, c, hook.command, op, hook.size)
+    elif db_is_due(&replica.dbs, op, replica_clock_ms(replica)):
+        client_write(c, ERR_DISK_FULL, strlen(ERR_DISK_FULL))   # the value that would carry the time has no room either
+    else:
+        output = client_say(c)
+        if output == NULL:
+            return
+        before = buf_size(output)
+        db_run(&replica.dbs, op, replica_shown_ms(replica), c.resp, output)
+        replica_count(replica, c, hook.command, op, hook.size, output, before)
+        replica.reads += 1
+        replica_hold(replica, c)
+
+
+cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
+    # No client waits much longer than write_timeout. A proposed value may still be chosen; the open batch is dropped.
+    cdef uint64_t limit = replica.settings.write_timeout_us, instance
+    cdef Batch *b
+    cdef size_t at
+    if replica.now < replica.check_at:
+        return
+    replica.check_at = replica.now + limit // 10
+    for instance in range(log_applied(&replica.log) + 1, log_applied(&replica.log) + 1 + SLOTS):
+        b = replica.flights[instance % SLOTS]
+        if b == NULL or replica.now - b.sealed_us <= limit:
+            continue
+        debug_expect(b.instance == instance, b"a batch has the place of another one")
+        replica.flights[instance % SLOTS] = NULL
+        replica_keep_growth(replica, b)
+        at = b.hooks.start
+        while at < b.hooks.end:
+            client_fail_unknown(replica, (<Hook *>(b.hooks.data + at)).client, LATE)
+            at += sizeof(Hook)
+        batch_free(b)
+        replica_weigh_flights(replica)
+    if buf_size(&replica.open.hooks) and replica.now - replica.open.opened_us > limit:
+        replica_fail_open(replica, LATE)
+    replica_time_out_streams(replica, limit + limit // 8)   # later than on the master, whose answer is more precise

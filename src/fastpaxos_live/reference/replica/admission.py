@@ -1,0 +1,300 @@
+"""Admission: every reason to refuse or delay a request, in the order in which a request meets them.
+
+1. `admit_request`, after parsing: it is too large, or has too many keys.
+2. `admit_queued`, after MULTI: the memory is full. `transaction.py` has the rules of MULTI itself.
+3. `route`, at a replica that is not the master: redirect it, forward it, or wait for a master.
+4. `admit_write`, at the master: the disk is full; the memory is full; it is too costly; the batch or the replies of
+   the batch are full, so it waits, up to write_timeout.
+5. `admit_read`, `admit_deferred_read`: it is too costly; the replies of the batch are full.
+
+Only the master checks the memory limit, before a write gets into the log: a log entry has its effect on every replica,
+whatever that replica's limit is. The log and the clients' buffers do not count, as deleting keys would not shrink them.
+`ClientLimits` has the limits for these buffers.
+"""
+
+from ..._api import CROWDED, UNTAKEN
+from ...codec.ops import gives_value, op_code, op_count, op_has, op_keys, op_size
+from ...codec.slots import slot
+from ...spec.formats import ITEM_BYTES
+from ...spec.limits import (
+    CLIENT_BYTES_MAX,
+    EVICTIONS_MAX,
+    GROWN_SHARE,
+    HOOKED_BYTES_MAX,
+    HOOKED_READS_MAX,
+    INSTANCE_MAX,
+    REQUEST_KEYS_MAX,
+)
+from ...spec.operations import COST_FREE_KEYS, COST_MAX, FIELD_ALONE, NEEDS_MEMORY, OP_BITFIELD
+from ..commands.bounds import cost, is_cheap, reply_bound, takes_long
+from ..commands.request import CALL, DISCARD, EXEC, READ, WRITE
+from ..commands.sessions import is_settled
+from ..log.paxos import PaxosLog
+from ..store.databases import Databases
+from . import connection as machine
+from .batch import Batches
+from .client import WRITE_HOOK, Batch, Client, Clients, Scheduler, is_exec, is_malformed, is_reset
+from .clock import Clock
+from .forward import Forwarding
+from .replies import CUT_OFF, ERR_DISK_FULL, ERR_NOT_DONE, MASTER_CHANGED, NOT_READ, TIMED_OUT, Replies
+from .watch import renew
+
+AUTO, MOVED, ALWAYS_FORWARD = range(3)  # values of `redirect`
+IDLE_US = 1_000_000  # between two checks for idle clients
+
+ERR_TOO_LARGE = b"-ERR request too large: at most %d bytes an argument and %d in all\r\n"
+ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most %d\r\n" % REQUEST_KEYS_MAX
+ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
+ERR_MEMORY = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
+ERR_EXEC_MEMORY = b"-EXECABORT Transaction discarded because of: " + ERR_MEMORY[1:]
+ERR_COST = b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n"
+
+
+class Admission:
+    """The checks of one replica. Unless noted, a method returns False if the request has to wait and be retried."""
+
+    def __init__(
+        self, config: dict, clock: Clock, log: PaxosLog, dbs: Databases, scheduler: Scheduler, replies: Replies,
+        batches: Batches, forwarding: Forwarding,
+    ) -> None:
+        self.config, self.clock, self.log, self.dbs = config, clock, log, dbs
+        self.scheduler, self.replies, self.batches, self.forwarding = scheduler, replies, batches, forwarding
+        self.memory_max = config.get("memory_bytes_max", 0) or INSTANCE_MAX  # for the store
+        self.refused_memory = 0  # requests
+        self.masterless = 0  # since when no master is known; 0: one is known
+        self.admitted_at = 0  # when a request last got into the open batch
+
+    # --- 1. after parsing
+    def admit_request(self, client: Client, oversized: bool = False) -> bool:
+        """Return False if the request is rejected, and replaced by its error. `oversized`: the parser skipped it."""
+        if oversized:
+            client.reject(ERR_TOO_LARGE % (client.parser.value_bytes_max, client.parser.request_bytes_max))
+            return False
+        is_long = len(client.data) > ITEM_BYTES * REQUEST_KEYS_MAX
+        if is_long and client.kind in (READ, WRITE) and op_keys(client.data) > REQUEST_KEYS_MAX:
+            client.reject(ERR_MANY_KEYS)
+            return False
+        return True
+
+    # --- 2. after MULTI
+    def admit_queued(self, client: Client) -> bool:
+        """Return False if the request is rejected: queueing takes memory. A follower learns that only at EXEC."""
+        if not self._is_memory_full() or not self.log.serving() or client.kind in (EXEC, DISCARD):
+            return True
+        if is_reset(client) if client.kind == CALL else is_malformed(client):
+            return True
+        self.refused_memory += 1
+        client.reject(ERR_MEMORY)
+        return False
+
+    # --- 3. at a replica that is not the master
+    def route(self, client: Client) -> bool:
+        """Redirect, forward or refuse a request about data."""
+        if not machine.connection_pass(client):
+            return False
+        if client.peer and not self.log.opening():
+            return self.refuse(client, ERR_NOT_DONE[MASTER_CHANGED])
+        if not is_exec(client) and (moved := self.moved(client)):  # another replica lacks the queued commands
+            return self.refuse(client, moved)
+        if master := self._remote_master(client):
+            return self.forwarding.forward(client, master)
+        if self.masterless and self.clock.now - self.masterless > self.config["wait_master_us"]:
+            return self.refuse(client, ERR_NO_MASTER)
+        self.scheduler.waiting.append(client)
+        return False
+
+    def _remote_master(self, client: Client) -> int:
+        return 0 if client.peer or self.log.serving() or self.log.opening() else self.log.master()
+
+    def moved(self, client: Client) -> bytes:
+        """Return the redirection to the master that this request gets, or nothing. One without keys gets none."""
+        redirect = self.config["redirect"]
+        master = self._remote_master(client) if redirect == MOVED or redirect == AUTO and client.redirect else 0
+        if not master or client.readonly and client.kind != WRITE or not op_keys(client.data):
+            return b""
+        return b"-MOVED %d %b\r\n" % (slot(client.data, 0), self.config["clients"][master - 1].encode())
+
+    # --- 4. writes at the master
+    def admit_write(self, client: Client) -> bool:
+        """Add a write to the open batch, or refuse it."""
+        if not machine.connection_write(client):
+            return False
+        batch, operation = self.batches.open, client.data
+        if self.batches.is_disk_full(len(operation)):
+            return self.refuse(client, ERR_DISK_FULL)
+        if self._lacks_memory(operation):
+            return self._refuse_memory(client)
+        full = len(batch.body) >= self.config["batch_bytes"] or self.log.is_late() or self._may_exceed_memory()
+        if client.reply_bound and (full or batch.lacks_space(client.reply_bound, client.waiting_since)):
+            return self.wait(client)  # to compute the bound again may take long
+        if self._is_too_costly(operation):
+            return not client.pending and self.refuse(client, ERR_COST)  # its own writes may make values shorter
+        bound = replied = 0  # bytes that it may process, and of its reply
+        if gives_value(operation):
+            bound = replied = self._reply_bound(operation)
+        elif takes_long(operation) or op_count(operation) > COST_FREE_KEYS:
+            bound = self._reply_bound(operation)
+            if op_code(operation, 0) == OP_BITFIELD and not operation[17] & FIELD_ALONE:
+                replied = len(operation)  # each step is longer than its result
+        if replied and client.pending and client.hooked_bytes + replied > HOOKED_BYTES_MAX:
+            return False  # applying a batch can't pause for a client that does not read
+        if full or not batch.reserve(bound, client.waiting_since):
+            client.reply_bound = bound
+            return self.wait(client)
+        self.admitted_at = self.clock.now
+        size = op_size(operation, 0)
+        batch.body += self._enter(client, batch, replied)[:size]
+        batch.count += 1
+        batch.growth.note(self.dbs, operation, self.batches.growths())
+        batch.hook(WRITE_HOOK, client, client.command, operation[size:])
+        return True
+
+    def _is_over_memory(self) -> bool:
+        return self.dbs.shared.memory > self.memory_max
+
+    def _is_memory_full(self) -> bool:
+        # Expired keys that are not removed yet will free memory soon.
+        return self._is_over_memory() and not 0 < self.dbs.next_deadline <= self.dbs.shared.time_ms
+
+    def _lacks_memory(self, operation: bytes) -> bool:
+        # A retry in a session needs none: it gets its first reply.
+        needed = self._is_over_memory() and op_has(operation, NEEDS_MEMORY)
+        return needed and not is_settled(self.dbs, operation)
+
+    def _refuse_memory(self, client: Client) -> bool:
+        if not self._is_memory_full():
+            return self.wait_for_expiry(client)  # each log entry removes some of the expired keys
+        done = self.refuse(client, ERR_EXEC_MEMORY if is_exec(client) else ERR_MEMORY)
+        self.refused_memory += done
+        return done
+
+    def _may_exceed_memory(self) -> bool:
+        # Whether the writes under way may take the store far beyond the limit. They often need much less, if they
+        # replace values or do nothing. So further writes wait for their outcome, and are not refused.
+        most = self.dbs.shared.memory + self.batches.flight_memory + self.batches.open.growth.memory
+        return not self._is_over_memory() and most > self.memory_max + self.memory_max // GROWN_SHARE
+
+    def _is_too_costly(self, operation: bytes) -> bool:
+        # Whether it would block the cell for too long. A retry in a session gets its first reply.
+        return not is_cheap(operation) and cost(self.dbs, operation) > COST_MAX and not is_settled(self.dbs, operation)
+
+    def _reply_bound(self, operation: bytes) -> int:
+        # An upper bound for its reply, whatever is applied before.
+        return reply_bound(self.dbs, operation, self.batches.growths())
+
+    def _enter(self, client: Client, batch: Batch, replied: int) -> bytes:
+        # Returns the operation with which an admitted request enters the batch.
+        if not batch.hooks:
+            batch.opened_us = self.clock.now
+        client.hooked_bytes += replied
+        return renew(self.dbs, self.log, self.batches, client.data, False) if is_exec(client) else client.data
+
+    # --- 5. reads at the master
+    def admit_read(self, client: Client) -> bytes:
+        """Return the error for a read that could run at once, or nothing."""
+        return ERR_COST if self._is_too_costly(client.data) else b""
+
+    def admit_deferred_read(self, client: Client, batch: Batch, kind: int) -> bool:
+        """Hook a read into a batch, if the limits of both the client and the batch allow for it and its reply."""
+        if client.hooked_reads == HOOKED_READS_MAX:
+            return False
+        if client.reply_bound and batch.lacks_space(client.reply_bound, client.waiting_since):
+            return False  # to compute the bound again may take long
+        bound = self._reply_bound(client.data) + len(client.data)
+        if client.pending and client.hooked_bytes + bound > HOOKED_BYTES_MAX:
+            return False
+        if not batch.reserve(bound, client.waiting_since):
+            client.reply_bound = bound
+            return False
+        client.hooked_reads += 1
+        batch.hook(kind, client, client.command, self._enter(client, batch, bound))
+        return True
+
+    # --- refusing and waiting
+    def refuse(self, client: Client, error: bytes) -> bool:
+        """Reply that the request is not executed."""
+        done = self.replies.reply(client, error)
+        if done and not client.peer:
+            client.counts.refuse(client.command)
+        return done
+
+    def wait(self, client: Client) -> bool:
+        """Retry the request in the next turn, or refuse it after write_timeout, whatever the disk or a majority does.
+
+        After such a timeout the client's next requests fail at once, until any request is admitted again.
+        """
+        now = self.clock.now
+        if client.waiting_since and now - client.waiting_since > self.config["write_timeout_us"]:
+            client.timed_out_at = now
+        if client.timed_out_at and self.admitted_at <= client.timed_out_at:
+            return self.refuse(client, ERR_NOT_DONE[TIMED_OUT])
+        client.timed_out_at = 0
+        client.waiting_since = client.waiting_since or now
+        self.scheduler.waiting.append(client)
+        return False
+
+    def wait_for_expiry(self, client: Client) -> bool:
+        """Retry the request after a log entry has advanced the log time."""
+        self.batches.open.force = True
+        return self.wait(client)
+
+
+class ClientLimits:
+    """Ends the connections that buffer too much, or are idle.
+
+    Many clients write a whole pipeline before they read a reply, and would wait forever if the replica stopped reading.
+    So the replica buffers their requests, up to client_bytes_max, but stops executing them once their replies exceed
+    OUTPUT_BYTES_MAX. Apart from that, a client can make a replica buffer only as much as it has sent.
+    """
+
+    def __init__(self, config: dict, clock: Clock, clients: Clients, replies: Replies, forwarding: Forwarding) -> None:
+        self.clock, self.clients, self.replies, self.forwarding = clock, clients, replies, forwarding
+        self.client_bytes_max = config.get("client_bytes_max", CLIENT_BYTES_MAX)
+        self.clients_bytes_max = config.get("clients_bytes_max", INSTANCE_MAX)
+        self.idle_us = 0  # how long a client may be idle; 0: forever
+        self.idle_at = 0  # when to check that next
+
+    def limit_input(self, client: Client) -> None:
+        """End the connection of a client that neither reads its replies nor stops sending requests."""
+        if len(client.input) <= self.client_bytes_max or client.connection == machine.CONNECTION_CALLING:
+            return
+        if not machine.connection_hears(client):
+            return
+        self.clients.complain(client, UNTAKEN)
+        self.forwarding.hang_up(client)
+        if client.pending or client.stream.unanswered:
+            self.replies.fail_unknown(client, NOT_READ)
+        else:
+            if client.sending == machine.SENDING_FREE:
+                client.write(ERR_NOT_DONE[NOT_READ])
+            self.replies.close(client, NOT_READ)
+        client.drop_requests()
+        self.clients.account(client)
+
+    def evict(self) -> None:
+        """End the connections that buffer most, until all together are within clients_bytes_max."""
+        for _ in range(EVICTIONS_MAX):
+            if self.clients.bytes <= self.clients_bytes_max:
+                return
+            every = (table[id] for table in (self.clients.local, *self.clients.forwarded) for id in sorted(table))
+            largest = max(every, key=lambda client: client.accounted)
+            self.clients.complain(largest, CROWDED)
+            self.cut(largest)
+
+    def cut(self, client: Client) -> None:
+        """End a connection at once, whatever its client waits for."""
+        self.forwarding.hang_up(client)
+        client.drop_replies()
+        self.replies.close(client, CUT_OFF)
+        client.drop_requests()
+        self.clients.account(client)
+
+    def end_idle(self) -> None:
+        """Close clients that neither send nor read anything, and wait for nothing, like Redis's `timeout`."""
+        now = self.clock.now
+        if not self.idle_us or now < self.idle_at:
+            return
+        self.idle_at = now + IDLE_US
+        for client in self.clients.by_id():
+            if now - client.active_at > self.idle_us and machine.connection_finish(client):
+                self.clients.touch(client)

@@ -1,0 +1,188 @@
+"""Batches: propose the open one, apply chosen log entries, and answer the clients that wait for them (PML 4.2)."""
+
+from ...codec.frames import value_encode, value_header
+from ...codec.ops import op_places, op_size
+from ...spec.formats import EPOCH, FEATURE_VERSIONS, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
+from ...spec.limits import FLIGHT_BYTES_MAX, SHOWN_AHEAD_MS
+from ..commands.apply import EPOCH_BYTES, is_due, run
+from ..commands.bounds import Growth
+from ..log.paxos import PaxosLog
+from ..store.databases import Databases
+from .client import LATE_READ_HOOK, LITERAL_HOOK, READ_HOOK, WRITE_HOOK, Batch, Client
+from .clock import Clock
+from .counts import Counts
+from .replies import DISK_FULL, ERR_DISK_FULL, ERR_NOT_DONE, MASTER_CHANGED, TIMED_OUT, Replies
+
+
+class Batches:
+    """The open batch of one replica, and those in flight."""
+
+    def __init__(
+        self, config: dict, clock: Clock, log: PaxosLog, dbs: Databases, counts: Counts, replies: Replies
+    ) -> None:
+        self.config, self.clock, self.log, self.dbs = config, clock, log, dbs
+        self.counts, self.replies = counts, replies
+        self.open = Batch()
+        self.in_flight: dict[int, Batch] = {}  # by instance
+        self.flight_memory = 0  # bytes by which these may enlarge the store
+        self.timed_out = Growth()  # of batches that no client waits for any more, but that can still be chosen
+        self.timed_out_until = 0  # the last instance of these
+        self.expire_at = 0  # until then no batch is sealed only to expire keys
+        self.opened = 0  # the sequence number at which the current epoch began
+        self.operations = 0  # applied
+
+    # --- writes under way
+    def is_disk_full(self, more: int = 0) -> bool:
+        """Return whether the disks lack space for the open batch with `more` bytes."""
+        return self.log.full(len(self.open.body) + more)
+
+    def growths(self) -> list[Growth]:
+        """Return the growth of each batch that may be applied before the next operation; the open one is last."""
+        timed_out = [self.timed_out] if self.log.applied() < self.timed_out_until else []
+        return [*timed_out, *(batch.growth for batch in self.in_flight.values()), self.open.growth]
+
+    def _account(self) -> None:
+        self.flight_memory = sum(growth.memory for growth in self.growths()[:-1])
+
+    # --- proposing
+    def seal(self) -> bool:
+        """Propose the open batch if it has content and the window is not full; return whether it was proposed."""
+        batch, log, clock = self.open, self.log, self.clock
+        if not (batch.count or batch.force or log.wants_value()) or not log.may_propose():
+            return False
+        flying, size = log.in_flight()
+        if flying >= self.config["window"] or flying and size + VALUE_BYTES + len(batch.body) > FLIGHT_BYTES_MAX:
+            return False
+        if (batch.count or batch.force) and self.is_disk_full():  # it has filled up since the requests were admitted
+            self.fail_open(DISK_FULL)
+            return False
+        clock.sealed_ms = clock.master_ms()
+        value = value_encode(
+            self.config["cell_id"], clock.sealed_ms, self.dbs.shared.epoch, batch.count, OPERATIONS, bytes(batch.body))
+        batch.checksum = value_header(value).checksum
+        batch.sealed_us = clock.now
+        batch.body.clear()
+        self.open = Batch()
+        if batch.hooks:
+            self.in_flight[log.proposed() + 1] = batch
+            self.flight_memory += batch.growth.memory
+        log.propose(value)
+        return True
+
+    def force_expiry(self) -> None:
+        """Let an idle master advance the log time, so that expired keys disappear on every replica."""
+        if self.clock.now < self.expire_at or not self.log.serving() or self.log.full():
+            return
+        if 0 < self.dbs.next_deadline <= self.clock.master_ms():
+            self.expire_at = self.clock.now + self.config["beat_us"]
+            self.open.force = True
+
+    def gap_value(self, before: bytes) -> bytes:
+        """Return a no-op for a gap in the log, with the time of the entry before it."""
+        time_ms = value_header(before).time_ms if before else self.clock.time_ms
+        return value_encode(self.config["cell_id"], time_ms, 0, 0, NOOP, b"")
+
+    def epoch_value(self, number: int) -> bytes:
+        """Return the log entry that begins the epoch of a new master."""
+        payload = number.to_bytes(EPOCH_BYTES, "little") + FEATURES.to_bytes(8, "little")
+        return value_encode(self.config["cell_id"], self.clock.master_ms(), 0, 0, EPOCH, payload)
+
+    # --- applying
+    def apply(self, instance: int, value: bytes) -> None:
+        """Apply a chosen log entry; batches of another epoch have no effect."""
+        header, clock, dbs = value_header(value), self.clock, self.dbs
+        if header.kind == EPOCH:
+            dbs.shared.least_ms = clock.time_ms + SHOWN_AHEAD_MS
+        clock.time_ms = max(clock.time_ms, header.time_ms)
+        self.counts.expired += dbs.expire(clock.time_ms)
+        batch = self.in_flight.pop(instance, None)
+        if header.kind == EPOCH:
+            self._open_epoch(value[VALUE_BYTES:])
+        elif header.kind == MEMBERS:
+            dbs.leap(header.epoch)
+        elif header.kind == OPERATIONS and header.epoch == dbs.shared.epoch:
+            self.operations += header.operations
+            if batch is not None and batch.checksum == header.checksum:
+                self._apply_with_hooks(value, batch)
+                batch = None
+            else:
+                for at in op_places(value, VALUE_BYTES):
+                    run(dbs, value, at, clock.time_ms, 2, None)
+        if batch is not None:
+            self._fail(batch)
+        self._account()
+        self.log.note_work(dbs.handled)
+
+    def _open_epoch(self, payload: bytes) -> None:
+        shared = self.dbs.shared
+        shared.epoch += 1
+        self.opened = int.from_bytes(payload[:EPOCH_BYTES], "little")
+        if int.from_bytes(payload[EPOCH_BYTES:], "little") & FEATURE_VERSIONS:
+            self.dbs.count_versions()
+        shared.created.begin(shared.stamp)
+
+    def _apply_with_hooks(self, value: bytes, batch: Batch) -> None:
+        at, replies = VALUE_BYTES, self.replies
+        for kind, client, command, data in batch.hooks:
+            if kind == WRITE_HOOK:
+                replies.execute(client, command, value, at, data, self.clock.time_ms)
+                at += op_size(value, at)
+            elif kind == LITERAL_HOOK:
+                client.write(data)
+            elif kind == LATE_READ_HOOK and not self.log.serving():
+                client.write(ERR_NOT_DONE[MASTER_CHANGED])  # it may have come after another master served newer values
+            else:  # the same may hold for a late read if the lease has ended
+                replies.read(client, command, data, self.clock.time_ms, hold=kind == LATE_READ_HOOK)
+            client.pending -= 1
+            replies.wake(client)
+
+    # --- failures
+    def _fail(self, batch: Batch) -> None:
+        # Another entry was chosen for its instance, so it was definitely not applied.
+        for kind, client, _, data in batch.hooks:
+            client.write(data if kind == LITERAL_HOOK else ERR_NOT_DONE[MASTER_CHANGED])
+            client.pending -= 1
+            self.replies.wake(client)
+
+    def fail_open(self, reason: int) -> None:
+        """Answer the clients of the open batch, which will not be proposed.
+
+        A client that still waits for batches in flight gets these replies after theirs.
+        """
+        last = self.in_flight[max(self.in_flight)] if self.in_flight else None
+        batch, self.open = self.open, Batch()
+        for _, client, _, _ in batch.hooks:
+            client.pending -= 1
+        for kind, client, command, data in batch.hooks:
+            reply = data if kind == LITERAL_HOOK else ERR_NOT_DONE[reason]
+            if reason == DISK_FULL and kind == READ_HOOK:
+                self._read_despite_full_disk(client, command, last, data)
+            elif client.pending and last is not None:
+                last.hook(LITERAL_HOOK, client, command, reply)
+            else:
+                client.write(reply)
+        for _, client, _, _ in batch.hooks:  # after all replies are written, because a connection may end here
+            self.replies.wake(client)
+
+    def _read_despite_full_disk(self, client: Client, command: str, last: Batch | None, data: bytes) -> None:
+        if client.pending and last is not None:
+            last.hook(LATE_READ_HOOK, client, command, data)
+        elif is_due(self.dbs, data, 0, self.clock.master_ms()):
+            client.write(ERR_DISK_FULL)  # its key has expired, and the log time can't advance
+        else:
+            self.replies.read(client, command, data, self.clock.shown_ms(), hold=True)
+
+    def time_out(self, limit: int) -> None:
+        """Answer the clients of batches older than `limit` us. Those in flight can still be chosen."""
+        for instance in sorted(self.in_flight):
+            if self.clock.now - self.in_flight[instance].sealed_us > limit:
+                batch = self.in_flight.pop(instance)
+                if self.log.applied() >= self.timed_out_until:
+                    self.timed_out = Growth()
+                self.timed_out_until = max(self.timed_out_until, instance)
+                self.timed_out.join(batch.growth)
+                for _, client, _, _ in batch.hooks:
+                    self.replies.fail_unknown(client, TIMED_OUT)
+                self._account()
+        if self.open.hooks and self.clock.now - self.open.opened_us > limit:
+            self.fail_open(TIMED_OUT)
