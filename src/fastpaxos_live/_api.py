@@ -4,7 +4,7 @@ In one turn, a driver (the edge or the simulator) calls `clock`, any number of f
 never calls the driver. Everything is single-threaded.
 """
 
-from typing import Protocol, TypedDict
+from typing import NamedTuple, Protocol, TypedDict
 
 # Why a connection was ended; `drain_complaints` returns indexes of this tuple.
 COMPLAINTS = (
@@ -55,6 +55,20 @@ class Config(TypedDict, total=False):
     fetch_bytes: int  # of the log in one read for catch-up (absent: FETCH_BYTES)
 
 
+class Follower(NamedTuple):
+    """What a master knows of a follower."""
+
+    durable: int  # its disk has the log up to this instance
+    silent_us: int  # since it was last heard
+
+
+class DatabaseSize(NamedTuple):
+    """The number of keys in a database."""
+
+    keys: int
+    expiring: int
+
+
 class Status(TypedDict):
     """The values that INFO and `status` show, all as of the last turn."""
 
@@ -73,9 +87,9 @@ class Status(TypedDict):
     quorum: int  # replicas that decide; fewer than a majority of the cell only after a recovery
     heard: list[int]  # replicas that acknowledged within one lease, this one included; empty except for a master
     lagging: list[int]  # those of them that lack values which were chosen seconds ago
-    followers: dict[int, tuple[int, int]]  # by id, at a master: durable up to this instance, heard this many us ago
+    followers: dict[int, Follower]  # by id, at a master
     linked: list[int]  # replicas with both channels open, this one included; a stopped process has them, too
-    databases: dict[int, tuple[int, int]]  # by number: keys, and keys that expire; without empty ones
+    databases: dict[int, DatabaseSize]  # by number; without empty ones
     keys: int
     keys_expiring: int
     sessions: int  # of clients (FPL.SESSION)
@@ -146,7 +160,162 @@ class Checks(TypedDict):
     same_us: int  # when another replica last had the same state as this one, by the clock of `turn`; 0: none had yet
 
 
-class Face(Protocol):
+class Channel(NamedTuple):
+    """A connection to a peer."""
+
+    peer: int
+    channel: int  # 0: consensus; 1: forwarding, catch-up and snapshots
+
+
+class DiskWrite(NamedTuple):
+    """A group of log records to be written."""
+
+    position: int
+    data: bytes
+    must_sync: bool  # under any fsync policy
+
+
+class DiskRead(NamedTuple):
+    """A part of the log to be read, for a peer that catches up."""
+
+    position: int
+    length: int
+
+
+class SnapshotFrame(NamedTuple):
+    """A frame about a snapshot; `send_part` takes the same fields."""
+
+    peer: int
+    type: int  # one of `spec.formats.OF_DRIVER`
+    instance: int
+    offset: int
+    size: int
+    data: bytes
+
+
+class PeerDisk(NamedTuple):
+    """What a replica has reported of its disk."""
+
+    disk_id: int
+    instance: int  # that disk has the log up to here; 0: it has reported nothing
+
+
+class Divergence(NamedTuple):
+    """A master whose log hash differs from this replica's."""
+
+    master: int  # 0: none does
+    instance: int  # up to which the logs were compared
+
+
+class Transition(NamedTuple):
+    """A step of a state machine."""
+
+    boot_us: int
+    row: str
+    message: str
+    changed: dict[str, tuple[int, int]]  # by variable, except for maps: the values before and after
+
+
+class Chosen(NamedTuple):
+    """A chosen log entry."""
+
+    instance: int
+    value: bytes
+
+
+class Message(NamedTuple):
+    """Data that another member has sent."""
+
+    peer: int
+    data: bytes
+
+
+class Complaint(NamedTuple):
+    """A connection that ends through its client's fault."""
+
+    conn: int  # or FORWARDED
+    reason: int  # index in COMPLAINTS
+
+
+class Call(NamedTuple):
+    """A request that the driver answers."""
+
+    conn: int
+    arguments: list[bytes]
+
+
+class ClientInfo(NamedTuple):
+    """What CLIENT LIST shows of a connection."""
+
+    command: str  # the last one; "" if it is unknown
+    idle_us: int  # since data last came or went
+    database: int
+    queued: int  # commands since MULTI; -1 outside of a transaction
+
+
+class Progress(NamedTuple):
+    """The part of `Status` that is cheap enough to ask for after every turn."""
+
+    applied: int
+    committed: int
+    promised: int
+    epoch: int
+    state_sum: int
+    serving: bool
+    lease_us_left: int
+
+
+class SnapshotHandle(NamedTuple):
+    """The state that a snapshot has."""
+
+    instance: int  # the last one applied
+    history: int  # the log hash up to there
+    time_ms: int  # log time
+    epoch: int
+    opened: int  # the sequence number at which that epoch began
+    keys: int  # with expired ones that are not removed yet
+    state_sum: int
+
+
+class SnapshotStep(NamedTuple):
+    """The result of one step of a snapshot."""
+
+    state: int  # SNAPSHOT_MORE; SNAPSHOT_LAST with the last chunk; SNAPSHOT_GIVEN_UP after a memory fault
+    section: int
+    database: int
+    count: int  # entries in the chunk
+    chunk: bytes  # empty if the step has not completed one
+
+
+class MemoryFault(NamedTuple):
+    """Corruption that was found in a replica's memory."""
+
+    kind: int  # FAULT_VALUE and so on
+    database: int
+    key: bytes
+    value: bytes  # up to CHECKED_BYTES of it
+    bit: int  # the flipped bit of the value or key, or after its end, of its checksum; -1: unknown
+
+
+class Effort(NamedTuple):
+    """Work for clients' requests, in the unit of `work_max`."""
+
+    total: int
+    heaviest: int  # the most for one request
+
+
+class StoreWork(NamedTuple):
+    """The work of the store since the start."""
+
+    operations: int
+    added: int  # new keys
+    moved: int  # slots of tables that grow
+    swept: int  # slots of cleared tables
+    removed: int  # expired keys
+    removed_bytes: int
+
+
+class LogInterface(Protocol):
     """The part of the interface that belongs to the log, whatever the layer above: disk, peers and time."""
 
     # --- start: the log is replayed before any other feed
@@ -187,7 +356,7 @@ class Face(Protocol):
         Without them a majority of the others may lack chosen values, so such a replica must not start.
         """
 
-    def life(self) -> int:
+    def incarnation(self) -> int:
         """Return the incarnation of the disk with which this replica counts, or 0 if it does not count yet."""
 
     def is_back(self) -> bool:
@@ -202,18 +371,14 @@ class Face(Protocol):
         If only a snapshot has that entry, return the number at which the last mastership in it began.
         """
 
-    def stored(self) -> list[tuple[int, int]]:
-        """Return by replica its disk's id, and the instance up to which that disk has everything, as it said itself.
+    def stored(self) -> list[PeerDisk]:
+        """Return by replica id what each has reported: it must still have that after a restart (`peers/notes.py`)."""
 
-        0: it has said nothing. Such an instance is there after every later start from that disk (`peers/notes.py`).
-        """
+    def log_divergence(self) -> Divergence:
+        """Return the master that has another entry chosen where this replica knows a chosen one.
 
-    def other_history(self) -> tuple[int, int]:
-        """Return the master whose history differs from this replica's, and the instance up to which both were compared.
-
-        0 and 0: no difference was found. Otherwise another value was chosen where this replica knows a chosen one,
-        since a disk has forgotten something. The replica must end, and not begin anew: its log may be the only one that
-        has an acknowledged write.
+        That happens only if a disk has lost durable data. The replica must stop, and must not rebuild: its log may be
+        the only one that has an acknowledged write.
         """
 
     def is_taken(self, peer: int, disk_id: int) -> bool:
@@ -284,8 +449,8 @@ class Face(Protocol):
     def members(self) -> bytes:
         """Return a value that names the members in force."""
 
-    def drain_parts(self) -> list[tuple[int, int, int, int, int, bytes]]:
-        """Return the frames about snapshots that peers sent, as `send_part` takes them, with their sender."""
+    def drain_parts(self) -> list[SnapshotFrame]:
+        """Return the frames about snapshots that peers have sent."""
 
     def send_part(self, peer: int, type: int, instance: int, offset: int, size: int, part: bytes) -> bool:
         """Send a frame of a type in `spec.formats.OF_DRIVER`; return False if the channel is closed or full.
@@ -294,33 +459,29 @@ class Face(Protocol):
         """
 
     # --- leases
-    def span_wanted(self) -> int:
+    def lease_duration_wanted(self) -> int:
         """Return how long grants may last (us), which the driver must make durable; 0: there is nothing to do.
 
         The value is the `silence_us` of the next start. The replica gives no grant longer than the durable value before
         `span_kept`.
         """
 
-    def span_kept(self, span_us: int) -> None:
+    def lease_duration_stored(self, span_us: int) -> None:
         """Note that the result of `span_wanted` is durable, and that nothing newer was written."""
 
     def turn(self, boot_us: int, wall_ms: int) -> None:
         """End a turn, with a freshly sampled clock: timers, sealing, then the lease check that releases reads."""
 
     # --- drains
-    def drain_peers(self) -> list[tuple[int, int]]:
-        """Return (peer, channel) of each connection to a peer that has output, ordered by peer and channel."""
+    def drain_peers(self) -> list[Channel]:
+        """Return the connections to peers that have output, in ascending order."""
 
     def drain_peer(self, peer: int, channel: int) -> bytes: ...
 
-    def drain_disk(self) -> tuple[int, bytes, bool] | None:
-        """Return the next group: (position, bytes, whether it must be synced under any policy).
+    def drain_disk(self) -> DiskWrite | None:
+        """Return the next group; None if there is none, or until `durable` has reached the end of the last one."""
 
-        Return None if there is nothing to write, or while a group is under way (until `durable` has reached its end).
-        """
-
-    def drain_reads(self) -> list[tuple[int, int]]:
-        """Return the disk reads that the replica wants: (log position, length)."""
+    def drain_reads(self) -> list[DiskRead]: ...
 
     def wakeup(self) -> int:
         """Return when `turn` must be called at the latest (boot_us).
@@ -339,15 +500,20 @@ class Face(Protocol):
     def trace_rows(self, on: bool) -> None:
         """Start or stop recording rows for `drain_rows`; a stop discards the recorded ones."""
 
-    def drain_rows(self) -> list[tuple[int, str, str, dict[str, tuple[int, int]]]]:
-        """Return the rows taken since the last call, at most the last 4096, without those of a replay.
+    def drain_rows(self) -> list[Transition]:
+        """Return the rows taken since the last call, at most the last 4096, without those of a replay."""
 
-        Each comes with the time (boot_us), the row, the message that it took, and each variable that it changed, except
-        for maps, with its values before and after.
-        """
+    # The names of earlier releases.
+    life = incarnation
+    other_history = log_divergence
+    span_wanted = lease_duration_wanted
+    span_kept = lease_duration_stored
 
 
-class LogMember(Face, Protocol):
+Face = LogInterface  # the name of earlier releases
+
+
+class LogMember(LogInterface, Protocol):
     """A log for applications other than the store (PML figure 2).
 
     Values have a header that states their kind (`spec/formats.py`). They come out as they were proposed, in the same
@@ -365,8 +531,8 @@ class LogMember(Face, Protocol):
         Raises ValueError for a value whose header does not fit it, and for one that is too long for a frame.
         """
 
-    def drain_values(self) -> list[tuple[int, bytes]]:
-        """Return the instances chosen since the last call, with their values; this includes those of a replay."""
+    def drain_values(self) -> list[Chosen]:
+        """Return the entries chosen since the last call; this includes those of a replay."""
 
     def send(self, peer: int, data: bytes) -> bool:
         """Send data to another member; return False if its channel is closed or full.
@@ -374,11 +540,8 @@ class LogMember(Face, Protocol):
         Raises ValueError for data that is too long for a frame.
         """
 
-    def drain_heard(self) -> list[tuple[int, bytes]]:
-        """Return the data that members sent, with their ids.
-
-        Only data that was on its way when a channel was closed is lost.
-        """
+    def drain_heard(self) -> list[Message]:
+        """Return what members have sent. Only data that was on its way when a channel was closed is lost."""
 
     def master(self) -> int:
         """Return the master that can be reached now, or 0."""
@@ -387,14 +550,12 @@ class LogMember(Face, Protocol):
         """Return the instance up to which everything is known to be chosen."""
 
 
-class Replica(Face, Protocol):
+class ReplicaDriver(LogInterface, Protocol):
     """A replica, which a driver feeds and drains.
 
     Connection ids are small integers that the driver assigns, and may reuse after `close_client`. The replica manages
     the streams of forwarded clients itself.
     """
-
-    def __init__(self, config: Config) -> None: ...
 
     # --- feeds
     def open_client(self, conn: int) -> None: ...
@@ -428,13 +589,10 @@ class Replica(Face, Protocol):
     def is_closing(self, conn: int) -> bool:
         """Return whether the driver should close the connection after sending its output, and call `close_client`."""
 
-    def drain_complaints(self) -> list[tuple[int, int]]:
-        """Return the connections that were ended through their clients' fault, with their indexes in COMPLAINTS.
+    def drain_complaints(self) -> list[Complaint]:
+        """Return the connections that were ended through their clients' fault; they are still open."""
 
-        The connections are still open.
-        """
-
-    def drain_calls(self) -> list[tuple[int, list[bytes]]]:
+    def drain_calls(self) -> list[Call]:
         """Return the next request that Python answers (`server/commands/`); its connection pauses until `answer`.
 
         The list is empty if there is no such request, or if enough were answered until the next turn.
@@ -466,11 +624,7 @@ class Replica(Face, Protocol):
     def select_client(self, conn: int, database: int) -> None:
         """Choose the database of a connection's next requests; SELECT does so, too."""
 
-    def client_seen(self, conn: int) -> tuple[str, int, int, int]:
-        """Return the client's last command, "" if it is unknown, and how many us ago data last came or went.
-
-        After these come its database, and the number of commands queued since MULTI, or -1 outside of a transaction.
-        """
+    def client_seen(self, conn: int) -> ClientInfo: ...
 
     def limit_idle(self, us: int) -> None:
         """Close each client that neither sends nor takes anything for `us`, and waits for nothing; 0: never."""
@@ -485,46 +639,16 @@ class Replica(Face, Protocol):
     def status(self) -> Status: ...
     def counts(self) -> Counts: ...
     def memory(self) -> Memory: ...
-    def weighed(self) -> tuple[int, int]:
-        """Return the memory of the store as it is counted with each change, and from all its entries: for tests only.
-
-        Both must be equal.
-        """
-
-    def effort(self) -> tuple[int, int]:
-        """Return the work done for clients' requests so far, and the most that one request took.
-
-        Tests and the simulator compare it with `work_max`.
-        """
-
-    def glance(self) -> tuple[int, int, int, int, int, bool, int]:
-        """Return the part of `status` that a check after every turn needs.
-
-        The values are instance_applied, instance_committed, promised, epoch, state_sum, serving, lease_us_left.
-        """
-
-    def work(self) -> tuple[int, int, int, int, int, int]:
-        """Return the number of operations applied and of new keys, and the store's work beyond operations.
-
-        That work is: slots moved of a table that grows, slots swept of cleared tables, due keys removed, and their
-        bytes.
-        """
+    def glance(self) -> Progress: ...
 
     # --- snapshots of the store (PML 5.5)
-    def begin_snapshot(self) -> tuple[int, int, int, int, int, int, int] | None:
-        """Begin a snapshot of the present state, while values are applied as before.
+    def begin_snapshot(self) -> SnapshotHandle | None:
+        """Begin a snapshot of the current state, while entries go on being applied; None while there is another one."""
 
-        Return its handle: the last instance applied, the hash over all values up to there, the time in force (ms), the
-        epoch and the number at which it began, the number of keys with hidden ones, and the state's sum. Return None
-        while there is another one.
-        """
-
-    def step_snapshot(self) -> tuple[int, int, int, int, bytes]:
+    def step_snapshot(self) -> SnapshotStep:
         """Go on with the snapshot, for a fraction of a millisecond unless a value is large.
 
-        Return SNAPSHOT_MORE, SNAPSHOT_LAST with the last chunk, or SNAPSHOT_GIVEN_UP after a fault of the memory;
-        then the next chunk: its section, the database and the number of its entries, and its bytes. The compiled core
-        may need several steps for a chunk, and returns no bytes before. Equal states give equal chunks.
+        The compiled core may need several steps for a chunk. Equal states give equal chunks.
         """
 
     def end_snapshot(self) -> None:
@@ -537,39 +661,47 @@ class Replica(Face, Protocol):
         """Load a chunk, the state first; return False if it makes no sense. `version` is that of the section."""
 
     # --- the memory of the store (PML 6.2)
-    def fault(self) -> tuple[int, int, bytes, bytes, int] | None:
-        """Return the first fault that was found in memory, or None.
+    def fault(self) -> MemoryFault | None:
+        """Return the first corruption that was found in memory, or None.
 
-        After each turn, before any output leaves, the driver must ask for this. If there is a fault, nothing may leave
-        any more, and the process must end; `disk/evidence.py` keeps the evidence, and decides what the next one begins
-        with. The result has the fault (FAULT_VALUE and so on), the database, key and value of the entry, up to
-        CHECKED_BYTES of it, and the bit that has changed: of the value, or of the key, or after its end of its
-        checksum; -1 if it is unknown.
+        The driver must ask for this after each turn, before any output leaves. After a fault nothing may leave any
+        more, and the process must end; `disk/memory_faults.py` records it, and decides how the next one starts.
         """
 
     def checks(self) -> Checks: ...
 
-    def flip(self, database: int, place: int, bit: int) -> tuple[bytes, int] | None:
-        """Change a bit of a value, as faulty memory does, and return its key and deadline: for tests only.
 
-        It is the first value from this place of SCAN's order on, or None. Bits after its end are those of its checksum.
+class ReplicaTesting(Protocol):
+    """What only tests and the simulator call: inspection without guarantees, and fault injection."""
+
+    def get(self, key: bytes, database: int = 0) -> bytes | None:
+        """Return the stored value, without regard to lease, order or checksum."""
+
+    def applied(self) -> list[tuple[int, int]]:
+        """Return instance and checksum of the log entries applied since the last call, at most the last 4096."""
+
+    def weighed(self) -> tuple[int, int]:
+        """Return the memory of the store as tracked with each change, and as summed over its entries: the same."""
+
+    def effort(self) -> Effort: ...
+    def work(self) -> StoreWork: ...
+    def flip(self, database: int, place: int, bit: int) -> tuple[bytes, int] | None:
+        """Flip a bit of a value, as faulty memory does, and return its key and deadline.
+
+        It is the first value from the SCAN cursor `place` on, or None. Bits after its end are those of its checksum.
         """
 
     def flip_fact(self, database: int, place: int, bit: int) -> bytes | None:
-        """Do the same to the deadline of that key, or to its version if it has none; return the key: for tests only."""
+        """Do the same to the deadline of that key, or to its version if it has none; return the key."""
 
     def flip_sum(self, database: int, bit: int) -> None:
-        """Change a bit of the sum over a database: for tests only."""
+        """Flip a bit of the sum over a database."""
 
     def pretend_deposed(self) -> None:
-        """Behave as a master that has just lost its mastership (PML 6.3): for tests only."""
+        """Behave as a master that has just lost its mastership (PML 6.3)."""
 
-    # --- inspection of values
-    def get(self, key: bytes, database: int = 0) -> bytes | None:
-        """Return the stored value, without lease, order or check: for tests and inspection only."""
 
-    def applied(self) -> list[tuple[int, int]]:
-        """Return (instance, value checksum) of values applied since the last call, for the simulator's checks.
+class Replica(ReplicaDriver, ReplicaTesting, Protocol):
+    """All that the class `Replica` of a core has."""
 
-        At most 4096 are kept.
-        """
+    def __init__(self, config: Config) -> None: ...

@@ -1,4 +1,6 @@
 # The classes that a driver uses; `_api.py` documents them. Only these need the GIL.
+from . import _api
+
 include "../../generated/drop_names.pxi"
 include "log.pyx"
 include "member.pyx"

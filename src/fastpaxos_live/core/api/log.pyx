@@ -1,6 +1,10 @@
-# The driver's interface to a log, for both LogMember and Replica: peers, disk, grants and traces. See `_api.Face`.
+# The driver's interface to a log, for both LogMember and Replica. See `_api.LogInterface`.
 
-cdef int face_settings(LogSettings *s, dict config) except -1:
+# new_record(kind, fields) makes a named tuple of `_api` without running Python code.
+cdef object new_record = tuple.__new__
+
+
+cdef int settings_from_config(LogSettings *s, dict config) except -1:
     s.cell_id = config["cell_id"]
     s.replica = config["replica"]
     s.replicas = config["replicas"]
@@ -24,7 +28,7 @@ cdef int face_settings(LogSettings *s, dict config) except -1:
     return 0
 
 
-cdef int face_texts(Log *log, dict config) except -1:
+cdef int texts_from_config(Log *log, dict config) except -1:
     # Give the log, which was made from these settings, the texts in them.
     cdef uint32_t replicas = log_replicas(log), peer = 0
     cdef list texts = [(<str?>text).encode() for text in config.get("texts", [""] * replicas)]
@@ -36,20 +40,20 @@ cdef int face_texts(Log *log, dict config) except -1:
     return 0
 
 
-cdef list parts_take(Buf *b):
+cdef list parts_take(Buf *b, kind):
     cdef Part part
     parts = []
     while buf_size(b):
         memcpy(&part, b.data + b.start, sizeof(Part))
         buf_take(b, sizeof(Part))
-        parts.append((part.number, b.data[b.start : b.start + part.size] if part.size else b""))
+        parts.append(new_record(kind, (part.number, b.data[b.start : b.start + part.size] if part.size else b"")))
         buf_take(b, part.size)
     buf_trim(b, BATCH_BYTES)
     return parts
 
 
-cdef class Face:
-    """The compiled implementation of `_api.Face`."""
+cdef class LogInterface:
+    """The compiled implementation of `_api.LogInterface`."""
     cdef Log *log   # set by the subclass
 
     cdef int check(self, uint32_t peer, uint32_t channel) except -1:
@@ -101,9 +105,9 @@ cdef class Face:
     def drain_parts(self) -> list:
         cdef Head h
         parts = []
-        for peer, frame in parts_take(log_parts(self.log)):
+        for peer, frame in parts_take(log_parts(self.log), tuple):
             memcpy(&h, <const char *>frame, HEADER_BYTES)
-            parts.append((peer, h.type, h.instance, h.extra, h.sent, frame[HEADER_BYTES:]))
+            parts.append(_api.SnapshotFrame(peer, h.type, h.instance, h.extra, h.sent, frame[HEADER_BYTES:]))
         return parts
 
     def send_part(self, uint32_t peer, int type, uint64_t instance, uint64_t offset, uint64_t size, bytes part) -> bool:
@@ -128,7 +132,7 @@ cdef class Face:
     def beyond(self) -> int:
         return log_beyond(self.log)
 
-    def life(self) -> int:
+    def incarnation(self) -> int:
         return log_life(self.log)
 
     def is_back(self) -> bool:
@@ -143,16 +147,16 @@ cdef class Face:
     def stored(self) -> list:
         cdef uint32_t peer
         cdef uint64_t instance, disk
-        stored = [(0, 0)]
+        stored = [_api.PeerDisk(0, 0)]
         for peer in range(1, log_replicas(self.log) + 1):
             instance = log_stored(self.log, peer, &disk)
-            stored.append((disk, instance))
+            stored.append(_api.PeerDisk(disk, instance))
         return stored
 
-    def other_history(self) -> tuple:
+    def log_divergence(self):
         cdef uint64_t instance
         cdef uint32_t master = log_other_history(self.log, &instance)
-        return master, instance
+        return new_record(_api.Divergence, (master, instance))
 
     def is_taken(self, uint32_t peer, uint64_t disk_id) -> bool:
         self.check(peer, 0)
@@ -181,7 +185,7 @@ cdef class Face:
         for peer in range(1, log_replicas(self.log) + 1):
             for channel in range(2):
                 if log_output(self.log, peer, channel, &data):
-                    found.append((peer, channel))
+                    found.append(new_record(_api.Channel, (peer, channel)))
         return found
 
     def drain_peer(self, uint32_t peer, uint32_t channel) -> bytes:
@@ -201,14 +205,14 @@ cdef class Face:
         cdef const char *data
         cdef bint sync
         cdef size_t size = log_drain(self.log, &position, &data, &sync)
-        return (position, data[:size], bool(sync)) if size else None
+        return new_record(_api.DiskWrite, (position, data[:size], bool(sync))) if size else None
 
     def drain_reads(self) -> list:
         cdef uint64_t position
         cdef uint32_t length
         reads = []
         while log_read_next(self.log, &position, &length):
-            reads.append((position, length))
+            reads.append(_api.DiskRead(position, length))
         return reads
 
     def limit_log(self, uint64_t position, uint64_t end=0):
@@ -217,10 +221,10 @@ cdef class Face:
     def read_done(self, uint64_t position, bytes data):
         return log_read_done(self.log, position, <const char *>data, len(data))
 
-    def span_wanted(self) -> int:
+    def lease_duration_wanted(self) -> int:
         return log_span_wanted(self.log)
 
-    def span_kept(self, uint64_t span_us):
+    def lease_duration_stored(self, uint64_t span_us):
         log_span_kept(self.log, span_us)
 
     def rows(self) -> dict:
@@ -243,5 +247,9 @@ cdef class Face:
             for i, name in enumerate(SNAPSHOT_NAMES):
                 if t.before[i] != t.after[i]:
                     changed[name] = (t.before[i], t.after[i])
-            rows.append((t.now, ROW_NAMES[t.row - 1], MESSAGE_NAMES[t.type], changed))
+            rows.append(new_record(_api.Transition, (t.now, ROW_NAMES[t.row - 1], MESSAGE_NAMES[t.type], changed)))
         return rows
+
+    # The names of earlier releases.
+    life, other_history = incarnation, log_divergence
+    span_wanted, span_kept = lease_duration_wanted, lease_duration_stored

@@ -98,14 +98,14 @@ cdef void member_clock(Member *m, uint64_t boot_us, uint64_t wall_ms) noexcept n
     log_clock(&m.log, m.now, wall_ms)
 
 
-cdef class LogMember(Face):
+cdef class LogMember(LogInterface):
     """The compiled implementation of `_api.LogMember`."""
     cdef Member member
 
     def __cinit__(self, config: dict):
         cdef Host host
         self.log = &self.member.log
-        face_settings(&self.member.settings, config)
+        settings_from_config(&self.member.settings, config)
         self.member.window = config["window"]
         host.self = &self.member
         host.deliver = member_deliver
@@ -119,7 +119,7 @@ cdef class LogMember(Face):
         host.hear_state = member_hear_state
         host.confirm_state = member_confirm_state
         log_init(&self.member.log, &self.member.settings, &host)
-        face_texts(self.log, config)
+        texts_from_config(self.log, config)
 
     def __dealloc__(self):
         log_free(&self.member.log)
@@ -162,7 +162,7 @@ cdef class LogMember(Face):
         return True
 
     def drain_values(self) -> list:
-        return parts_take(&self.member.chosen)
+        return parts_take(&self.member.chosen, _api.Chosen)
 
     def send(self, uint32_t peer, bytes data) -> bool:
         cdef Head h = log_head(&self.member.log, STREAM_DATA, 0)
@@ -172,7 +172,7 @@ cdef class LogMember(Face):
         return log_offer(&self.member.log, peer, 1, &h, <const char *>data, len(data))
 
     def drain_heard(self) -> list:
-        return parts_take(&self.member.heard)
+        return parts_take(&self.member.heard, _api.Message)
 
     def master(self) -> int:
         return log_master(&self.member.log)

@@ -1,6 +1,6 @@
 # The Python class of a replica. `_api.Replica` documents its methods.
 
-cdef class Replica(Face):
+cdef class Replica(LogInterface):
     """One replica of a cell; the compiled implementation of `_api.Replica`."""
     cdef ReplicaState state
 
@@ -9,7 +9,7 @@ cdef class Replica(Face):
         cdef bytes address
         cdef uint32_t i
         self.log = &self.state.log
-        face_settings(&s.log, config)
+        settings_from_config(&s.log, config)
         s.hash_seed = config.get("hash_seed", s.log.cell_id)
         s.window = config["window"]
         s.batch_bytes = config["batch_bytes"]
@@ -27,7 +27,7 @@ cdef class Replica(Face):
             address = text.encode()[:sizeof(self.state.addresses[0]) - 1]
             memcpy(self.state.addresses[i + 1], <const char *>address, len(address))
         replica_init(&self.state)
-        face_texts(self.log, config)
+        texts_from_config(self.log, config)
 
     def __dealloc__(self):
         replica_free(&self.state)
@@ -39,7 +39,7 @@ cdef class Replica(Face):
         return c
 
     def feed_log(self, data) -> int:
-        consumed = Face.feed_log(self, data)
+        consumed = LogInterface.feed_log(self, data)
         db_give_back(&self.state.dbs.shared)   # a replay has no turns
         return consumed
 
@@ -115,7 +115,7 @@ cdef class Replica(Face):
         while buf_size(noted):
             memcpy(&complaint, noted.data + noted.start, sizeof(Complaint))
             buf_take(noted, sizeof(Complaint))
-            complaints.append((complaint.conn, complaint.what))
+            complaints.append(_api.Complaint(complaint.conn, complaint.what))
         return complaints
 
     def drain_calls(self) -> list:
@@ -131,9 +131,8 @@ cdef class Replica(Face):
             if c.connection == CONNECTION_CALLING:
                 self.state.called += WORK_CALL
                 data = c.input.data + c.input.start
-                calls.append((c.id, [
-                    resp_arg(&c.parser, data, i)[:c.parser.args[i].size] for i in range(c.parser.argc)
-                ]))
+                arguments = [resp_arg(&c.parser, data, i)[:c.parser.args[i].size] for i in range(c.parser.argc)]
+                calls.append(new_record(_api.Call, (c.id, arguments)))
             client_unref(c)
         return calls
 
@@ -168,10 +167,11 @@ cdef class Replica(Face):
     def select_client(self, uint32_t conn, uint32_t database):
         self.client(conn).database = database % DATABASES_MAX
 
-    def client_seen(self, uint32_t conn) -> tuple:
+    def client_seen(self, uint32_t conn):
         cdef Client *c = self.client(conn)
         queued = c.queue.counts[1] if transaction_queues(c) else -1
-        return resp_command_name(c.command), self.state.now - c.active_at, c.database, queued
+        fields = resp_command_name(c.command), self.state.now - c.active_at, c.database, queued
+        return new_record(_api.ClientInfo, fields)
 
     def limit_idle(self, uint64_t us):
         self.state.idle_us = us
@@ -181,13 +181,48 @@ cdef class Replica(Face):
         self.state.settings.memory_bytes_max = size or <uint64_t>INSTANCE_MAX
 
     def memory(self) -> dict:
-        return replica_memory(&self.state)
+        cdef ReplicaState *replica = &self.state
+        cdef uint64_t used = replica_memory_used(replica), limit = replica.settings.memory_bytes_max
+        return {
+            "used": used,
+            "peak": u64_max(replica.memory_peak, used),
+            "store": replica.dbs.shared.memory,
+            "entries": replica.dbs.shared.memory - db_tables_memory(&replica.dbs),
+            "log": log_memory(&replica.log),
+            "clients": replica.clients_bytes,
+            "limit": limit if limit < <uint64_t>INSTANCE_MAX else 0,
+            "refused": replica.refused_memory,
+        }
 
-    def weighed(self) -> tuple:
+    def weighed(self):
         return self.state.dbs.shared.memory, db_all_weighed(&self.state.dbs)
 
     def counts(self) -> dict:
-        return replica_counts(&self.state)
+        cdef ReplicaState *replica = &self.state
+        cdef Counts *n = &replica.counts
+        cdef uint16_t i
+        calls, rejected, failed = {}, {}, {}
+        for i in range(RESP_ROWS + 1):
+            if n.calls[i]:
+                calls[resp_command_name(i)] = n.calls[i]
+            if n.rejected[i]:
+                rejected[resp_command_name(i)] = n.rejected[i]
+            if n.failed[i]:
+                failed[resp_command_name(i)] = n.failed[i]
+        return {
+            "requests": n.requests,
+            "requests_per_s": n.rate,
+            "calls": calls,
+            "rejected": rejected,
+            "failed": failed,
+            "errors": {COUNTED_ERRORS[i].decode(): n.errors[i] for i in range(ERROR_CODES) if n.errors[i]},
+            "hits": replica.dbs.shared.hits,
+            "misses": replica.dbs.shared.misses,
+            "changes": replica.dbs.shared.changes,
+            "expired": n.expired,
+            "bytes_in": n.bytes_in,
+            "bytes_out": n.bytes_out,
+        }
 
     def open_peer(self, uint32_t peer, uint32_t channel):
         self.check(peer, channel)
@@ -198,33 +233,79 @@ cdef class Replica(Face):
         replica_peer_close(&self.state, peer, channel)
 
     def status(self) -> dict:
-        return replica_status(&self.state)
+        cdef ReplicaState *replica = &self.state
+        cdef LogStatus seen
+        cdef bint serving = replica_serving(replica)
+        cdef uint32_t me = replica.settings.log.replica, id
+        log_status(&replica.log, &seen)
+        ids = range(1, replica.settings.log.replicas + 1)
+        databases = {number: new_record(_api.DatabaseSize, size) for number, size in db_sizes(&replica.dbs).items()}
+        peers = [id for id in ids if serving and id != me]
+        return {
+            "role": "master" if serving else "candidate" if log_candidate(&replica.log) else "replica",
+            "serving": bool(serving),
+            "master": log_master(&replica.log),
+            "last_master": replica.last_master,
+            "sequence_number": seen.number,
+            "epoch": replica.dbs.shared.epoch,
+            "instance_committed": seen.chosen,
+            "instance_applied": log_applied(&replica.log),
+            "lease_us_left": log_lease_left(&replica.log),
+            "granted_us": seen.granted_us,
+            "voting": bool(seen.voting),
+            "incarnation": seen.incarnation,
+            "quorum": log_quorum(&replica.log),
+            "heard": [id for id in ids if seen.heard[id]],
+            "lagging": [id for id in ids if seen.heard[id] and seen.lags[id]],
+            "followers": {id: new_record(_api.Follower, (seen.acked[id], seen.silent_us[id])) for id in peers},
+            "linked": [id for id in ids if seen.linked[id]],
+            "databases": databases,
+            "keys": sum([keys for keys, _ in databases.values()]),
+            "keys_expiring": sum([expiring for _, expiring in databases.values()]),
+            "sessions": db_size(replica.dbs.of[SESSIONS_AT]),
+            "state_sum": db_state_sum(&replica.dbs),
+            "operations": replica.operations,
+            "apply_work": replica.dbs.handled,
+            "reads": replica.reads,
+            "clients": replica.clients_count,
+            "log_position": seen.position,
+            "log_begins": log_begins(&replica.log),
+            "snapshot_kept_percent": db_kept_percent(&replica.dbs),
+            "disk_full": bool(seen.disk_full),
+            "time_ms": replica.time_ms,
+            "promised": seen.promised,
+            "elections": replica.elections,
+            "clock_refused_ms": replica.clock.refused_ms,
+            "disk_stalled_ms": seen.disk_stalled_us // 1000,
+            "disk_sync_us": seen.disk_sync_us,
+        }
 
-    def effort(self) -> tuple:
-        return self.state.effort, self.state.heaviest
+    def effort(self):
+        return new_record(_api.Effort, (self.state.effort, self.state.heaviest))
 
-    def glance(self) -> tuple:
+    def glance(self):
         cdef Log *log = &self.state.log
-        return (
+        return new_record(_api.Progress, (
             log_applied(log), log_chosen(log), log_promised(log), self.state.dbs.shared.epoch,
             db_state_sum(&self.state.dbs), bool(replica_serving(&self.state)), log_lease_left(log),
-        )
+        ))
 
-    def work(self) -> tuple:
+    def work(self):
         cdef Work *work = &self.state.dbs.shared.work
-        return self.state.operations, work.added, work.moved, work.swept, work.removed, work.bytes
+        fields = self.state.operations, work.added, work.moved, work.swept, work.removed, work.bytes
+        return new_record(_api.StoreWork, fields)
 
     def begin_snapshot(self):
         cdef ReplicaState *state = &self.state
         if not db_begin_snapshot(&state.dbs):
             return None
-        return (
+        return _api.SnapshotHandle(
             log_applied(&state.log), log_history(&state.log), state.time_ms, state.dbs.shared.epoch, state.opened,
             db_entries(&state.dbs), db_state_sum(&state.dbs),
         )
 
-    def step_snapshot(self) -> tuple:
-        return db_next_chunk(&self.state.dbs)
+    def step_snapshot(self):
+        return new_record(_api.SnapshotStep, db_next_chunk(&self.state.dbs))
 
     def end_snapshot(self):
         db_end_snapshot(&self.state.dbs)
@@ -252,10 +333,18 @@ cdef class Replica(Face):
         return None if entry == NULL or db_hidden(s, entry) else db_value(entry)[:entry.value_size]
 
     def fault(self):
-        return db_fault(&self.state.dbs)
+        fault = db_fault(&self.state.dbs)
+        return None if fault is None else new_record(_api.MemoryFault, fault)
 
     def checks(self) -> dict:
-        return replica_checks(&self.state)
+        cdef Comparing *c = &self.state.comparing
+        return {
+            "sweeps": c.scrubber.sweeps,
+            "entries": c.scrubber.entries,
+            "compared": c.equal,
+            "doubted": c.doubted,
+            "same_us": c.same_at,
+        }
 
     def flip(self, uint32_t database, uint64_t place, uint64_t bit):
         cdef Entry *entry = db_flip(self.state.dbs.of[database % STORES_MAX], place, bit)
@@ -294,102 +383,3 @@ cdef str resp_command_name(uint16_t command):
         return ""
     name = &resp_commands[command - 1].name
     return (<char *>name)[:sizeof(RespName)].rstrip(b"\0").lower().decode()
-
-
-cdef dict replica_status(ReplicaState *replica):
-    cdef LogStatus seen
-    cdef bint serving = replica_serving(replica)
-    cdef uint32_t me = replica.settings.log.replica, id
-    log_status(&replica.log, &seen)
-    ids = range(1, replica.settings.log.replicas + 1)
-    databases = db_sizes(&replica.dbs)
-    return {
-        "role": "master" if serving else "candidate" if log_candidate(&replica.log) else "replica",
-        "serving": bool(serving),
-        "master": log_master(&replica.log),
-        "last_master": replica.last_master,
-        "sequence_number": seen.number,
-        "epoch": replica.dbs.shared.epoch,
-        "instance_committed": seen.chosen,
-        "instance_applied": log_applied(&replica.log),
-        "lease_us_left": log_lease_left(&replica.log),
-        "granted_us": seen.granted_us,
-        "voting": bool(seen.voting),
-        "incarnation": seen.incarnation,
-        "quorum": log_quorum(&replica.log),
-        "heard": [id for id in ids if seen.heard[id]],
-        "lagging": [id for id in ids if seen.heard[id] and seen.lags[id]],
-        "followers": {id: (seen.acked[id], seen.silent_us[id]) for id in ids if serving and id != me},
-        "linked": [id for id in ids if seen.linked[id]],
-        "databases": databases,
-        "keys": sum([keys for keys, _ in databases.values()]),
-        "keys_expiring": sum([expiring for _, expiring in databases.values()]),
-        "sessions": db_size(replica.dbs.of[SESSIONS_AT]),
-        "state_sum": db_state_sum(&replica.dbs),
-        "operations": replica.operations,
-        "apply_work": replica.dbs.handled,
-        "reads": replica.reads,
-        "clients": replica.clients_count,
-        "log_position": seen.position,
-        "log_begins": log_begins(&replica.log),
-        "snapshot_kept_percent": db_kept_percent(&replica.dbs),
-        "disk_full": bool(seen.disk_full),
-        "time_ms": replica.time_ms,
-        "promised": seen.promised,
-        "elections": replica.elections,
-        "clock_refused_ms": replica.clock.refused_ms,
-        "disk_stalled_ms": seen.disk_stalled_us // 1000,
-        "disk_sync_us": seen.disk_sync_us,
-    }
-
-
-cdef dict replica_counts(ReplicaState *replica):
-    cdef Counts *n = &replica.counts
-    cdef uint16_t i
-    calls, rejected, failed = {}, {}, {}
-    for i in range(RESP_ROWS + 1):
-        if n.calls[i]:
-            calls[resp_command_name(i)] = n.calls[i]
-        if n.rejected[i]:
-            rejected[resp_command_name(i)] = n.rejected[i]
-        if n.failed[i]:
-            failed[resp_command_name(i)] = n.failed[i]
-    return {
-        "requests": n.requests,
-        "requests_per_s": n.rate,
-        "calls": calls,
-        "rejected": rejected,
-        "failed": failed,
-        "errors": {COUNTED_ERRORS[i].decode(): n.errors[i] for i in range(ERROR_CODES) if n.errors[i]},
-        "hits": replica.dbs.shared.hits,
-        "misses": replica.dbs.shared.misses,
-        "changes": replica.dbs.shared.changes,
-        "expired": n.expired,
-        "bytes_in": n.bytes_in,
-        "bytes_out": n.bytes_out,
-    }
-
-
-cdef dict replica_checks(ReplicaState *replica):
-    cdef Comparing *c = &replica.comparing
-    return {
-        "sweeps": c.scrubber.sweeps,
-        "entries": c.scrubber.entries,
-        "compared": c.equal,
-        "doubted": c.doubted,
-        "same_us": c.same_at,
-    }
-
-
-cdef dict replica_memory(const ReplicaState *replica):
-    cdef uint64_t used = replica_memory_used(replica), limit = replica.settings.memory_bytes_max
-    return {
-        "used": used,
-        "peak": u64_max(replica.memory_peak, used),
-        "store": replica.dbs.shared.memory,
-        "entries": replica.dbs.shared.memory - db_tables_memory(&replica.dbs),
-        "log": log_memory(&replica.log),
-        "clients": replica.clients_bytes,
-        "limit": limit if limit < <uint64_t>INSTANCE_MAX else 0,
-        "refused": replica.refused_memory,
-    }
