@@ -45,9 +45,7 @@ cdef void member_seal(Member *m, uint32_t kind, const char *data, size_t size, B
     cdef ValueHead v
     memset(&v, 0, sizeof(v))
     v.kind = kind
-    buf_clear(value)
-    buf_reserve(value, VALUE_BYTES + size)
-    value.end += VALUE_BYTES
+    batch_reserve_header(value)
     buf_add(value, data, size)
     value_seal(value, m.settings.cell_id, &v)
 

@@ -1,18 +1,8 @@
 # The functions that an edge may call. _core.pxd documents them.
 
 # Clients.
-cdef inline Client *replica_client_new(
-    ReplicaState *replica, uint32_t id, uint32_t peer, uint64_t stream
-) noexcept nogil:
-    cdef size_t request_bytes_max = replica.settings.request_bytes_max
-    if peer:   # a forwarded transaction may be longer than any request
-        request_bytes_max = u64_max(request_bytes_max, FORWARDED_BYTES_MAX)
-    return client_new(id, peer, stream, replica.settings.value_bytes_max, request_bytes_max, &replica.counts)
-
-
 cdef void replica_client_open(ReplicaState *replica, uint32_t conn) noexcept nogil:
-    clients_set(&replica.clients, conn, replica_client_new(replica, conn, 0, 0))
-    replica.clients.items[conn].active_at = replica.now
+    client_new(replica, conn, 0, 0)
     replica.clients_count += 1
 
 
@@ -33,12 +23,12 @@ cdef inline void replica_fed(ReplicaState *replica, Client *c, size_t size) noex
     expect(c.input.end <= c.input.capacity, b"more arrived than there was room for")
     c.active_at = replica.now
     replica.counts.bytes_in += size
-    replica_worked(replica, size)
+    replica_charge(replica, size)
     if not connection_waits(c) and not c.lists & IN_READY:
         replica_run(replica, c)
-    replica_weigh(replica, c)
+    client_account(replica, c)
     if buf_size(&c.input) - c.consume > replica.settings.client_bytes_max and c.connection != CONNECTION_CALLING:
-        replica_overfed(replica, c)
+        replica_end_unread(replica, c)
 
 
 cdef void replica_client_end(ReplicaState *replica, uint32_t conn) noexcept nogil:
@@ -51,7 +41,7 @@ cdef void replica_client_end(ReplicaState *replica, uint32_t conn) noexcept nogi
 cdef void replica_client_close(ReplicaState *replica, uint32_t conn) noexcept nogil:
     cdef Client *c = replica.clients.items[conn]
     expect(c != NULL and replica.clients_count > 0, b"a connection ends that was not open")
-    replica_hang_up(replica, c)
+    stream_hang_up(replica, c)
     replica_forget(replica, c)
     clients_set(&replica.clients, conn, NULL)
     replica.clients_count -= 1
@@ -78,12 +68,12 @@ cdef bint replica_touched_next(ReplicaState *replica, uint32_t *conn) noexcept n
     cdef Client *c
     cdef bint alive
     while True:
-        c = client_pop(&replica.clients_ready)
+        c = client_pop(&replica.local_touched)
         if c == NULL:
             return False
         debug_expect(not c.peer, b"the driver is told of a client of another replica")
         c.lists &= ~IN_TOUCHED
-        replica_weigh(replica, c)
+        client_account(replica, c)
         conn[0] = c.id
         alive = c.connection != CONNECTION_GONE
         client_unref(c)
@@ -95,9 +85,9 @@ cdef size_t replica_client_output(ReplicaState *replica, uint32_t conn, const ch
     cdef Client *c = replica.clients.items[conn]
     if c.sending == SENDING_HELD or replica.dbs.shared.fault != NULL:
         return 0
-    if c.hearing != HEARING_ALL and c.audible < buf_size(&c.output):
+    if c.hearing != HEARING_ALL and c.unmuted < buf_size(&c.output):
         replica_omit(replica, c)
-        replica_weigh(replica, c)
+        client_account(replica, c)
     data[0] = c.output.data + c.output.start
     return buf_size(&c.output)
 
@@ -107,17 +97,17 @@ cdef void replica_client_sent(ReplicaState *replica, uint32_t conn, size_t size)
     expect(size <= buf_size(&c.output), b"more was sent than there was")
     buf_take(&c.output, size)
     if c.hearing != HEARING_ALL:
-        expect(size <= c.audible, b"a reply was sent that the client does not want")
-        c.audible -= size
+        expect(size <= c.unmuted, b"a reply was sent that the client does not want")
+        c.unmuted -= size
     c.active_at = replica.now
     replica.counts.bytes_out += size
-    replica_weigh(replica, c)
+    client_account(replica, c)
     if not buf_size(&c.output):
-        replica_emptied(replica, c)
+        replica_on_drained(replica, c)
 
 
 cdef bint replica_has_calls(ReplicaState *replica) noexcept nogil:
-    return buf_size(&replica.calls_pending) > 0
+    return buf_size(&replica.calls) > 0
 
 
 cdef bint replica_answer_next(ReplicaState *replica, Answer *answer) noexcept nogil:
@@ -147,16 +137,16 @@ cdef void replica_peer_close(ReplicaState *replica, uint32_t peer, uint32_t chan
     log_close(&replica.log, peer, channel)
     if channel != 1:
         return
-    for i in range(replica.streams[peer].capacity):
-        c = replica.streams[peer].items[i]
+    for i in range(replica.forwarded[peer].capacity):
+        c = replica.forwarded[peer].items[i]
         if c != NULL:
             replica_forget(replica, c)
-    clients_drop(&replica.streams[peer])
+    clients_drop(&replica.forwarded[peer])
     for i in range(replica.clients.capacity):
         c = replica.clients.items[i]
-        if c != NULL and c.forward_peer == peer:
-            c.forward_peer = 0
-            replica_end_stream(replica, c, CUT_OFF)
+        if c != NULL and c.stream.master == peer:
+            c.stream.master = 0
+            stream_end(replica, c, CUT_OFF)
 
 
 cdef char *replica_peer_space(ReplicaState *replica, uint32_t peer, uint32_t channel, size_t *room) noexcept nogil:

@@ -123,13 +123,13 @@ cdef class Replica(LogInterface):
         cdef const char *data
         cdef uint32_t i
         calls = []
-        while not calls and self.state.called < self.state.settings.work_max:
-            c = client_pop(&self.state.calls_pending)
+        while not calls and self.state.call_work < self.state.settings.work_max:
+            c = client_pop(&self.state.calls)
             if c == NULL:
                 break
             c.lists &= ~IN_CALLS
             if c.connection == CONNECTION_CALLING:
-                self.state.called += WORK_CALL
+                self.state.call_work += WORK_CALL
                 data = c.input.data + c.input.start
                 arguments = [resp_arg(&c.parser, data, i)[:c.parser.args[i].size] for i in range(c.parser.argc)]
                 calls.append(new_record(_api.Call, (c.id, arguments)))
@@ -138,7 +138,7 @@ cdef class Replica(LogInterface):
 
     def answer(self, uint32_t conn, bytes reply, bint close=False, bint refused=False):
         cdef Client *c = self.client(conn)
-        self.state.called += len(reply)
+        self.state.call_work += len(reply)
         if c.transaction == TRANSACTION_OUTSIDE:
             client_write(c, <const char *>reply, len(reply))
         else:
@@ -149,7 +149,7 @@ cdef class Replica(LogInterface):
             replica_omit(&self.state, c)
         if close:
             connection_finish(c)
-        client_mark_ready(&self.state, c)
+        client_touch(&self.state, c)
         replica_queue(&self.state, c)
 
     def set_client(self, uint32_t conn, int resp, bint redirect, bint readonly=False):
@@ -342,7 +342,7 @@ cdef class Replica(LogInterface):
             "sweeps": c.scrubber.sweeps,
             "entries": c.scrubber.entries,
             "compared": c.equal,
-            "doubted": c.doubted,
+            "doubted": c.diverged,
             "same_us": c.same_at,
         }
 
@@ -364,12 +364,12 @@ cdef class Replica(LogInterface):
     def applied(self) -> list:
         cdef ReplicaState *state = &self.state
         cdef uint64_t at = u64_max(
-            state.history_taken, state.history_count - APPLIED_MAX if state.history_count > APPLIED_MAX else 0)
+            state.applied_taken, state.applied_count - APPLIED_MAX if state.applied_count > APPLIED_MAX else 0)
         applied = []
-        while at < state.history_count:
-            applied.append((state.history[at % APPLIED_MAX].instance, state.history[at % APPLIED_MAX].checksum))
+        while at < state.applied_count:
+            applied.append((state.applied_log[at % APPLIED_MAX].instance, state.applied_log[at % APPLIED_MAX].checksum))
             at += 1
-        state.history_taken = at
+        state.applied_taken = at
         return applied
 
 

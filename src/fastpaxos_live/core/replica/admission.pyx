@@ -32,46 +32,44 @@ cdef const char *ERR_COST = (
 
 
 # 1. After parsing.
-cdef void client_too_large(Client *c) noexcept nogil:
-    # Answer the request just parsed with this error.
+cdef inline bint admit_request(Client *c, bint oversized) noexcept nogil:
+    # Return False if the request is rejected, and replaced by its error. `oversized`: the parser skipped it.
     cdef char text[128]
-    debug_expect(not buf_size(&c.data), b"a request is answered before the one before it is done")
-    snprintf(
-        text, sizeof(text), b"-ERR request too large: at most %llu bytes an argument and %llu in all\r\n",
-        <unsigned long long>c.parser.value_bytes_max, <unsigned long long>c.parser.request_bytes_max)
-    c.kind = RESP_REPLY
-    buf_add(&c.data, text, strlen(text))
-
-
-cdef inline bint client_has_many_keys(const Client *c) noexcept nogil:
-    return buf_size(&c.data) > ITEM_BYTES * REQUEST_KEYS_MAX and c.kind <= RESP_WRITE and (
-        db_op_keys(c.data.data + c.data.start) > REQUEST_KEYS_MAX)
-
-
-# 2. After MULTI.
-cdef bint transaction_lacks_memory(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Queueing takes memory, whatever the request is. Another replica than the master knows this only at EXEC.
-    debug_expect(c.transaction != TRANSACTION_OUTSIDE, b"a request is refused as a part of no transaction")
-    if not replica_is_full(replica) or not replica_serving(replica) or c.kind == RESP_EXEC or c.kind == RESP_DISCARD:
-        return False
-    if transaction_frees(c) if c.kind == RESP_CALL else c.kind == RESP_REPLY and transaction_is_wrong(c):
-        return False
-    replica.refused_memory += 1
+    if oversized:
+        snprintf(
+            text, sizeof(text), b"-ERR request too large: at most %llu bytes an argument and %llu in all\r\n",
+            <unsigned long long>c.parser.value_bytes_max, <unsigned long long>c.parser.request_bytes_max)
+        return client_reject(c, text)
+    if buf_size(&c.data) > ITEM_BYTES * REQUEST_KEYS_MAX and c.kind <= RESP_WRITE:
+        if db_op_keys(c.data.data + c.data.start) > REQUEST_KEYS_MAX:
+            return client_reject(c, ERR_MANY_KEYS)
     return True
 
 
+# 2. After MULTI.
+cdef bint admit_queued(ReplicaState *replica, Client *c) noexcept nogil:
+    # Return False if the request is rejected: queueing takes memory. A follower learns that only at EXEC.
+    debug_expect(c.transaction != TRANSACTION_OUTSIDE, b"only a transaction queues requests")
+    if not replica_is_memory_full(replica) or not replica_serving(replica) or c.kind == RESP_EXEC or c.kind == RESP_DISCARD:
+        return True
+    if client_is_reset(c) if c.kind == RESP_CALL else client_is_malformed(c):
+        return True
+    replica.refused_memory += 1
+    return client_reject(c, ERR_MEMORY)
+
+
 # 3. At a replica that is not the master.
-cdef bint replica_pass(ReplicaState *replica, Client *c) noexcept nogil:
+cdef bint replica_route(ReplicaState *replica, Client *c) noexcept nogil:
     # Execute a request about data at a replica that is not the master.
     cdef char moved[MOVED_BYTES]
     cdef uint32_t master
     if not connection_pass(c):
         return False
     if c.peer and not log_opening(&replica.log):
-        return replica_reply(replica, c, ERR_NOT_DONE[CHANGED], strlen(ERR_NOT_DONE[CHANGED]))
+        return replica_refuse(replica, c, ERR_NOT_DONE[MASTER_CHANGED])
     if not client_is_exec(c) and replica_moved(replica, c, moved):   # another replica lacks the queued commands
         return replica_refuse(replica, c, moved)
-    master = replica_elsewhere(replica, c)
+    master = replica_remote_master(replica, c)
     if master:
         return replica_forward(replica, c, master)
     if replica.masterless and replica.now - replica.masterless > replica.settings.wait_master_us:
@@ -80,7 +78,7 @@ cdef bint replica_pass(ReplicaState *replica, Client *c) noexcept nogil:
     return False
 
 
-cdef uint32_t replica_elsewhere(ReplicaState *replica, const Client *c) noexcept nogil:
+cdef uint32_t replica_remote_master(ReplicaState *replica, const Client *c) noexcept nogil:
     # Return the master, if that is another replica.
     if c.peer or replica_serving(replica) or log_opening(&replica.log):
         return 0
@@ -92,7 +90,7 @@ cdef bint replica_moved(ReplicaState *replica, const Client *c, char *moved) noe
     cdef int redirect = replica.settings.redirect
     cdef uint32_t master = 0
     if redirect == REDIRECT_MOVED or (redirect == REDIRECT_AUTO and c.redirect):
-        master = replica_elsewhere(replica, c)
+        master = replica_remote_master(replica, c)
     if not master or (c.readonly and c.kind != RESP_WRITE) or not db_op_keys(c.data.data):
         return False
     snprintf(moved, MOVED_BYTES, b"-MOVED %u %s\r\n", resp_slot(c.data.data), replica.addresses[master])
@@ -100,7 +98,7 @@ cdef bint replica_moved(ReplicaState *replica, const Client *c, char *moved) noe
 
 
 # 4. Writes at the master.
-cdef bint replica_write(ReplicaState *replica, Client *c) noexcept nogil:
+cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Batch *b = replica.open
     cdef size_t size = db_op_size(c.data.data)
     cdef uint64_t bound = 0, given = 0
@@ -113,9 +111,9 @@ cdef bint replica_write(ReplicaState *replica, Client *c) noexcept nogil:
     if replica_lacks_memory(replica, c):
         return replica_refuse_memory(replica, c)
     full = buf_size(&b.body) - VALUE_BYTES >= replica.settings.batch_bytes
-    full = full or log_is_late(&replica.log) or replica_may_fill(replica)
-    if c.wanted and (full or batch_refuses(b, c.wanted, c.waiting_since)):
-        return replica_wait_for_room(replica, c)   # to find the bound again may take long
+    full = full or log_is_late(&replica.log) or replica_may_exceed_memory(replica)
+    if c.reply_bound and (full or batch_lacks_space(b, c.reply_bound, c.waiting_since)):
+        return replica_wait(replica, c)   # to find the bound again may take long
     if replica_is_too_costly(replica, c):
         return not c.pending and replica_refuse(replica, c, ERR_COST)   # its own writes may make values shorter
     if db_gives_value(c.data.data):
@@ -126,11 +124,12 @@ cdef bint replica_write(ReplicaState *replica, Client *c) noexcept nogil:
             given = buf_size(&c.data)   # each step is longer than its result
     if given and c.pending and c.hooked_bytes + given > HOOKED_BYTES_MAX:
         return False   # replies that are made while a batch is applied can't be stopped half-way
-    if full or not batch_gives(b, bound, c.waiting_since):
-        c.wanted = bound
-        return replica_wait_for_room(replica, c)
-    replica.room_at = replica.now
-    batch_open_at(b, replica.now)
+    if full or not batch_reserve(b, bound, c.waiting_since):
+        c.reply_bound = bound
+        return replica_wait(replica, c)
+    replica.admitted_at = replica.now
+    if not buf_size(&b.hooks):
+        b.opened_us = replica.now
     c.hooked_bytes += given
     batch_add(b, &c.data)
     if client_is_exec(c):
@@ -140,20 +139,20 @@ cdef bint replica_write(ReplicaState *replica, Client *c) noexcept nogil:
     return True
 
 
-cdef inline bint replica_exceeds(const ReplicaState *replica) noexcept nogil:
+cdef inline bint replica_is_over_memory(const ReplicaState *replica) noexcept nogil:
     # Whether the store exceeds the limit.
     return replica.dbs.shared.memory > replica.settings.memory_bytes_max
 
 
-cdef bint replica_is_full(ReplicaState *replica) noexcept nogil:
+cdef bint replica_is_memory_full(ReplicaState *replica) noexcept nogil:
     # The same, unless hidden keys are still to be removed: then there is soon more memory.
     cdef uint64_t due = db_next_deadline(&replica.dbs)
-    return replica_exceeds(replica) and (due == 0 or due > replica.dbs.shared.time_ms)
+    return replica_is_over_memory(replica) and (due == 0 or due > replica.dbs.shared.time_ms)
 
 
 cdef inline bint replica_lacks_memory(ReplicaState *replica, const Client *c) noexcept nogil:
     # Whether there is no memory for a client's write. A repetition needs none, and gets its first reply.
-    return replica_exceeds(replica) and db_op_has(c.data.data, NEEDS_MEMORY) and not (
+    return replica_is_over_memory(replica) and db_op_has(c.data.data, NEEDS_MEMORY) and not (
         db_is_settled(&replica.dbs, c.data.data))
 
 
@@ -161,20 +160,19 @@ cdef bint replica_refuse_memory(ReplicaState *replica, Client *c) noexcept nogil
     # Refuse a client's write. Return False if that has to wait.
     cdef const char *text = ERR_EXEC_MEMORY if client_is_exec(c) else ERR_MEMORY
     cdef bint done
-    debug_expect(replica_exceeds(replica), b"a write is refused for which there is memory")
-    if not replica_is_full(replica):
-        replica.open.force = True   # each value removes some of the hidden keys
-        return replica_wait_for_room(replica, c)
+    debug_expect(replica_is_over_memory(replica), b"a write is refused for which there is memory")
+    if not replica_is_memory_full(replica):
+        return replica_wait_for_expiry(replica, c)   # each log entry removes some of the expired keys
     done = replica_refuse(replica, c, text)
     replica.refused_memory += done
     return done
 
 
-cdef inline bint replica_may_fill(const ReplicaState *replica) noexcept nogil:
+cdef inline bint replica_may_exceed_memory(const ReplicaState *replica) noexcept nogil:
     # Whether the store does not exceed the limit, but may do so by far with the writes under way. They often need much
     # less: if they replace values, or do nothing. So further writes wait for their outcome.
-    cdef uint64_t more = replica.flying_memory + replica.open.growth.memory, most = replica.settings.memory_bytes_max
-    return not replica_exceeds(replica) and replica.dbs.shared.memory + more > most + most // GROWN_SHARE
+    cdef uint64_t more = replica.flight_memory + replica.open.growth.memory, most = replica.settings.memory_bytes_max
+    return not replica_is_over_memory(replica) and replica.dbs.shared.memory + more > most + most // GROWN_SHARE
 
 
 cdef inline bint replica_is_too_costly(ReplicaState *replica, const Client *c) noexcept nogil:
@@ -190,42 +188,48 @@ cdef uint64_t replica_reply_bound(ReplicaState *replica, const Client *c) noexce
     return db_reply_bound(&replica.dbs, c.data.data, &growths)
 
 
-cdef inline bint batch_refuses(const Batch *b, uint64_t bytes, uint64_t since) noexcept nogil:
+cdef inline bint batch_lacks_space(const Batch *b, uint64_t bytes, uint64_t since) noexcept nogil:
     # Whether there is no room for a reply of this many bytes. `since`: when its request began to wait for room, or 0.
     # If it has waited longer than this batch, it may exceed the limit. Otherwise it could wait forever, while others
     # with shorter replies always come first.
-    if not b.expected or not bytes or b.expected + bytes <= BATCH_REPLIES_MAX:
+    if not b.reply_bytes or not bytes or b.reply_bytes + bytes <= BATCH_REPLIES_MAX:
         return False
-    return b.expected > BATCH_REPLIES_MAX or not 0 < since < b.opened_us
+    return b.reply_bytes > BATCH_REPLIES_MAX or not 0 < since < b.opened_us
 
 
-cdef inline bint batch_gives(Batch *b, uint64_t bytes, uint64_t since) noexcept nogil:
-    # Account for a reply, as batch_refuses describes. Return False if there is no room.
+cdef inline bint batch_reserve(Batch *b, uint64_t bytes, uint64_t since) noexcept nogil:
+    # Account for a reply, as batch_lacks_space describes. Return False if there is no room.
     debug_expect(bytes < INSTANCE_MAX, b"a reply has no bound")
-    if batch_refuses(b, bytes, since):
+    if batch_lacks_space(b, bytes, since):
         return False
-    b.expected += bytes
+    b.reply_bytes += bytes
     return True
 
 
 # 5. Reads at the master.
-cdef bint replica_hook_read(ReplicaState *replica, Client *c, Batch *b, int kind) noexcept nogil:
+cdef inline const char *admit_read(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Return the error for a read that could run at once, or NULL.
+    return ERR_COST if replica_is_too_costly(replica, c) else NULL
+
+
+cdef bint admit_deferred_read(ReplicaState *replica, Client *c, Batch *b, int kind) noexcept nogil:
     # Hook the client's read into this batch, if both have room for it and its reply.
     cdef uint64_t bound
     debug_expect(buf_size(&c.data) > 0, b"a read asks for nothing")
     if c.hooked_reads == HOOKED_READS_MAX:
         return False
-    if c.wanted and batch_refuses(b, c.wanted, c.waiting_since):
+    if c.reply_bound and batch_lacks_space(b, c.reply_bound, c.waiting_since):
         return False   # to find the bound again may take long
     bound = replica_reply_bound(replica, c) + buf_size(&c.data)
     if c.pending and c.hooked_bytes + bound > HOOKED_BYTES_MAX:
         return False
-    if not batch_gives(b, bound, c.waiting_since):
-        c.wanted = bound
+    if not batch_reserve(b, bound, c.waiting_since):
+        c.reply_bound = bound
         return False
     c.hooked_reads += 1
     c.hooked_bytes += bound
-    batch_open_at(b, replica.now)
+    if not buf_size(&b.hooks):
+        b.opened_us = replica.now
     batch_hook(b, kind, c, c.command, c.data.data, buf_size(&c.data))
     if client_is_exec(c):
         watch_renew(replica, b.extra.data + b.extra.end - buf_size(&c.data), buf_size(&replica.open.body), False)
@@ -241,38 +245,46 @@ cdef bint replica_refuse(ReplicaState *replica, Client *c, const char *error) no
     return done
 
 
-cdef bint replica_wait_for_room(ReplicaState *replica, Client *c) noexcept nogil:
+cdef bint replica_wait(ReplicaState *replica, Client *c) noexcept nogil:
     # A client waits no longer than write_timeout, whatever the disk or a majority does. Its later requests do not wait
     # again unless some request has found room since.
     debug_expect(replica.now >= c.waiting_since, b"a client waits since later than now")
     if c.waiting_since and replica.now - c.waiting_since > replica.settings.write_timeout_us:
-        c.late_at = replica.now
-    if c.late_at and replica.room_at <= c.late_at:
-        return replica_refuse(replica, c, ERR_NOT_DONE[LATE])
-    c.late_at = 0
+        c.timed_out_at = replica.now
+    if c.timed_out_at and replica.admitted_at <= c.timed_out_at:
+        return replica_refuse(replica, c, ERR_NOT_DONE[TIMED_OUT])
+    c.timed_out_at = 0
     if not c.waiting_since:
         c.waiting_since = replica.now
     client_push(&replica.waiting, c)
     return False
 
 
-# Connections that buffer too much, or are idle.
-cdef void replica_overfed(ReplicaState *replica, Client *c) noexcept nogil:
+cdef bint replica_wait_for_expiry(ReplicaState *replica, Client *c) noexcept nogil:
+    # Retry the request after a log entry has advanced the log time.
+    replica.open.force = True
+    return replica_wait(replica, c)
+
+
+# Connections that buffer too much, or are idle. Many clients write a whole pipeline before they read a reply, and would
+# wait forever if the replica stopped reading. So it buffers their requests, up to client_bytes_max, but stops executing
+# them once their replies exceed OUTPUT_BYTES_MAX.
+cdef void replica_end_unread(ReplicaState *replica, Client *c) noexcept nogil:
     # The client neither takes its replies nor stops sending requests.
     if not connection_hears(c):
         return
     replica_complain(replica, c, COMPLAINT_UNTAKEN)
-    replica_hang_up(replica, c)
-    if c.pending or c.forwarded:
-        client_fail_unknown(replica, c, NOT_TAKEN)
+    stream_hang_up(replica, c)
+    if c.pending or c.stream.unanswered:
+        client_fail_unknown(replica, c, NOT_READ)
     else:
         if c.sending == SENDING_FREE:
-            client_write(c, ERR_NOT_DONE[NOT_TAKEN], strlen(ERR_NOT_DONE[NOT_TAKEN]))
-        replica_close(replica, c, NOT_TAKEN)
+            client_write_text(c, ERR_NOT_DONE[NOT_READ])
+        replica_close(replica, c, NOT_READ)
     replica_drop_input(replica, c)
 
 
-cdef void replica_relieve(ReplicaState *replica) noexcept nogil:
+cdef void replica_evict(ReplicaState *replica) noexcept nogil:
     # End the connections that use most memory, until there is room.
     cdef uint32_t left = EVICTIONS_MAX
     cdef uint32_t peer
@@ -281,7 +293,7 @@ cdef void replica_relieve(ReplicaState *replica) noexcept nogil:
         left -= 1
         c = clients_largest(&replica.clients, NULL)
         for peer in range(1, replica.settings.log.replicas + 1):
-            c = clients_largest(&replica.streams[peer], c)
+            c = clients_largest(&replica.forwarded[peer], c)
         if c == NULL:
             return
         replica_complain(replica, c, COMPLAINT_CROWDED)
@@ -294,15 +306,15 @@ cdef Client *clients_largest(Clients *clients, Client *largest) noexcept nogil:
     cdef uint32_t i
     for i in range(clients.capacity):
         c = clients.items[i]
-        if c != NULL and c.counted:
-            if largest == NULL or c.counted > largest.counted:
+        if c != NULL and c.accounted:
+            if largest == NULL or c.accounted > largest.accounted:
                 largest = c
     return largest
 
 
 cdef void replica_cut(ReplicaState *replica, Client *c) noexcept nogil:
     # End a connection at once, whatever its client waits for.
-    replica_hang_up(replica, c)
+    stream_hang_up(replica, c)
     client_drop_replies(c)
     replica_close(replica, c, CUT_OFF)
     replica_drop_input(replica, c)
@@ -312,14 +324,14 @@ cdef void replica_drop_input(ReplicaState *replica, Client *c) noexcept nogil:
     # Drop the input of a connection that ends.
     debug_expect(not connection_hears(c), b"requests are dropped that wait for an answer")
     buf_leave(&c.input)
-    buf_leave(&c.outbox)
+    buf_leave(&c.stream.outbox)
     buf_leave(&c.data)
     resp_forget(&c.parser)
     queue_empty(&c.queue)
-    c.outbox_count = 0
+    c.stream.unsent = 0
     c.consume = 0
     c.kind = RESP_NOTHING
-    replica_weigh(replica, c)
+    client_account(replica, c)
 
 
 cdef void replica_end_idle(ReplicaState *replica) noexcept nogil:
@@ -333,4 +345,4 @@ cdef void replica_end_idle(ReplicaState *replica) noexcept nogil:
         c = replica.clients.items[i]
         debug_expect(c == NULL or replica.now >= c.active_at, b"a client was active later than now")
         if c != NULL and replica.now - c.active_at > replica.idle_us and connection_finish(c):
-            client_mark_ready(replica, c)
+            client_touch(replica, c)

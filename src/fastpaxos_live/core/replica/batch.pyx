@@ -1,10 +1,16 @@
 # Batches: proposes the open one, applies chosen log entries, and answers the clients that wait for them (PML 4.2).
 
 
+cdef inline void batch_reserve_header(Buf *value) noexcept nogil:
+    # Begin a log entry whose header value_seal fills in.
+    buf_clear(value)
+    buf_reserve(value, VALUE_BYTES)
+    value.end += VALUE_BYTES
+
+
 cdef Batch *batch_new() noexcept nogil:
     cdef Batch *b = <Batch *>memory_zeroed(sizeof(Batch))
-    buf_reserve(&b.body, VALUE_BYTES)
-    b.body.end += VALUE_BYTES
+    batch_reserve_header(&b.body)
     return b
 
 
@@ -27,12 +33,6 @@ cdef inline void batch_add(Batch *b, const Buf *operation) noexcept nogil:
     debug_expect(not b.sealed_us, b"an operation comes after its value was sealed")
     buf_add(&b.body, operation.data + operation.start, db_op_size(operation.data + operation.start))
     b.count += 1
-
-
-cdef inline void batch_open_at(Batch *b, uint64_t now) noexcept nogil:
-    # A client is about to wait for this batch.
-    if not buf_size(&b.hooks):
-        b.opened_us = now
 
 
 cdef inline void batch_hook(
@@ -71,10 +71,10 @@ cdef void replica_growths(ReplicaState *replica, Growths *growths) noexcept nogi
     cdef uint64_t instance
     cdef Batch *b
     growths.count = 0
-    if log_applied(&replica.log) < replica.late_until:
-        db_growths_add(growths, &replica.late)
+    if log_applied(&replica.log) < replica.timed_out_until:
+        db_growths_add(growths, &replica.timed_out)
     for instance in range(log_applied(&replica.log) + 1, log_proposed(&replica.log) + 1):
-        b = replica.flights[instance % SLOTS]
+        b = replica.in_flight[instance % SLOTS]
         if b != NULL:
             db_growths_add(growths, &b.growth)
     db_growths_add(growths, &replica.open.growth)
@@ -92,21 +92,21 @@ cdef void replica_note_growth(ReplicaState *replica, const Client *c) noexcept n
 cdef void replica_keep_growth(ReplicaState *replica, const Batch *b) noexcept nogil:
     # No client waits for this batch any more, but its value can still be chosen.
     expect(b.sealed_us > 0, b"a batch that was not proposed can be chosen")
-    if log_applied(&replica.log) >= replica.late_until:
-        db_growth_free(&replica.late)
-    replica.late_until = u64_max(replica.late_until, b.instance)
-    db_growth_join(&replica.late, &b.growth)
+    if log_applied(&replica.log) >= replica.timed_out_until:
+        db_growth_free(&replica.timed_out)
+    replica.timed_out_until = u64_max(replica.timed_out_until, b.instance)
+    db_growth_join(&replica.timed_out, &b.growth)
 
 
-cdef void replica_weigh_flights(ReplicaState *replica) noexcept nogil:
+cdef void replica_account_flights(ReplicaState *replica) noexcept nogil:
     # Account for the values in flight, which have changed.
     cdef Growths growths
     cdef uint32_t i
     replica_growths(replica, &growths)
     expect(growths.count > 0, b"there is no open batch")
-    replica.flying_memory = 0
+    replica.flight_memory = 0
     for i in range(growths.count - 1):
-        replica.flying_memory += growths.items[i].memory
+        replica.flight_memory += growths.items[i].memory
 
 
 # Proposing.
@@ -123,9 +123,9 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     if flying >= replica.settings.window or (flying and size + buf_size(&b.body) > FLIGHT_BYTES_MAX):
         return False
     if (b.count or b.force) and log_full(&replica.log, buf_size(&b.body)):   # there was room when the operations came
-        replica_fail_open(replica, FULL)
+        replica_fail_open(replica, DISK_FULL)
         return False
-    replica.sealed_ms = replica_clock_ms(replica)
+    replica.sealed_ms = replica_master_ms(replica)
     v.checksum = 0
     v.time_ms = replica.sealed_ms
     v.epoch = replica.dbs.shared.epoch
@@ -138,23 +138,23 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     instance = log_proposed(&replica.log) + 1
     log_propose(&replica.log, &b.body)
     if buf_size(&b.hooks):
-        expect(replica.flights[instance % SLOTS] == NULL, b"two values in flight have the same place")
+        expect(replica.in_flight[instance % SLOTS] == NULL, b"two values in flight have the same place")
         b.instance = instance
-        replica.flights[instance % SLOTS] = b
-        replica.flying_memory += b.growth.memory
+        replica.in_flight[instance % SLOTS] = b
+        replica.flight_memory += b.growth.memory
     else:
         batch_free(b)
     return True
 
 
-cdef void replica_seal_expiry(ReplicaState *replica) noexcept nogil:
+cdef void replica_force_expiry(ReplicaState *replica) noexcept nogil:
     # An idle master seals a value for its time, so that keys due vanish on every replica.
     cdef uint64_t due = db_next_deadline(&replica.dbs)
     if log_full(&replica.log, VALUE_BYTES):
         return
-    if replica_serving(replica) and replica.now >= replica.sweep_at and 0 < due and due <= replica_clock_ms(replica):
+    if replica_serving(replica) and replica.now >= replica.expire_at and 0 < due and due <= replica_master_ms(replica):
         debug_expect(replica.dbs.shared.epoch > 0, b"a master seals a value before any epoch began")
-        replica.sweep_at = replica.now + replica.settings.log.beat_us
+        replica.expire_at = replica.now + replica.settings.log.beat_us
         replica.open.force = True
 
 
@@ -167,9 +167,7 @@ cdef void replica_gap_value(void *self, const Buf *before, Buf *value) noexcept 
         memcpy(&previous, before.data + before.start, VALUE_BYTES)
         v.time_ms = previous.time_ms
     v.kind = NOOP
-    buf_clear(value)
-    buf_reserve(value, VALUE_BYTES)
-    value.end += VALUE_BYTES
+    batch_reserve_header(value)
     value_seal(value, replica.settings.log.cell_id, &v)
 
 
@@ -178,11 +176,9 @@ cdef void replica_epoch_value(void *self, uint64_t number, Buf *value) noexcept 
     cdef uint64_t features = FEATURES
     cdef ValueHead v
     memset(&v, 0, sizeof(v))
-    v.time_ms = replica_clock_ms(replica)
+    v.time_ms = replica_master_ms(replica)
     v.kind = EPOCH
-    buf_clear(value)
-    buf_reserve(value, VALUE_BYTES)
-    value.end += VALUE_BYTES
+    batch_reserve_header(value)
     buf_add(value, &number, sizeof(number))
     buf_add(value, &features, sizeof(features))
     value_seal(value, replica.settings.log.cell_id, &v)
@@ -193,7 +189,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
     # Apply a chosen value. A batch of another epoch has no effect.
     cdef ReplicaState *replica = <ReplicaState *>self
     cdef ValueHead v
-    cdef Batch *b = replica.flights[instance % SLOTS]
+    cdef Batch *b = replica.in_flight[instance % SLOTS]
     cdef size_t at = VALUE_BYTES
     cdef DbPrefetch ahead
     cdef bint done = False
@@ -208,7 +204,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
     replica.counts.expired += db_expire(&replica.dbs, replica.time_ms)
     if b != NULL:
         if b.instance == instance:
-            replica.flights[instance % SLOTS] = NULL
+            replica.in_flight[instance % SLOTS] = NULL
         else:
             b = NULL
     if v.kind == EPOCH:
@@ -231,7 +227,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
         if not done:
             replica_fail(replica, b)
         batch_free(b)
-    replica_weigh_flights(replica)
+    replica_account_flights(replica)
     log_note_work(&replica.log, replica.dbs.handled)
     replica_note_applied(replica, instance, v.checksum)
     if replica.comparing.questions:
@@ -252,13 +248,13 @@ cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t si
 
 cdef void replica_note_applied(ReplicaState *replica, uint64_t instance, uint64_t checksum) noexcept nogil:
     cdef Applied *applied
-    if replica.history_count:
-        applied = &replica.history[(replica.history_count - 1) % APPLIED_MAX]
+    if replica.applied_count:
+        applied = &replica.applied_log[(replica.applied_count - 1) % APPLIED_MAX]
         expect(applied.instance + 1 == instance, b"values are applied out of order")
-    applied = &replica.history[replica.history_count % APPLIED_MAX]
+    applied = &replica.applied_log[replica.applied_count % APPLIED_MAX]
     applied.instance = instance
     applied.checksum = checksum
-    replica.history_count += 1
+    replica.applied_count += 1
 
 
 cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, size_t size, Batch *b) noexcept nogil:
@@ -273,33 +269,26 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
     while next < b.hooks.end:
         hook = <Hook *>(b.hooks.data + next)
         c = hook.client
-        output = client_say(c)
-        before = buf_size(output) if output != NULL else 0
         if hook.kind == WRITE_HOOK:
-            expect(at < size, b"more clients wait for a value than it has operations")
+            expect(at < size, b"each write hook must have an operation")
+            output = client_begin_reply(c)
+            before = buf_size(output) if output != NULL else 0
             db_prefetch_step(&replica.dbs, &ahead)
             db_run(&replica.dbs, value + at, replica.time_ms, c.resp, output)
             at += db_op_size(value + at)
             if output != NULL:
-                client_hear(c, output.data + output.start + before, buf_size(output) - before)
+                client_note_exec_reply(c, output.data + output.start + before, buf_size(output) - before)
             count_reply(&replica.counts, output, before, hook.command)
             if buf_size(&replica.dbs.shared.failures):
-                count_failures(
-                    &replica.counts, &replica.dbs.shared.failures, b.extra.data + hook.offset, hook.size)
-        elif output != NULL:
-            if hook.kind == LITERAL_HOOK:
-                buf_add(output, b.extra.data + hook.offset, hook.size)
-                count_known(&replica.counts, output, before)
-            elif hook.kind == LATE_READ_HOOK and not replica_serving(replica):
-                # The read may have come after another master served newer values.
-                buf_add(output, ERR_NOT_DONE[CHANGED], strlen(ERR_NOT_DONE[CHANGED]))
-                count_known(&replica.counts, output, before)
-            else:
-                db_run(&replica.dbs, b.extra.data + hook.offset, replica.time_ms, c.resp, output)
-                replica_count(replica, c, hook.command, b.extra.data + hook.offset, hook.size, output, before)
-                replica.reads += 1
-                if hook.kind == LATE_READ_HOOK:
-                    replica_hold(replica, c)  # the same may hold here, if the lease has ended
+                count_failures(&replica.counts, &replica.dbs.shared.failures, b.extra.data + hook.offset, hook.size)
+        elif hook.kind == LITERAL_HOOK:
+            client_write(c, b.extra.data + hook.offset, hook.size)
+        elif hook.kind == LATE_READ_HOOK and not replica_serving(replica):
+            client_write_text(c, ERR_NOT_DONE[MASTER_CHANGED])   # it may have come after another master served newer values
+        else:   # the same may hold for a late read if the lease has ended
+            replica_answer_read(
+                replica, c, hook.command, b.extra.data + hook.offset, hook.size, replica.time_ms,
+                hook.kind == LATE_READ_HOOK)
         client_reply_done(replica, c)
         next += sizeof(Hook)
 
@@ -307,7 +296,7 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
 cdef inline void client_reply_done(ReplicaState *replica, Client *c) noexcept nogil:
     expect(c.pending > 0, b"a client gets more replies than it waits for")
     c.pending -= 1
-    client_mark_ready(replica, c)
+    client_touch(replica, c)
     client_resume(replica, c)
 
 
@@ -318,7 +307,7 @@ cdef inline const char *hook_error(const Batch *b, const Hook *hook, int reason,
     if hook.kind == LITERAL_HOOK:
         size[0] = hook.size
         return b.extra.data + hook.offset
-    text = ERR_DISK_FULL if reason == FULL else ERR_NOT_DONE[reason]
+    text = ERR_DISK_FULL if reason == DISK_FULL else ERR_NOT_DONE[reason]
     size[0] = strlen(text)
     return text
 
@@ -330,7 +319,7 @@ cdef void replica_fail(ReplicaState *replica, Batch *b) noexcept nogil:
     cdef const char *reply
     while next < b.hooks.end:
         hook = <Hook *>(b.hooks.data + next)
-        reply = hook_error(b, hook, CHANGED, &size)
+        reply = hook_error(b, hook, MASTER_CHANGED, &size)
         client_write(hook.client, reply, size)
         client_reply_done(replica, hook.client)
         next += sizeof(Hook)
@@ -348,8 +337,8 @@ cdef void replica_fail_open(ReplicaState *replica, int reason) noexcept nogil:
     cdef const char *reply
     replica.open = batch_new()
     for i in range(SLOTS):
-        if replica.flights[i] != NULL and (last == NULL or last.instance < replica.flights[i].instance):
-            last = replica.flights[i]
+        if replica.in_flight[i] != NULL and (last == NULL or last.instance < replica.in_flight[i].instance):
+            last = replica.in_flight[i]
     while next < b.hooks.end:
         expect((<Hook *>(b.hooks.data + next)).client.pending > 0, b"a client does not wait for its place")
         (<Hook *>(b.hooks.data + next)).client.pending -= 1
@@ -359,8 +348,8 @@ cdef void replica_fail_open(ReplicaState *replica, int reason) noexcept nogil:
         hook = <Hook *>(b.hooks.data + next)
         c = hook.client
         reply = hook_error(b, hook, reason, &size)
-        if reason == FULL and hook.kind == READ_HOOK:
-            replica_read_all_the_same(replica, hook, last, b.extra.data + hook.offset)
+        if reason == DISK_FULL and hook.kind == READ_HOOK:
+            replica_read_despite_full_disk(replica, hook, last, b.extra.data + hook.offset)
         elif c.pending and last != NULL:
             batch_hook(last, LITERAL_HOOK, c, hook.command, reply, size)
         else:
@@ -369,33 +358,24 @@ cdef void replica_fail_open(ReplicaState *replica, int reason) noexcept nogil:
     next = b.hooks.start
     while next < b.hooks.end:   # now that all replies are written: the connection may end here
         c = (<Hook *>(b.hooks.data + next)).client
-        client_mark_ready(replica, c)
+        client_touch(replica, c)
         client_resume(replica, c)
         next += sizeof(Hook)
     batch_free(b)
 
 
-cdef void replica_read_all_the_same(
+cdef void replica_read_despite_full_disk(
     ReplicaState *replica, const Hook *hook, Batch *last, const char *op
 ) noexcept nogil:
     # Answer a read that was queued after writes for which the disk has no room.
     cdef Client *c = hook.client
-    cdef Buf *output
-    cdef size_t before
     expect(replica_serving(replica), b"a read is answered by a replica that is not the master")
     if c.pending and last != NULL:
         batch_hook(last, LATE_READ_HOOK, c, hook.command, op, hook.size)
-    elif db_is_due(&replica.dbs, op, replica_clock_ms(replica)):
-        client_write(c, ERR_DISK_FULL, strlen(ERR_DISK_FULL))   # the value that would carry the time has no room either
+    elif db_is_due(&replica.dbs, op, replica_master_ms(replica)):
+        client_write_text(c, ERR_DISK_FULL)   # its key has expired, and the log time can't advance
     else:
-        output = client_say(c)
-        if output == NULL:
-            return
-        before = buf_size(output)
-        db_run(&replica.dbs, op, replica_shown_ms(replica), c.resp, output)
-        replica_count(replica, c, hook.command, op, hook.size, output, before)
-        replica.reads += 1
-        replica_hold(replica, c)
+        replica_answer_read(replica, c, hook.command, op, hook.size, replica_shown_ms(replica), True)
 
 
 cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
@@ -403,22 +383,22 @@ cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
     cdef uint64_t limit = replica.settings.write_timeout_us, instance
     cdef Batch *b
     cdef size_t at
-    if replica.now < replica.check_at:
+    if replica.now < replica.timeouts_at:
         return
-    replica.check_at = replica.now + limit // 10
+    replica.timeouts_at = replica.now + limit // 10
     for instance in range(log_applied(&replica.log) + 1, log_applied(&replica.log) + 1 + SLOTS):
-        b = replica.flights[instance % SLOTS]
+        b = replica.in_flight[instance % SLOTS]
         if b == NULL or replica.now - b.sealed_us <= limit:
             continue
         debug_expect(b.instance == instance, b"a batch has the place of another one")
-        replica.flights[instance % SLOTS] = NULL
+        replica.in_flight[instance % SLOTS] = NULL
         replica_keep_growth(replica, b)
         at = b.hooks.start
         while at < b.hooks.end:
-            client_fail_unknown(replica, (<Hook *>(b.hooks.data + at)).client, LATE)
+            client_fail_unknown(replica, (<Hook *>(b.hooks.data + at)).client, TIMED_OUT)
             at += sizeof(Hook)
         batch_free(b)
-        replica_weigh_flights(replica)
+        replica_account_flights(replica)
     if buf_size(&replica.open.hooks) and replica.now - replica.open.opened_us > limit:
-        replica_fail_open(replica, LATE)
-    replica_time_out_streams(replica, limit + limit // 8)   # later than on the master, whose answer is more precise
+        replica_fail_open(replica, TIMED_OUT)
+    replica_time_out_streams(replica, limit + limit // 8)   # later than the master, whose answer is more precise

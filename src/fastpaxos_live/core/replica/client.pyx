@@ -1,5 +1,5 @@
-# The state of each client, and the batch that collects operations for the next value (PML 4.2, batching). Clients are
-# reference-counted: the maps, every list and every hook hold a reference.
+# Clients: their state, the batch in which they wait (PML 4.2), and the order in which they run. Clients are
+# reference-counted: the tables, every list and every hook hold a reference.
 
 cdef enum HookKind:
     WRITE_HOOK
@@ -9,24 +9,24 @@ cdef enum HookKind:
 
 cdef enum Listed:   # bits of Client.lists
     IN_READY = 1
-    IN_TOUCHED = 2  # in `clients_ready` or `streams_ready`
-    IN_POSTS = 4
+    IN_TOUCHED = 2  # in `local_touched` or `forwarded_touched`
+    IN_BLOCKED = 4
     IN_CALLS = 8
 
-cdef struct Batch:
-    Buf body            # a value whose header is still empty
-    uint32_t count      # operations
-    Buf hooks           # of Hook
-    Buf extra           # read operations and literal replies of the hooks
-    uint64_t opened_us  # when the first hook came
-    uint64_t expected   # upper bound for the bytes of its replies with values
-    Growth growth       # what its operations may do
-    Hashes written      # the keys that its writes name, once a transaction has asked: see replica/watch.pyx
-    size_t indexed      # bytes of the operations whose keys are in `written`
-    bint force          # seal even without operations: the value carries the time
-    uint64_t checksum   # of the value, once sealed
-    uint64_t sealed_us  # 0: not sealed
-    uint64_t instance   # at which it was proposed
+cdef struct Batch:        # the operations of one log entry, and the clients that wait for it
+    Buf body              # a log entry whose header is still empty
+    uint32_t count        # operations
+    Buf hooks             # of Hook
+    Buf extra             # read operations and literal replies of the hooks
+    uint64_t opened_us    # when the first hook came
+    uint64_t reply_bytes  # upper bound of the replies that contain values
+    Growth growth         # how its operations may enlarge the store
+    Hashes written        # of the keys that it writes, once watch.pyx has asked
+    size_t indexed        # bytes of the operations whose keys are in `written`
+    bint force            # seal it even without operations, to advance the log time
+    uint64_t checksum     # of the log entry, once sealed
+    uint64_t sealed_us    # 0: not sealed
+    uint64_t instance     # at which it was proposed
 
 cdef struct Answers:     # batches applied here and not read yet, for profiles
     Answer items[SLOTS]  # a ring
@@ -44,72 +44,81 @@ cdef struct Complaint:
     uint32_t conn  # number of the connection
     uint32_t what  # the reason
 
-cdef struct Queue:        # what a client has prepared for EXEC: see replica/transaction.pyx
-    Buf watched          # a test for each key that is watched here
-    uint32_t watching    # number of these
-    uint64_t away        # the stream with which the master watches the others; 0: no stream
-    Buf op               # since MULTI: a MultiOp whose head is still empty, with these tests and then operations
-    Buf commands         # the number of each command in it
-    uint32_t counts[3]   # lengths of its three lists
-    uint64_t keys        # in them
-    bint writes          # it has a write
-    uint32_t home        # the database in which the transaction began ...
-    uint32_t next        # ... and that in which it ended, if it was another one
+cdef struct Queue:         # what a client has prepared for EXEC: see transaction.pyx
+    Buf watched            # a test for each key that is watched here ...
+    uint32_t watching      # ... and their number
+    uint64_t watch_stream  # the stream with which the master watches the other keys; 0: none
+    Buf op                 # since MULTI: a MultiOp whose head is still empty, with these tests and then operations
+    Buf commands           # the number of each command in it
+    uint32_t counts[3]     # lengths of its three lists
+    uint64_t keys          # in them
+    bint writes            # it has a write
+    uint32_t home          # the database in which the transaction began ...
+    uint32_t next          # ... and that in which it ended, if it was another one
 
-cdef struct Client:
-    uint32_t refs           # references, including that of the map
-    Counts *counts          # of its replica
-    uint32_t id             # number given by the driver, or by the forwarding replica
-    uint32_t peer           # of a stream: the replica that forwards it; else 0
-    uint64_t stream         # generation << 32 | id, as numbered by the forwarding replica
+# One end of a forwarded connection: at the origin, which the client is connected to, or at the master.
+cdef struct Stream:
+    uint64_t id              # generation << 32 | the client's id, chosen by the origin
+    uint64_t answered        # requests with a reply
+    # At the origin.
+    uint32_t master          # the replica that the stream goes to; 0: there is no stream
+    uint32_t unsent          # requests that are not sent yet ...
+    Buf outbox               # ... and their bytes
+    uint64_t sent            # requests sent
+    uint64_t unanswered      # of these, requests without a reply
+    uint64_t request_bytes   # of the requests since the last time that all were answered
+    uint64_t progress_at     # when replies last came, or the oldest unanswered request left or found the channel full
+    uint64_t received_bytes  # of replies
+    uint64_t reported_bytes  # of these, reported to the master as read by the client
+    # At the master.
+    uint64_t expected        # the number of the next request
+    uint64_t sent_bytes      # of replies
+    uint64_t read_bytes      # of these, read by the client
+    int end_reason           # why the connection ends, for the origin
+
+cdef struct Client:         # a connection to this replica, or one that a peer forwards to it
+    uint32_t refs           # references, including that of the table
+    Counts *counts          # of this replica
+    uint32_t id             # chosen by the driver of the replica that the client is connected to
+    uint32_t peer           # that replica if it is another one, else 0
     int resp                # version of its replies
     uint32_t database       # of its requests
-    uint8_t connection      # states of its machines (spec/connection.py): of the connection itself, ...
+    uint8_t connection      # states of its machines (spec/connection.py, spec/replies.py): of the connection, ...
     uint8_t sending         # ... of its output: may replies leave, ...
     uint8_t receiving       # ... of its input: may more come, ...
-    uint8_t transaction     # ... of a transaction: are requests queued since a MULTI, and where does it end, ...
-    uint8_t hearing         # ... and of its client: which replies does it want
-    Queue queue             # these, and the watched keys
+    uint8_t transaction     # ... of MULTI, ...
+    uint8_t hearing         # ... and of CLIENT REPLY
     uint8_t lists           # the lists that it is in, as bits of Listed
     bint redirect           # it asked for MOVED ...
     bint readonly           # ... except for reads
-    int reason              # why it ends, for the replica that forwards this stream
-    uint16_t command        # the last one received, as numbered by resp_encode
     uint64_t active_at      # when bytes were last received or sent
-    int kind                # of its request (see resp_encode), until that is executed
-    Buf data                # the reply or the operation of its request; after a transaction the numbers of its commands
+    uint64_t accounted      # its share of ReplicaState.clients_bytes
+    Queue queue             # its transaction and watched keys
+    Stream stream           # if it is forwarded
+    # Its current request.
     Buf input               # received, not executed yet
-    size_t consume          # bytes of the parsed request at the head of `input`
     RespParser parser       # of `input`
-    Buf output              # replies to be sent
+    size_t consume          # bytes of the parsed request at the head of `input`
+    uint16_t command        # as numbered by resp_encode
+    int kind                # from resp_encode, until the request is executed
+    Buf data                # its reply or its operation; after a transaction come the numbers of its commands
+    uint64_t waiting_since  # since when it waits for admission; 0: it does not
+    uint64_t reply_bound    # the size of its reply for which the batch had no space; 0: there was no such refusal
+    uint64_t timed_out_at   # when a request had waited too long; 0 if one was admitted since
+    # Its replies.
+    Buf output              # to be sent
     uint32_t replies        # requests answered in `output`
-    size_t audible          # if the client does not want all: of `output`, the first bytes that it does want
-    uint64_t omitted        # bytes of the replies that it did not want, so far
+    size_t unmuted          # under CLIENT REPLY OFF or SKIP: the first bytes of `output`, which are still to be sent
+    uint64_t omitted        # bytes of replies that CLIENT REPLY has discarded so far
     uint32_t pending        # hooks that have not run yet
-    uint32_t hooked_reads   # reads hooked since no reply was outstanding
-    uint64_t hooked_bytes   # upper bound for the bytes of their replies
-    Batch *batch            # the newest one with a hook of this client
-    uint64_t counted        # its share of ReplicaState.clients_bytes
+    uint32_t hooked_reads   # reads hooked since the last time without hooks
+    uint64_t hooked_bytes   # upper bound of the hooks' replies, without those of writes that return no value
+    Batch *batch            # the one with its last hook
     uint64_t held_since     # when the lease check of a held reply first failed; 0: it has not
-    uint64_t waiting_since  # when its request found no room; 0: it did
-    uint64_t wanted         # bytes of room that this request did not find for its reply; 0: it was not refused
-    uint64_t late_at        # when a request had waited too long; 0: none since one found room
-    Buf outbox              # requests for the master, not sent yet
-    uint32_t outbox_count   # number of these requests
-    uint32_t forward_peer   # the master that its requests go to; 0: none
-    uint64_t forward_seq    # requests forwarded on this stream
-    uint64_t forwarded      # forwarded requests without an answer
-    uint64_t forward_bytes  # bytes of requests forwarded or in `outbox`
-    uint64_t forward_at     # when the oldest unanswered request may have left, or found no room
-    uint64_t received       # bytes of replies that came on the stream
-    uint64_t reported       # of these, bytes reported to the master as taken
-    uint64_t expected       # on the master: number of the next request
-    uint64_t answered       # at both ends: requests with a reply
-    uint64_t shipped        # on the master: bytes of replies sent
-    uint64_t taken          # of these, bytes that the client has taken
-    uint32_t hooked         # for replica_check: its hooks, ...
-    uint32_t places         # ... its places in lists, ...
-    uint32_t listed         # ... and the lists it was found in
+    # For replica_check.
+    uint32_t hooked         # its hooks
+    uint32_t places         # its entries in lists
+    uint32_t listed         # the lists it was found in
 
 cdef struct Hook:   # a place in the order of a connection's replies
     int kind          # a value of HookKind
@@ -129,7 +138,7 @@ cdef inline bint host_owed(const Client *c) noexcept nogil:
 
 
 cdef inline bint host_away(const Client *c) noexcept nogil:
-    return c.forwarded > 0 or c.outbox_count > 0
+    return c.stream.unanswered > 0 or c.stream.unsent > 0
 
 
 cdef inline bint host_passed(const Client *c) noexcept nogil:
@@ -142,21 +151,21 @@ cdef inline bint client_is_exec(const Client *c) noexcept nogil:
     return MULTIOPS[db_op_code(c.data.data)] and db_op_flags(c.data.data) & MULTIOP_PLAIN
 
 
-cdef bint transaction_frees(const Client *c) noexcept nogil:
+cdef bint client_is_reset(const Client *c) noexcept nogil:
     # Whether this request ends a transaction, or the connection, and leaves nothing watched.
     cdef RespName name
     resp_name(resp_arg(&c.parser, c.input.data + c.input.start, 0), c.parser.args[0].size, &name)
     return resp_is(&name, b"RESET") or resp_is(&name, b"QUIT")
 
 
-cdef inline bint client_fits(const Client *c) noexcept nogil:
+cdef inline bint client_has_arity(const Client *c) noexcept nogil:
     # Whether there is a command with the client's last name, and with that many arguments.
     return c.command and resp_arity_fits(resp_commands[c.command - 1].arity, c.parser.argc)
 
 
-cdef bint transaction_is_wrong(const Client *c) noexcept nogil:
+cdef bint client_is_malformed(const Client *c) noexcept nogil:
     # Whether there is no such command, or not with that many arguments. Other errors do not end a transaction.
-    return c.data.data[c.data.start] == c'-' and not client_fits(c)
+    return c.kind == RESP_REPLY and c.data.data[c.data.start] == c'-' and not client_has_arity(c)
 
 
 cdef void client_answer(Client *c, int kind, const char *text) noexcept nogil:
@@ -166,22 +175,17 @@ cdef void client_answer(Client *c, int kind, const char *text) noexcept nogil:
     buf_add(&c.data, text, strlen(text))
 
 
-cdef void transaction_fail(Client *c) noexcept nogil:
+cdef void transaction_abort(Client *c) noexcept nogil:
     # Execute nothing of this transaction.
     connection_wrong(c)
     queue_drop(&c.queue)
 
 
-cdef void transaction_spoil(Client *c) noexcept nogil:
-    # The request just parsed is too large. If it would be a part of a transaction, that fails.
-    if c.transaction != TRANSACTION_OUTSIDE:
-        transaction_fail(c)
-
-
-cdef bint transaction_refuse(Client *c, const char *text) noexcept nogil:
-    transaction_fail(c)
-    client_answer(c, RESP_REPLY, text)
-    return True
+cdef bint client_reject(Client *c, const char *error) noexcept nogil:
+    # Replace the request by an error, which also aborts an open transaction. Return False.
+    transaction_abort(c)
+    client_answer(c, RESP_REPLY, error)
+    return False
 
 
 cdef inline void client_look_ahead(Client *c, Databases *all, DbPrefetch *a) noexcept nogil:
@@ -208,26 +212,27 @@ cdef inline void client_look_ahead(Client *c, Databases *all, DbPrefetch *a) noe
 
 
 # Memory.
-cdef Client *client_new(
-    uint32_t id, uint32_t peer, uint64_t stream, size_t value_bytes_max, size_t request_bytes_max,
-    Counts *counts
-) noexcept nogil:
+cdef Client *client_new(ReplicaState *replica, uint32_t id, uint32_t peer, uint64_t stream) noexcept nogil:
+    # Add a client of this replica, or one that `peer` forwards. A transaction may be longer than any request.
     cdef Client *c = <Client *>memory_zeroed(sizeof(Client))
-    debug_expect(peer <= REPLICAS_MAX, b"a client comes from no replica")
+    cdef size_t most = u64_max(replica.settings.request_bytes_max, FORWARDED_BYTES_MAX if peer else 0)
+    debug_expect(peer <= REPLICAS_MAX, b"the origin of a stream must be a replica")
     c.refs = 1
-    c.counts = counts
+    c.counts = &replica.counts
     c.id = id
     c.peer = peer
-    c.stream = stream
+    c.stream.id = stream
     c.kind = RESP_NOTHING
     c.resp = 2
-    resp_init(&c.parser, value_bytes_max, request_bytes_max)
+    c.active_at = replica.now
+    resp_init(&c.parser, replica.settings.value_bytes_max, most)
+    clients_set(&replica.forwarded[peer] if peer else &replica.clients, id, c)
     return c
 
 
 cdef inline uint64_t client_bytes(const Client *c) noexcept nogil:
     # Return the bytes kept for the client. Both cores compute the same number.
-    cdef uint64_t bytes = buf_size(&c.input) + buf_size(&c.output) + buf_size(&c.outbox)
+    cdef uint64_t bytes = buf_size(&c.input) + buf_size(&c.output) + buf_size(&c.stream.outbox)
     bytes += buf_size(&c.queue.op) + buf_size(&c.queue.commands) + buf_size(&c.queue.watched)
     if c.parser.left or c.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING:
         bytes += <uint64_t>ARGUMENT_BYTES * c.parser.argc
@@ -236,16 +241,16 @@ cdef inline uint64_t client_bytes(const Client *c) noexcept nogil:
     return bytes
 
 
-cdef inline uint64_t client_waiting_bytes(Client *c) noexcept nogil:
+cdef inline uint64_t client_unread_bytes(Client *c) noexcept nogil:
     # Return the bytes of replies that the client has not taken, here and on their way.
-    return buf_size(&c.output) + c.shipped - c.taken
+    return buf_size(&c.output) + c.stream.sent_bytes - c.stream.read_bytes
 
 
-cdef void client_rest(Client *c) noexcept nogil:
+cdef void client_shrink(Client *c) noexcept nogil:
     # Free memory that only a large request or a long reply needed.
     buf_rest(&c.input, IDLE_BYTES)
     buf_rest(&c.output, IDLE_BYTES)
-    buf_rest(&c.outbox, IDLE_BYTES)
+    buf_rest(&c.stream.outbox, IDLE_BYTES)
     if c.kind == RESP_NOTHING and c.connection != CONNECTION_CALLING:
         if c.data.capacity > IDLE_BYTES:
             buf_trim(&c.data, IDLE_BYTES)
@@ -272,9 +277,9 @@ cdef void client_empty(Client *c) noexcept nogil:
     buf_leave(&c.data)
     buf_leave(&c.input)
     buf_leave(&c.output)
-    buf_leave(&c.outbox)
+    buf_leave(&c.stream.outbox)
     queue_empty(&c.queue)
-    c.consume = c.outbox_count = 0
+    c.consume = c.stream.unsent = 0
     c.kind = RESP_NOTHING
 
 
@@ -287,18 +292,18 @@ cdef void client_unref(Client *c) noexcept nogil:
     free(c)
 
 
-cdef inline void replica_weigh(ReplicaState *replica, Client *c) noexcept nogil:
+cdef inline void client_account(ReplicaState *replica, Client *c) noexcept nogil:
     # Count the bytes kept for this client again.
     cdef uint64_t bytes = client_bytes(c) if c.connection != CONNECTION_GONE else 0
-    replica.clients_bytes += bytes - c.counted
-    c.counted = bytes
+    replica.clients_bytes += bytes - c.accounted
+    c.accounted = bytes
 
 
 cdef void replica_forget(ReplicaState *replica, Client *c) noexcept nogil:
     # The client is gone. Lists and hooks that still refer to it find it empty.
     connection_gone(c)
     client_empty(c)
-    replica_weigh(replica, c)
+    client_account(replica, c)
 
 
 cdef void replica_complain(ReplicaState *replica, Client *c, uint32_t what) noexcept nogil:
@@ -366,10 +371,10 @@ cdef void clients_drop(Clients *clients) noexcept nogil:
     clients.capacity = 0
 
 
-cdef inline void client_mark_ready(ReplicaState *replica, Client *c) noexcept nogil:
+cdef inline void client_touch(ReplicaState *replica, Client *c) noexcept nogil:
     if not c.lists & IN_TOUCHED and c.connection != CONNECTION_GONE:
         c.lists |= IN_TOUCHED
-        client_push(&replica.streams_ready if c.peer else &replica.clients_ready, c)
+        client_push(&replica.forwarded_touched if c.peer else &replica.local_touched, c)
 
 
 # Scheduling: clients run in order, until the work of a turn is used up.
@@ -378,7 +383,7 @@ cdef bint replica_is_busy(ReplicaState *replica) noexcept nogil:
     return replica.work >= replica.settings.work_max
 
 
-cdef inline void replica_worked(ReplicaState *replica, uint64_t work) noexcept nogil:
+cdef inline void replica_charge(ReplicaState *replica, uint64_t work) noexcept nogil:
     replica.work += work
     replica.effort += work
 
@@ -389,7 +394,7 @@ cdef void replica_queue(ReplicaState *replica, Client *c) noexcept nogil:
         client_push(&replica.ready, c)
 
 
-cdef void replica_resume_waiting(ReplicaState *replica) noexcept nogil:
+cdef void replica_retry_waiting(ReplicaState *replica) noexcept nogil:
     cdef Client *c = client_pop(&replica.waiting)
     debug_expect(not replica.ahead, b"who waits overtakes who was ready before")
     while c != NULL:

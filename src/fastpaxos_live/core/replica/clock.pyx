@@ -11,7 +11,7 @@ cdef struct MasterClock:
 
 
 cdef void mclock_begin(
-    MasterClock *c, uint64_t in_force, uint64_t wall, const uint64_t *walls, uint32_t count, uint32_t quorum,
+    MasterClock *c, uint64_t time_ms, uint64_t wall, const uint64_t *walls, uint32_t count, uint32_t quorum,
     uint64_t now
 ) noexcept nogil:
     cdef uint64_t sorted[REPLICAS_MAX]   # the highest first
@@ -25,7 +25,7 @@ cdef void mclock_begin(
             j -= 1
         sorted[j] = walls[i]
     agreed = sorted[quorum - 1]
-    c.base_ms = u64_max(in_force, wall if wall <= agreed else u64_min(wall, agreed + CLOCK_BOUND_MS))
+    c.base_ms = u64_max(time_ms, wall if wall <= agreed else u64_min(wall, agreed + CLOCK_BOUND_MS))
     c.base_us = now
     c.refused_ms = sorted[0] - c.base_ms if sorted[0] > c.base_ms else 0
     c.refused_ms -= u64_min(c.refused_ms, CLOCK_BOUND_MS)
@@ -41,7 +41,7 @@ cdef void replica_clock(ReplicaState *replica, uint64_t boot_us, uint64_t wall_m
     log_clock(&replica.log, replica.now, wall_ms)
 
 
-cdef uint64_t replica_clock_ms(ReplicaState *replica) noexcept nogil:
+cdef uint64_t replica_master_ms(ReplicaState *replica) noexcept nogil:
     # Return the master's log time. It is never earlier than a value, and advances with boot time.
     return u64_max(u64_max(replica.sealed_ms, replica.time_ms), mclock_at(&replica.clock, replica.now))
 
@@ -49,4 +49,4 @@ cdef uint64_t replica_clock_ms(ReplicaState *replica) noexcept nogil:
 cdef inline uint64_t replica_shown_ms(ReplicaState *replica) noexcept nogil:
     # Return the time that decides how long a key has left, for a read that is answered at once. This is the clock, but
     # no later than a new master assumes that it may have been shown.
-    return u64_min(replica_clock_ms(replica), replica.time_ms + SHOWN_AHEAD_MS)
+    return u64_min(replica_master_ms(replica), replica.time_ms + SHOWN_AHEAD_MS)

@@ -1,29 +1,29 @@
-# Compares the state of this replica with that of the others (PML 6.2).
+# Detects state divergence between replicas, and scrubs the store (PML 6.2).
 #
-# Equal logs give equal states, unless the memory of a replica has changed by itself, or a snapshot was wrong. So each
-# heartbeat has a hash over the master's state, and a follower that has applied exactly the same instance compares its
-# own. Its answer to the next one says that both were the same. If they differ, either may be wrong, and both ask the
-# others for theirs. A replica that differs from a majority must end. If there is no majority, all entries are checked
-# soon, which shows a fault in one of them.
+# Equal logs give equal states, unless a replica's memory is corrupted, or a snapshot was wrong. So each heartbeat has a
+# hash of the master's state, and a follower that has applied exactly the same instance compares its own. Its answer to
+# the next heartbeat confirms a match. After a mismatch either may be wrong, and both ask the other replicas for their
+# hashes. A replica that differs from a majority must stop. Without a majority the scrubber speeds up, to find a
+# corrupted entry.
 
 cdef struct KnownState:
     uint64_t instance  # the last one applied
-    uint32_t hash      # over the state then
+    uint32_t hash      # of the state then
 
 cdef struct Comparing:
-    Scrubber scrubber                   # of this replica's entries
-    uint64_t scrub_at                   # when it goes on
-    KnownState known[STATES_COMPARED]   # by instance modulo STATES_COMPARED
-    uint64_t equal                      # heartbeats of a master with the same state
-    uint64_t shown_at                   # when a heartbeat of this replica first had its state; 0: none did
-    uint64_t same_at                    # another replica had the same state as this one then; 0: none had in this life
-    uint64_t asked[REPLICAS_MAX + 1]    # by peer: the instance after which it asks for the state; 0: it does not
-    uint32_t questions                  # the number of these instances
-    uint64_t doubted                    # another replica has another state after this instance; 0: no doubt is open
-    uint64_t asked_at                   # when the others were last asked for theirs
-    uint64_t differed_at                # when another state was last heard of
-    uint32_t own                        # the hash of this replica after the doubted instance
-    uint32_t hashes[REPLICAS_MAX + 1]   # the same by replica, of those that count; 0: unknown
+    Scrubber scrubber                  # of this replica's entries
+    uint64_t scrub_at                  # when it goes on
+    KnownState known[STATES_COMPARED]  # by instance modulo STATES_COMPARED
+    uint64_t equal                     # heartbeats of a master with the same state
+    uint64_t shown_at                  # when a heartbeat of this process first had its hash; 0: none did
+    uint64_t same_at                   # when another replica last had the same state as this process; 0: none had
+    uint64_t asked[REPLICAS_MAX + 1]   # by peer: the instance after which it wants the hash; 0: it does not
+    uint32_t questions                 # the number of these instances
+    uint64_t diverged                  # the states differ after this instance, and no majority has decided; else 0
+    uint64_t asked_at                  # when the others were last asked for their hashes
+    uint64_t differed_at               # when a different hash last came
+    uint32_t own                       # the hash of this replica after the instance `diverged`
+    uint32_t hashes[REPLICAS_MAX + 1]  # the same by voting replica; 0: unknown
 
 
 cdef uint32_t compare_state(ReplicaState *replica) noexcept nogil:
@@ -56,7 +56,7 @@ cdef bint replica_hear_state(void *self, uint32_t master, uint32_t hash) noexcep
     cdef uint32_t own = compare_state(replica)
     debug_expect(hash != 0, b"a master that says nothing of its state is compared")
     if hash != own:
-        compare_doubt(replica, master, hash, log_applied(&replica.log), own)
+        compare_diverge(replica, master, hash, log_applied(&replica.log), own)
         return False
     replica.comparing.equal += 1
     replica.comparing.same_at = replica.now
@@ -78,14 +78,14 @@ cdef void compare_on_frame(ReplicaState *replica, uint32_t peer, const Head *h) 
     cdef uint32_t hash = <uint32_t>h.extra, counted = peer if h.incarnation else 0
     if not h.instance or not hash:
         return
-    if h.instance == c.doubted:
+    if h.instance == c.diverged:
         compare_count(replica, counted, hash)
     if not h.flags:
         return
     if known.instance == h.instance:
         compare_send(replica, peer, h.instance, known.hash, 0)
         if hash != known.hash:
-            compare_doubt(replica, counted, hash, h.instance, known.hash)
+            compare_diverge(replica, counted, hash, h.instance, known.hash)
     elif h.instance > log_applied(&replica.log):
         c.questions += not c.asked[peer]
         c.asked[peer] = h.instance
@@ -110,7 +110,7 @@ cdef void compare_send(ReplicaState *replica, uint32_t peer, uint64_t instance, 
     log_send(&replica.log, peer, 1, &h, NULL, 0)
 
 
-cdef void compare_doubt(
+cdef void compare_diverge(
     ReplicaState *replica, uint32_t peer, uint32_t hash, uint64_t instance, uint32_t own
 ) noexcept nogil:
     # One of the two is wrong. Once a lease the others are asked which one.
@@ -119,7 +119,7 @@ cdef void compare_doubt(
     c.differed_at = replica.now
     if not instance or (c.asked_at and replica.now < c.asked_at + replica.settings.log.lease_us):
         return
-    c.doubted = instance
+    c.diverged = instance
     c.asked_at = replica.now
     c.own = own
     memset(c.hashes, 0, sizeof(c.hashes))
@@ -146,20 +146,20 @@ cdef void compare_count(ReplicaState *replica, uint32_t peer, uint32_t hash) noe
     if peer:
         c.hashes[peer] = hash
     if compare_same(c, c.own) >= majority:
-        c.doubted = 0
+        c.diverged = 0
         return
     for i in range(1, REPLICAS_MAX + 1):
-        if c.doubted and compare_same(c, c.hashes[i]) >= majority:
+        if c.diverged and compare_same(c, c.hashes[i]) >= majority:
             db_blame(&replica.dbs.shared, FAULT_STATE if c.same_at else FAULT_START, NULL, NULL, -1)
-            c.doubted = 0
+            c.diverged = 0
 
 
 cdef void replica_scrub(ReplicaState *replica) noexcept nogil:
     # Check some entries, now and then; more often while another replica has another state.
     cdef Comparing *c = &replica.comparing
     cdef uint64_t rests
-    if c.doubted and replica.now > c.differed_at + 2 * replica.settings.log.lease_us:
-        c.doubted = 0   # nothing differs any more
+    if c.diverged and replica.now > c.differed_at + 2 * replica.settings.log.lease_us:
+        c.diverged = 0   # nothing differs any more
     if replica.now >= c.scrub_at:
         rests = u64_max(1, db_scrub(&replica.dbs, &c.scrubber) // SCRUB_BYTES)
-        c.scrub_at = replica.now + rests * (SCRUB_HASTE_US if c.doubted else SCRUB_US)
+        c.scrub_at = replica.now + rests * (SCRUB_HASTE_US if c.diverged else SCRUB_US)

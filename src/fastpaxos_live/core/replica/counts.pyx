@@ -63,12 +63,6 @@ cdef void count_error(Counts *n, const char *reply) noexcept nogil:
     n.errors[i] += 1
 
 
-cdef inline void count_known(Counts *n, const Buf *output, size_t before) noexcept nogil:
-    # Count the reply that was written after the first `before` bytes, if it is an error.
-    if output.data[output.start + before] == c'-':
-        count_error(n, output.data + output.start + before)
-
-
 cdef inline void count_reply(Counts *n, const Buf *output, size_t before, uint16_t command) noexcept nogil:
     # Count the reply to an operation that was written after the first `before` bytes.
     if output != NULL and output.data[output.start + before] == c'-':

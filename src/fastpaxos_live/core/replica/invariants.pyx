@@ -3,7 +3,7 @@
 
 cdef enum ListedToo:  # lists that Client.lists does not cover
     IN_WAITING = 64
-    IN_HOLDS = 128
+    IN_HELD = 128
 
 
 cdef void check_begin(Clients *clients) noexcept nogil:
@@ -50,9 +50,9 @@ cdef uint64_t check_clients(Clients *clients, uint32_t peer) noexcept nogil:
         expect(c.id == i and c.peer == peer, b"a client stands in another's place")
         # Between two turns only places, lists and hooks hold references. The driver uses numbers.
         expect(c.refs == 1 + c.places + c.hooked, b"a client is not named as often as it has references")
-        sum += c.counted
+        sum += c.accounted
         if c.connection == CONNECTION_GONE:
-            expect(c.counted == 0, b"something is counted for a client that is gone")
+            expect(c.accounted == 0, b"something is counted for a client that is gone")
             continue
         check_client(c)
     return sum
@@ -66,22 +66,22 @@ cdef void check_client(Client *c) noexcept nogil:
     expect(c.pending >= c.hooked, b"a client has places in batches that it does not wait for")
     expect(c.pending == c.hooked or closing, b"a client waits for replies that have no place in a batch")
     expect(not host_owed(c) or not host_away(c), b"a client is owed replies here and elsewhere")
-    expect(c.lists == (c.listed & (IN_READY | IN_TOUCHED | IN_POSTS | IN_CALLS)), b"a client stands in other lists")
+    expect(c.lists == (c.listed & (IN_READY | IN_TOUCHED | IN_BLOCKED | IN_CALLS)), b"a client stands in other lists")
     # A call that was dropped with the input of an ending client stays in the list until it is drained.
     expect(calling or closing or not c.listed & IN_CALLS, b"Python is to answer a client that asks nothing")
     expect(not calling or (c.consume > 0 and c.kind == RESP_NOTHING), b"Python answers a request that is not there")
     expect(not calling or connection_quiet(c), b"Python answers a client that waits for something else")
-    expect(c.sending != SENDING_HELD or c.listed & IN_HOLDS, b"a reply is held that nobody releases")
+    expect(c.sending != SENDING_HELD or c.listed & IN_HELD, b"a reply is held that nobody releases")
     expect(at != CONNECTION_DELAYED or c.lists & IN_READY, b"a client whose turn was put off is not in line")
-    expect(not c.outbox_count or c.lists & IN_POSTS or closing, b"requests are kept to be sent, and nobody sends them")
+    expect(not c.stream.unsent or c.lists & IN_BLOCKED or closing, b"requests are kept to be sent, and nobody sends them")
     expect(at != CONNECTION_WAITING or c.listed & (IN_READY | IN_WAITING) or not connection_quiet(c),
            b"a client waits for nothing")
-    expect(at != CONNECTION_FULL or c.lists & IN_READY or client_waiting_bytes(c) > 0,
+    expect(at != CONNECTION_FULL or c.lists & IN_READY or client_unread_bytes(c) > 0,
            b"a client waits until replies are taken that nobody has")
     expect(at != CONNECTION_ENDING or not connection_quiet(c), b"a client waits for its end, and nothing brings it")
     expect(c.hearing != HEARING_SKIPPED or calling or closing or not connection_quiet(c),
            b"a client waits for a reply to be skipped, and none comes")
-    expect(c.hearing == HEARING_ALL or c.audible <= buf_size(&c.output), b"a client wants more replies than there are")
+    expect(c.hearing == HEARING_ALL or c.unmuted <= buf_size(&c.output), b"a client wants more replies than there are")
     expect(c.consume <= buf_size(&c.input), b"a request takes more than came")
 
 
@@ -100,7 +100,7 @@ cdef void replica_spoil(ReplicaState *replica) noexcept nogil:
     if strcmp(what, b"refs") == 0:
         c.refs += 1
     elif strcmp(what, b"calls") == 0:
-        client_push(&replica.calls_pending, c)
+        client_push(&replica.calls, c)
     elif strcmp(what, b"given") == 0:
         c.connection = CONNECTION_CALLING   # without a request
     elif strcmp(what, b"pending") == 0:
@@ -120,19 +120,19 @@ cdef void replica_check(ReplicaState *replica) noexcept nogil:
     expect(log_settled(&replica.log), b"the log has changed, and its replica was not told")
     check_begin(&replica.clients)
     for i in range(REPLICAS_MAX + 1):
-        check_begin(&replica.streams[i])
+        check_begin(&replica.forwarded[i])
     check_list(&replica.ready, IN_READY)
     check_list(&replica.waiting, IN_WAITING)
-    check_list(&replica.reads_held, IN_HOLDS)
-    check_list(&replica.posts, IN_POSTS)
-    check_list(&replica.clients_ready, IN_TOUCHED)
-    check_list(&replica.streams_ready, IN_TOUCHED)
-    check_list(&replica.calls_pending, IN_CALLS)
+    check_list(&replica.held, IN_HELD)
+    check_list(&replica.blocked, IN_BLOCKED)
+    check_list(&replica.local_touched, IN_TOUCHED)
+    check_list(&replica.forwarded_touched, IN_TOUCHED)
+    check_list(&replica.calls, IN_CALLS)
     check_batch(replica.open)
     for i in range(SLOTS):
-        if replica.flights[i] != NULL:
-            check_batch(replica.flights[i])
+        if replica.in_flight[i] != NULL:
+            check_batch(replica.in_flight[i])
     sum = check_clients(&replica.clients, 0)
     for i in range(1, REPLICAS_MAX + 1):
-        sum += check_clients(&replica.streams[i], i)
+        sum += check_clients(&replica.forwarded[i], i)
     expect(sum == replica.clients_bytes, b"what is kept for all clients is not what is kept for each")

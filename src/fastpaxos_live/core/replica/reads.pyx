@@ -4,14 +4,13 @@
 cdef struct Listing:
     uint64_t epoch     # in which it began
     uint64_t clock_ms  # when it began: keys that were due by then are not listed
-    uint64_t said_us   # when the replica that forwards it last heard of it
+    uint64_t keepalive_at   # when the replica that forwards it last heard of it
     uint64_t next      # the place in the order of SCAN where it goes on
     uint64_t count     # keys found so far
 
 
 cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
-    cdef Buf *output
-    cdef size_t before
+    cdef const char *error
     cdef int what
     if c.sending == SENDING_HELD and c.held_since:
         # Replies of earlier reads wait for a heartbeat. This one would need a later heartbeat, and keep them back, too.
@@ -24,23 +23,19 @@ cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
         return what == DO_RUN and replica_keys(replica, c)
     if what == DO_HOOK:
         if c.batch == replica.open:
-            return replica_hook_read(replica, c, c.batch, READ_HOOK)
+            return admit_deferred_read(replica, c, c.batch, READ_HOOK)
         if db_asks_time(c.data.data):
-            return replica_read_behind_time(replica, c)
-        return replica_hook_read(replica, c, c.batch, LATE_READ_HOOK)
-    if replica_is_too_costly(replica, c):
-        return replica_refuse(replica, c, ERR_COST)
-    if db_is_due(&replica.dbs, c.data.data, replica_clock_ms(replica)) or replica_is_ahead(replica, c.data.data):
-        return replica_read_behind_time(replica, c)
-    output = client_say(c)
-    expect(output != NULL, b"a read is executed for a client that takes nothing more")
-    before = buf_size(output)
+            return replica_read_through_log(replica, c)
+        return admit_deferred_read(replica, c, c.batch, LATE_READ_HOOK)
+    error = admit_read(replica, c)
+    if error != NULL:
+        return replica_refuse(replica, c, error)
+    if db_is_due(&replica.dbs, c.data.data, replica_master_ms(replica)) or replica_is_ahead(replica, c.data.data):
+        return replica_read_through_log(replica, c)
+    expect(connection_hears(c), b"a read needs an open connection")
     if client_is_exec(c):
         watch_renew(replica, c.data.data, 0, True)
-    db_run(&replica.dbs, c.data.data, replica_shown_ms(replica), c.resp, output)
-    replica_count(replica, c, c.command, c.data.data, buf_size(&c.data), output, before)
-    replica.reads += 1
-    replica_hold(replica, c)
+    replica_answer_read(replica, c, c.command, c.data.data, buf_size(&c.data), replica_shown_ms(replica), True)
     return True
 
 
@@ -48,22 +43,22 @@ cdef bint replica_is_ahead(ReplicaState *replica, const char *read) noexcept nog
     # Whether the read would show a time that a new master does not know of. While the disk is full it shows an earlier
     # one.
     return (
-        replica_clock_ms(replica) > replica.time_ms + SHOWN_AHEAD_MS
+        replica_master_ms(replica) > replica.time_ms + SHOWN_AHEAD_MS
         and db_is_left_time(&replica.dbs, read)
         and not log_full(&replica.log, buf_size(&replica.open.body))
     )
 
 
-cdef bint replica_read_behind_time(ReplicaState *replica, Client *c) noexcept nogil:
+cdef bint replica_read_through_log(ReplicaState *replica, Client *c) noexcept nogil:
     # Answer the read after a value that carries the time.
     debug_expect(replica_serving(replica), b"a read asks for the time of a replica that is not the master")
     if log_full(&replica.log, buf_size(&replica.open.body)):
         return replica_refuse(replica, c, ERR_DISK_FULL)
-    if not replica_hook_read(replica, c, replica.open, READ_HOOK):
+    if not admit_deferred_read(replica, c, replica.open, READ_HOOK):
         if DUE_TAKES_LONG[db_op_code(c.data.data)]:   # db_is_due has listed its keys
-            replica_worked(replica, db_reply_bound(&replica.dbs, c.data.data, &NO_GROWTHS))
-        return False if c.pending else replica_wait_for_room(replica, c)
-    replica.room_at = replica.now
+            replica_charge(replica, db_reply_bound(&replica.dbs, c.data.data, &NO_GROWTHS))
+        return False if c.pending else replica_wait(replica, c)
+    replica.admitted_at = replica.now
     replica.open.force = True
     return True
 
@@ -82,15 +77,13 @@ cdef bint replica_keys(ReplicaState *replica, Client *c) noexcept nogil:
     if db_is_due(&replica.dbs, c.data.data, listing.clock_ms):
         if log_full(&replica.log, buf_size(&replica.open.body)):
             return replica_refuse(replica, c, ERR_DISK_FULL)
-        replica.open.force = True   # a value that carries the time hides these keys
-        return replica_wait_for_room(replica, c)
+        return replica_wait_for_expiry(replica, c)
     error = db_list(db_of(&replica.dbs, c.data.data), c.data.data, &listing.next, &listing.count, &c.data, &work)
-    replica_worked(replica, work)
+    replica_charge(replica, work)
     if error == NULL and listing.next:
-        if c.peer and replica.now - listing.said_us > replica.settings.write_timeout_us // 4 and keys_announce(
-            replica, c
-        ):
-            listing.said_us = replica.now
+        if c.peer and replica.now - listing.keepalive_at > replica.settings.write_timeout_us // 4:
+            if stream_keep_alive(replica, c):
+                listing.keepalive_at = replica.now
         memcpy(c.data.data + size, &listing, sizeof(Listing))
         replica_queue(replica, c)
         return False
@@ -109,8 +102,8 @@ cdef void keys_resume(ReplicaState *replica, Client *c, Listing *listing) noexce
         if listing.epoch == replica.dbs.shared.epoch:
             return
     listing.epoch = replica.dbs.shared.epoch
-    listing.clock_ms = replica_clock_ms(replica)
-    listing.said_us = replica.now
+    listing.clock_ms = replica_master_ms(replica)
+    listing.keepalive_at = replica.now
     listing.next = listing.count = 0
     c.data.end = size
     buf_add(&c.data, listing, sizeof(Listing))
@@ -118,7 +111,7 @@ cdef void keys_resume(ReplicaState *replica, Client *c, Listing *listing) noexce
 
 cdef void keys_reply(ReplicaState *replica, Client *c, uint64_t count, const char *error) noexcept nogil:
     # Write the reply, and leave only the operation in the client's request.
-    cdef Buf *output = client_say(c)
+    cdef Buf *output = client_begin_reply(c)
     cdef size_t size = db_op_size(c.data.data), first = size + sizeof(Listing), before
     cdef Buf head
     expect(output != NULL, b"keys are listed for a client that takes nothing more")
@@ -146,7 +139,7 @@ cdef void keys_reply(ReplicaState *replica, Client *c, uint64_t count, const cha
 cdef void replica_release_reads(ReplicaState *replica) noexcept nogil:
     # The lease check (PML 5.2): with a clock sampled after the reads, and before their replies leave.
     cdef bint covered
-    cdef size_t count = buf_size(&replica.reads_held) // sizeof(Client *)
+    cdef size_t count = buf_size(&replica.held) // sizeof(Client *)
     cdef Client *c
     if not count:
         return
@@ -154,21 +147,21 @@ cdef void replica_release_reads(ReplicaState *replica) noexcept nogil:
     covered = not replica.settings.quorum_reads and log_may_read(&replica.log)
     while count:
         count -= 1
-        c = client_pop(&replica.reads_held)
+        c = client_pop(&replica.held)
         if c.sending == SENDING_HELD and c.connection != CONNECTION_GONE:
             if not covered and not c.held_since:
                 c.held_since = replica.now
             if covered or log_confirmed(&replica.log, c.held_since):
                 connection_covered(c)
-                client_mark_ready(replica, c)
+                client_touch(replica, c)
                 if c.connection == CONNECTION_WAITING:
                     replica_queue(replica, c)
             else:
-                client_push(&replica.reads_held, c)
+                client_push(&replica.held, c)
         client_unref(c)
-    if buf_size(&replica.reads_held) and (
-        replica.now >= replica.nudged + replica.settings.log.beat_us // 4
-        or log_confirmed(&replica.log, replica.nudged)  # what waits came after the last heartbeat sent for others
+    if buf_size(&replica.held) and (
+        replica.now >= replica.early_beat_at + replica.settings.log.beat_us // 4
+        or log_confirmed(&replica.log, replica.early_beat_at)  # what waits came after the last heartbeat sent for others
     ):
-        replica.nudged = replica.now
+        replica.early_beat_at = replica.now
         log_tick(&replica.log, True)

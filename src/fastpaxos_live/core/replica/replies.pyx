@@ -1,12 +1,12 @@
-# Replies to requests, and the ends of connections that are owed one. Every reply is written where client_say returns,
+# Replies to requests, and the ends of connections that are owed one. Every reply is written where client_begin_reply returns,
 # which counts it. If no reply is known to be right, the connection ends: nothing may follow a missing reply.
 
 cdef enum:     # why a request has no result
-    CHANGED
-    LATE
+    MASTER_CHANGED
+    TIMED_OUT
     CUT_OFF
-    NOT_TAKEN  # not reported to a forwarding replica
-    FULL       # the disk is full; the outcome is always known
+    NOT_READ  # not reported to a forwarding replica
+    DISK_FULL       # the disk is full; the outcome is always known
 
 cdef extern from *:
     """
@@ -25,7 +25,7 @@ cdef const char *ERR_DISK_FULL = b"-ERR disk full, nothing was done\r\n"
 
 
 # Writing replies.
-cdef inline Buf *client_say(Client *c) noexcept nogil:
+cdef inline Buf *client_begin_reply(Client *c) noexcept nogil:
     # Return the buffer for the next reply, which must be written at once and completely. NULL: the connection ends, and
     # takes no more.
     if not connection_hears(c):
@@ -35,7 +35,7 @@ cdef inline Buf *client_say(Client *c) noexcept nogil:
     return &c.output
 
 
-cdef inline void client_end_with(Client *c, const char *reply, size_t size) noexcept nogil:
+cdef inline void client_write_last(Client *c, const char *reply, size_t size) noexcept nogil:
     # Write the last reply. The client's machine has just ended the connection, and asks for it.
     debug_expect(size > 0 and c.connection != CONNECTION_GONE, b"nothing is said, or nobody is there to hear it")
     c.replies += 1
@@ -46,10 +46,14 @@ cdef inline void client_end_with(Client *c, const char *reply, size_t size) noex
 
 cdef inline void client_write(Client *c, const char *reply, size_t size) noexcept nogil:
     if connection_hears(c):
-        client_end_with(c, reply, size)
+        client_write_last(c, reply, size)
 
 
-cdef inline void client_hear(Client *c, const char *reply, size_t size) noexcept nogil:
+cdef inline void client_write_text(Client *c, const char *reply) noexcept nogil:
+    client_write(c, reply, strlen(reply))
+
+
+cdef inline void client_note_exec_reply(Client *c, const char *reply, size_t size) noexcept nogil:
     # Note whether a transaction was executed, from the beginning of its reply: an array that is not null.
     if c.transaction == TRANSACTION_AWAITED and size > 1 and reply[0] == c'*' and reply[1] != c'-':
         connection_executed(c)
@@ -59,38 +63,47 @@ cdef inline void client_drop_replies(Client *c) noexcept nogil:
     # Drop replies that must never be sent. The connection has to end.
     buf_leave(&c.output)
     c.replies = 0
-    c.audible = 0
+    c.unmuted = 0
 
 
 cdef bint replica_reply(ReplicaState *replica, Client *c, const char *reply, size_t size) noexcept nogil:
     cdef int what = connection_reply(c)
     if what == DO_HOOK:
         expect(c.batch != NULL, b"a reply waits behind no batch")
-        if c.hooked_bytes + size + sizeof(Hook) > HOOKED_BYTES_MAX or not batch_gives(c.batch, size + sizeof(Hook), 0):
+        if c.hooked_bytes + size + sizeof(Hook) > HOOKED_BYTES_MAX or not batch_reserve(c.batch, size + sizeof(Hook), 0):
             return False
         c.hooked_bytes += size + sizeof(Hook)
         batch_hook(c.batch, LITERAL_HOOK, c, c.command, reply, size)
     elif what:
         client_write(c, reply, size)
-        client_mark_ready(replica, c)
+        client_touch(replica, c)
     return what != 0
 
 
-cdef inline void replica_count(
-    ReplicaState *replica, Client *c, uint16_t command, const char *read, size_t size, const Buf *output, size_t before
+cdef inline void replica_answer_read(
+    ReplicaState *replica, Client *c, uint16_t command, const char *read, size_t size, uint64_t time_ms, bint hold
 ) noexcept nogil:
-    # Count the errors in the reply to a read, which was written after the first `before` bytes.
-    client_hear(c, output.data + output.start + before, buf_size(output) - before)
+    # Execute a read, and write its reply, unless the connection ends. `hold`: it needs a lease check.
+    cdef Buf *output = client_begin_reply(c)
+    cdef size_t before
+    if output == NULL:
+        return
+    debug_expect(size >= db_op_size(read), b"a read must be complete")
+    before = buf_size(output)
+    db_run(&replica.dbs, read, time_ms, c.resp, output)
+    client_note_exec_reply(c, output.data + output.start + before, buf_size(output) - before)
     count_reply(&replica.counts, output, before, command)
     if buf_size(&replica.dbs.shared.failures):
-        count_failures(
-            &replica.counts, &replica.dbs.shared.failures, read + db_op_size(read), size - db_op_size(read))
+        count_failures(&replica.counts, &replica.dbs.shared.failures, read + db_op_size(read), size - db_op_size(read))
+    replica.reads += 1
+    if hold:
+        replica_hold(replica, c)
 
 
 cdef void replica_hold(ReplicaState *replica, Client *c) noexcept nogil:
     # Hold the reply of a read, and all replies after it, until the lease check.
     if connection_shown(c):
-        client_push(&replica.reads_held, c)
+        client_push(&replica.held, c)
     c.held_since = 0
 
 
@@ -103,37 +116,37 @@ cdef void client_resume(ReplicaState *replica, Client *c) noexcept nogil:
     c.batch = NULL
     c.hooked_reads = 0
     c.hooked_bytes = 0
-    c.forward_bytes = 0
+    c.stream.request_bytes = 0
     what = connection_settled(c)
     if what & DO_OMIT:
         replica_omit(replica, c)
     if what & DO_LAST:
         if c.parser.error != NULL:
-            client_end_with(c, b"-ERR ", 5)
+            client_write_last(c, b"-ERR ", 5)
             buf_add(&c.output, c.parser.error, strlen(c.parser.error))
             buf_add(&c.output, b"\r\n", 2)
-        client_mark_ready(replica, c)
+        client_touch(replica, c)
     elif what & DO_QUEUE:
         replica_queue(replica, c)
 
 
 # Replies that leave the buffer.
-cdef void replica_emptied(ReplicaState *replica, Client *c) noexcept nogil:
+cdef void replica_on_drained(ReplicaState *replica, Client *c) noexcept nogil:
     # Nothing is left to be sent, so the client's requests may go on, and the master may send more replies.
     debug_expect(not buf_size(&c.output), b"replies are forgotten that were not sent")
     buf_rest(&c.output, IDLE_BYTES)
     c.replies = 0
-    if c.connection == CONNECTION_FULL or replica_must_report(c):
+    if c.connection == CONNECTION_FULL or stream_must_report(c):
         replica_queue(replica, c)
 
 
 cdef void replica_omit(ReplicaState *replica, Client *c) noexcept nogil:
     # Discard the replies that the client does not want.
-    expect(c.audible <= buf_size(&c.output), b"a client wants more replies than there are")
-    c.omitted += buf_size(&c.output) - c.audible
-    c.output.end = c.output.start + c.audible
-    if not c.audible:
-        replica_emptied(replica, c)
+    expect(c.unmuted <= buf_size(&c.output), b"a client wants more replies than there are")
+    c.omitted += buf_size(&c.output) - c.unmuted
+    c.output.end = c.output.start + c.unmuted
+    if not c.unmuted:
+        replica_on_drained(replica, c)
 
 
 cdef void replica_mute(ReplicaState *replica, Client *c, int how) noexcept nogil:
@@ -147,7 +160,7 @@ cdef void replica_mute(ReplicaState *replica, Client *c, int how) noexcept nogil
         connection_skip(c)
     else:
         connection_mute(c)
-    c.audible = buf_size(&c.output)
+    c.unmuted = buf_size(&c.output)
 
 
 # The end of a connection.
@@ -155,7 +168,7 @@ cdef void client_fail_unknown(ReplicaState *replica, Client *c, int reason) noex
     # The outcome of this client's requests is unknown. After a reply that says so the connection ends.
     cdef int what = connection_lost(c)
     if what & DO_TELL:
-        client_end_with(c, ERR_UNKNOWN[reason], strlen(ERR_UNKNOWN[reason]))
+        client_write_last(c, ERR_UNKNOWN[reason], strlen(ERR_UNKNOWN[reason]))
     replica_ended(replica, c, what, reason)
 
 
@@ -165,9 +178,9 @@ cdef void replica_close(ReplicaState *replica, Client *c, int reason) noexcept n
 
 
 cdef inline void replica_ended(ReplicaState *replica, Client *c, int what, int reason) noexcept nogil:
-    expect(reason < FULL, b"a connection ends for a reason that nothing can be said of")
+    expect(reason < DISK_FULL, b"a connection ends for a reason that nothing can be said of")
     if what & DO_DROP:
         client_drop_replies(c)
     if what & DO_LOOK:
-        c.reason = reason
-        client_mark_ready(replica, c)
+        c.stream.end_reason = reason
+        client_touch(replica, c)

@@ -13,16 +13,16 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
     ahead.slots = ahead.entries = 0
     if not connection_hears(c):
         return
-    replica_worked(replica, WORK_TRY)
-    replica_report(replica, c)
+    replica_charge(replica, WORK_TRY)
+    stream_report(replica, c)
     if connection_turn(c):
-        client_mark_ready(replica, c)
+        client_touch(replica, c)
     while c.connection == CONNECTION_OPEN:
         if replica_is_busy(replica):
             connection_busy(c)
             replica_queue(replica, c)
             break
-        if client_waiting_bytes(c) > OUTPUT_BYTES_MAX:
+        if client_unread_bytes(c) > OUTPUT_BYTES_MAX:
             connection_untaken(c)
             break
         client_look_ahead(c, &replica.dbs, &ahead)
@@ -32,38 +32,38 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
         replied = buf_size(&c.output)
         if not replica_execute(replica, c):
             if fresh or c.kind == RESP_READ or c.kind == RESP_DEPART:   # it was parsed, or its keys were looked up
-                replica_request_cost(replica, c, 0)
+                replica_charge_request(replica, c, 0)
             connection_stuck(c)
             break
-        replica_request_cost(replica, c, buf_size(&c.output) - replied + replica_reading(replica, c))
+        replica_charge_request(replica, c, buf_size(&c.output) - replied + replica_scanned_bytes(replica, c))
         c.kind = RESP_NOTHING
-        c.waiting_since = c.wanted = 0
+        c.waiting_since = c.reply_bound = 0
         if c.connection != CONNECTION_CALLING:
             expect(c.consume <= buf_size(&c.input), b"a request takes more than came")
             buf_take(&c.input, c.consume)
             c.consume = 0
         if c.hearing != HEARING_ALL and connection_begun(c):
             replica_omit(replica, c)
-    replica_forward_outbox(replica, c)
-    client_rest(c)
-    replica_weigh(replica, c)
+    stream_flush(replica, c)
+    client_shrink(c)
+    client_account(replica, c)
 
 
-cdef inline uint64_t replica_reading(ReplicaState *replica, Client *c) noexcept nogil:
+cdef inline uint64_t replica_scanned_bytes(ReplicaState *replica, Client *c) noexcept nogil:
     # Return the work for values that a read did not reply with.
     if (c.kind != RESP_READ and c.kind != RESP_DEPART) or not db_takes_long(c.data.data):
         return 0
     return db_reply_bound(&replica.dbs, c.data.data, &NO_GROWTHS)
 
 
-cdef inline void replica_request_cost(ReplicaState *replica, Client *c, size_t replied) noexcept nogil:
+cdef inline void replica_charge_request(ReplicaState *replica, Client *c, size_t replied) noexcept nogil:
     cdef uint64_t work = WORK_REQUEST + <uint64_t>WORK_ARGUMENT * c.parser.argc + replied
     work += u64_max(c.consume, buf_size(&c.data) if c.kind == RESP_WRITE else 0)   # RESTORE may unpack more than came
-    replica_worked(replica, work)
+    replica_charge(replica, work)
     replica.heaviest = u64_max(replica.heaviest, work)
 
 
-cdef inline void replica_end(ReplicaState *replica, Client *c) noexcept nogil:
+cdef inline void replica_end_input(ReplicaState *replica, Client *c) noexcept nogil:
     # Read nothing more. The connection ends when all earlier requests are answered.
     debug_expect(connection_ends(c), b"the input of a connection is dropped that goes on")
     buf_leave(&c.input)
@@ -81,43 +81,39 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
         if c.parser.error == NULL:
             replica_complain(replica, c, COMPLAINT_TLS)
         connection_garbage(c)
-        replica_end(replica, c)
+        replica_end_input(replica, c)
         return False
     if status == RESP_MORE:
         buf_take(&c.input, c.parser.consumed)
         connection_starved(c)
         if c.connection == CONNECTION_ENDING:
-            replica_end(replica, c)
+            replica_end_input(replica, c)
         return False
     c.consume = c.parser.consumed
     buf_clear(&c.data)
     if status == RESP_TOO_LARGE:
         c.command = 0
-        client_too_large(c)
-        transaction_spoil(c)
-    elif not c.peer or not transaction_arrives(c, data):
+        admit_request(c, True)
+    elif not c.peer or not transaction_unpack(c, data):
         c.kind = resp_encode(&c.parser, data, c.resp, c.database, &c.data, &c.data, &c.command)
         if c.kind == RESP_ALIEN:
             replica_complain(replica, c, COMPLAINT_HTTP)
             c.kind = RESP_NOTHING
             connection_garbage(c)
-            replica_end(replica, c)
+            replica_end_input(replica, c)
             return False
-        if client_has_many_keys(c):
-            client_answer(c, RESP_REPLY, ERR_MANY_KEYS)
-            transaction_spoil(c)
-        elif c.kind > RESP_ALIEN or c.transaction != TRANSACTION_OUTSIDE:
+        if admit_request(c, False) and (c.kind > RESP_ALIEN or c.transaction != TRANSACTION_OUTSIDE):
             if c.kind == RESP_WRITE:   # its operation may be much longer than the request
-                replica_worked(replica, buf_size(&c.data))
-            refused = transaction_take(replica, c)
+                replica_charge(replica, buf_size(&c.data))
+            refused = not transaction_take(replica, c)
     if not c.peer:
         count_request(
-            &replica.counts, c.command, client_is_mistaken(c),
-            refused or (client_is_mistaken(c) and not client_fits(c)))
+            &replica.counts, c.command, client_is_invalid(c),
+            refused or (client_is_invalid(c) and not client_has_arity(c)))
     return True
 
 
-cdef inline bint client_is_mistaken(const Client *c) noexcept nogil:
+cdef inline bint client_is_invalid(const Client *c) noexcept nogil:
     # Whether the request just parsed has an error as its reply, whatever the data is.
     return (c.kind == RESP_REPLY or c.kind == RESP_UNWATCH) and c.data.data[c.data.start] == c'-'
 
@@ -125,18 +121,22 @@ cdef inline bint client_is_mistaken(const Client *c) noexcept nogil:
 cdef bint replica_execute(ReplicaState *replica, Client *c) noexcept nogil:
     # Execute the parsed request. Return False if it has to wait and be tried again.
     debug_expect(c.kind != RESP_NOTHING, b"a request is executed that was not read")
-    if c.kind > RESP_WRITE or c.queue.away:
+    if c.kind > RESP_WRITE or c.queue.watch_stream:
         return replica_execute_other(replica, c)
+    return replica_execute_data(replica, c)
+
+
+cdef inline bint replica_execute_data(ReplicaState *replica, Client *c) noexcept nogil:
     if replica_serving(replica):
-        return replica_read(replica, c) if c.kind == RESP_READ else replica_write(replica, c)
-    return replica_pass(replica, c)
+        return replica_read(replica, c) if c.kind == RESP_READ else admit_write(replica, c)
+    return replica_route(replica, c)
 
 
 cdef bint replica_execute_other(ReplicaState *replica, Client *c) noexcept nogil:
     # The same for requests that are not only about data, and of clients that watch keys at another replica.
     debug_expect(buf_size(&c.data) > 0 or c.kind == RESP_CALL, b"a request has neither an operation nor a reply")
     if c.kind == RESP_DEPART:
-        return transaction_depart(replica, c)
+        return transaction_exec_with_select(replica, c)
     if c.kind == RESP_REPLY:
         return replica_reply(replica, c, c.data.data, buf_size(&c.data))
     if c.kind == RESP_SELECT:
@@ -154,21 +154,17 @@ cdef bint replica_execute_other(ReplicaState *replica, Client *c) noexcept nogil
             return replica_reply(replica, c, ERR_NOT_HERE, strlen(ERR_NOT_HERE))
         if not connection_call(c):
             return False
-        if transaction_frees(c):
+        if client_is_reset(c):
             transaction_unwatch(replica, c)
         c.lists |= IN_CALLS
-        client_push(&replica.calls_pending, c)
+        client_push(&replica.calls, c)
         return True
     if c.kind == RESP_WATCH:
-        return transaction_watch(replica, c) if replica_serving(replica) else replica_pass(replica, c)
-    if client_is_exec(c):
-        return transaction_exec_away(replica, c)
-    if replica_serving(replica):
-        return replica_read(replica, c) if c.kind == RESP_READ else replica_write(replica, c)
-    return replica_pass(replica, c)
+        return transaction_watch(replica, c) if replica_serving(replica) else replica_route(replica, c)
+    return transaction_exec_remote(replica, c) if client_is_exec(c) else replica_execute_data(replica, c)
 
 
-cdef bint transaction_depart(ReplicaState *replica, Client *c) noexcept nogil:
+cdef bint transaction_exec_with_select(ReplicaState *replica, Client *c) noexcept nogil:
     # Execute a transaction that ends in another database. Return False until the outcome is known: the database of the
     # next request depends on it.
     cdef bint sent = not connection_depart(c) or transaction_send(replica, c)
@@ -186,5 +182,5 @@ cdef bint transaction_send(ReplicaState *replica, Client *c) noexcept nogil:
     c.kind = RESP_WRITE if db_op_code(c.data.data) == OP_MULTIOP else RESP_READ
     sent = replica_execute(replica, c)
     c.kind = RESP_DEPART
-    replica_worked(replica, buf_size(&c.data) if sent else 0)
+    replica_charge(replica, buf_size(&c.data) if sent else 0)
     return sent

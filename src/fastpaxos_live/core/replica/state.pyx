@@ -8,22 +8,22 @@ cdef enum:
     APPLIED_MAX = 4096
     RETRY_US = 1000  # before retrying a send that found the channel full
 
-cdef struct Applied:
-    uint64_t instance  # of the value
-    uint64_t checksum  # of the value
+cdef struct Applied:   # a log entry, for tests
+    uint64_t instance  # of the entry
+    uint64_t checksum  # of the entry
 
-cdef struct Settings:
+cdef struct Settings:           # see _api.Config
     LogSettings log             # settings of the log
     uint64_t hash_seed          # of the keys' hashes; equal on all replicas
-    uint32_t window             # maximum of values in flight
-    uint64_t batch_bytes        # a value with this many bytes takes no more operations
+    uint32_t window             # maximum of batches in flight
+    uint64_t batch_bytes        # a batch with this many bytes takes no more operations
     uint64_t value_bytes_max    # the largest argument
     uint64_t wait_master_us     # how long a request waits while there is no master
     uint64_t write_timeout_us   # after this time the outcome of a write is unknown
     uint64_t work_max           # work units for clients in one turn
     uint64_t request_bytes_max  # the largest request, as received
-    uint64_t client_bytes_max   # kept for one client
-    uint64_t clients_bytes_max  # kept for all clients
+    uint64_t client_bytes_max   # buffered for one client
+    uint64_t clients_bytes_max  # buffered for all clients
     uint64_t memory_bytes_max   # for the store
     int redirect                # a value of Redirect
     bint quorum_reads           # the lease covers no read
@@ -32,57 +32,64 @@ cdef struct ReplicaState:
     Settings settings                      # as given
     char addresses[REPLICAS_MAX + 1][272]  # where each replica listens for clients
     Log log                                # the layer below
-    Databases dbs                          # all that clients have written
-    uint64_t loaded                        # the store was loaded as it was after this instance; 0: it was not
-    uint64_t opened                        # the number at which the last of them began
-    uint64_t time_ms                       # the time in force: the maximum over all applied values
-    uint64_t sealed_ms                     # time of the last value sealed here
-    MasterClock clock                      # the clock of a master
+    Databases dbs                          # the store
+    uint64_t loaded                        # the instance of the snapshot that the store was loaded from; 0: none
     Comparing comparing                    # of this state with the others'
-    Clients clients                        # by connection
-    uint32_t clients_count                 # open connections
-    Clients streams[REPLICAS_MAX + 1]      # by the replica that forwards them
-    uint64_t stream_generation             # no two streams have the same
-    Batch *open                            # collects operations for the next value
-    Batch *flights[SLOTS]                  # by instance
-    Growth late                            # of batches that took too long, but whose values can still be chosen
-    uint64_t late_until                    # the last instance of these
-    uint64_t flying_memory                 # bytes that the store may need more for values in flight
-    uint64_t refused_memory                # requests for which there was no memory
-    uint64_t memory_peak                   # the most bytes used so far
-    Buf ready                              # clients that wait for their turn; this list and the next six hold Client *
-    Buf waiting                            # wait for room in a batch, or for a master; retried once a turn
-    Buf reads_held                         # their replies wait for the lease check
-    Buf clients_ready                      # the edge must look at them
-    Buf streams_ready                      # streams with replies
-    Buf posts                              # wait for room in the channel to the master
-    Buf calls_pending                      # Python answers their requests
-    Buf complaints                         # of Complaint
-    uint64_t clients_bytes                 # kept for all clients, as last counted
-    uint32_t leader                        # the replica followed last, possibly this one
-    uint32_t last_master                   # 0: none was known yet
-    size_t ahead                           # clients at the head of `ready` that come before those of `waiting`
+    # Time.
     uint64_t now                           # us since boot
     uint64_t wall                          # ms
-    uint64_t masterless                    # when the last master was lost; 0: one is known
-    uint64_t nudged                        # when a heartbeat was last sent early, for replies that wait
-    uint64_t sweep_at                      # until then no value is sealed only for its time
-    uint64_t check_at                      # when to look for requests that wait too long
-    uint64_t room_at                       # when a request last found room in the open batch
-    uint64_t work                          # work units for clients since replica_progress began or the last turn ended
-    uint64_t called                        # work units for requests that Python answers, since the last turn
-    uint64_t effort                        # work units so far
+    uint64_t time_ms                       # log time: the maximum over all applied log entries
+    uint64_t sealed_ms                     # the time of the last batch sealed here
+    MasterClock clock                      # while this replica is the master
+    # Clients. The lists hold Client *.
+    Clients clients                        # of this replica
+    uint32_t clients_count                 # open connections
+    Clients forwarded[REPLICAS_MAX + 1]    # by origin
+    uint64_t clients_bytes                 # in the buffers of all, as last accounted
+    Buf local_touched                      # the driver must look at them
+    Buf forwarded_touched                  # their origins must get replies
+    Buf calls                              # the driver answers their requests
+    Buf held                               # their replies wait for the lease check
+    Buf complaints                         # of Complaint
+    uint64_t early_beat_at                 # when a heartbeat was last sent early, for held replies
+    # Scheduling.
+    Buf ready                              # clients that can run
+    Buf waiting                            # clients that wait for admission, or for a master; retried once a turn
+    size_t ahead                           # clients at the head of `ready` that come before those of `waiting`
+    uint64_t work                          # work units since the feeds of this turn began, or since its scheduling did
+    uint64_t call_work                     # work units for requests that the driver answers, since the last turn
+    uint64_t effort                        # work units since the start
     uint64_t heaviest                      # most work units for one request
+    # Batches.
+    Batch *open                            # collects operations for the next log entry
+    Batch *in_flight[SLOTS]                # by instance
+    uint64_t flight_memory                 # bytes by which these may enlarge the store
+    Growth timed_out                       # of batches that no client waits for any more, but that can still be chosen
+    uint64_t timed_out_until               # the last instance of these
+    uint64_t opened                        # the sequence number at which the current epoch began
+    uint64_t expire_at                     # until then no batch is sealed only to expire keys
+    uint64_t timeouts_at                   # when to look for requests that wait too long
+    # Admission.
+    uint64_t admitted_at                   # when a request last got into the open batch
+    uint64_t masterless                    # since when no master is known; 0: one is known
+    uint64_t idle_us                       # how long a client may be idle; 0: forever
+    uint64_t idle_at                       # when to check that next
+    # Forwarding.
+    Buf blocked                            # clients whose requests or reports found the channel full
+    uint32_t leader                        # the replica followed last, possibly this one
+    uint64_t stream_generation             # numbers the streams that begin here
+    # Statistics.
+    Counts counts                          # for INFO
     uint64_t operations                    # applied
     uint64_t reads                         # answered
-    uint64_t elections                     # masterships of this replica
-    Counts counts                          # for INFO
-    uint64_t idle_us                       # how long a client may be idle; 0: forever
-    uint64_t idle_at                       # when to look for idle clients next
-    Applied history[APPLIED_MAX]           # the newest values applied
-    uint64_t history_count                 # values applied so far
-    uint64_t history_taken                 # values that the driver has read
+    uint64_t refused_memory                # requests for which there was no memory
+    uint64_t memory_peak                   # the most bytes used so far
+    uint64_t elections                     # how often this replica became master
+    uint32_t last_master                   # 0: none was known yet
     Answers answers                        # for profiles
+    Applied applied_log[APPLIED_MAX]       # the newest log entries applied
+    uint64_t applied_count                 # log entries applied so far
+    uint64_t applied_taken                 # of these, read by the driver
 
 
 cdef void replica_init(ReplicaState *replica) noexcept nogil:
@@ -110,20 +117,20 @@ cdef void replica_free(ReplicaState *replica) noexcept nogil:
         return
     list_drop(&replica.ready)
     list_drop(&replica.waiting)
-    list_drop(&replica.reads_held)
-    list_drop(&replica.clients_ready)
-    list_drop(&replica.streams_ready)
-    list_drop(&replica.posts)
-    list_drop(&replica.calls_pending)
+    list_drop(&replica.held)
+    list_drop(&replica.local_touched)
+    list_drop(&replica.forwarded_touched)
+    list_drop(&replica.blocked)
+    list_drop(&replica.calls)
     buf_free(&replica.complaints)
     batch_free(replica.open)
-    db_growth_free(&replica.late)
+    db_growth_free(&replica.timed_out)
     for i in range(SLOTS):
-        if replica.flights[i] != NULL:
-            batch_free(replica.flights[i])
+        if replica.in_flight[i] != NULL:
+            batch_free(replica.in_flight[i])
     clients_drop(&replica.clients)
     for i in range(REPLICAS_MAX + 1):
-        clients_drop(&replica.streams[i])
+        clients_drop(&replica.forwarded[i])
     db_free(&replica.dbs)
     log_free(&replica.log)
 
@@ -133,19 +140,19 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     replica_clock(replica, boot_us, wall_ms)
     log_tick(&replica.log, False)
     replica_follow(replica)
-    replica_seal_expiry(replica)
+    replica_force_expiry(replica)
     db_tidy(&replica.dbs)
     replica_scrub(replica)
     replica_time_out(replica)
     replica_end_idle(replica)
     count_rate(&replica.counts, replica.now)
-    replica_watch_master(replica)
-    replica_progress(replica)
-    replica_relieve(replica)
+    replica_track_master(replica)
+    replica_schedule(replica)
+    replica_evict(replica)
     replica_release_reads(replica)
     replica_send_streams(replica)
     replica.memory_peak = u64_max(replica.memory_peak, replica_memory_used(replica))
-    replica.work = replica.called = 0
+    replica.work = replica.call_work = 0
     if DEBUGGING:
         replica_check(replica)
 
@@ -154,10 +161,10 @@ cdef uint64_t replica_wakeup(ReplicaState *replica) noexcept nogil:
     cdef uint64_t at
     if buf_size(&replica.ready):
         return replica.now
-    at = u64_min(log_wakeup(&replica.log), replica.check_at)
-    if buf_size(&replica.streams_ready) or buf_size(&replica.posts) or db_untidy(&replica.dbs):
+    at = u64_min(log_wakeup(&replica.log), replica.timeouts_at)
+    if buf_size(&replica.forwarded_touched) or buf_size(&replica.blocked) or db_untidy(&replica.dbs):
         at = u64_min(at, replica.now + RETRY_US)
-    if replica.comparing.doubted:
+    if replica.comparing.diverged:
         at = u64_min(at, replica.comparing.scrub_at)
     if replica.idle_us:
         at = u64_min(at, replica.idle_at)
@@ -174,7 +181,7 @@ cdef inline uint64_t replica_memory_used(const ReplicaState *replica) noexcept n
     return replica.dbs.shared.memory + log_memory(&replica.log) + replica.clients_bytes
 
 
-cdef void replica_watch_master(ReplicaState *replica) noexcept nogil:
+cdef void replica_track_master(ReplicaState *replica) noexcept nogil:
     cdef uint32_t master = log_master(&replica.log)
     debug_expect(master <= replica.settings.log.replicas, b"the master is no replica of the cell")
     if master:
@@ -184,13 +191,13 @@ cdef void replica_watch_master(ReplicaState *replica) noexcept nogil:
         replica.masterless = replica.now
 
 
-cdef void replica_progress(ReplicaState *replica) noexcept nogil:
+cdef void replica_schedule(ReplicaState *replica) noexcept nogil:
     # Retry the waiting clients once all that were ready have had their turn. Earlier, the two groups would alternate
     # forever; later, a client that always has more requests would take every turn.
     cdef Client *c
     replica.work = 0
     if not replica.ahead:
-        replica_resume_waiting(replica)
+        replica_retry_waiting(replica)
     while True:
         while not replica_is_busy(replica):
             c = client_pop(&replica.ready)
@@ -204,7 +211,7 @@ cdef void replica_progress(ReplicaState *replica) noexcept nogil:
             client_unref(c)
         if not replica_seal(replica) or not buf_size(&replica.waiting) or replica_is_busy(replica):
             return
-        replica_resume_waiting(replica)
+        replica_retry_waiting(replica)
 
 
 # Callbacks of the log; the others are in batch.pyx, compare.pyx and forward.pyx.
@@ -220,13 +227,13 @@ cdef void replica_on_role(void *self) noexcept nogil:
         debug_expect(replica.dbs.shared.epoch > 0, b"a mastership begins before its epoch")
         replica.elections += 1
         return
-    replica_fail_open(replica, CHANGED)
-    c = client_pop(&replica.reads_held)
+    replica_fail_open(replica, MASTER_CHANGED)
+    c = client_pop(&replica.held)
     while c != NULL:
         if c.sending == SENDING_HELD:
-            replica_close(replica, c, CHANGED)
+            replica_close(replica, c, MASTER_CHANGED)
         client_unref(c)
-        c = client_pop(&replica.reads_held)
+        c = client_pop(&replica.held)
 
 
 cdef void replica_on_opening(void *self, const uint64_t *walls, uint32_t count, uint32_t quorum) noexcept nogil:

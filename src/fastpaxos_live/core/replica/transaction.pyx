@@ -23,13 +23,13 @@ cdef const char *ERR_LONG = (
 
 # Requests, as they come.
 cdef bint transaction_take(ReplicaState *replica, Client *c) noexcept nogil:
-    # Take a request that is about a transaction, or comes after MULTI. Return whether it is refused.
+    # Take a request that is about a transaction, or comes after MULTI. Return False if it is rejected.
     cdef bint inside = c.transaction != TRANSACTION_OUTSIDE
     debug_expect(inside or c.kind > RESP_ALIEN, b"a request is taken for a part of a transaction that did not begin")
-    if inside and transaction_lacks_memory(replica, c):
-        return transaction_refuse(c, ERR_MEMORY)
-    if inside and not c.command and transaction_bars(c):
-        return transaction_refuse(c, ERR_ALONE)
+    if inside and not admit_queued(replica, c):
+        return False
+    if inside and not c.command and transaction_is_barred(c):
+        return client_reject(c, ERR_ALONE)
     if c.kind == RESP_EXEC:
         transaction_exec(c)
     elif c.kind == RESP_MULTI:
@@ -47,18 +47,18 @@ cdef bint transaction_take(ReplicaState *replica, Client *c) noexcept nogil:
         if inside:
             client_answer(c, RESP_REPLY, ERR_WATCH)
     elif c.kind == RESP_CALL:
-        if transaction_frees(c):
+        if client_is_reset(c):
             transaction_leave(c)
         elif c.command and resp_commands[c.command - 1].flags:
-            return transaction_refuse(c, ERR_ALONE)
-    elif c.kind == RESP_REPLY and transaction_is_wrong(c):
-        transaction_fail(c)
+            return client_reject(c, ERR_ALONE)
+    elif client_is_malformed(c):
+        transaction_abort(c)
     else:
         return transaction_queue(replica, c)
-    return False
+    return True
 
 
-cdef bint transaction_bars(const Client *c) noexcept nogil:
+cdef bint transaction_is_barred(const Client *c) noexcept nogil:
     # Whether this is a command of Redis that it refuses after MULTI.
     cdef RespName name
     resp_name(resp_arg(&c.parser, c.input.data + c.input.start, 0), c.parser.args[0].size, &name)
@@ -102,7 +102,7 @@ cdef const char *queue_grown(Client *c) noexcept nogil:
     error = transaction_refusal(<uint64_t>c.queue.counts[0] + c.queue.counts[1], buf_size(&c.queue.op), c.queue.keys)
     if error == NULL:
         return QUEUED
-    transaction_fail(c)
+    transaction_abort(c)
     return error
 
 
@@ -115,7 +115,7 @@ cdef const char *queue_reply(Client *c, const char *reply, size_t size) noexcept
 
 
 cdef bint transaction_queue(ReplicaState *replica, Client *c) noexcept nogil:
-    # Return whether the request is refused.
+    # Return False if the request is rejected.
     cdef char moved[MOVED_BYTES]
     cdef const char *said = QUEUED
     debug_expect(not host_away(c), b"a request is queued while another replica still answers earlier ones")
@@ -126,27 +126,25 @@ cdef bint transaction_queue(ReplicaState *replica, Client *c) noexcept nogil:
             client_answer(c, RESP_REPLY, REPLY_OK)
         said = queue_reply(c, c.data.data + c.data.start, buf_size(&c.data))
     elif replica_moved(replica, c, moved):
-        return transaction_refuse(c, moved)
+        return client_reject(c, moved)
     elif not PARTS[db_op_code(c.data.data)]:
-        return transaction_refuse(c, ERR_ALONE)
+        return client_reject(c, ERR_ALONE)
     elif c.transaction == TRANSACTION_QUEUEING:
         buf_add(&c.queue.op, c.data.data + c.data.start, buf_size(&c.data))
         c.queue.keys += db_op_keys(c.data.data + c.data.start)
         c.queue.writes |= c.kind == RESP_WRITE
         said = queue_grown(c)
     client_answer(c, RESP_REPLY, said)
-    return False
+    return True
 
 
 cdef void transaction_answered(Client *c, const char *reply, size_t size, bint refused) noexcept nogil:
     # Queue what Python has replied to a request after MULTI. `refused`: the transaction fails.
-    cdef const char *said
     if refused:
-        transaction_fail(c)
+        transaction_abort(c)
         client_write(c, reply, size)
     else:
-        said = queue_reply(c, reply, size)
-        client_write(c, said, strlen(said))
+        client_write_text(c, queue_reply(c, reply, size))
 
 
 # EXEC.
@@ -184,7 +182,7 @@ cdef void transaction_seal(Client *c) noexcept nogil:
     queue_empty(&c.queue)
 
 
-cdef bint transaction_arrives(Client *c, const char *data) noexcept nogil:
+cdef bint transaction_unpack(Client *c, const char *data) noexcept nogil:
     # Take a transaction that another replica forwards; return False for any other request.
     cdef size_t head = OP_BYTES + ITEM_BYTES, size, left
     cdef RespName name
@@ -192,7 +190,7 @@ cdef bint transaction_arrives(Client *c, const char *data) noexcept nogil:
     cdef const char *op
     cdef const char *error
     cdef uint32_t i
-    if c.parser.args[0].size != strlen(FORWARDED) or memcmp(resp_arg(&c.parser, data, 0), FORWARDED, strlen(FORWARDED)):
+    if c.parser.args[0].size != strlen(FORWARDED_EXEC) or memcmp(resp_arg(&c.parser, data, 0), FORWARDED_EXEC, strlen(FORWARDED_EXEC)):
         return False
     debug_expect(c.peer > 0, b"a client sends operations")
     for i in range(1, c.parser.argc):
@@ -236,7 +234,7 @@ cdef bint queue_watches(const Queue *q, size_t end, uint32_t database, const Ite
     return False
 
 
-cdef bint watch_is_due(Databases *all, char *op, uint64_t clock_ms) noexcept nogil:
+cdef bint watch_has_expired(Databases *all, char *op, uint64_t clock_ms) noexcept nogil:
     # Whether one of these keys is due, but not hidden yet, in any database: SWAPDB may bring it here.
     cdef char database = op[OPERATION_DATABASE_AT]
     cdef bint due = False
@@ -262,26 +260,21 @@ cdef bint transaction_watch(ReplicaState *replica, Client *c) noexcept nogil:
     expect(q.watched.start == 0, b"a part of the tests is gone")
     if connection_read(c) != DO_RUN:
         return False
-    if watch_is_due(&replica.dbs, c.data.data + c.data.start, replica_clock_ms(replica)) and (
+    if watch_has_expired(&replica.dbs, c.data.data + c.data.start, replica_master_ms(replica)) and (
         not log_full(&replica.log, buf_size(&replica.open.body))
     ):
-        replica.open.force = True   # a value under way may still change a key that is due
-        return replica_wait_for_room(replica, c)
+        return replica_wait_for_expiry(replica, c)   # a write under way may still change an expired key
     error = transaction_refusal(
         <uint64_t>before + count, end + buf_size(&c.data) + OP_BYTES * <size_t>count + ITEM_BYTES, 0)
     if error != NULL:
-        client_write(c, error, strlen(error))
-        client_mark_ready(replica, c)
-        return True
-    replica_worked(replica, compared if compares else 0)
+        return replica_reply(replica, c, error, strlen(error))
+    replica_charge(replica, compared if compares else 0)
     for _ in range(count):
         at = db_item(at, &item)
         if not compares or not queue_watches(q, end, db_op_database(op), &item):
             db_watch(&replica.dbs, db_op_database(op), &item, &q.watched)
             q.watching += 1
-    client_write(c, REPLY_OK, strlen(REPLY_OK))
-    client_mark_ready(replica, c)
-    return True
+    return replica_reply(replica, c, REPLY_OK, strlen(REPLY_OK))
 
 
 cdef void transaction_unwatch(ReplicaState *replica, Client *c) noexcept nogil:
@@ -289,20 +282,20 @@ cdef void transaction_unwatch(ReplicaState *replica, Client *c) noexcept nogil:
     expect(not host_away(c), b"keys are forgotten before earlier requests have their replies")
     buf_trim(&c.queue.watched, IDLE_BYTES)
     c.queue.watching = 0
-    if c.queue.away:
-        replica_hang_up(replica, c)   # the master forgets them with the stream
-    c.queue.away = 0
+    if c.queue.watch_stream:
+        stream_hang_up(replica, c)   # the master forgets them with the stream
+    c.queue.watch_stream = 0
 
 
-cdef bint transaction_exec_away(ReplicaState *replica, Client *c) noexcept nogil:
+cdef bint transaction_exec_remote(ReplicaState *replica, Client *c) noexcept nogil:
     # Execute a transaction some of whose keys another replica watches. Return False if it has to wait.
     cdef uint32_t master = 0 if replica_serving(replica) else log_master(&replica.log)
     cdef const char *null = b"_\r\n" if c.resp == 3 else b"*-1\r\n"
-    debug_expect(c.queue.away > 0, b"no other replica watches a key")
-    if master and master == c.forward_peer and c.stream == c.queue.away:
+    debug_expect(c.queue.watch_stream > 0, b"no other replica watches a key")
+    if master and master == c.stream.master and c.stream.id == c.queue.watch_stream:
         if not connection_pass(c) or not replica_forward(replica, c, master):
             return False
-        c.queue.away = 0
+        c.queue.watch_stream = 0
         return True
     if not replica_reply(replica, c, null, strlen(null)):
         return False

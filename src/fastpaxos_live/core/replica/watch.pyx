@@ -38,7 +38,7 @@ cdef bint watch_index(ReplicaState *replica, size_t end) noexcept nogil:
         memcpy(&head, value.data + value.start, VALUE_BYTES)
         if not head.count:
             continue
-        b = replica.flights[instance % SLOTS]
+        b = replica.in_flight[instance % SLOTS]
         if b == NULL or b.checksum != head.checksum or b.growth.swaps:
             return False
         batch_index(b, value, buf_size(value), seed)
@@ -54,7 +54,7 @@ cdef bint watch_is_written(ReplicaState *replica, const char *test) noexcept nog
     db_item(test + OP_BYTES, &item)
     hash = created_hash(item.key, item.key_size, 0)
     for instance in range(log_applied(&replica.log) + 1, log_proposed(&replica.log) + 1):
-        b = replica.flights[instance % SLOTS]
+        b = replica.in_flight[instance % SLOTS]
         if b != NULL and hashes_get(&b.written, hash):
             return True
     return hashes_get(&replica.open.written, hash) != 0
