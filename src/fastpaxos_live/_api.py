@@ -283,7 +283,7 @@ class SnapshotStep(NamedTuple):
     state: int  # SNAPSHOT_MORE; SNAPSHOT_LAST with the last chunk; SNAPSHOT_GIVEN_UP after a memory fault
     section: int
     database: int
-    count: int  # entries in the chunk
+    entries: int  # in the chunk
     chunk: bytes  # empty if the step has not completed one
 
 
@@ -503,11 +503,11 @@ class LogInterface(Protocol):
     def drain_rows(self) -> list[Transition]:
         """Return the rows taken since the last call, at most the last 4096, without those of a replay."""
 
-    # The names of earlier releases.
-    life = incarnation
-    other_history = log_divergence
-    span_wanted = lease_duration_wanted
-    span_kept = lease_duration_stored
+    # --- the names that earlier releases have for `incarnation`, `log_divergence` and `lease_duration_*`
+    def life(self) -> int: ...
+    def other_history(self) -> Divergence: ...
+    def span_wanted(self) -> int: ...
+    def span_kept(self, span_us: int) -> None: ...
 
 
 Face = LogInterface  # the name of earlier releases

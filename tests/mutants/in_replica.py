@@ -5,8 +5,8 @@ from fastpaxos_live.mutants.core_mutant import Mutant
 MUTANTS = (
     Mutant(
         "answer a read after the lease ended in a pause", "reference/replica/reads",
-        '        covered = not replica.config.get("quorum_reads", False) and replica.log.may_read()\n',
-        "        covered = replica.serving()\n",
+        '        covered = not self.config.get("quorum_reads", False) and log.may_read()\n',
+        "        covered = log.serving()\n",
         "relay",
     ),
     Mutant(
@@ -17,47 +17,47 @@ MUTANTS = (
     ),
     Mutant(
         "release held reads without a heartbeat", "reference/replica/reads",
-        "covered or replica.log.confirmed(client.held_since)",
-        "covered or client.held_since < replica.now",
+        "covered or log.confirmed(client.held_since)",
+        "covered or client.held_since < now",
         "relay",
     ),
     Mutant(
-        "propose a batch twice", "reference/replica/values",
+        "propose a batch twice", "reference/replica/batch",
         "        log.propose(value)\n",
         "        log.propose(value)\n        log.propose(value)\n",
         "relay",
     ),
     Mutant(
-        "take another replica's batch for its own", "reference/replica/values",
+        "take another replica's batch for its own", "reference/replica/batch",
         "batch is not None and batch.checksum == header.checksum",
         "batch is not None",
         "lossy",
     ),
     Mutant(
         "say of an unknown outcome that nothing was done", "reference/replica/replies",
-        "client.end_with(ERR_UNKNOWN[reason])",
-        "client.end_with(ERR_NOT_DONE[reason])",
+        "client.write_last(ERR_UNKNOWN[reason])",
+        "client.write_last(ERR_NOT_DONE[reason])",
         "relay",
     ),
     Mutant(
-        "report a failed batch before the requests in flight", "reference/replica/replies",
+        "report a failed batch before the requests in flight", "reference/replica/batch",
         "            elif client.pending and last is not None:\n",
         "            elif client.pending and last is None:\n",
         "relay",
     ),
     Mutant(
-        "let the open batch wait without an end", "reference/replica/replies",
-        "if replica.open.hooks and replica.now - replica.open.opened_us > limit:", "if False:",
+        "let the open batch wait without an end", "reference/replica/batch",
+        "if self.open.hooks and self.clock.now - self.open.opened_us > limit:", "if False:",
         "hang",
     ),
     Mutant(
-        "let requests in flight wait without end", "reference/replica/replies",
-        "if replica.now - replica.flights[instance].sealed_us > limit:", "if False:",
+        "let requests in flight wait without end", "reference/replica/batch",
+        "if self.clock.now - self.in_flight[instance].sealed_us > limit:", "if False:",
         "hang",
     ),
     Mutant(
         "seed the table's hash at each replica alone", "reference/replica/state",
-        'Databases(config.get("hash_seed", self.seed))', 'Databases(config["seed"])',
+        'Databases(config.get("hash_seed", config["cell_id"]))', 'Databases(config["seed"])',
         "relay",
     ),
     Mutant(
@@ -71,66 +71,67 @@ MUTANTS = (
         "clocks",
     ),
     Mutant(
-        "file a batch under the instance before its own", "reference/replica/values",
-        "replica.flights[log.proposed() + 1] = batch", "replica.flights[log.proposed()] = batch",
+        "file a batch under the instance before its own", "reference/replica/batch",
+        "self.in_flight[log.proposed() + 1] = batch", "self.in_flight[log.proposed()] = batch",
         "relay",
     ),
     Mutant(
-        "say that nothing in flight was done when the mastership ends", "reference/replica/values",
-        "        self.replica.replies.fail_open(CHANGED)\n",
-        "        self.replica.replies.fail_open(CHANGED)\n        while self.replica.flights:\n"
-        "            self.replica.replies.fail(self.replica.flights.popitem()[1])\n",
+        "say that nothing in flight was done when the mastership ends", "reference/replica/state",
+        "            self.reads.fail_held()\n",
+        "            while self.batches.in_flight:\n"
+        "                self.batches._fail(self.batches.in_flight.popitem()[1])\n"
+        "            self.reads.fail_held()\n",
         "relay",
     ),
     Mutant(
         "answer reads of a READONLY connection from the follower's state", "reference/replica/requests",
-        "        if replica.serving():\n            return",
+        "        if self.log.serving():\n            return",
         "        if client.readonly and client.kind == READ and machine.connection_quiet(client):\n"
-        "            replica.replies.read(client, replica.shown_ms())\n"
-        "            replica.mark_ready(client)\n            return True\n"
-        "        if replica.serving():\n            return",
+        "            self.replies.read(client, client.command, client.data, self.reads.clock.shown_ms(), False)\n"
+        "            self.clients.touch(client)\n            return True\n"
+        "        if self.log.serving():\n            return",
         "eager",
     ),
     Mutant(
-        "redirect a client to the replica it is at", "reference/replica/requests",
-        'self.replica.config["clients"][master - 1]', 'self.replica.config["clients"][self.replica.me - 1]',
+        "redirect a client to the replica it is at", "reference/replica/admission",
+        'self.config["clients"][master - 1]', 'self.config["clients"][self.config["replica"] - 1]',
         "restart",
     ),
     Mutant(
-        "apply a batch of another epoch", "reference/replica/values",
-        "header.kind == OPERATIONS and header.epoch == replica.dbs.shared.epoch:", "header.kind == OPERATIONS:",
+        "apply a batch of another epoch", "reference/replica/batch",
+        "header.kind == OPERATIONS and header.epoch == dbs.shared.epoch:", "header.kind == OPERATIONS:",
         "relay",
     ),
     Mutant(
-        "expire keys by each replica's clock", "reference/replica/values",
-        "replica.dbs.expire(replica.time_ms)", "replica.dbs.expire(replica.wall)",
+        "expire keys by each replica's clock", "reference/replica/batch",
+        "dbs.expire(clock.time_ms)", "dbs.expire(clock.wall)",
         "relay",
     ),
     Mutant(
-        "show expired keys until the next write removes them", "reference/replica/values",
-        "replica.dbs.expire(replica.time_ms)", "0",
+        "show expired keys until the next write removes them", "reference/replica/batch",
+        "dbs.expire(clock.time_ms)", "0",
         "relay",
     ),
     Mutant(
-        "count the time left by the wall clock", "reference/replica/state",
-        "min(self.clock_ms(), self.time_ms + SHOWN_AHEAD_MS)", "self.wall",
+        "count the time left by the wall clock", "reference/replica/clock",
+        "min(self.master_ms(), self.time_ms + SHOWN_AHEAD_MS)", "self.wall",
         "clocks",
     ),
     Mutant(
-        "execute requests until no more are left", "reference/replica/progress",
-        "return self.spent >= self.most", "return False",
+        "execute requests until no more are left", "reference/replica/client",
+        "return self.spent >= self.work_max", "return False",
         "busy",
     ),
     Mutant(
         "give a client as many requests as it has sent", "reference/replica/requests",
-        "            if replica.turns.is_busy():\n                machine.connection_busy(client)\n"
-        "                replica.turns.queue(client)\n                break\n", "",
+        "            if self.scheduler.is_busy():\n                machine.connection_busy(client)\n"
+        "                self.scheduler.queue(client)\n                break\n", "",
         "busy",
     ),
     Mutant(
         "work for new input as if nothing had been fed before", "reference/api/replica",
-        "        self.keeping.weigh(client)\n        if len(client.input)",
-        "        self.turns.spent = 0\n        self.keeping.weigh(client)\n        if len(client.input)",
+        "        self.limits.limit_input(client)\n",
+        "        self.scheduler.spent = 0\n        self.limits.limit_input(client)\n",
         "busy",
     ),
     Mutant(
@@ -139,7 +140,7 @@ MUTANTS = (
         "eager",
     ),
     Mutant(
-        "swallow the errors of the open batch", "reference/replica/replies",
+        "swallow the errors of the open batch", "reference/replica/batch",
         "            else:\n                client.write(reply)\n",
         "            else:\n                client.replies += 1\n",
         "eager",
@@ -151,8 +152,8 @@ MUTANTS = (
     ),
     Mutant(
         "call unknown what found the channel full", "reference/replica/forward",
-        "            self._wait(client)\n            return\n",
-        "            self.replica.replies.fail_unknown(client, CHANGED)\n            return\n",
+        "            self._block(client)\n            return\n",
+        "            self.replies.fail_unknown(client, MASTER_CHANGED)\n            return\n",
         "choke",
     ),
     Mutant(
@@ -162,33 +163,33 @@ MUTANTS = (
     ),
     Mutant(
         "forget what a stream owed at its end", "reference/replica/forward",
-        "            self._end(client, min(frame.flags - 1, CUT_OFF))\n", "            client.forwarded = 0\n",
+        "            self._end(client, min(frame.flags - 1, CUT_OFF))\n", "            stream.unanswered = 0\n",
         "eager",
     ),
     Mutant(
         "report forwarded requests as not done", "reference/replica/forward",
-        "            self.replica.replies.fail_unknown(client, reason)\n        elif unsent:\n",
-        "            unsent, client.forwarded = unsent + client.forwarded, 0\n        if unsent:\n",
+        "            self.replies.fail_unknown(client, reason)\n        elif unsent:\n",
+        "            unsent, client.stream.unanswered = unsent + client.stream.unanswered, 0\n        if unsent:\n",
         "eager",
     ),
     Mutant(
-        "say of what timed out in flight that it was not done", "reference/replica/replies",
-        "                    self.fail_unknown(client, LATE)\n",
-        "                    client.write(ERR_NOT_DONE[LATE])\n",
+        "say of what timed out in flight that it was not done", "reference/replica/batch",
+        "                    self.replies.fail_unknown(client, TIMED_OUT)\n",
+        "                    client.write(ERR_NOT_DONE[TIMED_OUT])\n",
         "eager",
     ),
     Mutant(
-        "never report to the master how much a client took", "reference/replica/forward",
-        "        return bool(client.forward_peer and not client.output and unreported >= OUTPUT_BYTES_MAX // 4)",
+        "never report to the master how much a client took", "reference/replica/client",
+        "        return bool(self.stream.master and not self.output and unreported >= OUTPUT_BYTES_MAX // 4)",
         "        return False", "bulk",
     ),
     Mutant(
         "count the epochs from the start again", "reference/api/replica",
-        "        self.dbs.shared.epoch, self.opened = epoch, opened\n", "",
+        "        self.dbs.shared.epoch, self.batches.opened = epoch, opened\n", "",
         "snapshots",
     ),
     Mutant(
-        "redirect clients that did not ask for it", "reference/replica/requests",
+        "redirect clients that did not ask for it", "reference/replica/admission",
         "redirect == AUTO and client.redirect else", "redirect == AUTO else", "relay",
     ),
     Mutant(
@@ -201,28 +202,29 @@ MUTANTS = (
     ),
     Mutant(
         "choose a database before earlier requests have left", "reference/replica/requests",
-        "            if not self.reply(client, OK):\n                return False  # earlier requests must reach "
-        "another replica with their own database\n            client.database = client.data[0]\n"
+        "            if not self.replies.reply(client, OK):\n                return False  # earlier requests "
+        "must reach another replica with their own database\n            client.database = client.data[0]\n"
         "            return True\n",
-        "            client.database = client.data[0]\n            return self.reply(client, OK)\n", "eager",
+        "            client.database = client.data[0]\n            return self.replies.reply(client, OK)\n",
+        "eager",
     ),
     Mutant(
-        "take writes though the memory is full", "reference/replica/requests",
-        "if replica.memory_limit.refuses(client.data):", "if False:", "crammed",
+        "take writes though the memory is full", "reference/replica/admission",
+        "if self._lacks_memory(operation):", "if False:", "crammed",
     ),
     Mutant(
-        "refuse repeated requests for lack of memory", "reference/replica/memory",
-        "return needed and not is_settled(self.replica.dbs, operation)", "return needed", "crammed",
+        "refuse repeated requests for lack of memory", "reference/replica/admission",
+        "return needed and not is_settled(self.dbs, operation)", "return needed", "crammed",
     ),
     Mutant(
         "go on with another state than a majority", "reference/replica/compare",
-        "            self.replica.dbs.shared.blame(FAULT_STATE if self.same_at else FAULT_START)\n", "",
+        "            self.dbs.shared.blame(FAULT_STATE if self.same_at else FAULT_START)\n", "",
         "memory",
     ),
     Mutant(
         "believe the master's state without a majority", "reference/replica/compare",
-        "            self._doubt(master, hash, self.replica.log.applied(), own)\n",
-        "            self.replica.dbs.shared.blame(FAULT_STATE)\n",
+        "            self._diverge(master, hash, self.log.applied(), own)\n",
+        "            self.dbs.shared.blame(FAULT_STATE)\n",
         "memory",
     ),
     Mutant(
@@ -232,31 +234,31 @@ MUTANTS = (
     ),
     Mutant(
         "leave a client alone that has taken its replies", "reference/replica/replies",
-        "        if client.connection == machine.CONNECTION_FULL or self.replica.forwarding.must_report(client):\n",
-        "        if self.replica.forwarding.must_report(client):\n",
+        "        if client.connection == machine.CONNECTION_FULL or client.must_report():\n",
+        "        if client.must_report():\n",
         "bulk",
     ),
     Mutant(
-        "execute a MultiOp of another epoch", "reference/replica/values",
-        "header.kind == OPERATIONS and header.epoch == replica.dbs.shared.epoch:",
+        "execute a MultiOp of another epoch", "reference/replica/batch",
+        "header.kind == OPERATIONS and header.epoch == dbs.shared.epoch:",
         "header.kind == OPERATIONS and (\n"
-        "            header.epoch == replica.dbs.shared.epoch or value[VALUE_BYTES + 16 :][:1] == b'1'):",
+        "            header.epoch == dbs.shared.epoch or value[VALUE_BYTES + 16 :][:1] == b'1'):",
         "relay",
     ),
     Mutant(
-        "keep the epoch when the same replica is master again", "reference/replica/values",
-        "        replica.dbs.shared.epoch += 1\n",
+        "keep the epoch when the same replica is master again", "reference/replica/batch",
+        "        shared.epoch += 1\n",
         "        opened = int.from_bytes(payload[:EPOCH_BYTES], 'little')\n"
-        "        replica.dbs.shared.epoch += (opened ^ replica.opened) >> 16 & 255 > 0\n",
+        "        shared.epoch += (opened ^ self.opened) >> 16 & 255 > 0\n",
         "relay",
     ),
     Mutant(
         "show the epoch that a replica knows", "reference/replica/requests",
-        "        if replica.serving():\n            return",
+        "        if self.log.serving():\n            return",
         "        if client.kind == READ and client.data[16] == 73 and machine.connection_quiet(client):\n"
-        "            replica.replies.read(client, replica.shown_ms())\n"
-        "            replica.mark_ready(client)\n            return True\n"
-        "        if replica.serving():\n            return",
+        "            self.replies.read(client, client.command, client.data, self.reads.clock.shown_ms(), False)\n"
+        "            self.clients.touch(client)\n            return True\n"
+        "        if self.log.serving():\n            return",
         "eager",
     ),
     Mutant(
@@ -267,7 +269,7 @@ MUTANTS = (
     ),
     Mutant(
         "pass on a transaction to a master that watches nothing", "reference/replica/transaction",
-        "if master and master == client.forward_peer and client.stream == queue.away:", "if master:",
+        "if master and master == client.stream.master and client.stream.id == queue.watch_stream:", "if master:",
         "watches",
     ),
 )

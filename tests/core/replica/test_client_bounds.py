@@ -13,8 +13,7 @@ from tests.kit.hand import CLIENT, Cell
 from fastpaxos_live._api import COMPLAINTS, CROWDED, HTTP, TLS, UNTAKEN
 from fastpaxos_live.codec.crc64 import crc64
 from fastpaxos_live.codec.frames import value_header
-from fastpaxos_live.reference.replica import keep
-from fastpaxos_live.reference.replica.transaction import ERR_MANY_KEYS
+from fastpaxos_live.reference.replica import admission
 from fastpaxos_live.spec.formats import ACCEPT
 from fastpaxos_live.spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX, OUTPUT_BYTES_MAX, WORK_MAX
 from fastpaxos_live.testing import request
@@ -444,13 +443,13 @@ def test_a_request_that_waits_for_room_is_not_weighed_in_each_turn(monkeypatch: 
     me = cell.begin()
     cell.fill_window(me)
     cell.replicas[me].feed_client(15, request(b"GETEX", b"k", b"PERSIST"))
-    weighed, bound = [], keep.reply_bound
+    weighed, bound = [], admission.reply_bound
 
     def weigh(*args: Any) -> int:
         weighed.append(args)
         return bound(*args)
 
-    monkeypatch.setattr(keep, "reply_bound", weigh)
+    monkeypatch.setattr(admission, "reply_bound", weigh)
     send(cell, me, LARGE_MULTIOP)
     for _ in range(50):
         cell.step()
@@ -523,4 +522,4 @@ def test_more_than_a_million_arguments() -> None:
     for where in ("master", "follower"):
         me = place(cell, where)
         send(cell, me, request(b"EXISTS", *[b"k"] * count) + request(b"PING"))
-        answers(cell, me, ERR_MANY_KEYS + b"+PONG\r\n")
+        answers(cell, me, admission.ERR_MANY_KEYS + b"+PONG\r\n")

@@ -126,8 +126,8 @@ def test_a_new_master_goes_on_where_the_one_before_was(core: str, seed: int) -> 
 
 PLANTED = {
     "begin where the log is": (
-        "replica.dbs.shared.least_ms = replica.time_ms + SHOWN_AHEAD_MS\n",
-        "replica.dbs.shared.least_ms = replica.time_ms\n", "replica_values"),
+        "dbs.shared.least_ms = clock.time_ms + SHOWN_AHEAD_MS\n",
+        "dbs.shared.least_ms = clock.time_ms\n", "reference/replica/batch"),
     "count by the log alone behind writes": (
         "max(call.time_ms, call.all.shared.least_ms)", "call.time_ms", "db_keys"),
 }  # fmt: skip

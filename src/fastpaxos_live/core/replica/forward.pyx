@@ -120,11 +120,12 @@ cdef void stream_flush(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef void stream_send_outbox(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Head h = log_head(&replica.log, STREAM_DATA, c.stream.sent)
+    cdef Buf *outbox = &c.stream.outbox
     debug_expect(c.stream.unsent > 0, b"nothing is forwarded")
     h.instance = c.stream.unsent
     h.flags = <uint8_t>(<uint32_t>c.resp | c.database << 4)
     h.extra = c.stream.id
-    if not log_offer(&replica.log, c.stream.master, 1, &h, c.stream.outbox.data + c.stream.outbox.start, buf_size(&c.stream.outbox)):
+    if not log_offer(&replica.log, c.stream.master, 1, &h, outbox.data + outbox.start, buf_size(outbox)):
         stream_block(replica, c)
         return
     if not c.stream.unanswered:
@@ -132,7 +133,7 @@ cdef void stream_send_outbox(ReplicaState *replica, Client *c) noexcept nogil:
     c.stream.sent += c.stream.unsent
     c.stream.unanswered += c.stream.unsent
     c.stream.unsent = 0
-    buf_trim(&c.stream.outbox, IDLE_BYTES)
+    buf_trim(outbox, IDLE_BYTES)
 
 
 cdef inline void stream_block(ReplicaState *replica, Client *c) noexcept nogil:
@@ -143,7 +144,8 @@ cdef inline void stream_block(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef inline bint stream_must_report(Client *c) noexcept nogil:
     # The master sends at most OUTPUT_BYTES_MAX of replies ahead of those that the client has taken.
-    return c.stream.master and not buf_size(&c.output) and c.stream.received_bytes - c.stream.reported_bytes >= OUTPUT_BYTES_MAX // 4
+    cdef uint64_t unreported = c.stream.received_bytes - c.stream.reported_bytes
+    return c.stream.master and not buf_size(&c.output) and unreported >= OUTPUT_BYTES_MAX // 4
 
 
 cdef void stream_report(ReplicaState *replica, Client *c) noexcept nogil:
@@ -165,12 +167,14 @@ cdef void stream_on_replies(
     ReplicaState *replica, uint32_t peer, const Head *h, const char *payload, size_t size
 ) noexcept nogil:
     cdef Client *c = clients_get(&replica.clients, <uint32_t>h.extra)
+    cdef bint asked
     if c == NULL or c.stream.id != h.extra or c.stream.master != peer or not connection_hears(c):
         return
     debug_expect(not c.peer, b"another replica answers what it forwarded itself")
     if h.number < c.stream.answered:
         return
-    if h.number > c.stream.answered or h.sent != c.stream.received_bytes or h.instance > c.stream.unanswered or (size and not c.stream.unanswered):
+    asked = h.instance <= c.stream.unanswered and (c.stream.unanswered or not size)
+    if h.number > c.stream.answered or h.sent != c.stream.received_bytes or not asked:
         stream_end(replica, c, CUT_OFF)
         return
     stream_relay(c, payload, size, <uint32_t>h.instance)

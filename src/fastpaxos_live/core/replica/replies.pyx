@@ -1,5 +1,6 @@
-# Replies to requests, and the ends of connections that are owed one. Every reply is written where client_begin_reply returns,
-# which counts it. If no reply is known to be right, the connection ends: nothing may follow a missing reply.
+# Replies, in the order of their requests, and the end of connections that still wait for one. If the outcome of a
+# request is unknown, the client gets an error that says so, if possible, and the connection ends: nothing follows a
+# missing reply.
 
 cdef enum:     # why a request has no result
     MASTER_CHANGED

@@ -137,47 +137,7 @@ class Replica(LogInterface, ReplicaState):
 
     # --- inspection
     def status(self) -> dict[str, Any]:
-        seen, serving = self.log.status(), self.log.serving()
-        databases = {number: _api.DatabaseSize(*size) for number, size in self.dbs.sizes().items()}
-        peers = seen.silent_us.keys() - {self.config["replica"]} if serving else ()
-        return {
-            "role": "master" if serving else "candidate" if self.log.candidate() else "replica",
-            "serving": serving,
-            "master": self.log.master(),
-            "last_master": self.last_master,
-            "sequence_number": seen.number,
-            "epoch": self.dbs.shared.epoch,
-            "instance_committed": seen.chosen,
-            "instance_applied": self.log.applied(),
-            "lease_us_left": self.log.lease_left(),
-            "granted_us": seen.granted_us,
-            "voting": seen.voting,
-            "incarnation": seen.incarnation,
-            "quorum": seen.quorum,
-            "heard": seen.heard,
-            "lagging": seen.lagging,
-            "followers": {id: _api.Follower(seen.acked[id], seen.silent_us[id]) for id in sorted(peers)},
-            "linked": seen.linked,
-            "databases": databases,
-            "keys": sum(size.keys for size in databases.values()),
-            "keys_expiring": sum(size.expiring for size in databases.values()),
-            "sessions": self.dbs.of(SESSIONS_AT).size,
-            "state_sum": self.dbs.state_sum,
-            "operations": self.batches.operations,
-            "apply_work": self.dbs.handled,
-            "reads": self.counters.reads,
-            "clients": len(self.clients.local),
-            "log_position": seen.position,
-            "log_begins": self.log.begins(),
-            "snapshot_kept_percent": self.dbs.kept_percent(),
-            "disk_full": seen.disk_full,
-            "time_ms": self.times.time_ms,
-            "promised": seen.promised,
-            "elections": self.elections,
-            "clock_refused_ms": self.times.refused_ms,
-            "disk_stalled_ms": seen.disk_stalled_us // 1000,
-            "disk_sync_us": seen.disk_sync_us,
-        }
+        return status(self)
 
     def counts(self) -> dict[str, Any]:
         return self.counters.report(self.dbs.shared)
@@ -263,3 +223,48 @@ class Replica(LogInterface, ReplicaState):
 
     def pretend_deposed(self) -> None:
         self.log.pretend_deposed()
+
+
+def status(replica: ReplicaState) -> dict[str, Any]:
+    """Return the status as `_api.Status` has it."""
+    seen, serving = replica.log.status(), replica.log.serving()
+    databases = {number: _api.DatabaseSize(*size) for number, size in replica.dbs.sizes().items()}
+    peers = seen.silent_us.keys() - {replica.config["replica"]} if serving else ()
+    return {
+        "role": "master" if serving else "candidate" if replica.log.candidate() else "replica",
+        "serving": serving,
+        "master": replica.log.master(),
+        "last_master": replica.last_master,
+        "sequence_number": seen.number,
+        "epoch": replica.dbs.shared.epoch,
+        "instance_committed": seen.chosen,
+        "instance_applied": replica.log.applied(),
+        "lease_us_left": replica.log.lease_left(),
+        "granted_us": seen.granted_us,
+        "voting": seen.voting,
+        "incarnation": seen.incarnation,
+        "quorum": seen.quorum,
+        "heard": seen.heard,
+        "lagging": seen.lagging,
+        "followers": {id: _api.Follower(seen.acked[id], seen.silent_us[id]) for id in sorted(peers)},
+        "linked": seen.linked,
+        "databases": databases,
+        "keys": sum(size.keys for size in databases.values()),
+        "keys_expiring": sum(size.expiring for size in databases.values()),
+        "sessions": replica.dbs.of(SESSIONS_AT).size,
+        "state_sum": replica.dbs.state_sum,
+        "operations": replica.batches.operations,
+        "apply_work": replica.dbs.handled,
+        "reads": replica.counters.reads,
+        "clients": len(replica.clients.local),
+        "log_position": seen.position,
+        "log_begins": replica.log.begins(),
+        "snapshot_kept_percent": replica.dbs.kept_percent(),
+        "disk_full": seen.disk_full,
+        "time_ms": replica.times.time_ms,
+        "promised": seen.promised,
+        "elections": replica.elections,
+        "clock_refused_ms": replica.times.refused_ms,
+        "disk_stalled_ms": seen.disk_stalled_us // 1000,
+        "disk_sync_us": seen.disk_sync_us,
+    }

@@ -195,7 +195,7 @@ class Admission:
         return ERR_COST if self._is_too_costly(client.data) else b""
 
     def admit_deferred_read(self, client: Client, batch: Batch, kind: int) -> bool:
-        """Hook a read into a batch, if the limits of both the client and the batch allow for it and its reply."""
+        """Defer a read until a batch is applied, if the limits of both the client and the batch allow for its reply."""
         if client.hooked_reads == HOOKED_READS_MAX:
             return False
         if client.reply_bound and batch.lacks_space(client.reply_bound, client.waiting_since):

@@ -2,7 +2,7 @@ import asyncio
 from socket import socket
 from typing import Any
 
-from ..._api import Replica
+from ..._api import ReplicaDriver
 from ...disk.storage import Storage
 from ..config import FsyncPolicy
 from .interface import Hooks
@@ -14,7 +14,7 @@ class Edge:
     def __init__(
         self,
         loop: asyncio.AbstractEventLoop,
-        replica: Replica,
+        replica: ReplicaDriver,
         replicas: int,
         own: int,
         storage: Storage,

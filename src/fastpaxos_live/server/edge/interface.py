@@ -8,7 +8,7 @@ from importlib import import_module
 from socket import IPPROTO_TCP, TCP_NOTSENT_LOWAT, socket
 from typing import Any, NamedTuple, Protocol
 
-from ..._api import Replica
+from ..._api import MemoryFault, ReplicaDriver, SnapshotFrame
 from ...disk.files import LACKS
 from ...host.exits import Fatal
 from ...spec.limits import BULK_WAITING_BYTES
@@ -42,11 +42,11 @@ class Hooks(NamedTuple):
     on_close: Callable[[int], None]  # the client is gone
     on_peer_lost: Callable[[int, int, bool], None]  # (replica, channel, whether it was closed for an invalid frame)
     on_failed: Callable[[EdgeFailed], None]  # at most once; the edge does nothing afterwards
-    on_other_history: Callable[[int, int], None]  # instead of on_failed: see `_api.Face.other_history`
-    on_fault: Callable[[tuple[int, int, bytes, bytes, int]], None]  # instead of on_failed: see `_api.Replica.fault`
+    on_other_history: Callable[[int, int], None]  # instead of on_failed: see `_api.Replica.log_divergence`
+    on_fault: Callable[[MemoryFault], None]  # instead of on_failed: see `_api.Replica.fault`
     on_room: Callable[[str], None]  # why the log can't grow; "": it can again
     on_complaint: Callable[[int, int], None]  # a client is closed for its own fault: (connection, index in COMPLAINTS)
-    on_parts: Callable[[list[tuple[int, int, int, int, int, bytes]]], None]  # see `_api.Face.drain_parts`
+    on_parts: Callable[[list[SnapshotFrame]], None]  # see `_api.Replica.drain_parts`
     keep_span: Callable[[int], None]  # make durable how long grants may last; runs in a thread, one call at a time
     read_at: Callable[[float, int, int], float]  # see `CatchUpThrottle`; the times are those of `time.monotonic`
 
@@ -82,7 +82,7 @@ class SpanKeeper:
     """Makes durable how long grants may last when a replica asks for it, without blocking the loop."""
 
     def __init__(
-        self, loop: asyncio.AbstractEventLoop, replica: Replica, hooks: Hooks, fed: Callable[[], None],
+        self, loop: asyncio.AbstractEventLoop, replica: ReplicaDriver, hooks: Hooks, fed: Callable[[], None],
         failed: Callable[[str], None],
     ) -> None:
         """Call `fed` before the result is fed to the replica, and `failed` if the disk write fails."""
@@ -95,7 +95,7 @@ class SpanKeeper:
 
     def look(self) -> None:
         """Check after a turn whether the replica asks for anything."""
-        if self._keeping is None and (span := self._replica.span_wanted()):
+        if self._keeping is None and (span := self._replica.lease_duration_wanted()):
             self._keeping = self._loop.create_task(self._keep(span))
 
     async def _keep(self, span: int) -> None:
@@ -110,7 +110,7 @@ class SpanKeeper:
             return
         self._keeping = None
         self._fed()
-        self._replica.span_kept(span)
+        self._replica.lease_duration_stored(span)
 
     async def _again(self) -> None:
         await asyncio.sleep(RETRY_S)

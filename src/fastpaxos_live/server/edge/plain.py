@@ -1,4 +1,4 @@
-"""The plain edge: asyncio protocols and two worker threads drive a replica through `_api.Replica`.
+"""The plain edge: asyncio protocols and two worker threads drive a replica through `_api.ReplicaDriver`.
 
 Everything that arrives in one iteration of the loop is fed to the replica at once. The next iteration takes the turn
 and starts its outputs, the disk first, because the others must wait for it.
@@ -19,7 +19,7 @@ from heapq import heappop, heappush
 from socket import socket
 from typing import Any
 
-from ..._api import Replica
+from ..._api import DiskWrite, ReplicaDriver
 from ...disk.storage import NoRoom, Storage, StorageError, log_damaged
 from ...peers.handshake import CHANNELS
 from ...spec.limits import BULK_WAITING_BYTES
@@ -52,7 +52,7 @@ class Edge:
     """One replica's sockets, disk and clock; see `interface.Edge`."""
 
     def __init__(
-        self, loop: asyncio.AbstractEventLoop, replica: Replica, replicas: int, own: int,
+        self, loop: asyncio.AbstractEventLoop, replica: ReplicaDriver, replicas: int, own: int,
         storage: Storage, position: int, fsync: FsyncPolicy, hooks: Hooks,
     ) -> None:
         """Connect the replica `own` of `replicas`; its log ends at `position`."""
@@ -126,7 +126,7 @@ class Edge:
 
     def _may_go_on(self) -> bool:
         # Whether the replica's memory is sound, and its master has the same history.
-        master, instance = self.replica.other_history()
+        master, instance = self.replica.log_divergence()
         if (fault := self.replica.fault()) is not None:
             self.halted = True
             self.hooks.on_fault(fault)
@@ -450,21 +450,18 @@ class Disk:
 
     def start_write(self) -> None:
         """Hand the next group to the writer, unless it is busy."""
-        if self._writing is not None or (group := self.edge.replica.drain_disk()) is None:
-            return
-        self._hand_over(*group)
+        if self._writing is None and (group := self.edge.replica.drain_disk()) is not None:
+            self._hand_over(group)
 
-    def _hand_over(self, position: int, data: bytes, must_sync: bool) -> None:
-        self._position = position
+    def _hand_over(self, group: DiskWrite) -> None:
+        self._position = group.position
+        written = partial(self._written, group.position + len(group.data))
         self._writing = self._run(
-            self._writer, lambda: self._write(position, data, must_sync),
-            lambda _: self._written(position + len(data)),
-            lambda: self._hand_over(position, data, must_sync),
-        )
+            self._writer, partial(self._write, group), lambda _: written(), partial(self._hand_over, group))
 
-    def _write(self, position: int, data: bytes, must_sync: bool) -> None:
-        self._storage.write(position, data)
-        if must_sync or self._fsync.kind == "always":
+    def _write(self, group: DiskWrite) -> None:
+        self._storage.write(group.position, group.data)
+        if group.must_sync or self._fsync.kind == "always":
             self._storage.sync()
 
     def _written(self, end: int) -> None:
@@ -568,9 +565,8 @@ class Disk:
                 if self._writing is not None:
                     await self._writing
                 while (group := self.edge.replica.drain_disk()) is not None:
-                    position, data, _ = group
-                    await loop.run_in_executor(self._writer, self._storage.write, position, data)
-                    self.edge.replica.durable(position + len(data))
+                    await loop.run_in_executor(self._writer, self._storage.write, group.position, group.data)
+                    self.edge.replica.durable(group.position + len(group.data))
             await loop.run_in_executor(self._writer, self._storage.sync)
             await loop.run_in_executor(self._reader, int)  # waits for the end of its file operations
         except OSError as error:
