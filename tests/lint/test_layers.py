@@ -37,7 +37,7 @@ MAY_IMPORT = {
     "_generate": {"mutants", "smc", "spec"},
     "smc": {"smc"},
     "codec": {"codec", "spec"},
-    "reference": {"codec", "generated", "reference", "spec"},
+    "reference": {"_api", "codec", "generated", "reference", "spec"},
     "disk": BOTTOM | {"disk", "peers"},
     "peers": BOTTOM | {"peers"},
     "host": BOTTOM | {"disk", "host", "peers"},
@@ -225,7 +225,7 @@ def test_no_imports_go_in_circles() -> None:
 
 def layer_of(module: str) -> str:
     """Return the layer of a module if the modules of that layer may name each other, else the module."""
-    found = re.match(r"fastpaxos_live\.(sim\.cell|reference\.replica)(?=\.|_|$)", module)
+    found = re.match(r"fastpaxos_live\.sim\.cell(?=\.|_|$)", module)
     return found[0] if found else module
 
 

@@ -19,7 +19,7 @@ from fastpaxos_live.sim.runs.plans import PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
 
 # A line of `replica_reads` that each run executes.
-ANSWER_READS = '        covered = not replica.config.get("quorum_reads", False) and replica.log.may_read()\n'
+ANSWER_READS = '        covered = not self.config.get("quorum_reads", False) and log.may_read()\n'
 
 
 def violation(core: ModuleType, seed: int, mutant: Mutant) -> str | None:

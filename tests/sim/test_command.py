@@ -210,8 +210,8 @@ def test_a_bug_that_is_not_found(capsys: pytest.CaptureFixture[str], monkeypatch
 def test_what_is_planted_wrong_does_not_take_the_others_along(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    old = "replica.dbs.expire(replica.time_ms)"
-    slip = replace(MUTANT, name="slip", module="reference/replica/values", old=old, new="no_such_name")
+    old = "dbs.expire(clock.time_ms)"
+    slip = replace(MUTANT, name="slip", module="reference/replica/batch", old=old, new="no_such_name")
     gone = replace(slip, name="gone", old="no such line")
     escaped = catch(replace(MUTANT, name="escaped"), seeds=())
     catches = [*catch_all([slip, gone, MUTANT], 2), escaped]

@@ -420,7 +420,7 @@ def test_a_state_that_is_not_the_models_is_found():
 
 # One line each: all replicas do the same, so their state sums agree.
 WRONG_TOGETHER = {
-    "keys do not expire": ("reference/replica/values", "replica.dbs.expire(replica.time_ms)", "0"),
+    "keys do not expire": ("reference/replica/batch", "dbs.expire(clock.time_ms)", "0"),
     "an increment takes the deadline away": (
         "reference/commands/strings",
         'call.change(key, b"%d" % number, FORM_SET)', 'call.store.put(key, b"%d" % number, 0)'),

@@ -10,7 +10,7 @@ from tests.kit.hand import Cell
 
 from fastpaxos_live import _probe
 from fastpaxos_live.reference.api import probe as reference_probe
-from fastpaxos_live.reference.replica.requests import ERR_COST
+from fastpaxos_live.reference.replica.admission import ERR_COST
 from fastpaxos_live.spec.commands import COMMANDS
 from fastpaxos_live.spec.errors import ERR_HANDLED
 from fastpaxos_live.testing import request
