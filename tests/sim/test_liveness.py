@@ -12,6 +12,7 @@ from fastpaxos_live.sim.faults import lasting
 from fastpaxos_live.sim.faults.lasting import KINDS, draw_broken, pairs_cut
 from fastpaxos_live.sim.judge.invariants import Violation
 from fastpaxos_live.sim.runs import simulation as world_module
+from fastpaxos_live.sim.runs.case import Case
 from fastpaxos_live.sim.runs.plans import polite_plan
 from fastpaxos_live.sim.runs.simulation import CHANGES_MAX, SETTLE_LEASES, Simulation
 
@@ -94,6 +95,17 @@ def test_a_master_that_is_cut_off_just_at_the_end_is_waited_for(monkeypatch: pyt
 def test_what_an_older_master_left_open_ends_no_mastership(core: str) -> None:
     # Only replica 4 accepted instances 71 and 72 from an older master. The next master boosts in an idle cell.
     assert Simulation(2911586411, load_core(core), 1.0).run().violation is None
+
+
+@pytest.mark.sample(1)
+@pytest.mark.parametrize(("setting", "problem"), [
+    (("snapshot_us", 60_000_000), "replica 1 has not compacted its log"),
+    (("bandwidth", 50_000), "replica 3 has not caught up"),
+])  # fmt: skip
+def test_no_progress_under_load_is_noticed(monkeypatch: pytest.MonkeyPatch, setting: tuple, problem: str) -> None:
+    monkeypatch.setattr(world_module, "PROGRESS_US", 2_000_000)
+    case = Case(0, plan="distant", seconds=3.0, without=("outage",), settings=(setting,))
+    assert problem in (case.world().run().violation or "")
 
 
 def test_masters_that_come_and_go_are_noticed() -> None:

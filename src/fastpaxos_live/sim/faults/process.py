@@ -29,6 +29,17 @@ def crash(o: Occasion) -> str | None:
     return f"replica {node.id}"
 
 
+def outage(o: Occasion) -> str | None:
+    """Kill the last replica, which may be far away, for so long that it has much to catch up on."""
+    node = o.nodes()[-1]
+    if node.replica is None:
+        return None
+    time = o.leases(2, 5)
+    node.crash()
+    o.world.after(time, node.start)
+    return f"replica {node.id} for {time} us"
+
+
 def crash_sending(o: Occasion) -> str | None:
     """Kill a replica when only some of a turn's output has left."""
     node = o.target()
@@ -137,5 +148,6 @@ def drift(o: Occasion) -> str:
 
 
 KINDS: tuple[Fault, ...] = (
-    crash, crash_sending, crash_all, quick_restart, pause, vm_pause, stall, slow_disk, wall_jump, wall_wrong, drift,
+    crash, outage, crash_sending, crash_all, quick_restart, pause, vm_pause, stall, slow_disk, wall_jump, wall_wrong,
+    drift,
 )  # fmt: skip

@@ -32,8 +32,8 @@ STATES_MAX = 20_000  # for one key; then the search gives up
 READS = frozenset((Kind.GET, Kind.STRLEN, Kind.EXISTS, Kind.PTTL))
 TESTS = frozenset((Kind.IF_ABSENT, Kind.IF_PRESENT, Kind.IF_VALUE, Kind.IF_VERSION, Kind.IF_UNCHANGED))
 SAYS_NOTHING = frozenset((
-    Kind.VERSION, Kind.EPOCH, Kind.IF_EPOCH, Kind.INCR_TEXT, Kind.WATCH, Kind.OPEN, Kind.CLOSE,
-))  # about a value
+    Kind.VERSION, Kind.EPOCH, Kind.IF_EPOCH, Kind.INCR_TEXT, Kind.WATCH, Kind.OPEN, Kind.CLOSE, Kind.SETRANGE,
+))  # about a value; no other command uses the keys of SETRANGE
 # Neither the effect nor the answer depends on the state before. So an operation of unknown outcome just before one of
 # these might as well not have happened.
 BLIND = frozenset((Kind.SET, Kind.SET_PX, Kind.FLUSHALL))

@@ -206,6 +206,14 @@ class Model:
         self._put(key, text, self._deadline(key))
         return len(text)
 
+    def _setrange(self, flags: int, arg: int, items: Items) -> object:
+        [(key, part)] = items
+        text = self._value(key) or b""
+        if not text.startswith(part, arg):  # else the versions of a long value share their memory
+            text = text[:arg].ljust(arg, b"\0") + part + text[arg + len(part) :]
+        self._put(key, text, self._deadline(key))
+        return len(text)
+
     def _incrby(self, flags: int, arg: int, items: Items) -> object:
         [(key, _)] = items
         text = self._value(key) or b"0"
@@ -283,6 +291,7 @@ _RUN: dict[int, Callable[[Model, int, int, Items], object]] = {
     operations.OP_MSET: Model._mset,
     operations.OP_MSETNX: Model._setnx,
     operations.OP_APPEND: Model._append,
+    operations.OP_SETRANGE: Model._setrange,
     operations.OP_INCRBY: Model._incrby,
     operations.OP_INCRBYFLOAT: Model._incrbyfloat,
     operations.OP_DEL: Model._del,

@@ -53,6 +53,7 @@ class Kind(IntEnum):
     MSET = auto()
     MSETNX = auto()
     APPEND = auto()
+    SETRANGE = auto()
     INCR = auto()
     INCRBY = auto()
     INCRBYFLOAT = auto()
@@ -225,6 +226,7 @@ COMMANDS: Final = {
     Kind.MSET: _row("MSET kv", 6, _ok, operations.OP_MSET),
     Kind.MSETNX: _row("MSETNX kv", 2, _yes_or_no, operations.OP_MSETNX),
     Kind.APPEND: _row("APPEND k v", 5, _length_with_it, operations.OP_APPEND),
+    Kind.SETRANGE: _row("SETRANGE k n v", 0, _length_with_it, operations.OP_SETRANGE),
     Kind.INCR: _row("INCR k", 4, _number, operations.OP_INCRBY),
     Kind.INCRBY: _row("INCRBY k n", 8, _number, operations.OP_INCRBY),
     Kind.INCRBYFLOAT: _row("INCRBYFLOAT k n", 3, _one_value, operations.OP_INCRBYFLOAT),
@@ -296,7 +298,7 @@ class Request:
     kind: Kind
     keys: tuple[bytes, ...]
     values: tuple[bytes, ...] = ()  # one for each key, or none
-    number: int = 0  # milliseconds to live, an increment, another database, or a cursor
+    number: int = 0  # milliseconds to live, an increment, an offset, another database, or a cursor
     client: int = 0
     connection: int = 0  # no other one of the run has this number
     asked: int = 0

@@ -77,7 +77,10 @@ class EagerClient(Client):
         if not self.leaving and len(self.asked) < world.plan.unanswered:
             self._ask(self._requests()[: world.plan.unanswered - len(self.asked)])
             self._watch()
-        world.after(int(world.random.expovariate(1 / world.plan.arrival_us)), self._come, batch)
+        world.after(self._interval_us(), self._come, batch)
+
+    def _interval_us(self) -> int:
+        return int(self.world.random.expovariate(1 / self.world.plan.arrival_us))
 
     def _finish(self) -> None:
         self.last = True

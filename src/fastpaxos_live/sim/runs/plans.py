@@ -26,7 +26,7 @@ FAULTS = tuple(KINDS)
 # Only in the plans made for them.
 APART = frozenset((
     "malformed", "all_full", "depose", "vm_pause", "put_back", "outvote", "rot_end", "rot_snapshot", "inherit", "flip",
-    "flip_sum",
+    "flip_sum", "outage",
 ))  # fmt: skip
 HARSH = frozenset(("disk_hang", "wall_wrong"))  # not in the polite mix
 DRAWN = tuple(kind for kind in FAULTS if kind not in APART)
@@ -517,6 +517,43 @@ def busy_plan(random: Random) -> Plan:
     )  # fmt: skip
 
 
+def _under_load(random: Random) -> Plan:
+    # A cell of three on a good network, for the steady client and two others.
+    lease, lease_master, beat, election = LEASES[-1]
+    return replace(
+        relay_plan(random), lease_us=lease, lease_master_us=lease_master, beat_us=beat, election_us=election,
+        boost_us=600_000_000, window=16, batch_bytes=1 << 20, wait_master_us=2_000_000, write_timeout_us=2_000_000,
+        clients=2, readers=0, pipeline=2, think_us=30_000, unanswered=128, delay_us=(30, 200), turn_us=(10, 300),
+        segment_bytes=64 << 10, fsync="always",
+    )  # fmt: skip
+
+
+def steady_plan(random: Random) -> Plan:
+    """Draw a plan in which all keys of a large store change faster than a throttled snapshot writes them.
+
+    They exceed its budget for memory, so it has to slow down the clients to succeed.
+    """
+    return replace(
+        _under_load(random), steady_us=random.choice((50_000, 100_000)), steady_burst=48, steady_keys=48,
+        steady_value_bytes=100_000, disk_us=(2000, 6000), snapshot_us=1_000_000,
+        limits={"snapshot_memory_percent": 0.5, "part_bytes": 256 << 10},
+        faults={"crash": 3_000_000, "pause": 2_000_000},
+    )  # fmt: skip
+
+
+def distant_plan(random: Random) -> Plan:
+    """Draw a plan in which a replica that is 50 ms away catches up, from the log or from a snapshot.
+
+    Its link carries five times the load, and its sockets buffer two round trips. One read of the log in each round trip
+    is less than half of the load.
+    """
+    return replace(
+        _under_load(random), steady_us=20_000, steady_keys=100, steady_value_bytes=4000, steady_write_bytes=2000,
+        distance_us=50_000, bandwidth=600_000, send_bytes=128 << 10, fetch_bytes=4096,
+        snapshot_us=random.choice((0, 500_000)), limits={"pin_s": 2.5}, faults={"outage": 1_000_000},
+    )  # fmt: skip
+
+
 PLANS = {
     "swarm": draw_plan, "polite": polite_plan, "relay": relay_plan, "lossy": lossy_plan, "restart": restart_plan,
     "boost": boost_plan, "drift": drift_plan, "aimed": aimed_plan, "disk": disk_plan, "doomed": doomed_plan,
@@ -526,5 +563,5 @@ PLANS = {
     "sever": sever_plan, "images": images_plan,
     "backups": backups_plan, "blocks": blocks_plan, "ends": ends_plan, "snapshots": snapshots_plan,
     "cuts": cuts_plan, "memory": memory_plan, "crammed": crammed_plan, "sessions": sessions_plan,
-    "watches": watches_plan,
+    "watches": watches_plan, "steady": steady_plan, "distant": distant_plan,
 }  # fmt: skip

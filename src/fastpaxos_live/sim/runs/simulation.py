@@ -26,16 +26,19 @@ from ..judge.invariants import CellCheck, Violation
 from ..judge.linear import GaveUp, check_history
 from ..judge.model import Model
 from ..judge.outcome import Happened, Outcome
+from ..judge.progress import Progress
 from ..judge.requests import FOREVER, Request
 from ..judge.trace import Trace
 from ..judge.witness import Clocks, Log, check_answers, check_scans, chosen_values
 from ..load.eager import new_client
 from ..load.selection import possible
+from ..load.steady import SteadyClient
 from .plans import draw_plan
 
 HEAL = 0.65  # part of the time after which faults stop
 LOAD = 0.85  # part of the time after which clients send no new requests
 LIVENESS_US = 12_000_000  # from the end of the faults until the cell must be healthy
+PROGRESS_US = 20_000_000  # ... and under a steady load, until it has caught up and compacted its logs
 BROKEN_US = 8_000_000  # more for each replica that stays broken: clients notice only by time-outs
 SETTLE_LEASES = 5  # from the end of the faults: time for the elections that they caused
 CHANGES_MAX = 1  # of the mastership after that, until the end of the run
@@ -79,7 +82,7 @@ class Simulation:
         self.end = int(seconds * 1e6)
         self.heal_at = int(seconds * 1e6 * HEAL)
         self.fetched_at = 0
-        self.load_until = int(seconds * 1e6 * LOAD)
+        self.load_until = FOREVER if self.plan.steady_us else int(seconds * 1e6 * LOAD)
         self.faulty = True
         self.completed = 0
         self.elected: list[tuple[int, int]] = []  # when a replica began to serve, and which one
@@ -101,6 +104,7 @@ class Simulation:
         self.nodes += [Node(self, id) for id in range(1, self.plan.replicas + 1)]
         self.streams = Streams(self)
         self.clients = [new_client(self, id) for id in range(1, self.plan.clients + 1)]
+        self.clients += [SteadyClient(self, self.plan.clients + 1)] if self.plan.steady_us else []
         self.faults = Schedule(self, takes)
 
     @staticmethod
@@ -188,15 +192,17 @@ class Simulation:
         self.faults.start()
         self._advance(self.heal_at)
         self._heal()
+        if self.plan.steady_us:
+            self._await(Progress(self).missing, PROGRESS_US, "no progress under load")
+            self.load_until, self.end = self.now, max(self.end, self.now)
         self._advance(self.end)
         patience = LIVENESS_US + len(self.broken) * BROKEN_US
+        if self.plan.steady_us:
+            patience += self.load_until - self.heal_at
         if self.broken:  # a flapping one may be master, and cut off just now
             patience = max(patience, self.end - self.heal_at + int(PERIODS[1] * self.plan.silence_us_max))
-        while not self.plan.doomed and (problem := self._unwell()):
-            if self.now >= self.heal_at + patience:
-                raise Violation(f"not live {patience / 1e6:.0f} s after the last fault: {problem}")
-            self._advance(self.now + STEP_US)
         if not self.plan.doomed:
+            self._await(self._unwell, patience, "not live")
             self._check_churn()
             lost = [node.id for node in self.nodes[1:] if node.id in self.broken or node.damage]
             if len(lost) > (self.plan.replicas - 1) // 2:
@@ -205,6 +211,13 @@ class Simulation:
             if node.replica is not None and not node.damage:
                 node.revive()
         self._check_answers()
+
+    def _await(self, missing: Callable[[], str | None], patience: int, verdict: str) -> None:
+        # Runs until nothing is missing, for at most `patience` (us) after the last fault.
+        while problem := missing():
+            if self.now >= self.heal_at + patience:
+                raise Violation(f"{verdict} {patience / 1e6:.0f} s after the last fault: {problem}")
+            self._advance(self.now + STEP_US)
 
     def _format_disks(self) -> None:
         for node in self.nodes[1:]:
@@ -216,7 +229,7 @@ class Simulation:
         self.faulty = False
         random, replicas = Random(f"{self.seed} broken"), self.plan.replicas
         sound = [node.id for node in self.nodes[1:] if not node.damage and not node.is_mute()]
-        drawn = draw_broken(random, sound, len(sound) - replicas // 2 - 1)
+        drawn = {} if self.plan.steady_us else draw_broken(random, sound, len(sound) - replicas // 2 - 1)
         self.broken = {replica: kind for replica, kind in drawn.items() if self.faults.takes(f"{LASTING}#{replica}")}
         self.network.heal(pairs_cut(random, self.broken, replicas))
         for node in self.nodes[1:]:
