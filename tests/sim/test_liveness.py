@@ -100,11 +100,11 @@ def test_what_an_older_master_left_open_ends_no_mastership(core: str) -> None:
 @pytest.mark.sample(1)
 @pytest.mark.parametrize(("setting", "problem"), [
     (("snapshot_us", 60_000_000), "replica 1 has not compacted its log"),
-    (("bandwidth", 50_000), "replica 3 has not caught up"),
+    (("fetch_bytes", 64), "replica 3 has not caught up"),
 ])  # fmt: skip
 def test_no_progress_under_load_is_noticed(monkeypatch: pytest.MonkeyPatch, setting: tuple, problem: str) -> None:
     monkeypatch.setattr(world_module, "PROGRESS_US", 2_000_000)
-    case = Case(0, plan="distant", seconds=3.0, without=("outage",), settings=(setting,))
+    case = Case(0, plan="distant", seconds=6.0, settings=(setting,))
     assert problem in (case.world().run().violation or "")
 
 
