@@ -20,7 +20,7 @@ from fastpaxos_live.testing import HOST
 
 from .load.generator import Load
 from .load.redis_benchmark import KEYS, VALUE_BYTES, LoadError, Shape
-from .report import paper, tables
+from .report import paper
 from .report import report as report_run
 from .report.results import OUT, save
 from .runs import against as against_run
@@ -82,8 +82,8 @@ def commands() -> None:
 
 AsJson = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
 Out = Annotated[Path, typer.Option(help="Directory for the result, COMMAND.json.")]
-Rounds = Annotated[int | None, typer.Option(min=1, help="Rounds; the median counts.")]
-Seconds = Annotated[float | None, typer.Option(min=0.05, help="Length of one measurement.")]
+Rounds = Annotated[int | None, typer.Option(min=1, help="Number of rounds; the median is reported.")]
+Seconds = Annotated[float | None, typer.Option(min=0.05, help="Length of one measurement, in seconds.")]
 REDIS = ("redis-benchmark", "redis-server")
 ERRORS = (CommitError, LoadError, HotpathError, AssertionError, OSError)  # AssertionError: a server did not start
 
@@ -125,7 +125,7 @@ def _integers(text: str) -> list[int]:
     except ValueError:
         numbers = []
     if not numbers or min(numbers) < 0:
-        _fail(f"{text!r}: expected whole numbers with commas between them", 2)
+        _fail(f"{text!r}: expected integers separated by commas", 2)
     return numbers
 
 
@@ -133,14 +133,14 @@ def _shapes(text: str) -> list[Shape]:
     found = [re.fullmatch(r"([1-9]\d*)x([1-9]\d*)", word) for word in text.split(",")]
     shapes = [Shape(int(match[1]), int(match[2])) for match in found if match]
     if len(shapes) < len(found):
-        _fail(f"{text!r}: expected loads such as 50x16 (clients x depth) with commas between them", 2)
+        _fail(f"{text!r}: expected loads such as 50x16 (clients x depth), separated by commas", 2)
     return shapes
 
 
 @app.command()
 def quick(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, seconds: Seconds = None) -> None:
     """Compare both cores and redis-server alone: SET and GET at 1x1, 20x1, 50x16; every write on disk."""
-    _run(lambda console: quick_run.run(rounds or 3, seconds or 2.0, console), tables.show, as_json, out)
+    _run(lambda console: quick_run.run(rounds or 3, seconds or 2.0, console), quick_run.show, as_json, out)
 
 
 @app.command()
@@ -150,9 +150,9 @@ def peers(
     quick: Annotated[bool, typer.Option("--quick", help="3 rounds of 1 s instead of 5 of 3 s.")] = False,
     rounds: Rounds = None,
     seconds: Seconds = None,
-    client: Annotated[Client, typer.Option(help="Source of load for all that speak RESP.")] = Client.loadgen,
+    client: Annotated[Client, typer.Option(help="Load generator for the systems that speak RESP.")] = Client.loadgen,
     replicas: Annotated[int, typer.Option(min=1, max=9, help="Size of the compiled cell; others have 3.")] = 3,
-    beside: Annotated[list[Beside] | None, typer.Option(help="Compare only with this one; repeatable.")] = None,
+    beside: Annotated[list[Beside] | None, typer.Option(help="Compare only with this system; repeatable.")] = None,
 ) -> None:
     """Compare the compiled cell with redis-server, etcd, PySyncObj and ZooKeeper; show which targets are met."""
     rounds = rounds or (3 if quick else 5)
@@ -171,7 +171,7 @@ def against(
     out: Out = OUT,
     pairs: Annotated[int, typer.Option(min=1, help="Pairs of fresh cells.")] = 15,
     shapes: Annotated[
-        str, typer.Option(help="Loads with commas: SET or GET, clients x depth, :follower where it is forwarded.")
+        str, typer.Option(help="Loads, separated by commas, such as SET:50x16 or GET:50x1:follower.")
     ] = ",".join(against_run.SHAPES),
     seconds: Seconds = None,
     require: Annotated[
@@ -196,9 +196,9 @@ def failover(
     as_json: AsJson = False,
     out: Out = OUT,
     times: Annotated[int, typer.Option(min=1, help="How often the master fails.")] = 20,
-    fault: Annotated[Fault, typer.Option(help="Killed, stopped, links cut, or disk hangs.")] = Fault.kill,
+    fault: Annotated[Fault, typer.Option(help="SIGKILL, SIGSTOP, a partition, or a hung disk.")] = Fault.kill,
     replicas: Annotated[int, typer.Option(min=3, max=9, help="Size of the cell.")] = 3,
-    loaded: Annotated[bool, typer.Option("--loaded", help="Under as many writes as the cell answers.")] = False,
+    loaded: Annotated[bool, typer.Option("--loaded", help="Under full write load.")] = False,
 ) -> None:
     """Measure how long writes pause when the master fails. Fail if an acknowledged write is lost."""
     result = _run(
@@ -212,9 +212,9 @@ def failover(
 def duels(
     as_json: AsJson = False,
     out: Out = OUT,
-    times: Annotated[int, typer.Option(min=1, help="Masters to depose in each size of cell.")] = 100,
+    times: Annotated[int, typer.Option(min=1, help="Elections for each cell size.")] = 100,
 ) -> None:
-    """Simulate masters that fall silent while all others notice it at once: how many leases an election takes."""
+    """Simulate dueling candidates: how many leases an election takes if all followers time out at once."""
     _run(lambda console: duels_run.run(times, console), duels_run.show, as_json, out, ())
 
 
@@ -222,10 +222,10 @@ def duels(
 def churn(
     as_json: AsJson = False,
     out: Out = OUT,
-    hours: Annotated[float, typer.Option(min=0.01, help="Of simulated time.")] = 24.0,
-    minutes: Annotated[float, typer.Option(min=0.1, help="Of real time at full load.")] = 10.0,
+    hours: Annotated[float, typer.Option(min=0.01, help="Hours of simulated time.")] = 24.0,
+    minutes: Annotated[float, typer.Option(min=0.1, help="Minutes of real time at full load.")] = 10.0,
 ) -> None:
-    """Check that masterships last: for a simulated day, and at full load. Fail if the master changes without need."""
+    """Check for master churn, in a simulated day and at full load. Fail if the master changes without cause."""
     result = _run(lambda console: churn_run.run(hours, minutes, console), churn_run.show, as_json, out, ())
     if wrong := result["wrong"]:
         _fail("; ".join(wrong), 1)
@@ -237,7 +237,7 @@ def stalls(
     out: Out = OUT,
     keys: Annotated[int, typer.Option(min=1000, help="Keys of the largest store; about 100 bytes each.")] = 10_000_000,
 ) -> None:
-    """Measure the longest time to apply one value while the store grows, expires and is cleared."""
+    """Measure the longest time to apply one batch while the store grows, expires and is cleared."""
     _run(lambda console: stalls_run.run(keys, console), stalls_run.show, as_json, out, ())
 
 
@@ -254,9 +254,9 @@ def latency(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, seco
 def load(
     as_json: AsJson = False,
     out: Out = OUT,
-    port: Annotated[int | None, typer.Option(min=1, max=65535, help="Of the server that gets the load.")] = None,
-    host: Annotated[str, typer.Option(help="Its address.")] = HOST,
-    rate: Annotated[float, typer.Option(min=0, help="Requests/s to offer; 0: as many as get answered.")] = 0.0,
+    port: Annotated[int | None, typer.Option(min=1, max=65535, help="Port of the server to load.")] = None,
+    host: Annotated[str, typer.Option(help="Host of the server to load.")] = HOST,
+    rate: Annotated[float, typer.Option(min=0, help="Requests/s to offer; 0: closed loop.")] = 0.0,
     clients: Annotated[int, typer.Option(min=1, max=10_000, help="Connections.")] = 50,
     depth: Annotated[int, typer.Option(min=1, max=10_000, help="Requests that a connection sends at once.")] = 1,
     reads: Annotated[float, typer.Option(min=0, max=1, help="Share of GETs among the requests.")] = 0.0,
@@ -264,7 +264,7 @@ def load(
     value_bytes: Annotated[int, typer.Option(min=0, help="Size of a value.")] = VALUE_BYTES,
     wait: Annotated[int, typer.Option(min=0, help="End each burst with a WAIT for this number of replicas.")] = 0,
     seconds: Seconds = None,
-    compare: Annotated[bool, typer.Option("--compare", help="No port: compare with redis-benchmark.")] = False,
+    compare: Annotated[bool, typer.Option("--compare", help="Compare the generator with redis-benchmark.")] = False,
     rounds: Annotated[int, typer.Option(min=1, help="Rounds of --compare.")] = 3,
 ) -> None:
     """Load a server, in a closed loop or at a fixed rate, and record a histogram of latencies."""
@@ -282,13 +282,16 @@ def load(
 def table1_(
     as_json: AsJson = False,
     out: Out = OUT,
-    quick: Annotated[bool, typer.Option("--quick", help="Some minutes: 3 rounds of 1 s instead of 5 of 5 s.")] = False,
+    quick: Annotated[bool, typer.Option("--quick", help="3 rounds of 1 s instead of 5 of 5 s.")] = False,
     replicas: Annotated[Replicas, typer.Option(help="Size of the cells.")] = Replicas.both,
     rounds: Rounds = None,
     seconds: Seconds = None,
     database_mb: Annotated[int, typer.Option(min=1, help="Size of the database, as in the paper.")] = 100,
     only_snapshots: Annotated[
-        bool, typer.Option("--only-snapshots", help="Only the lines that the paper also has with a snapshot.")
+        bool, typer.Option("--only-snapshots", help="Only the rows that the paper measures with a snapshot.")
+    ] = False,
+    no_snapshots: Annotated[
+        bool, typer.Option("--no-snapshots", help="Skip the measurements with snapshots, which take longest.")
     ] = False,
 ) -> None:
     """Measure the paper's table 1 on both cores and compare with its figures of 2006."""
@@ -298,6 +301,7 @@ def table1_(
         seconds or (1.0 if quick else 5.0),
         database_mb << 20,
         [line for line in paper.TABLE_1 if line.snapshot_ratio is not None or not only_snapshots],
+        not no_snapshots,
     )
     _run(lambda console: table1.run(settings, console), table1.show, as_json, out)
 
@@ -306,13 +310,13 @@ def table1_(
 def sweep_(
     as_json: AsJson = False,
     out: Out = OUT,
-    quick: Annotated[bool, typer.Option("--quick", help="A small grid in some minutes.")] = False,
+    quick: Annotated[bool, typer.Option("--quick", help="A small grid, in a few minutes.")] = False,
     rounds: Rounds = None,
     seconds: Seconds = None,
-    batch_bytes: Annotated[str | None, typer.Option(help="Batch limits, with commas.")] = None,
-    window: Annotated[str | None, typer.Option(help="Instances in flight, with commas.")] = None,
-    fsync: Annotated[str | None, typer.Option(help="Policies, with commas.")] = None,
-    value_bytes: Annotated[str | None, typer.Option(help="Sizes of values, with commas.")] = None,
+    batch_bytes: Annotated[str | None, typer.Option(help="Batch limits, separated by commas.")] = None,
+    window: Annotated[str | None, typer.Option(help="Instances in flight, separated by commas.")] = None,
+    fsync: Annotated[str | None, typer.Option(help="Fsync policies, separated by commas.")] = None,
+    value_bytes: Annotated[str | None, typer.Option(help="Value sizes, separated by commas.")] = None,
     load: Annotated[str | None, typer.Option(help="Loads, such as 1x1,50x16: clients x depth.")] = None,
 ) -> None:
     """Measure batch limit x window x fsync policy x value size x clients; show which setting to choose."""
@@ -333,7 +337,7 @@ def recovery_(
     as_json: AsJson = False,
     out: Out = OUT,
     keys: Annotated[
-        int, typer.Option(min=1, help="How many; the reference core gets a tenth, at most 100,000.")
+        int, typer.Option(min=1, help="Number of keys; the reference core gets a tenth, at most 100,000.")
     ] = 1_000_000,
     rounds: Rounds = None,
 ) -> None:
@@ -345,7 +349,7 @@ def recovery_(
 def snapshot(
     as_json: AsJson = False,
     out: Out = OUT,
-    megabytes: Annotated[str, typer.Option(help="Sizes of the store, with commas.")] = "100,1000",
+    megabytes: Annotated[str, typer.Option(help="Sizes of the store in MB, separated by commas.")] = "100,1000",
     pairs: Annotated[int, typer.Option(min=1, help="Pairs of windows, with snapshots and without.")] = 9,
     load: Annotated[str, typer.Option(help="Loads, such as 50x1,50x16: clients x depth.")] = "50x1",
     seconds: Seconds = None,
@@ -377,11 +381,11 @@ def scale(
 def catchup(
     as_json: AsJson = False,
     out: Out = OUT,
-    writes: Annotated[int, typer.Option(min=1, help="How many the replica misses, of 100 bytes each.")] = 1_000_000,
+    writes: Annotated[int, typer.Option(min=1, help="Writes of 100 bytes that the replica misses.")] = 1_000_000,
     rounds: Rounds = None,
     seconds: Seconds = None,
 ) -> None:
-    """Measure how long a replica that was away takes to get all data under load, and the p99 of clients meanwhile."""
+    """Measure how long a replica takes to catch up under load, and the p99 of clients meanwhile."""
     _run(
         lambda console: catchup_run.run(writes, rounds or 3, seconds or 10.0, console),
         catchup_run.show, as_json, out, (),

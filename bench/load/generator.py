@@ -6,9 +6,11 @@ protocol: see zookeeper.py.
 
 import socket
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import cached_property
+from threading import Event
 from typing import Any, Self
 
 import numpy as np
@@ -26,6 +28,8 @@ WAIT_MS = 10_000  # timeout of a WAIT
 
 # Largest distance of a latency from the middle of its histogram bucket, relative to the latency.
 RELATIVE_ERROR = 1 / 256
+
+WINDOW_S = 0.5  # the load ends at most so long after its context
 
 
 @dataclass(frozen=True)
@@ -200,3 +204,26 @@ def _connect(host: str, port: int) -> socket.socket:
         raise LoadError(f"{host}:{port}: the parts of a host's name have 1 to 63 letters") from None
     connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return connected
+
+
+@contextmanager
+def stream(port: int, load: Load) -> Iterator[list[Measured]]:
+    """Load the server on `port` until the context ends. Raises LoadError then.
+
+    Yields a list to which the measurements of each window are added. All windows use the same connections.
+    """
+    stop = Event()
+    found: list[Measured] = []
+
+    def work() -> None:
+        with connected(port, load.shape.clients) as sockets:
+            while not stop.is_set():
+                found.append(drive(sockets, load.requests(), load, WINDOW_S).flawless("load"))
+
+    with ThreadPoolExecutor(1) as pool:
+        working = pool.submit(work)
+        try:
+            yield found
+        finally:
+            stop.set()
+        working.result()

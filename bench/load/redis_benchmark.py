@@ -10,7 +10,7 @@ from fastpaxos_live.testing import HOST
 VALUE_BYTES = 100
 KEYS = 100_000
 LIMIT_S = 60.0  # for the shortest run; redis-benchmark may wait forever for a replica that is gone
-PATIENCE = 10  # how many times its planned length a run may take
+TIMEOUT_FACTOR = 10  # how many times its planned length a run may take
 FILL_CLIENTS, FILL_DEPTH = 50, 16
 
 
@@ -36,7 +36,7 @@ def measure(
     line = ["redis-benchmark", "-h", HOST, "-p", str(port), "-t", command, "-n", str(requests)]
     line += ["-c", str(shape.clients), "-P", str(shape.depth)]
     line += ["-d", str(value_bytes), "-r", str(KEYS), "--csv"]
-    limit = LIMIT_S + PATIENCE * seconds
+    limit = LIMIT_S + TIMEOUT_FACTOR * seconds
     try:
         done = subprocess.run(line, capture_output=True, text=True, timeout=limit)
     except subprocess.TimeoutExpired:

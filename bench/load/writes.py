@@ -9,7 +9,7 @@ from fastpaxos_live.testing import HOST, Connection, request
 
 from . import redis_benchmark
 from .measuring import steady
-from .redis_benchmark import LIMIT_S, PATIENCE, LoadError, Shape
+from .redis_benchmark import LIMIT_S, TIMEOUT_FACTOR, LoadError, Shape
 
 FILL_REQUESTS, FILL_BYTES = 500, 8 << 20  # under way at a time, at most
 KEY_DIGITS = 12
@@ -28,7 +28,7 @@ def measure(
     """
     line = ["redis-benchmark", "-h", HOST, "-p", str(port), "-t", "set", "-n", str(requests)]
     line += ["-c", str(shape.clients), "-P", str(shape.depth), "-d", str(value_bytes), "-r", str(keys)]
-    limit = LIMIT_S + PATIENCE * seconds
+    limit = LIMIT_S + TIMEOUT_FACTOR * seconds
     try:
         done = subprocess.run(line, capture_output=True, text=True, timeout=limit)
     except subprocess.TimeoutExpired:

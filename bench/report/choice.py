@@ -65,7 +65,7 @@ class Choice:
             return f"{text} Noise: unknown after a single round."
         return f"{text} Noise: rounds differ by {self.noise[0]:.0%} in throughput and {self.noise[1]:.0%} in p99."
 
-    def told(self) -> dict[str, Any]:
+    def entry(self) -> dict[str, Any]:
         """Return the choice as an entry of the result file."""
         return {"fsync": self.fsync, **asdict(self.chosen), "keep_default": self.keep_default, "why": self.why}
 

@@ -571,7 +571,7 @@ KINDS = {
         "ratio of p99", False, _snapshot_points, _contest_tables, _snapshot_figures,
     ),
     "catchup": Kind(
-        "Catch-up", "A replica that was away comes back while clients write.",
+        "Catch-up", "A replica that was down catches up while clients write.",
         "seconds", False, _catchup_points, lambda result: plain_tables(result, "Times and latencies"), _no_figures,
     ),
     "scale": Kind(

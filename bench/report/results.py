@@ -1,7 +1,9 @@
 """Result files, which every command of bench writes and `report` reads."""
 
 import json
-from collections.abc import Sequence
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
@@ -27,6 +29,14 @@ class Facts:
 def facts(directory: Path) -> Facts:
     """Return the facts of this machine; `directory` is on the disk to measure."""
     return Facts(machine.describe(directory), machine.commit(), datetime.now().astimezone().isoformat("T", "seconds"))
+
+
+@contextmanager
+def workspace() -> Iterator[tuple[Path, Facts]]:
+    """Yield a temporary directory for the data of a run, and the facts of its machine and disk."""
+    BUILD.mkdir(exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="bench-", dir=BUILD) as name:
+        yield Path(name), facts(Path(name))
 
 
 def result(kind: str, facts: Facts, settings: dict[str, Any], rows: Sequence[Row], **more: Any) -> dict[str, Any]:

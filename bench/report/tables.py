@@ -1,42 +1,20 @@
 """Results as text."""
 
-from typing import Any
-
 from rich import box
 from rich.console import Console
 from rich.table import Table
 
-from . import machine
 
-CONTESTANTS = ("compiled", "reference", "redis alone")
+def new_table(title: str, label: str, *figures: str) -> Table:
+    """Return an empty table with these headings: a column of labels, then columns of figures."""
+    table = Table(title=title, box=box.SIMPLE_HEAD, padding=(0, 1, 0, 0), collapse_padding=True)
+    table.add_column(label, no_wrap=True)
+    for heading in figures:
+        table.add_column(heading, justify="right", no_wrap=True)
+    return table
 
 
-def show(result: dict[str, Any], console: Console) -> None:
-    """Print the table of a run and the conditions of the run."""
-    settings = result["settings"]
-    rounds = f"median of {settings['rounds']} rounds of {settings['seconds']:g} s"
-    table = Table(
-        title=f"requests/s, {rounds} (p99 in ms); ratios of the compiled core",
-        box=box.SIMPLE_HEAD,
-        padding=0,
-        collapse_padding=True,
-    )
-    table.add_column("clients x pipeline", no_wrap=True)
-    for name in (*CONTESTANTS, "to redis", "to reference"):
-        table.add_column(name, justify="right", no_wrap=True)
-    for row in result["rows"]:
-        cells = [row["results"][name] for name in CONTESTANTS]
-        table.add_row(
-            f"{row['command']} {row['clients']} x {row['depth']}",
-            *(f"{cell['rps']:,.0f} ({cell['p99_ms']:.1f})" for cell in cells),
-            f"{row['compiled_to_redis']:.2f}",
-            f"{row['compiled_to_reference']:.1f}",
-        )
-    console.print(table)
-    for line in (
-        f"compiled, reference: {settings['replicas']} replicas, fsync {settings['fsync']}; "
-        f"redis alone: {settings['redis']}",
-        f"values of {settings['value_bytes']} bytes, {settings['keys']:,} keys; {settings['where']}",
-        *machine.lines(result),
-    ):
-        console.print(line, highlight=False, soft_wrap=True)
+def print_notes(console: Console, *lines: str) -> None:
+    """Print lines as they are."""
+    for line in lines:
+        console.print(line, highlight=False, emoji=False, markup=False, soft_wrap=True)

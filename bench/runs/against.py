@@ -11,9 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from rich import box
 from rich.console import Console
-from rich.table import Table
 
 from fastpaxos_live.testing import Cell
 
@@ -22,9 +20,9 @@ from ..load.generator import Load
 from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import LoadError, Shape
 from ..report import machine, results
+from ..report.tables import new_table, print_notes
 from ..systems import commits
-from ..systems.contestants import REPLICAS, SHIPPED
-from ..systems.peer import Workload
+from ..systems.contestants import REPLICAS, SHIPPED, Workload, master_port
 
 THIS, THAT = "this", "that"
 WARM_S = 0.2  # before each window
@@ -78,7 +76,7 @@ SHAPES = (
 def run(name: str, pairs: int, seconds: float, loads: Sequence[Asked], console: Console) -> dict[str, Any]:
     """Build the commit and compare it with this checkout. Raises LoadError and CommitError."""
     commit = commits.resolve(name)
-    console.print(f"building {commit[:12]}, if it is not there yet", highlight=False)
+    print_notes(console, f"building {commit[:12]}, unless it is cached")
     return compare(Program(THAT, commits.built(commit)), commit, pairs, seconds, loads, console)
 
 
@@ -91,10 +89,8 @@ def compare(
     (this / that), `low` and `high` the ends of its interval.
     """
     this = Program(THIS, commits.ROOT / "src")
-    results.BUILD.mkdir(exist_ok=True)
     found: dict[Asked, list[Pair]] = {load: [] for load in loads}
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as data:
-        facts = results.facts(Path(data))
+    with results.workspace() as (data, facts):
         with Steps(pairs * (1 + 2 * len(loads)), console) as step:
             for number in range(pairs):
                 step(f"pair {number + 1}: fresh cells")
@@ -135,7 +131,7 @@ def _cell(program: Program, directory: Path) -> Iterator[Cell]:
         for i in cell.ids:
             if f"{program.source}/fastpaxos_live/_core." not in Path(f"/proc/{cell.pid(i)}/maps").read_text():
                 raise LoadError(f"{program.name}: r{i} does not run the code in {program.source}")
-        generator.measure(cell.ports[cell.master()], FILL, FILL_S).flawless(f"{program.name}: fill")
+        generator.measure(master_port(cell), FILL, FILL_S).flawless(f"{program.name}: fill")
         yield cell
 
 
@@ -144,16 +140,13 @@ def _measure(name: str, cell: Cell, asked: Asked, seconds: float) -> dict[str, f
     workload = asked.workload
     load = Load(workload.shape, float(workload.command == "GET"), workload.value_bytes)
 
-    def port() -> int:
-        return cell.ports[cell.master()]
-
     def measure(master: int) -> dict[str, float]:
         others = [port for port in cell.ports.values() if port != master]
         send = partial(generator.measure, others[0] if asked.follower else master, load)
         send(WARM_S).flawless(f"{name}: {asked}")
         return send(seconds).flawless(f"{name}: {asked}").figures()
 
-    return steady(name, port, measure)
+    return steady(name, partial(master_port, cell), measure)
 
 
 def row(asked: Asked, pairs: Sequence[Pair]) -> dict[str, Any]:
@@ -188,9 +181,7 @@ def show(result: dict[str, Any], console: Console) -> None:
     """Print rates, ratios and intervals."""
     settings = result["settings"]
     title = f"requests/s, median of {settings['pairs']} pairs of fresh cells, {settings['seconds']:g} s each"
-    table = Table(title=title, box=box.SIMPLE_HEAD)
-    for column in ("clients x pipeline", THIS, THAT, "this / that", "95 %", "p99 ms", "p99 ms of that"):
-        table.add_column(column, justify="left" if column == "clients x pipeline" else "right", no_wrap=True)
+    table = new_table(title, "clients x pipeline", THIS, THAT, "this / that", "95 %", "p99 ms", "p99 ms of that")
     for row in result["rows"]:
         ours, theirs = (row["results"][name] for name in (THIS, THAT))
         table.add_row(
@@ -198,9 +189,7 @@ def show(result: dict[str, Any], console: Console) -> None:
             f"{ours['p99_ms']:.3g}", f"{theirs['p99_ms']:.3g}",
         )  # fmt: skip
     console.print(table)
-    lines = (f"that: {settings[THAT]}; {settings['where']}", settings["interval"], *machine.lines(result))
-    for text in lines:
-        console.print(text, highlight=False, soft_wrap=True)
+    print_notes(console, f"that: {settings[THAT]}; {settings['where']}", settings["interval"], *machine.lines(result))
 
 
 def _name(row: results.Row) -> str:

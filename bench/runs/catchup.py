@@ -1,6 +1,6 @@
-"""`python -m bench catchup`: a replica that was away comes back while clients write.
+"""`python -m bench catchup`: a replica that was down catches up while clients write.
 
-The values that it lacks come from the logs of the others or, if these have taken snapshots since, from a snapshot.
+The log entries that it lacks come from the logs of the others or, if these have taken snapshots since, from a snapshot.
 """
 
 import statistics
@@ -9,29 +9,26 @@ import time
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from pathlib import Path
 from typing import Any
 
-from rich import box
 from rich.console import Console
-from rich.table import Table
 
 from fastpaxos_live.disk.snapshots import KEPT
 from fastpaxos_live.testing import Cell, wait_until
 
 from ..load import generator, writes
-from ..load.generator import Load
+from ..load.generator import Load, stream
 from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import Shape
-from ..load.stream import stream
 from ..report import machine, results
 from ..report.results import Row
-from ..systems.contestants import REPLICAS, SHIPPED
+from ..report.tables import new_table, print_notes
+from ..systems.contestants import REPLICAS, SHIPPED, master_port
 from ..systems.snapshots import ONLY_ASKED, taken_by_all
 
-LOG, SNAPSHOT = "log", "snapshot"  # where the values come from
+LOG, SNAPSHOT = "log", "snapshot"  # where the entries come from
 LOAD = Load(Shape(50, 1))
-PART = 3  # of the peak: the load is one such part
+PART = 3  # the load is the peak divided by this
 PEAK_S, PEAKS = 1.0, 3
 POLL_S = 0.1  # between questions about the replica's progress
 LIMIT_S = 1800.0  # for it to have everything
@@ -40,10 +37,8 @@ RATIO_TARGET = 1.5  # of p99
 
 def run(count: int, rounds: int, seconds: float, console: Console) -> dict[str, Any]:
     """Measure, with progress on `console`: a row for LOG and one for SNAPSHOT. Raises LoadError."""
-    results.BUILD.mkdir(exist_ok=True)
     rows: list[Row] = []
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as data:
-        facts = results.facts(Path(data))
+    with results.workspace() as (data, facts):
         with Steps(2 * (1 + 3 * rounds), console) as step:
             for source in (LOG, SNAPSHOT):
                 with (
@@ -55,7 +50,7 @@ def run(count: int, rounds: int, seconds: float, console: Console) -> dict[str, 
         "replicas": REPLICAS, "fsync": "always", "writes": count, "value_bytes": LOAD.value_bytes, "rounds": rounds,
         "seconds": seconds, "target": RATIO_TARGET,
         "load": f"SETs at a fixed rate, 1/{PART} of the peak; latency counts from when each was due",
-        "before": "p99 while all replicas are there, before one is killed",
+        "before": "p99 while all replicas are up, before one is killed",
         "where": "all processes and the load share this machine",
     }  # fmt: skip
     return results.result("catchup", facts, settings, rows)
@@ -64,8 +59,7 @@ def run(count: int, rounds: int, seconds: float, console: Console) -> dict[str, 
 def _measure_cell(
     cell: Cell, source: str, count: int, rounds: int, seconds: float, step: Callable[[str], None]
 ) -> Row:
-    def port() -> int:
-        return cell.ports[cell.master()]
+    port = partial(master_port, cell)
 
     def peak(master: int) -> float:
         return generator.measure(master, LOAD, PEAK_S).flawless(source).rps
@@ -96,7 +90,7 @@ def _send_away(
     step(f"{count:,} writes")
     writes.fill(port, count, load.value_bytes)
     if source == SNAPSHOT:
-        for _ in range(KEPT):  # then the logs of the others begin after these writes
+        for _ in range(KEPT):  # then the others have compacted these writes out of their logs
             taken_by_all(cell)
             writes.fill(port, 1, load.value_bytes)  # else the next one would have the same name
     printed = cell.log(away).stat().st_size
@@ -132,11 +126,8 @@ def show(result: dict[str, Any], console: Console) -> None:
     """Print the time and the latencies for each cell."""
     settings = result["settings"]
     title = f"a replica that missed {settings['writes']:,} writes, median of {settings['rounds']} rounds"
-    table = Table(title=title, box=box.SIMPLE_HEAD, padding=(0, 1, 0, 0), collapse_padding=True)
-    table.add_column("by", no_wrap=True)
-    columns = ("seconds", "rounds with\na snapshot", "SET/s", "p99 ms\nbefore", "p99 ms\nmeanwhile", "ratio", "target")
-    for column in columns:
-        table.add_column(column, justify="right", no_wrap=True)
+    columns = ("seconds", "rounds with\na snapshot", "SET/s", "p99 ms\nbefore", "p99 ms\nduring", "ratio", "target")
+    table = new_table(title, "by", *columns)
     for row in result["rows"]:
         table.add_row(
             row["source"], f"{row['seconds']:.2f}", f"{row['by_snapshot']} of {settings['rounds']}",
@@ -144,10 +135,9 @@ def show(result: dict[str, Any], console: Console) -> None:
             f"<= {settings['target']:g} {'met' if row['met'] else 'missed'}",
         )  # fmt: skip
     console.print(table)
-    lines = (
+    print_notes(
+        console,
         "seconds: from the start of its process until it has applied all that the master has",
         "by snapshot: the others have taken snapshots after these writes; a short log still has them all",
         f"{settings['load']}; before: {settings['before']}", settings["where"], *machine.lines(result),
     )  # fmt: skip
-    for text in lines:
-        console.print(text, highlight=False, soft_wrap=True)

@@ -1,11 +1,10 @@
-"""`python -m bench churn`: whether masterships last, for a simulated day and for some minutes at full load.
+"""`python -m bench churn`: whether the master is stable, for a simulated day and for some minutes at full load.
 
-A simulated cell with the shipped leases serves for a day and takes a higher number every five minutes. PML 5.2 expects
-that Paxos runs in full for less than 1 % of the instances. Then a real cell gets as many writes as it answers. Its
-master may only change after a stall that a witness, a process that does nothing but sleep, saw as well.
+A simulated cell with the default leases serves for a day and boosts its sequence number every 5 minutes. PML 5.2
+expects that Paxos runs in full for less than 1 % of the instances. Then a real cell gets as many writes as it answers.
+Its master may change only after a stall of the machine, which a sleeping control process detects.
 """
 
-import tempfile
 import time
 from dataclasses import replace
 from pathlib import Path
@@ -13,9 +12,7 @@ from random import Random
 from typing import Any
 
 import msgspec
-from rich import box
 from rich.console import Console
-from rich.table import Table
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.server.config import Lease
@@ -25,8 +22,9 @@ from fastpaxos_live.sim.runs.simulation import Simulation
 from fastpaxos_live.testing import Cell
 
 from ..load.measuring import Steps
-from ..load.witness import Stalls, beside, witness
+from ..load.noise import Stalls, beside, witness
 from ..report import results
+from ..report.tables import new_table, print_notes
 from ..systems import contestants
 from .failover import pressure
 
@@ -38,14 +36,12 @@ SHARE_MAX = 0.01  # of the instances with a full round
 
 
 def run(hours: float, minutes: float, console: Console) -> dict[str, Any]:
-    """Run both parts. `wrong` of the result has a line for each thing that should not be."""
-    results.BUILD.mkdir(exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as name, Steps(2, console) as step:
-        facts = results.facts(Path(name))
+    """Run both parts. `wrong` of the result has a line for each failed check."""
+    with results.workspace() as (directory, facts), Steps(2, console) as step:
         step(f"{hours:g} simulated hours")
         rows = [_simulated(hours)]
         step(f"{minutes:g} minutes at full load")
-        changes, stalls = _loaded(Path(name), minutes)
+        changes, stalls = _loaded(directory, minutes)
     excused = [change for change in changes if _excuses(stalls, change)]
     longest = max((till - since for since, till in stalls), default=0.0)
     rows.append({"part": "real", "minutes": minutes, "changes": len(changes), "excused": len(excused),
@@ -55,7 +51,7 @@ def run(hours: float, minutes: float, console: Console) -> dict[str, Any]:
 
 
 def wrong(rows: list[results.Row]) -> list[str]:
-    """Return a line for each change of master that nothing excuses, and for a share that is too large."""
+    """Return a line for unexplained master changes, and for too many full rounds."""
     simulated, real = rows
     found = []
     if simulated["changes"]:
@@ -109,16 +105,14 @@ def _excuses(stalls: Stalls, change: float) -> bool:
 def show(result: dict[str, Any], console: Console) -> None:
     """Print both parts."""
     simulated, real = result["rows"]
-    table = Table(title="changes of the master", box=box.SIMPLE_HEAD)
-    for column in ("", "changes", "excused by stalls"):
-        table.add_column(column, justify="right" if column else "left")
+    table = new_table("master changes", "", "changes", "after a stall")
     table.add_row(f"{simulated['hours']:g} simulated hours", str(simulated["changes"]), "")
     table.add_row(f"{real['minutes']:g} minutes at full load", str(real["changes"]), str(real["excused"]))
     console.print(table)
-    for text in (
+    print_notes(
+        console,
         f"instances with a full round: {simulated['full_share']:.3%} of {simulated['instances']:,} "
-        f"({simulated['boosts']} higher numbers)",
+        f"({simulated['boosts']} boosts)",
         f"longest stall of the machine at full load: {real['longest_stall_ms']:.0f} ms",
         *result["wrong"],
-    ):
-        console.print(text, highlight=False, soft_wrap=True)
+    )

@@ -1,6 +1,6 @@
 """`python -m bench duels`: how long elections take if masters fall silent and all others notice it at the same time.
 
-The cells are simulated, so the result is the same on each machine: leases of 120 ms, no patience, a random part of
+The cells are simulated, so the result is the same on each machine: leases and election timeouts of 120 ms, jitter of
 2 ms, and disks whose syncs take 2 to 20 ms.
 """
 
@@ -11,9 +11,7 @@ from random import Random
 from typing import Any
 
 import numpy as np
-from rich import box
 from rich.console import Console
-from rich.table import Table
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.sim.cell.plan import Plan
@@ -22,6 +20,7 @@ from fastpaxos_live.sim.runs.simulation import Simulation
 
 from ..load.measuring import Steps
 from ..report import results
+from ..report.tables import new_table
 
 SIZES = (3, 5)
 RUN_S = 40.0  # of virtual time in one run
@@ -66,9 +65,7 @@ def gaps_of(seed: int, replicas: int) -> Iterator[float]:
 
 def show(result: dict[str, Any], console: Console) -> None:
     """Print the distributions."""
-    table = Table(title="from a master's silence to the next one, in leases", box=box.SIMPLE_HEAD)
-    for column in ("replicas", "masters", "shortest", "median", "longest"):
-        table.add_column(column, justify="right")
+    table = new_table("time without a master, in leases", "replicas", "masters", "shortest", "median", "longest")
     for row in result["rows"]:
         figures = (f"{row[key]:.2f}" for key in ("min", "median", "max"))
         table.add_row(str(row["replicas"]), str(row["masters"]), *figures)

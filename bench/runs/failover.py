@@ -1,19 +1,15 @@
 """`python -m bench failover`: how long writes pause when the master fails, and whether any are lost."""
 
-import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 import msgspec
 import numpy as np
-from rich import box
 from rich.console import Console
-from rich.table import Table
 
 from fastpaxos_live.server.config import Lease
 from fastpaxos_live.testing import Cell, Closed, Connection, wait_until
@@ -23,10 +19,11 @@ from ..load.generator import Load
 from ..load.measuring import Steps
 from ..load.redis_benchmark import LoadError, Shape
 from ..report import machine, results
+from ..report.tables import new_table, print_notes
 from ..systems.faults import TEXTS, Fault, Faulty, faulty_cell
 
 INTERVAL_S = 0.002  # between a reply and the writer's next request
-PATIENCE_S = 1.0  # a writer that has no reply for so long tries the next replica
+TIMEOUT_S = 1.0  # a writer that has no reply for so long tries the next replica
 SETTLE_S = 0.5  # of undisturbed writing before the next fault
 MGET_KEYS = 1000
 PRESSURE = Load(Shape(16, 16))  # of the full load, at each replica
@@ -63,7 +60,7 @@ class Writer:
         while not self._stop.is_set():
             port = self.port
             try:
-                with Connection(port, PATIENCE_S) as connection:
+                with Connection(port, TIMEOUT_S) as connection:
                     while not self._stop.wait(INTERVAL_S) and self.port == port:
                         n += 1
                         self._write(connection, f"{self._name}:{n}", str(n))
@@ -87,7 +84,7 @@ class Writer:
 
     def __exit__(self, *_: object) -> None:
         self._stop.set()
-        self._thread.join(PATIENCE_S)
+        self._thread.join(TIMEOUT_S)
 
 
 class Writers:
@@ -146,18 +143,16 @@ def pressure(cell: Cell) -> Iterator[None]:
 
 def run(fault: Fault, times: int, replicas: int, loaded: bool, console: Console) -> dict[str, Any]:
     """Make the master fail `times` times. `summary` has the distribution, and the keys of lost writes."""
-    results.BUILD.mkdir(exist_ok=True)
     rows = []
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as name:
-        facts = results.facts(Path(name))
-        with faulty_cell(fault, Path(name), replicas) as faulty:
+    with results.workspace() as (directory, facts):
+        with faulty_cell(fault, directory, replicas) as faulty:
             cell = faulty.cell
             with Writers(cell) as writers, Steps(times, console) as step:
                 with pressure(cell) if loaded else nullcontext():
                     for n in range(times):
                         step(f"{fault} {n + 1}")
-                        row = _strike(faulty, writers)
-                        rows.append({"fault": n + 1, **row, "kill": n + 1, "killed": row["victim"]})  # former keys
+                        row = _fail_master(faulty, writers)
+                        rows.append({"fault": n + 1, **row, "kill": n + 1, "killed": row["victim"]})  # old keys
             cell.wait_equal()
             acknowledged = acknowledged_by(writers.all)
             missing = lost(acknowledged, lambda keys: _values(cell, keys))
@@ -181,8 +176,8 @@ def run(fault: Fault, times: int, replicas: int, loaded: bool, console: Console)
     return results.result("failover", facts, settings, rows, summary=summary)
 
 
-def _strike(faulty: Faulty, writers: Writers) -> dict[str, Any]:
-    """Make the master fail, and measure the gaps; return once the cell is whole again."""
+def _fail_master(faulty: Faulty, writers: Writers) -> dict[str, Any]:
+    """Make the master fail, and measure the gaps; return once the cell is healthy again."""
     cell = faulty.cell
     for writer in writers.all:
         writer.port = writer.home
@@ -258,21 +253,18 @@ def show(result: dict[str, Any], console: Console) -> None:
     """Print the distributions, and how many acknowledged writes are lost."""
     summary, settings = result["summary"], result["settings"]
     title = f"pause of writes, ms: {TEXTS[settings['fault']]}, {settings['times']} times, {settings['load']} machine"
-    table = Table(title=title, box=box.SIMPLE_HEAD)
-    table.add_column("clients")
-    for column in ("min", "median", "p90", "max"):
-        table.add_column(column, justify="right")
+    table = new_table(title, "clients", "min", "median", "p90", "max")
     rows = {"all": summary, "of other replicas": summary["survivors"], "of the master": summary["victims"]}
     for name, figures in rows.items():
         table.add_row(name, *(f"{figures[f'{column}_ms']:,.0f}" for column in ("min", "median", "p90", "max")))
     console.print(table)
     lease = settings["lease"]
-    lines = [
-        f"{settings['replicas']} replicas; lease {lease['replica_ms']} ms, patience {lease['patience_ms']} ms and "
-        f"up to {lease['election_ms']} ms more, heartbeat every {lease['beat_ms']} ms",
+    print_notes(
+        console,
+        f"{settings['replicas']} replicas; lease {lease['replica_ms']} ms, election timeout {lease['patience_ms']} ms "
+        f"plus up to {lease['election_ms']} ms, heartbeat every {lease['beat_ms']} ms",
         f"{settings['writers']} writers, one write every {settings['interval_ms']:g} ms each",
         f"elections that failed: {sum(row['failed_elections'] for row in result['rows'])}",
         f"acknowledged writes: {summary['acknowledged']:,}; lost: {len(summary['lost'])}",
-    ]
-    for text in (*lines, *machine.lines(result)):
-        console.print(text, highlight=False, soft_wrap=True)
+        *machine.lines(result),
+    )

@@ -7,18 +7,16 @@ import json
 import re
 import subprocess
 import sys
-import tempfile
 from collections.abc import Callable, Sequence
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
-from rich import box
 from rich.console import Console
-from rich.table import Table
 
 from ..report import results
 from ..report.results import Row
+from ..report.tables import new_table, print_notes
 
 SUITE = Path(__file__).parents[1] / "test_hotpath.py"
 SETUP_ROUNDS = 30  # of a benchmark that needs new input for each call
@@ -39,20 +37,18 @@ def run(seconds: float, select: str, console: Console) -> dict[str, Any]:
     """
     if find_spec("pytest_benchmark") is None:
         raise HotpathError("pytest-benchmark is not installed (pip install pytest-benchmark)")
-    results.BUILD.mkdir(exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as name:
-        facts = results.facts(Path(name))
-        found = Path(name) / "hotpath.json"
+    with results.workspace() as (directory, facts):
+        found = directory / "hotpath.json"
         with console.status("benchmarks of the hot path"):
             _run_suite(found, seconds, select)
         rows = from_benchmarks(json.loads(found.read_text())["benchmarks"])
-    told = {
+    settings = {
         "seconds": seconds,
         "select": select,
         "where": "one process without sockets and disk: what the code costs, not what a cell serves",
         "figure": "median of the rounds; the call from Python is part of it, divided by the operations of a call",
     }
-    return results.result("hotpath", facts, told, rows)
+    return results.result("hotpath", facts, settings, rows)
 
 
 def _run_suite(found: Path, seconds: float, select: str) -> None:
@@ -64,7 +60,7 @@ def _run_suite(found: Path, seconds: float, select: str) -> None:
     if done.returncode != 0 or not found.exists():
         said = (done.stderr + done.stdout).strip().splitlines()
         failed = [line for line in said if re.match(r"(FAILED|ERROR)\b", line)]
-        raise HotpathError((failed or said or ["pytest said nothing"])[-1][:300])
+        raise HotpathError((failed or said or ["pytest printed nothing"])[-1][:300])
 
 
 def from_benchmarks(benchmarks: Sequence[dict[str, Any]]) -> list[Row]:
@@ -89,26 +85,23 @@ def row(part: str, info: dict[str, Any], seconds: float, rounds: int) -> Row:
 def with_ratios(rows: Sequence[Row]) -> list[Row]:
     """Add to each part measured on both cores how many times faster the compiled one is."""
     ns = {(row["part"], row["core"]): row["ns_per_operation"] for row in rows}
-    told = []
+    found = []
     for row in rows:
         both = [ns.get((row["part"], core)) for core in ("reference", "compiled")]
-        told.append(row | ({"compiled_to_reference": both[0] / both[1]} if all(both) else {}))
-    return told
+        found.append(row | ({"compiled_to_reference": both[0] / both[1]} if all(both) else {}))
+    return found
 
 
 def show(result: dict[str, Any], console: Console) -> None:
     """Print the table of a run and the conditions of the run."""
     show_rows(result["rows"], console)
-    for line in (result["settings"]["where"], result["settings"]["figure"]):
-        console.print(line, highlight=False, soft_wrap=True)
+    print_notes(console, result["settings"]["where"], result["settings"]["figure"])
 
 
 def show_rows(rows: Sequence[Row], console: Console) -> None:
     """Print one line for each part."""
-    table = Table(title="the hot path in parts: ns per operation, MB/s", box=box.SIMPLE_HEAD, padding=(0, 1, 0, 0))
-    table.add_column("part", no_wrap=True)
-    for name in ("compiled", "", "reference", "", "compiled is", "a call has"):
-        table.add_column(name, justify="right", no_wrap=True)
+    columns = "compiled", "", "reference", "", "speed-up", "ops a call"
+    table = new_table("the hot path in parts: ns per operation, MB/s", "part", *columns)
     parts: dict[str, dict[str, Row]] = {}
     for one in rows:
         parts.setdefault(one["part"], {})[one["core"]] = one

@@ -1,14 +1,11 @@
 """`python -m bench latency`: one worker's SET compared with disk and loopback, and the tail at half of the peak."""
 
 import statistics
-import tempfile
 from pathlib import Path
 from typing import Any
 
 import numpy as np
-from rich import box
 from rich.console import Console
-from rich.table import Table
 
 from fastpaxos_live.testing import connect
 
@@ -17,6 +14,7 @@ from ..load.generator import Load, Measured
 from ..load.measuring import Steps, steady
 from ..load.redis_benchmark import Shape
 from ..report import machine, results
+from ..report.tables import new_table, print_notes
 from ..systems import contestants
 from ..systems.contestants import Contestant
 from . import floor
@@ -37,23 +35,20 @@ def run(rounds: int, seconds: float, console: Console) -> dict[str, Any]:
     A row has a name, a value (the median of the rounds), the values of the rounds, and a target: an upper bound, or
     None. A ratio is the median of the ratios of the rounds.
     """
-    results.BUILD.mkdir(exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as name:
-        directory = Path(name)
-        facts = results.facts(directory)
+    with results.workspace() as (directory, facts):
         with (
-            contestants.cell(directory / "cell", "cython") as person,
+            contestants.cell(directory / "cell", "cython") as system,
             contestants.redis_alone(directory / "redis") as redis,
         ):
-            for one in (person, redis):
+            for one in (system, redis):
                 redis_benchmark.fill(one.port())
-            size = bytes_of_a_set(person, seconds)
+            size = bytes_of_a_set(system, seconds)
             total = LONE_STEPS * rounds + len(COMMANDS) * len(TAIL_SHAPES) * 2 * 2 * rounds
             with Steps(total, console) as step:
-                rows = _lone(person, directory, size, rounds, seconds, step)
+                rows = _lone(system, directory, size, rounds, seconds, step)
                 for command, read in COMMANDS.items():
                     for shape in TAIL_SHAPES:
-                        rows += _tail(person, command, Load(shape, read), TAIL_TARGET, rounds, seconds, step)
+                        rows += _tail(system, command, Load(shape, read), TAIL_TARGET, rounds, seconds, step)
                         # For comparison: the effect of this machine's scheduler on any tail.
                         rows += _tail(redis, command, Load(shape, read), None, rounds, seconds, step)
     settings = {
@@ -69,13 +64,13 @@ def run(rounds: int, seconds: float, console: Console) -> dict[str, Any]:
     return results.result("latency", facts, settings, rows)
 
 
-def _measure(person: Contestant, asked: Load, seconds: float) -> Measured:
+def _measure(system: Contestant, asked: Load, seconds: float) -> Measured:
     return steady(
-        person.name, person.port, lambda port: generator.measure(port, asked, seconds).flawless(person.name)
+        system.name, system.port, lambda port: generator.measure(port, asked, seconds).flawless(system.name)
     )
 
 
-def bytes_of_a_set(person: Contestant, seconds: float) -> int:
+def bytes_of_a_set(system: Contestant, seconds: float) -> int:
     """Return how many bytes a lone SET adds to the master's log."""
 
     def measure(port: int) -> int:
@@ -84,11 +79,11 @@ def bytes_of_a_set(person: Contestant, seconds: float) -> int:
             found = generator.measure(port, LONE, seconds)
             return round((client.info()["log_position"] - before) / found.answered)
 
-    return steady(person.name, person.port, measure)
+    return steady(system.name, system.port, measure)
 
 
 def _lone(
-    person: Contestant, directory: Path, size: int, rounds: int, seconds: float, step: Steps
+    system: Contestant, directory: Path, size: int, rounds: int, seconds: float, step: Steps
 ) -> list[dict[str, Any]]:
     """Measure one worker's writes and reads, and the disk and loopback times to compare with, in turns."""
     found: dict[str, list[float]] = {}
@@ -107,9 +102,9 @@ def _lone(
         step("stalls")
         note(f"stalls of at least {floor.STALL_US} us, % of the time", floor.stalled_share(seconds) * 100)
         step("SET 1 x 1")
-        written = _measure(person, LONE, seconds)
+        written = _measure(system, LONE, seconds)
         step("GET 1 x 1")
-        read = _measure(person, Load(LONE.shape, 1.0, VALUE_BYTES), seconds)
+        read = _measure(system, Load(LONE.shape, 1.0, VALUE_BYTES), seconds)
         for percent in (50, 99):
             sync = note(f"sync with two others, p{percent} us", float(np.percentile(syncs, percent)))
             trip = note(f"loopback round trip, p{percent} us", float(np.percentile(trips, percent)))
@@ -121,21 +116,21 @@ def _lone(
 
 
 def _tail(
-    person: Contestant, command: str, asked: Load, target: float | None, rounds: int, seconds: float, step: Steps
+    system: Contestant, command: str, asked: Load, target: float | None, rounds: int, seconds: float, step: Steps
 ) -> list[dict[str, Any]]:
     """Measure the peak (closed loop), then half of it at a fixed rate."""
-    of = "" if target else f"{person.name}, "
+    of = "" if target else f"{system.name}, "
     name = f"{of}{command} {asked.shape.clients} x {asked.shape.depth}"
     peaks = []
     for _ in range(rounds):
         step(f"{name}, peak")
-        peaks.append(_measure(person, asked, seconds).rps)
+        peaks.append(_measure(system, asked, seconds).rps)
     half = statistics.median(peaks) / 2
     fixed = Load(asked.shape, asked.read_share, asked.value_bytes, rate=half)
     runs = []
     for _ in range(rounds):
         step(f"{name}, half of the peak")
-        runs.append(_measure(person, fixed, seconds))
+        runs.append(_measure(system, fixed, seconds))
     where = f"{name} at half of the peak"
     return [
         _row(f"{name}, peak, requests/s", peaks),
@@ -156,24 +151,17 @@ def _row(name: str, values: list[float], target: float | None = None) -> dict[st
 def show(result: dict[str, Any], console: Console) -> None:
     """Print all rows, and for those with a target whether it is met."""
     settings = result["settings"]
-    table = Table(
-        title=f"median of {settings['rounds']} rounds of {settings['seconds']:g} s", box=box.SIMPLE_HEAD, padding=0
-    )
-    table.add_column("")
-    for column in ("value", "target", ""):
-        table.add_column(column, justify="right")
+    table = new_table(f"median of {settings['rounds']} rounds of {settings['seconds']:g} s", "", "value", "target", "")
     for row in result["rows"]:
         bound = row["target"] is not None
         value = f"{row['value']:,.{2 if row['value'] < 100 else 0}f}"
         target = (f"<= {row['target']:g}", "met" if row["met"] else "missed") if bound else ("", "")
         table.add_row(row["name"], value, *target)
     console.print(table)
-    console.print(
+    print_notes(
+        console,
         f"a SET of {settings['value_bytes']} bytes adds {settings['log_bytes_of_a_set']} bytes to the log; "
         f"at half of the peak values have {settings['value_bytes_at_half_of_the_peak']} bytes, and latency counts "
         "from when a request was due",
-        highlight=False,
-        soft_wrap=True,
+        *machine.lines(result),
     )
-    for text in machine.lines(result):
-        console.print(text, highlight=False, soft_wrap=True)

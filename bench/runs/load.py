@@ -1,14 +1,10 @@
 """`python -m bench load`: the project's load generator on any server, or compared with redis-benchmark."""
 
-import tempfile
 from contextlib import nullcontext
 from functools import partial
-from pathlib import Path
 from typing import Any
 
-from rich import box
 from rich.console import Console
-from rich.table import Table
 
 from fastpaxos_live.testing import HOST
 
@@ -17,6 +13,7 @@ from ..load.generator import RELATIVE_ERROR, Load, Measured
 from ..load.measuring import Steps, medians
 from ..load.redis_benchmark import Shape
 from ..report import results
+from ..report.tables import new_table, print_notes
 from ..systems import contestants
 
 SHAPES = (Shape(1, 1), Shape(50, 1), Shape(50, 16), Shape(50, 64))
@@ -67,35 +64,31 @@ def show(result: dict[str, Any], console: Console) -> None:
     """Print rate and latencies."""
     settings = result["settings"]
     rate = f"{settings['rate']:,g} requests/s offered" if settings["rate"] else "closed loop"
-    table = Table(title=f"{settings['clients']} x {settings['depth']}, {rate}", box=box.SIMPLE_HEAD)
-    for column in ("", "requests/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms"):
-        table.add_column(column, justify="right")
+    title = f"{settings['clients']} x {settings['depth']}, {rate}"
+    table = new_table(title, "", "requests/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms")
     for row in result["rows"]:
         latencies = (row[key] for key in ("p50_ms", "p99_ms", "p999_ms", "max_ms"))
         table.add_row(row["requests"], f"{row['rps']:,.0f}", *(f"{value:.3f}" for value in latencies))
     console.print(table)
     row = result["rows"][0]
-    since = "when a request was due" if settings["rate"] else "its sending"
-    console.print(
+    since = "when a request was due" if settings["rate"] else "when it was sent"
+    print_notes(
+        console,
         f"latency counts from {since}, and is at most {settings['relative_error']:.1%} off; "
         f"{row['errors']} errors, {row['late']} unanswered (counted with their age), "
         f"{result['lost_connections']} connections lost, {result['misses']} reads of missing keys; "
         f"the generator took {row['generator_cpu']:.0%} of a processor",
-        highlight=False,
-        soft_wrap=True,
     )
     if result["first_error"]:
-        console.print(f"first error: {result['first_error']}", highlight=False, markup=False)
+        print_notes(console, f"first error: {result['first_error']}")
 
 
 def compare(rounds: int, seconds: float, console: Console) -> dict[str, Any]:
-    """Run both generators in turns against a redis-server without a file. Raises LoadError."""
-    results.BUILD.mkdir(exist_ok=True)
+    """Run both generators in turns against a redis-server without persistence. Raises LoadError."""
     rows = []
     total = len(COMMANDS) * len(SHAPES) * 2 * rounds
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as name, Steps(total, console) as step:
-        facts = results.facts(Path(name))
-        with contestants.redis_server(Path(name) / "redis", "--appendonly", "no") as port:
+    with results.workspace() as (directory, facts), Steps(total, console) as step:
+        with contestants.redis_server(directory / "redis", "--appendonly", "no") as port:
             redis_benchmark.fill(port)
             for command, read in COMMANDS.items():
                 for shape in SHAPES:
@@ -108,7 +101,7 @@ def compare(rounds: int, seconds: float, console: Console) -> dict[str, Any]:
                         step(f"{command} {shape} redis-benchmark")
                         found["redis-benchmark"].append(theirs(requests))
                     rows.append(_compared(command, shape, found))
-    settings = {"host": HOST, "server": "redis-server without a file", "rounds": rounds, "seconds": seconds}
+    settings = {"host": HOST, "server": "redis-server without persistence", "rounds": rounds, "seconds": seconds}
     return results.result("load-compare", facts, settings, rows)
 
 
@@ -123,9 +116,7 @@ def show_compared(result: dict[str, Any], console: Console) -> None:
     """Print the rate that each generator gets from the same server."""
     settings = result["settings"]
     rounds = f"median of {settings['rounds']} rounds of {settings['seconds']:g} s"
-    table = Table(title=f"{settings['server']}, requests/s, {rounds}", box=box.SIMPLE_HEAD)
-    for column in ("", *BOTH, "ratio", "loadgen's share of a processor"):
-        table.add_column(column, justify="right")
+    table = new_table(f"{settings['server']}, requests/s, {rounds}", "", *BOTH, "ratio", "CPU of loadgen")
     for row in result["rows"]:
         cells = [row["results"][name] for name in BOTH]
         table.add_row(

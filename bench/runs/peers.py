@@ -1,6 +1,5 @@
 """`python -m bench peers`: compares a compiled cell with other systems under the same loads, on this machine."""
 
-import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import dataclass
@@ -17,9 +16,9 @@ from ..load.generator import Load
 from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import Shape
 from ..report import machine, results
+from ..report.tables import print_notes
 from ..systems import contestants, etcd, pysyncobj_peer, zookeeper
-from ..systems.contestants import Contestant
-from ..systems.peer import Peer, Workload
+from ..systems.contestants import Contestant, Peer, Workload
 
 OURS = "compiled"
 LOADGEN, REDIS_BENCHMARK = "loadgen", "redis-benchmark"
@@ -45,7 +44,7 @@ class System:
     start: Callable[[Path], AbstractContextManager[list[Peer]]]
 
 
-def resp_peer(person: Contestant, name: str, write_means: str, read_means: str, client: str, wait: int = 0) -> Peer:
+def resp_peer(system: Contestant, name: str, write_means: str, read_means: str, client: str, wait: int = 0) -> Peer:
     """Return a system that speaks RESP.
 
     With `wait`, each burst of a connection ends with a WAIT for that many replicas, which only `loadgen` supports.
@@ -71,7 +70,7 @@ def resp_peer(person: Contestant, name: str, write_means: str, read_means: str, 
     send_by = by_redis_benchmark if client == REDIS_BENCHMARK else by_loadgen
 
     def measure(workload: Workload, seconds: float) -> dict[str, float]:
-        return steady(name, person.port, lambda port: send_by(port, workload, seconds))
+        return steady(name, system.port, lambda port: send_by(port, workload, seconds))
 
     waits = ", a WAIT after each burst of a connection" if wait else ""
     how = f"{client}, {redis_benchmark.KEYS:,} random keys{waits}"
@@ -82,27 +81,27 @@ def resp_peer(person: Contestant, name: str, write_means: str, read_means: str, 
 def our_cell(directory: Path, client: str, replicas: int) -> Iterator[list[Peer]]:
     """Run a cell with the compiled core."""
     disks = f"on the disks of {replicas // 2 + 1} of {replicas}"
-    with contestants.cell(directory, "cython", replicas) as person:
-        redis_benchmark.fill(person.port())
-        yield [resp_peer(person, OURS, disks, "linearizable: the master's lease", client)]
+    with contestants.cell(directory, "cython", replicas) as system:
+        redis_benchmark.fill(system.port())
+        yield [resp_peer(system, OURS, disks, "linearizable: the master's lease", client)]
 
 
 @contextmanager
 def redis_alone(directory: Path, client: str) -> Iterator[list[Peer]]:
     """Run one redis-server."""
-    with contestants.redis_alone(directory) as person:
-        redis_benchmark.fill(person.port())
-        yield [resp_peer(person, "redis alone", "on its one disk", "linearizable: there is only one", client)]
+    with contestants.redis_alone(directory) as system:
+        redis_benchmark.fill(system.port())
+        yield [resp_peer(system, "redis alone", "on its one disk", "linearizable: there is only one", client)]
 
 
 @contextmanager
 def redis_and_wait(directory: Path) -> Iterator[list[Peer]]:
     """Run three redis-servers; clients wait for one replica (a majority with the master), or for both."""
-    with contestants.redis_replicated(directory) as person:
-        redis_benchmark.fill(person.port())
+    with contestants.redis_replicated(directory) as system:
+        redis_benchmark.fill(system.port())
         yield [
             resp_peer(
-                person,
+                system,
                 f"redis WAIT {count}",
                 f"on the master's disk and in the memory of {count} more (they sync as well, but WAIT does not "
                 "promise that); a failover may still lose it",
@@ -138,10 +137,7 @@ def run(
     the medians and single rates of each system's rounds, `ratios` the compiled cell's rate as a multiple of each other
     system's, and `targets` the least ratios to reach.
     """
-    results.BUILD.mkdir(exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as data, ExitStack() as stack:
-        directory = Path(data)
-        facts = results.facts(directory)
+    with results.workspace() as (directory, facts), ExitStack() as stack:
         known = {
             name: system
             for name, system in systems(client, replicas).items()
@@ -149,20 +145,20 @@ def run(
         }
         skipped = {name: why for name in known if (why := known[name].missing())}
         for why in skipped.values():
-            console.print(f"skipped: {why}", highlight=False, soft_wrap=True)
-        people: list[Peer] = []
+            print_notes(console, f"skipped: {why}")
+        peers: list[Peer] = []
         for name in [name for name in known if name not in skipped]:
-            console.print(f"starting {name}", highlight=False)
-            people += stack.enter_context(known[name].start(directory / name.replace(" ", "-")))
-        rows = _measure_all(people, rounds, seconds, console)
+            print_notes(console, f"starting {name}")
+            peers += stack.enter_context(known[name].start(directory / name.replace(" ", "-")))
+        rows = _measure_all(peers, rounds, seconds, console)
     if replicas != contestants.REPLICAS:
         rows = [line | {"targets": {}, "met": {}} for line in rows]
     settings = {
         "replicas": replicas,
         "rounds": rounds,
         "seconds": seconds,
-        "guarantees": {peer.name: peer.guarantee() for peer in people},
-        "load": {peer.name: peer.load for peer in people},
+        "guarantees": {peer.name: peer.guarantee() for peer in peers},
+        "load": {peer.name: peer.load for peer in peers},
         "skipped": skipped,
         "versions": {
             "etcd": machine.first_line(etcd.program(), "--version") if etcd.program() else "",
@@ -174,9 +170,9 @@ def run(
     return results.result("peers", facts, settings, rows)
 
 
-def _measure_all(people: list[Peer], rounds: int, seconds: float, console: Console) -> list[dict[str, Any]]:
+def _measure_all(peers: list[Peer], rounds: int, seconds: float, console: Console) -> list[dict[str, Any]]:
     # redis-benchmark sends no transactions.
-    plan = [(workload, [p for p in people if p.takes(workload)]) for workload in TARGETS if people[0].takes(workload)]
+    plan = [(workload, [p for p in peers if p.takes(workload)]) for workload in TARGETS if peers[0].takes(workload)]
     rows = []
     with Steps(sum(len(those) * (rounds + 1) for _, those in plan), console) as step:
         for workload, those in plan:
@@ -215,7 +211,7 @@ def show(result: dict[str, Any], console: Console) -> None:
     rounds = f"median of {settings['rounds']} rounds of {settings['seconds']:g} s"
     rates = _table(f"requests/s, {rounds}", "workload", *settings["guarantees"])
     latencies = _table("p50 / p99 in ms", "workload", *settings["guarantees"])
-    targets = _table(f"{OURS}: its rate to others', and the aim", "workload", "beside", "ratio", "target", "")
+    targets = _table(f"{OURS}: its rate relative to others, and the target", "workload", "other", "ratio", "target", "")
     for line in rows:
         workload = f"{line['command']} {line['clients']} x {line['depth']}, {line['value_bytes']} B"
         cells = [line["results"].get(name) for name in settings["guarantees"]]
@@ -228,11 +224,10 @@ def show(result: dict[str, Any], console: Console) -> None:
     for table in (rates, latencies, targets):
         console.print(table)
     for name, guarantee in settings["guarantees"].items():
-        console.print(f"{name}: {guarantee}. Load: {settings['load'][name]}", highlight=False, soft_wrap=True)
+        print_notes(console, f"{name}: {guarantee}. Load: {settings['load'][name]}")
     for why in settings["skipped"].values():
-        console.print(f"skipped: {why}", highlight=False, soft_wrap=True)
-    for text in machine.lines(result):
-        console.print(text, highlight=False, soft_wrap=True)
+        print_notes(console, f"skipped: {why}")
+    print_notes(console, *machine.lines(result))
 
 
 def _table(title: str, *columns: str) -> Table:

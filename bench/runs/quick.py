@@ -1,8 +1,6 @@
 """`python -m bench quick`: both cores and redis-server alone, on this machine, now."""
 
-import tempfile
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from rich.console import Console
@@ -10,10 +8,12 @@ from rich.console import Console
 from ..load import redis_benchmark
 from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import Shape
-from ..report import results
+from ..report import machine, results
+from ..report.tables import new_table, print_notes
 from ..systems import contestants
 
 COMMANDS = ("set", "get")
+CONTESTANTS = ("compiled", "reference", "redis alone")
 SHAPES = (Shape(1, 1), Shape(20, 1), Shape(50, 16))
 
 
@@ -23,11 +23,9 @@ def run(rounds: int, seconds: float, console: Console) -> dict[str, Any]:
     A row has the command, the shape and the ratios and, for each contestant, the medians of its rounds (rps, p50_ms and
     p99_ms) and the rates of the single rounds.
     """
-    results.BUILD.mkdir(exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as directory:
-        facts = results.facts(Path(directory))
-        with contestants.all_contestants(Path(directory)) as people:
-            rows = _measure_all(people, rounds, seconds, console)
+    with results.workspace() as (directory, facts):
+        with contestants.all_contestants(directory) as systems:
+            rows = _measure_all(systems, rounds, seconds, console)
     settings = {
         "replicas": contestants.REPLICAS,
         "fsync": "always",
@@ -42,36 +40,36 @@ def run(rounds: int, seconds: float, console: Console) -> dict[str, Any]:
 
 
 def _measure_all(
-    people: list[contestants.Contestant], rounds: int, seconds: float, console: Console
+    systems: list[contestants.Contestant], rounds: int, seconds: float, console: Console
 ) -> list[dict[str, Any]]:
-    total = len(people) * (1 + len(COMMANDS) * len(SHAPES) * (rounds + 1))
+    total = len(systems) * (1 + len(COMMANDS) * len(SHAPES) * (rounds + 1))
     rows = []
     with Steps(total, console) as step:
-        for person in people:
-            step(f"fill {person.name}")
-            redis_benchmark.fill(person.port())
+        for system in systems:
+            step(f"fill {system.name}")
+            redis_benchmark.fill(system.port())
         for command in COMMANDS:
             for shape in SHAPES:
                 requests: dict[str, int] = {}
-                results: dict[str, list[dict[str, float]]] = {person.name: [] for person in people}
-                for person in people:
-                    step(f"{command} {shape} {person.name} (warm-up)")
-                    requests[person.name] = redis_benchmark.requests_for(
-                        partial(redis_benchmark.measure, person.port(), command, shape), shape, seconds
+                results: dict[str, list[dict[str, float]]] = {system.name: [] for system in systems}
+                for system in systems:
+                    step(f"{command} {shape} {system.name} (warm-up)")
+                    requests[system.name] = redis_benchmark.requests_for(
+                        partial(redis_benchmark.measure, system.port(), command, shape), shape, seconds
                     )
                 for _ in range(rounds):  # alternating, so that a slow minute hits all alike
-                    for person in people:
-                        step(f"{command} {shape} {person.name}")
-                        results[person.name].append(_measure(person, command, shape, requests[person.name], seconds))
+                    for system in systems:
+                        step(f"{command} {shape} {system.name}")
+                        results[system.name].append(_measure(system, command, shape, requests[system.name], seconds))
                 rows.append(_row(command, shape, requests, results))
     return rows
 
 
 def _measure(
-    person: contestants.Contestant, command: str, shape: Shape, requests: int, seconds: float
+    system: contestants.Contestant, command: str, shape: Shape, requests: int, seconds: float
 ) -> dict[str, float]:
     return steady(
-        person.name, person.port, lambda port: redis_benchmark.measure(port, command, shape, requests, seconds)
+        system.name, system.port, lambda port: redis_benchmark.measure(port, command, shape, requests, seconds)
     )
 
 
@@ -93,3 +91,27 @@ def _row(
         "compiled_to_redis": of["compiled"]["rps"] / of["redis alone"]["rps"],
         "compiled_to_reference": of["compiled"]["rps"] / of["reference"]["rps"],
     }
+
+
+def show(result: dict[str, Any], console: Console) -> None:
+    """Print the table of a run and the conditions of the run."""
+    settings = result["settings"]
+    rounds = f"median of {settings['rounds']} rounds of {settings['seconds']:g} s"
+    title = f"requests/s, {rounds} (p99 in ms); ratios of the compiled core"
+    table = new_table(title, "clients x pipeline", *CONTESTANTS, "to redis", "to reference")
+    for row in result["rows"]:
+        cells = [row["results"][name] for name in CONTESTANTS]
+        table.add_row(
+            f"{row['command']} {row['clients']} x {row['depth']}",
+            *(f"{cell['rps']:,.0f} ({cell['p99_ms']:.1f})" for cell in cells),
+            f"{row['compiled_to_redis']:.2f}",
+            f"{row['compiled_to_reference']:.1f}",
+        )
+    console.print(table)
+    print_notes(
+        console,
+        f"compiled, reference: {settings['replicas']} replicas, fsync {settings['fsync']}; "
+        f"redis alone: {settings['redis']}",
+        f"values of {settings['value_bytes']} bytes, {settings['keys']:,} keys; {settings['where']}",
+        *machine.lines(result),
+    )

@@ -5,16 +5,13 @@ import math
 import re
 import statistics
 import subprocess
-import tempfile
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from rich import box
 from rich.console import Console
-from rich.table import Table
 
 from fastpaxos_live.disk.snapshots import KEPT
 from fastpaxos_live.testing import HOST, Cell, connect, free_ports, wait_until
@@ -23,7 +20,9 @@ from ..load import writes
 from ..load.measuring import Steps, medians
 from ..report import machine, results
 from ..report.results import Row
-from ..systems.contestants import REPLICAS, SHIPPED
+from ..report.tables import new_table, print_notes
+from ..systems import contestants
+from ..systems.contestants import REPLICAS, SHIPPED, master_port
 from ..systems.snapshots import ONLY_ASKED, taken_by_all
 
 KEY_BYTES, VALUE_BYTES = 16, 100
@@ -41,11 +40,8 @@ LOADED = re.compile(r"DB loaded from append only file: ([\d.]+) seconds")
 
 def run(keys: int, rounds: int, console: Console) -> dict[str, Any]:
     """Measure, with progress on `console`. Raises LoadError, and AssertionError if a server does not start."""
-    results.BUILD.mkdir(exist_ok=True)
     fewer = min(REFERENCE_MAX, max(1, keys // REFERENCE_PART))
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as name:
-        directory = Path(name)
-        facts = results.facts(directory)
+    with results.workspace() as (directory, facts):
         with Steps(2 * (2 + 2 * rounds) + 1 + rounds, console) as step:
             compiled = _measure_cell(directory, "compiled", "cython", keys, rounds, step)
             reference = _measure_cell(directory, "reference", "python", fewer, rounds, step)
@@ -57,7 +53,7 @@ def run(keys: int, rounds: int, console: Console) -> dict[str, Any]:
             if keys in START_TARGETS:
                 row["targets"]["of_redis"] = START_TARGETS[keys]
     rows = [{**row, "note": ""} for row in (*compiled, *reference, redis)]
-    told = {
+    settings = {
         "replicas": REPLICAS,
         "fsync": "always",
         "redis": "appendonly yes, appendfsync always, never rewritten",
@@ -71,7 +67,7 @@ def run(keys: int, rounds: int, console: Console) -> dict[str, Any]:
         "processes until a master answers a write",
         "rss_per_key": "memory after such a start, without the memory before the first key",
     }
-    return results.result("recovery", facts, told, rows)
+    return results.result("recovery", facts, settings, rows)
 
 
 def _measure_cell(
@@ -81,13 +77,13 @@ def _measure_cell(
     with Cell(directory / name, REPLICAS, core, limits=SHIPPED | ONLY_ASKED, with_parent=True) as cell:
         empty = cell.memory(_follower(cell))
         step(f"{name}: {keys:,} keys are written")
-        writes.fill(cell.ports[cell.master()], keys, VALUE_BYTES)
+        writes.fill(master_port(cell), keys, VALUE_BYTES)
         rows = _starts(cell, f"{name}: a replica, from its log", f"{name}: the cell, from its logs", keys, empty,
                        rounds, step)
         step(f"{name}: snapshots")
-        for _ in range(KEPT):  # only then the log begins later
+        for _ in range(KEPT):  # only then is the log compacted
             taken_by_all(cell)
-            writes.fill(cell.ports[cell.master()], max(1, keys // REWRITTEN_PART), VALUE_BYTES)
+            writes.fill(master_port(cell), max(1, keys // REWRITTEN_PART), VALUE_BYTES)
         return rows + _starts(
             cell, f"{name}: a replica, from a snapshot", f"{name}: the cell, from snapshots", keys, empty, rounds, step)
 
@@ -124,19 +120,19 @@ def restart(cell: Cell, i: int) -> Row:
     wait_until(lambda: cell.info(i)["instance_applied"] >= applied, f"replica {i} with its data", START_S)
     return {
         "seconds": time.monotonic() - began,
-        "replay_seconds": _said(REPLAYED, cell.log(i), printed),
-        "snapshot": _said(LOADED_SNAPSHOT, cell.log(i), printed),  # its last instance, 0: none
-        "log_bytes": cell.info(i)["log_position"] - _log_begins(cell.data(i)),
+        "replay_seconds": _logged(REPLAYED, cell.log(i), printed),
+        "snapshot": _logged(LOADED_SNAPSHOT, cell.log(i), printed),  # its last instance, 0: none
+        "log_bytes": cell.info(i)["log_position"] - _log_start(cell.data(i)),
         "rss_bytes": cell.memory(i),
     }
 
 
-def _log_begins(data: Path) -> int:
+def _log_start(data: Path) -> int:
     """Return the position of the first group in the log of that data directory."""
     return int(json.loads((data / "meta.json").read_text()).get("begins", {}).get("position", 0))
 
 
-def _said(pattern: re.Pattern[str], log: Path, offset: int) -> float:
+def _logged(pattern: re.Pattern[str], log: Path, offset: int) -> float:
     """Return the last figure that `pattern` finds in a log from `offset` on."""
     return float(pattern.findall(log.read_bytes()[offset:].decode(errors="replace"))[-1])
 
@@ -176,7 +172,7 @@ def _measure_redis(directory: Path, keys: int, rounds: int, step: Callable[[str]
             starts.append(
                 {
                     "seconds": seconds,
-                    "replay_seconds": _said(LOADED, log, printed),
+                    "replay_seconds": _logged(LOADED, log, printed),
                     "log_bytes": sum(file.stat().st_size for file in (directory / "appendonlydir").iterdir()),
                     "rss_bytes": machine.resident_bytes(process.pid),
                 }
@@ -189,23 +185,16 @@ def _redis(directory: Path, port: int) -> Iterator[subprocess.Popen[bytes]]:
     """Run a redis-server that has loaded the data in `directory`; kill it at the end."""
     command = ["redis-server", "--bind", HOST, "--port", str(port), "--dir", str(directory), "--save", ""]
     command += ["--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0"]
-    with (directory / "log").open("ab") as log:
-        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-    try:
+    with contestants.process(command, directory / "log") as process:
         wait_until(lambda: connect(port).ping(), "redis-server with its data", START_S)
         yield process
-    finally:
-        process.kill()
-        process.wait()
 
 
 def show(result: dict[str, Any], console: Console) -> None:
     """Print the table and the conditions of the run."""
     settings = result["settings"]
-    table = Table(title="start-up and memory", box=box.SIMPLE_HEAD, padding=(0, 1, 0, 0), collapse_padding=True)
-    table.add_column("", no_wrap=True)
-    for column in ("keys", "start\ns", "start\n/ redis", "replay\ns", "log\nMB", "RSS\nMB", "empty\nMB", "RSS/key\nB"):
-        table.add_column(column, justify="right", no_wrap=True)
+    columns = "keys", "start\ns", "start\n/ redis", "replay\ns", "log\nMB", "RSS\nMB", "empty\nMB", "RSS/key\nB"
+    table = new_table("start-up and memory", "", *columns)
     for row in result["rows"]:
         table.add_row(
             row["what"],
@@ -219,7 +208,8 @@ def show(result: dict[str, Any], console: Console) -> None:
             _cell(row, "rss_per_key", 1, ".0f"),
         )
     console.print(table)
-    for line in (
+    print_notes(
+        console,
         f"keys of {settings['key_bytes']} bytes, values of {settings['value_bytes']}; {settings['writes']}; "
         f"median of {settings['rounds']} starts after kill -9",
         f"start: {settings['seconds']}; / redis: relative to redis alone; replay: what the process itself logs",
@@ -227,8 +217,7 @@ def show(result: dict[str, Any], console: Console) -> None:
         f"RSS/key: {settings['rss_per_key']}",
         f"the cells: {settings['replicas']} replicas, fsync {settings['fsync']}; redis alone: {settings['redis']}",
         *machine.lines(result),
-    ):
-        console.print(line, highlight=False, emoji=False, soft_wrap=True)
+    )
 
 
 def _cell(row: Row, key: str, unit: int, form: str) -> str:

@@ -3,12 +3,11 @@
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from rich import box
 from rich.console import Console
-from rich.table import Table
 
 from fastpaxos_live.server.sockets import raise_file_limit
 from fastpaxos_live.testing import Cell
@@ -19,7 +18,8 @@ from ..load.measuring import Steps, medians, steady
 from ..load.redis_benchmark import LoadError, Shape
 from ..report import machine, results
 from ..report.results import Row
-from ..systems.contestants import SHIPPED
+from ..report.tables import new_table, print_notes
+from ..systems.contestants import SHIPPED, master_port
 from ..systems.snapshots import ONLY_ASKED, taken
 from .recovery import restart
 
@@ -39,7 +39,7 @@ class Point:
     replicas: int = 3
 
     def fitted(self) -> "Point":
-        """Return this point with as many keys as the memory has room for."""
+        """Return this point with no more keys than fit into DATA_BYTES_MAX."""
         most = DATA_BYTES_MAX // self.value_bytes if self.value_bytes > LEAST_BYTES else self.keys
         return replace(self, keys=min(self.keys, most))
 
@@ -66,12 +66,10 @@ def points(axes: Axes, centre: Point) -> list[tuple[str, Point]]:
 
 def run(axes: Axes, centre: Point, rounds: int, seconds: float, console: Console) -> dict[str, Any]:
     """Measure, with progress on `console`: a row for each point. If one fails, its row has an `error` instead."""
-    results.BUILD.mkdir(exist_ok=True)
     measured = points(axes, centre)
     raise_file_limit(max(point.clients for _, point in measured))
     rows: list[Row] = []
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as data:
-        facts = results.facts(Path(data))
+    with results.workspace() as (data, facts):
         with Steps(len(measured) * (3 + len(COMMANDS)), console) as step:
             for axis, point in measured:
                 with tempfile.TemporaryDirectory(dir=data) as directory:
@@ -97,7 +95,7 @@ def _measure(directory: Path, point: Point, rounds: int, seconds: float, step: C
         one = next(i for i in cell.ids if i != cell.master() or point.replicas == 1)
         empty = cell.memory(one)
         step(f"{name}: fill")
-        writes.fill(cell.ports[cell.master()], point.keys, point.value_bytes)
+        writes.fill(master_port(cell), point.keys, point.value_bytes)
         found = {}
         for command, read_share in COMMANDS.items():
             step(f"{name}: {command}")
@@ -115,7 +113,7 @@ def _measure(directory: Path, point: Point, rounds: int, seconds: float, step: C
 
 def _rates(cell: Cell, name: str, load: Load, seconds: float) -> dict[str, float]:
     return steady(
-        name, lambda: cell.ports[cell.master()],
+        name, partial(master_port, cell),
         lambda port: generator.measure(port, load, seconds).flawless(name).figures(),
     )  # fmt: skip
 
@@ -124,22 +122,18 @@ def show(result: dict[str, Any], console: Console) -> None:
     """Print a line for each point, axis by axis."""
     settings = result["settings"]
     title = f"median of {settings['rounds']} rounds of {settings['seconds']:g} s"
-    table = Table(title=title, box=box.SIMPLE_HEAD, padding=(0, 1, 0, 0), collapse_padding=True)
-    table.add_column("axis", no_wrap=True)
     columns = ("keys", "value\nB", "clients", "replicas", "SET/s", "p99\nms", "GET/s", "p99\nms", "RSS/key\nB")
-    for column in (*columns, "start\ns", "snapshot\ns", "longest\nstep, ms"):
-        table.add_column(column, justify="right", no_wrap=True)
+    table = new_table(title, "axis", *columns, "start\ns", "snapshot\ns", "longest\nstep, ms")
     for row in result["rows"]:
         place = (f"{row[key]:,}" for key in ("keys", "value_bytes", "clients", "replicas"))
         table.add_row(row["axis"].replace("_", " "), *place, *(["failed"] if "error" in row else _figures(row)))
     console.print(table)
-    lines = (
+    print_notes(
+        console,
         *(f"failed: {row['error']}" for row in result["rows"] if "error" in row),
         f"{settings['load']}; start: {settings['start']}; keys: {settings['keys']}", settings["where"],
         *machine.lines(result),
     )
-    for text in lines:
-        console.print(text, highlight=False, soft_wrap=True)
 
 
 def _figures(row: Row) -> list[str]:

@@ -5,29 +5,29 @@ import tempfile
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from rich import box
 from rich.console import Console
-from rich.table import Table
 
 from fastpaxos_live.testing import Cell
 
 from ..load import generator, writes
 from ..load.generator import Load
 from ..load.measuring import Steps, medians, steady
-from ..load.pieces import pieces
+from ..load.noise import pieces
 from ..load.redis_benchmark import Shape
 from ..report import machine, results
 from ..report.results import Row
-from ..systems.contestants import REPLICAS, SHIPPED
+from ..report.tables import new_table, print_notes
+from ..systems.contestants import REPLICAS, SHIPPED, master_port
 from ..systems.snapshots import ONLY_ASKED, Snapshots, settle
 from .against import RESAMPLES, interval
 
 KEY_BYTES, VALUE_BYTES = 16, 100
 WITH, WITHOUT = "with", "without"
-PART = 3  # of the peak: the load is one such part
+PART = 3  # the load is the peak divided by this
 PEAK_S, PEAKS = 1.0, 3
 RATIO_TARGETS = {100: 1.25, 1000: 1.4}  # of p99, by megabytes
 STEP_TARGET_MS = 2.0
@@ -37,10 +37,8 @@ def run(
     megabytes: Sequence[int], shapes: Sequence[Shape], pairs: int, seconds: float, console: Console
 ) -> dict[str, Any]:
     """Measure, with progress on `console`: a row for each size of the store and each load. Raises LoadError."""
-    results.BUILD.mkdir(exist_ok=True)
     rows: list[Row] = []
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as data:
-        facts = results.facts(Path(data))
+    with results.workspace() as (data, facts):
         with Steps(len(megabytes) * (1 + len(shapes) * (1 + 2 * pairs)), console) as step:
             for size in megabytes:
                 with tempfile.TemporaryDirectory(dir=data) as directory:
@@ -62,7 +60,7 @@ def _measure_store(
     keys = (megabytes << 20) // (KEY_BYTES + VALUE_BYTES)
     with Cell(directory, REPLICAS, limits=SHIPPED | ONLY_ASKED, with_parent=True) as cell:
         step(f"{megabytes} MB: {keys:,} keys are written")
-        writes.fill(cell.ports[cell.master()], keys, VALUE_BYTES)
+        writes.fill(master_port(cell), keys, VALUE_BYTES)
         return [
             _measure_load(cell, Load(shape, 0.0, VALUE_BYTES, keys), megabytes, pairs, seconds, step)
             for shape in shapes
@@ -76,7 +74,7 @@ def _measure_load(
 
     def measure(load: Load, seconds: float) -> dict[str, float]:
         return steady(
-            name, lambda: cell.ports[cell.master()],
+            name, partial(master_port, cell),
             lambda port: generator.measure(port, load, seconds).flawless(name).figures(),
         )  # fmt: skip
 
@@ -116,11 +114,9 @@ def show(result: dict[str, Any], console: Console) -> None:
     """Print latencies, their ratio and the snapshots."""
     settings = result["settings"]
     title = f"p99 of SETs in ms, median of {settings['pairs']} pairs of windows of {settings['seconds']:g} s"
-    table = Table(title=title, box=box.SIMPLE_HEAD, padding=(0, 1, 0, 0), collapse_padding=True)
-    table.add_column("store, load", no_wrap=True)
     columns = ("SET/s", "with\nsnapshots", "without", "ratio", "95 %", "target", "snapshots", "s each")
-    for column in (*columns, "share\nof time", "longest\nstep, ms", "at\nmost", "of a\ncontrol"):
-        table.add_column(column, justify="right", no_wrap=True)
+    steps = ("share\nof time", "longest\nstep, ms", "at\nmost", "of a\ncontrol")
+    table = new_table(title, "store, load", *columns, *steps)
     for row in result["rows"]:
         found = row["results"]
         target = "" if row["target"] is None else f"<= {row['target']:g} {'met' if row['met'] else 'missed'}"
@@ -133,15 +129,14 @@ def show(result: dict[str, Any], console: Console) -> None:
         )  # fmt: skip
     console.print(table)
     given_up = sum(row["snapshots_given_up"] for row in result["rows"])
-    lines = [
+    print_notes(
+        console,
         f"{settings['load']}; {settings['snapshots']}", f"ratio: {settings['ratio']}; {settings['interval']}",
-        f"longest step: processor time for which a snapshot held a loop, target <= {settings['step_target_ms']:g} ms; "
+        f"longest step: CPU time for which a snapshot blocked a loop, target <= {settings['step_target_ms']:g} ms; "
         "median: of the longest step of each snapshot; control: the longest of many equal pieces of work in another "
         "process, which take as long as most steps",
-        f"{given_up} snapshots were given up; {settings['where']}", *machine.lines(result),
-    ]  # fmt: skip
-    for text in lines:
-        console.print(text, highlight=False, soft_wrap=True)
+        f"{given_up} snapshots were aborted; {settings['where']}", *machine.lines(result),
+    )  # fmt: skip
 
 
 def _figure(row: Row, key: str) -> str:

@@ -1,20 +1,16 @@
-"""`python -m bench stalls`: the longest time that one value blocks a replica, whatever work the store has to do.
+"""`python -m bench stalls`: the longest time that one batch blocks a replica, whatever work the store has to do.
 
-Each phase applies values as a follower does. Times are processor time of the thread, so that other load on a busy
+Each phase applies batches as a follower does. Times are processor time of the thread, so that other load on a busy
 machine does not count.
 """
 
-import tempfile
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 from random import Random
 from statistics import median
 from time import thread_time_ns
 from typing import Any
 
-from rich import box
 from rich.console import Console
-from rich.table import Table
 
 from fastpaxos_live._probe import Probe
 from fastpaxos_live.codec import ops
@@ -26,11 +22,12 @@ from fastpaxos_live.spec.limits import BATCH_BYTES
 
 from ..report import results
 from ..report.results import Row
+from ..report.tables import new_table
 
 SEED = 4711
 TIME_MS = 1_700_000_000_000
 VALUE = b"x" * 16
-FEW = 100  # writes of a value, except where it has as many as fit
+FEW = 100  # writes of a batch, except where it has as many as fit
 LARGE_BYTES = 8 << 20
 MIDDLING_BYTES = range(10_000, 250_000, 1000)  # the system's allocator gives many of these back one by one
 MOST_MS = 20.0  # the target
@@ -42,19 +39,18 @@ def run(keys: int, console: Console) -> dict[str, Any]:
     """Measure all phases with that many keys, each with its own store, and the allocator set as in a replica."""
     give_back()
     results.BUILD.mkdir(exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as name:
-        facts = results.facts(Path(name))
+    facts = results.facts(results.BUILD)
     rows: list[Row] = []
     for phase in (_grow, _expire, _clear, _small, _middling, _large):
         with console.status(phase.__name__.strip("_")):
             rows += phase(keys)
-    told = {
+    settings = {
         "keys": keys,
         "values": f"{FEW} SETs of 16-byte keys and values each; full: as many as a batch holds",
-        "time": "of the thread's processor, for one value, or one turn of an idle replica",
+        "time": "of the thread's processor, for one batch, or one turn of an idle replica",
         "aim_ms": MOST_MS,
     }
-    return results.result("stalls", facts, told, rows)
+    return results.result("stalls", facts, settings, rows)
 
 
 def _sets(first: int, count: int, deadline_ms: int, value: bytes) -> list[bytes]:
@@ -115,15 +111,15 @@ def _grow(keys: int) -> list[Row]:
     full = BATCH_BYTES // len(_sets(0, 1, 0, VALUE)[0])
     rows = []
     for what, each in (("few", FEW), ("full", full)):
-        rows.append(Watch(f"growing to {keys:,} keys, {what} SETs a value").apply(_probe(), _values(keys, each)).row())
+        rows.append(Watch(f"growing to {keys:,} keys, {what} SETs a batch").apply(_probe(), _values(keys, each)).row())
     return rows
 
 
 def _expire(keys: int) -> list[Row]:
     probe, many = _probe(), keys // 10
     values = _values(many, deadline_ms=TIME_MS + 1)
-    rows = [Watch(f"setting {many:,} keys with one deadline").apply(probe, values).row()]
-    watch, due = Watch(f"{many:,} keys due at one ms, in values without writes"), _value([], TIME_MS + 1)
+    rows = [Watch(f"setting {many:,} keys with the same expiry time").apply(probe, values).row()]
+    watch, due = Watch(f"{many:,} keys expire at once, in empty batches"), _value([], TIME_MS + 1)
     while probe.state()[1] or probe.work()[3] < many:
         watch.apply(probe, [due])
     return [*rows, watch.row()]
@@ -137,11 +133,11 @@ def _clear(keys: int) -> list[Row]:
             probe.apply(value)
         watch.apply(probe, [_value([FLUSH])])
     watch.apply(probe, _values(many // 10))
-    return [watch.row(), Watch("the rest in turns of an idle replica").tidy(probe).row()]
+    return [watch.row(), Watch("freeing the rest while idle").tidy(probe).row()]
 
 
 def _small(keys: int) -> list[Row]:
-    """Measure the work that the allocator defers for small blocks: it comes due with a larger one."""
+    """Measure the work that the allocator defers for small blocks: a larger allocation triggers it."""
     probe, many = _probe(), keys * 3 // 10
     for value in _values(many):
         probe.apply(value)
@@ -149,7 +145,7 @@ def _small(keys: int) -> list[Row]:
     probe.apply(_value([FLUSH]))
     while probe.tidy():
         pass  # nothing else in this process asks for a large block, so the deferred work is still to come
-    watch = Watch(f"a key of 100 KB after FLUSHALL of {many:,} small keys, and all of that in turns")
+    watch = Watch(f"a key of 100 KB after FLUSHALL of {many:,} small keys, once all are freed")
     return [watch.apply(probe, last).row()]
 
 
@@ -159,7 +155,7 @@ def _middling(keys: int) -> list[Row]:
     for first in range(count):
         probe.apply(_value(_sets(first, 1, 0, b"x" * random.choice(MIDDLING_BYTES))))
     watch = Watch(f"FLUSHALL of {count:,} keys of 10 to 250 KB").apply(probe, [_value([FLUSH])])
-    return [watch.row(), Watch("the rest in turns of an idle replica").tidy(probe).row()]
+    return [watch.row(), Watch("freeing the rest while idle").tidy(probe).row()]
 
 
 def _large(keys: int) -> list[Row]:
@@ -172,10 +168,7 @@ def _large(keys: int) -> list[Row]:
 
 def show(result: dict[str, Any], console: Console) -> None:
     """Print one line for each phase."""
-    table = Table(title="how long a value holds a replica, ms", box=box.SIMPLE_HEAD, padding=(0, 1, 0, 0))
-    table.add_column("phase", no_wrap=True)
-    for name in ("steps", "p50", "longest"):
-        table.add_column(name, justify="right", no_wrap=True)
+    table = new_table("how long a batch blocks a replica, ms", "phase", "steps", "p50", "longest")
     for row in result["rows"]:
         late = " (missed)" if row["longest_ms"] > result["settings"]["aim_ms"] else ""
         table.add_row(row["phase"], f"{row['steps']:,}", f"{row['p50_ms']:.3f}", f"{row['longest_ms']:.2f}{late}")

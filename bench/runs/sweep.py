@@ -1,9 +1,9 @@
 """`python -m bench sweep`: batch limit, window and fsync policy of a cell, under many loads."""
 
 import shutil
-import tempfile
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import product
 from pathlib import Path
 from typing import Any
@@ -20,9 +20,8 @@ from ..load.measuring import Steps, medians
 from ..load.redis_benchmark import KEYS, Shape
 from ..report import choice, machine, results
 from ..report.results import Row
-
-REPLICAS = 3
-SEGMENT_BYTES = 64 << 20  # of a log file, as cells have it by default
+from ..report.tables import print_notes
+from ..systems.contestants import REPLICAS, SHIPPED, master_port
 
 
 @dataclass(frozen=True)
@@ -107,24 +106,22 @@ class Point:
 def run(grid: Grid, rounds: int, seconds: float, console: Console) -> dict[str, Any]:
     """Measure, with progress on `console`. `choice` of the result says which setting to choose.
 
-    Each round starts each cell anew: idle cells would take part of the machine, and a cell that keeps running would
+    Each round starts fresh cells: idle cells would take part of the machine, and a cell that keeps running would
     have a longer log than at first. Raises ConfigError, LoadError, and AssertionError if a cell does not start.
     """
     settings, loads = grid.settings(), grid.loads()
     for setting in settings:
         setting.check()
-    results.BUILD.mkdir(exist_ok=True)
     points = [Point(setting, load) for setting in settings for load in loads]
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as directory:
-        facts = results.facts(Path(directory))
+    with results.workspace() as (directory, facts):
         with Steps(rounds * len(points), console) as step:
             for _ in range(rounds):
                 for setting in settings:
                     mine = [point for point in points if point.setting == setting]
-                    _measure(Path(directory) / "cell", setting, mine, seconds, step)
+                    _measure(directory / "cell", setting, mine, seconds, step)
     rows = [point.row() for point in points]
     default = Limits()
-    told = {
+    described = {
         "replicas": REPLICAS,
         "core": "compiled",
         "keys": KEYS,
@@ -135,19 +132,17 @@ def run(grid: Grid, rounds: int, seconds: float, console: Console) -> dict[str, 
         "where": "all processes and the load share this machine; one cell at a time",
     }
     chosen = choice.choose(rows, (default.batch_bytes, default.window))
-    return results.result("sweep", facts, told, rows, choice=[each.told() for each in chosen])
+    return results.result("sweep", facts, described, rows, choice=[each.entry() for each in chosen])
 
 
 def _measure(
     directory: Path, setting: Setting, points: Sequence[Point], seconds: float, step: Callable[[str], None]
 ) -> None:
     """Measure one round of each of the points, on a new cell."""
-    limits = {"segment_bytes": SEGMENT_BYTES, "batch_bytes": setting.batch_bytes, "window": setting.window}
+    limits = {**SHIPPED, "batch_bytes": setting.batch_bytes, "window": setting.window}
     name = f"batch {setting.batch_bytes >> 10} KiB, window {setting.window}, {setting.fsync}"
     with Cell(directory, REPLICAS, fsync=setting.fsync, limits=limits, with_parent=True) as cell:
-
-        def port() -> int:
-            return cell.ports[cell.master()]
+        port = partial(master_port, cell)
 
         for point in points:
             step(f"{name}: {point.load}")
@@ -171,11 +166,11 @@ def show(result: dict[str, Any], console: Console) -> None:
     for (fsync, batch, window), cells in lines.items():
         table.add_row(f"{fsync}, {batch >> 10} KiB, {window}", *cells)
     console.print(table)
-    for line in (
+    print_notes(
+        console,
         *(chosen["why"] for chosen in result["choice"]),
         f"columns: clients x requests under way on each; {settings['replicas']} replicas, {settings['core']} core; "
         f"median of {settings['rounds']} rounds of {settings['seconds']:g} s",
         settings["where"],
         *machine.lines(result),
-    ):
-        console.print(line, highlight=False, emoji=False, soft_wrap=True)
+    )

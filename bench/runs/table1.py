@@ -1,6 +1,5 @@
 """`python -m bench table1`: the paper's table 1 on both cores, compared with its figures of 2006."""
 
-import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
@@ -21,7 +20,8 @@ from ..load.measuring import Steps, medians
 from ..load.redis_benchmark import Shape
 from ..report import machine, paper, results
 from ..report.results import Row
-from ..systems.contestants import SHIPPED
+from ..report.tables import print_notes
+from ..systems.contestants import SHIPPED, master_port
 from ..systems.snapshots import ONLY_ASKED, is_busy, settle, taken_by_all, under_way, whole
 from .against import HOW, interval
 
@@ -46,6 +46,7 @@ class Settings:
     seconds: float
     database_bytes: int = paper.DATABASE_BYTES
     lines: Sequence[paper.Line] = paper.TABLE_1
+    snapshots: bool = True  # also measure the lines with a snapshot ratio while one is taken
 
 
 Figures = dict[str, float]
@@ -56,18 +57,15 @@ def run(settings: Settings, console: Console) -> dict[str, Any]:
 
     Raises LoadError, and AssertionError when a cell does not start.
     """
-    results.BUILD.mkdir(exist_ok=True)
-    with_snapshots = sum(line.snapshot_ratio is not None for line in settings.lines)
+    with_snapshots = settings.snapshots * sum(line.snapshot_ratio is not None for line in settings.lines)
     total = len(settings.replicas) * len(CORES) * (1 + len(settings.lines) * (settings.rounds + 1))
     total += len(settings.replicas) * with_snapshots * (4 * SNAPSHOTS * settings.rounds + 1)
     rows: list[Row] = []
-    with tempfile.TemporaryDirectory(prefix="bench-", dir=results.BUILD) as name:
-        directory = Path(name)
-        facts = results.facts(directory)
+    with results.workspace() as (directory, facts):
         with Steps(total, console) as step:
             for replicas in settings.replicas:
                 rows += _measure_cells(directory / f"of-{replicas}", replicas, settings, step)
-    told = {
+    described = {
         "replicas": list(settings.replicas),
         "fsync": "always",
         "database_bytes": settings.database_bytes,
@@ -84,7 +82,7 @@ def run(settings: Settings, console: Console) -> dict[str, Any]:
         "interval": HOW,
         "snapshot_target": SNAPSHOT_TARGET,
     }
-    return results.result("table1", facts, told, rows)
+    return results.result("table1", facts, described, rows)
 
 
 def _measure_cells(directory: Path, replicas: int, settings: Settings, step: Callable[[str], None]) -> list[Row]:
@@ -96,14 +94,10 @@ def _measure_cells(directory: Path, replicas: int, settings: Settings, step: Cal
             step(f"{replicas} replicas, {name}: filling")
             cell = Cell(directory / core, replicas, core, limits=SHIPPED | ONLY_ASKED, with_parent=True)
             cells[name] = stack.enter_context(cell)
-            writes.fill(_port(cell), settings.database_bytes // FILE_BYTES, FILE_BYTES, DATABASE_PREFIX)
+            writes.fill(master_port(cell), settings.database_bytes // FILE_BYTES, FILE_BYTES, DATABASE_PREFIX)
         for line in settings.lines:
             rows += _measure_line(cells, line, settings, lambda what: step(f"{replicas} replicas, {what}"))
     return rows
-
-
-def _port(cell: Cell) -> int:
-    return cell.ports[cell.master()]
 
 
 def _measure_line(
@@ -111,7 +105,7 @@ def _measure_line(
 ) -> list[Row]:
     shape, keys = Shape(line.workers, 1), min(KEYS_MAX, KEYS_BYTES // line.value_bytes)
     writers = {
-        name: writes.Writer(name, partial(_port, cell), shape, line.value_bytes, keys, settings.seconds)
+        name: writes.Writer(name, partial(master_port, cell), shape, line.value_bytes, keys, settings.seconds)
         for name, cell in cells.items()
     }
     requests: dict[str, int] = {}
@@ -127,7 +121,7 @@ def _measure_line(
     rows = [_row(line, replicas, name, keys, requests[name], runs[name]) for name in cells]
     of = {row["core"]: row["rps"] for row in rows}
     rows = [{**row, "compiled_to_reference": of["compiled"] / of["reference"]} for row in rows]
-    if line.snapshot_ratio is not None:
+    if settings.snapshots and line.snapshot_ratio is not None:
         rows[0]["snapshots"] = _measure_snapshots(cells["compiled"], writers["compiled"], settings.rounds, step)
     return rows
 
@@ -221,7 +215,8 @@ def show(result: dict[str, Any], console: Console) -> None:
     settings = result["settings"]
     for table in (_throughput, _ratios, _latency, _snapshots):
         console.print(table(result["rows"]))
-    for line in (
+    print_notes(
+        console,
         f"median of {settings['rounds']} rounds of {settings['seconds']:g} s; fsync {settings['fsync']}; "
         f"a database of {settings['database_bytes'] / 2**20:.0f} MB; {settings['load']}",
         settings["where"],
@@ -230,8 +225,7 @@ def show(result: dict[str, Any], console: Console) -> None:
         f"*: {settings['latency_of_the_paper']}",
         f"with snapshots: {settings['snapshots']}; target {settings['snapshot_target']:g}; {settings['interval']}",
         *machine.lines(result),
-    ):
-        console.print(line, highlight=False, emoji=False, soft_wrap=True)
+    )
 
 
 def _table(title: str, *columns: str) -> Table:

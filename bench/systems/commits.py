@@ -33,7 +33,7 @@ def resolve(name: str, root: Path = ROOT) -> str:
     try:
         return _git(root, "rev-parse", "--verify", "--quiet", "--end-of-options", f"{name}^{{commit}}").strip()
     except CommitError:
-        raise CommitError(f"{name!r} is no commit of {root}") from None
+        raise CommitError(f"{name!r} is not a commit of {root}") from None
 
 
 def built(commit: str, root: Path = ROOT, builds: Path = BUILDS) -> Path:

@@ -9,6 +9,8 @@ from pathlib import Path
 from fastpaxos_live.server.config import Limits
 from fastpaxos_live.testing import HOST, Cell, connect, free_ports, wait_until
 
+from ..load.redis_benchmark import Shape
+
 REPLICAS = 3
 SHIPPED = {"segment_bytes": Limits().segment_bytes}  # the default; the test kit's cells have small log files
 
@@ -19,6 +21,11 @@ class Contestant:
 
     name: str
     port: Callable[[], int]
+
+
+def master_port(cell: Cell) -> int:
+    """Wait for a master, and return its client port."""
+    return cell.ports[cell.master()]
 
 
 @contextmanager
@@ -69,7 +76,7 @@ def cell(directory: Path, core: str, replicas: int = REPLICAS) -> Iterator[Conte
     """Run a cell on this machine; each write is on the disks of a majority before its reply."""
     with Cell(directory, replicas=replicas, core=core, limits=SHIPPED, with_parent=True) as cell:
         name = {"cython": "compiled", "python": "reference"}[core]
-        yield Contestant(name, lambda: cell.ports[cell.master()])
+        yield Contestant(name, lambda: master_port(cell))
 
 
 @contextmanager
@@ -81,3 +88,41 @@ def all_contestants(directory: Path) -> Iterator[list[Contestant]]:
             stack.enter_context(cell(directory / "reference", "python")),
             stack.enter_context(redis_alone(directory / "redis")),
         ]
+
+
+@dataclass(frozen=True)
+class Workload:
+    """A load: the command, the number of connections and of requests under way on each, and the size of values.
+
+    The command is SET, GET, or MULTI: then the requests under way on a connection are SETs in one transaction.
+    """
+
+    command: str
+    shape: Shape
+    value_bytes: int
+
+    def __str__(self) -> str:
+        return f"{self.command} {self.shape.clients} x {self.shape.depth}, {self.value_bytes} B"
+
+
+@dataclass(frozen=True)
+class Peer:
+    """A running system.
+
+    `measure` loads it for the given seconds and returns rps, p50_ms and p99_ms, or raises LoadError.
+    """
+
+    name: str
+    measure: Callable[[Workload, float], dict[str, float]]
+    write_means: str  # the guarantee of an answered write
+    read_means: str  # the guarantee of a read; "": reads are not measured
+    load: str  # the source of the requests
+    transactions: bool = False  # it takes them
+
+    def takes(self, workload: Workload) -> bool:
+        """Return whether it can be measured with this load."""
+        return {"SET": True, "GET": bool(self.read_means), "MULTI": self.transactions}[workload.command]
+
+    def guarantee(self) -> str:
+        """Return the guarantees of its answers, in one line."""
+        return f"SET: {self.write_means}" + (f"; GET: {self.read_means}" if self.read_means else "")

@@ -1,4 +1,4 @@
-"""Disks that fail on command, while their replicas run: a preloaded library strikes the calls that a fault names.
+"""Disks that fail on command, while their replicas run: a preloaded library intercepts the calls that a fault names.
 
 A disk that only pretends to sync lacks those writes after a loss of power. Here it lacks them at once (`Fault.lost`).
 """
@@ -76,7 +76,7 @@ class Disks:
             self._controls[i][0] = self._numbers[i]  # last: the library reads the fault from now on
 
     def struck(self, i: int) -> int:
-        """Return how many calls of replica i its last fault has struck."""
+        """Return how many calls of replica i its last fault has affected."""
         calls: int = FAULT.unpack_from(self._controls[i].cast("B"), self._place(i))[5]
         return calls
 

@@ -20,9 +20,8 @@ import numpy as np
 from fastpaxos_live.testing import HOST, free_ports, wait_until
 
 from ..load.measuring import steady
-from ..load.redis_benchmark import LIMIT_S, PATIENCE, LoadError
-from .contestants import REPLICAS, process
-from .peer import Peer, Workload
+from ..load.redis_benchmark import LIMIT_S, TIMEOUT_FACTOR, LoadError
+from .contestants import REPLICAS, Peer, Workload, process
 
 KEY = b"key:000000000001"
 METHODS = {"SET": "Put", "GET": "Range"}
@@ -141,7 +140,7 @@ def _load(
     line = ["h2load", *length, "-c", str(clients), "-m", str(streams), "-d", str(file), f"--log-file={log}"]
     line += ["-H", "content-type: application/grpc", "-H", "te: trailers"]
     line.append(f"http://{HOST}:{port}/etcdserverpb.KV/{method}")
-    limit = LIMIT_S + PATIENCE * seconds
+    limit = LIMIT_S + TIMEOUT_FACTOR * seconds
     try:
         done = subprocess.run(line, capture_output=True, text=True, timeout=limit)
     except subprocess.TimeoutExpired:

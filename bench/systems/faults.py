@@ -43,7 +43,7 @@ class Faulty:
 
 @contextmanager
 def faulty_cell(fault: Fault, directory: Path, replicas: int) -> Iterator[Faulty]:
-    """Run a cell with the shipped settings whose replicas can fail in this way."""
+    """Run a cell with the default settings whose replicas can fail in this way."""
     options: dict[str, Any] = {"replicas": replicas, "limits": SHIPPED, "with_parent": True}
     with ExitStack() as stack:
         if fault is Fault.cut:

@@ -13,9 +13,8 @@ from typing import Any
 from fastpaxos_live.testing import HOST, free_ports, wait_until
 
 from ..load.measuring import steady
-from ..load.redis_benchmark import LIMIT_S, PATIENCE, LoadError
-from .contestants import REPLICAS
-from .peer import Peer, Workload
+from ..load.redis_benchmark import LIMIT_S, TIMEOUT_FACTOR, LoadError
+from .contestants import REPLICAS, Peer, Workload
 
 
 def missing() -> str:
@@ -99,7 +98,7 @@ def _ask(node: subprocess.Popen[str], question: dict[str, Any], limit: float) ->
 def _measure(node: subprocess.Popen[str], workload: Workload, seconds: float) -> dict[str, float]:
     shape = workload.shape
     question = {"callers": shape.clients * shape.depth, "value_bytes": workload.value_bytes, "seconds": seconds}
-    found = _ask(node, question, LIMIT_S + PATIENCE * seconds)
+    found = _ask(node, question, LIMIT_S + TIMEOUT_FACTOR * seconds)
     if "error" in found:
         raise LoadError(f"pysyncobj: {found['error']}")
     return found

@@ -36,7 +36,7 @@ class Snapshot:
 
 
 def take(cell: Cell, i: int) -> Snapshot | None:
-    """Have replica i take a snapshot, and wait for its end; return None if it was given up."""
+    """Have replica i take a snapshot, and wait for its end; return None if it was aborted."""
     log = cell.log(i)
     offset = log.stat().st_size
 
@@ -56,10 +56,10 @@ def take(cell: Cell, i: int) -> Snapshot | None:
 
 
 def taken(cell: Cell, i: int) -> Snapshot:
-    """Have replica i take a snapshot, and return it. Raises LoadError if it was given up."""
+    """Have replica i take a snapshot, and return it. Raises LoadError if it was aborted."""
     found = take(cell, i)
     if found is None:
-        raise LoadError(f"replica {i} gave up its snapshot: see its log")
+        raise LoadError(f"replica {i} aborted its snapshot: see its log")
     return found
 
 
@@ -76,7 +76,7 @@ def _threads(count: int) -> Iterator[ThreadPoolExecutor]:
 
 
 def taken_by_all(cell: Cell) -> list[Snapshot]:
-    """Have all running replicas take a snapshot at once. Raises LoadError if one was given up."""
+    """Have all running replicas take a snapshot at once. Raises LoadError if one was aborted."""
     with _threads(len(cell.ids)) as pool:
         return list(pool.map(lambda i: taken(cell, i), cell.running()))
 
@@ -96,7 +96,7 @@ def settle(cell: Cell) -> None:
 def whole(cell: Cell, i: int) -> Iterator[Future[Snapshot]]:
     """Have replica i take a snapshot. It is done when the files that it replaces are gone, too.
 
-    Raises LoadError if it was given up.
+    Raises LoadError if it was aborted.
     """
 
     def work() -> Snapshot:
@@ -112,7 +112,7 @@ def whole(cell: Cell, i: int) -> Iterator[Future[Snapshot]]:
 
 @contextmanager
 def under_way(cell: Cell, i: int) -> Iterator[None]:
-    """Have replica i begin a snapshot, and give it up when the context ends. One that ends earlier is repeated."""
+    """Have replica i begin a snapshot, and cancel it when the context ends. One that ends earlier is repeated."""
     stop = Event()
 
     def work() -> None:

@@ -13,8 +13,7 @@ from ..load import generator
 from ..load.generator import Load
 from ..load.measuring import steady
 from ..load.redis_benchmark import LoadError
-from .contestants import REPLICAS, process
-from .peer import Peer, Workload
+from .contestants import REPLICAS, Peer, Workload, process
 
 JAR = Path("/usr/share/java/zookeeper.jar")
 MAIN = "org.apache.zookeeper.server.quorum.QuorumPeerMain"

@@ -26,7 +26,7 @@ from multiprocessing.connection import Connection as Pipe
 from pathlib import Path
 
 import uvloop
-from bench.load.witness import beside, witness
+from bench.load.noise import beside, witness
 from bench.systems.relay import Link, LinkedCell
 
 from fastpaxos_live.server.config import Lease

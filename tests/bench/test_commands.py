@@ -1,9 +1,9 @@
-"""Run the commands peers, failover, churn, latency and load as a user does, for a short time.
-
-The figures are not checked.
-"""
+"""Run the commands of `python -m bench` as a user does, for a short time; the figures are not checked."""
 
 import json
+import os
+import re
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -12,21 +12,31 @@ from typing import Any
 import pytest
 from bench.__main__ import Beside
 from bench.load.redis_benchmark import Shape
-from bench.runs import churn, duels, failover, latency, load, peers
+from bench.runs import churn, duels, failover, hotpath, latency, load, peers, scale
 from bench.runs.failover import Acknowledged
 from bench.systems import etcd
-from bench.systems.peer import Workload
+from bench.systems.contestants import Workload
+from rich.console import Console
 from tests.compat.recorded import lost_keys
 from tests.kit import ROOT
 from tests.kit.programs import require_tool
 
+from fastpaxos_live.testing import wait_until
 
-def bench(*arguments: str, timeout: float = 300) -> subprocess.CompletedProcess[str]:
+CONTESTANTS = {"compiled", "reference", "redis alone"}
+
+SETTINGS = {(65536, 1, "always"), (65536, 1, "never"), (1048576, 1, "always"), (1048576, 1, "never")}
+
+
+def bench(*arguments: str, timeout: float = 900) -> subprocess.CompletedProcess[str]:
     command = [sys.executable, "-m", "bench", *arguments]
-    return subprocess.run(command, capture_output=True, text=True, timeout=timeout, cwd=ROOT)
+    # As a user runs it: pytest-xdist disables benchmarks.
+    env = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_XDIST")}
+    return subprocess.run(command, capture_output=True, text=True, timeout=timeout, cwd=ROOT, env=env)
 
 
-def result_of(out: Path, kind: str, *arguments: str) -> dict[str, Any]:
+def result_of(out: Path, *arguments: str, kind: str = "") -> dict[str, Any]:
+    kind = kind or arguments[0]
     done = bench(*arguments, "--json", "--out", str(out))
     assert done.returncode == 0, done.stderr
     result = json.loads(done.stdout)
@@ -49,7 +59,7 @@ def redis_tools() -> None:
 @pytest.mark.usefixtures("redis_tools")
 def test_peers(tmp_path: Path) -> None:
     """All installed systems are measured."""
-    result = result_of(tmp_path, "peers", "peers", "--rounds", "1", "--seconds", "0.05")
+    result = result_of(tmp_path, "peers", "--rounds", "1", "--seconds", "0.05")
     settings = result["settings"]
     known = peers.systems(peers.LOADGEN)
     assert settings["skipped"] == {name: why for name in known if (why := known[name].missing())}
@@ -75,7 +85,7 @@ def test_peers(tmp_path: Path) -> None:
 def test_peers_of_a_choice(tmp_path: Path) -> None:
     """Five replicas and one other system, loaded by redis-benchmark."""
     choice = ("--client", "redis-benchmark", "--replicas", "5", "--beside", "redis alone")
-    result = result_of(tmp_path, "peers", "peers", "--rounds", "1", "--seconds", "0.05", *choice)
+    result = result_of(tmp_path, "peers", "--rounds", "1", "--seconds", "0.05", *choice)
     assert result["settings"]["replicas"] == 5
     assert result["settings"]["guarantees"].keys() == {"compiled", "redis alone"}
     assert all(row["targets"] == {} for row in result["rows"])
@@ -118,7 +128,7 @@ OTHERS = [pytest.param(fault, marks=pytest.mark.long) for fault in ("stop", "cut
 
 @pytest.mark.parametrize("fault", ["kill", *OTHERS])
 def test_failover(tmp_path: Path, fault: str) -> None:
-    result = result_of(tmp_path, "failover", "failover", "--times", "2", "--fault", fault)
+    result = result_of(tmp_path, "failover", "--times", "2", "--fault", fault)
     assert [row["fault"] for row in result["rows"]] == [1, 2]
     lease = result["settings"]["lease"]
     for row in result["rows"]:
@@ -133,7 +143,7 @@ def test_failover(tmp_path: Path, fault: str) -> None:
 
 @pytest.mark.long
 def test_failover_under_load(tmp_path: Path) -> None:
-    result = result_of(tmp_path, "failover", "failover", "--times", "1", "--replicas", "5", "--loaded")
+    result = result_of(tmp_path, "failover", "--times", "1", "--replicas", "5", "--loaded")
     assert (result["settings"]["replicas"], result["settings"]["load"]) == (5, "full")
     assert result["summary"]["lost"] == []
 
@@ -149,7 +159,7 @@ def test_duels_end(replicas: int) -> None:
 
 @pytest.mark.long
 def test_churn(tmp_path: Path) -> None:
-    result = result_of(tmp_path, "churn", "churn", "--hours", "0.2", "--minutes", "0.1")
+    result = result_of(tmp_path, "churn", "--hours", "0.2", "--minutes", "0.1")
     simulated, real = result["rows"]
     assert (simulated["changes"], simulated["boosts"]) == (0, 2)
     assert simulated["full_share"] < churn.SHARE_MAX
@@ -186,7 +196,7 @@ def test_lost_writes_are_found() -> None:
 @pytest.mark.long
 @pytest.mark.usefixtures("redis_tools")
 def test_latency(tmp_path: Path) -> None:
-    result = result_of(tmp_path, "latency", "latency", "--rounds", "1", "--seconds", "0.1")
+    result = result_of(tmp_path, "latency", "--rounds", "1", "--seconds", "0.1")
     rows = {row["name"]: row for row in result["rows"]}
     value = {name: row["value"] for name, row in rows.items()}
     assert 0 <= value.pop("stalls of at least 100 us, % of the time") < 100
@@ -211,7 +221,7 @@ def test_latency(tmp_path: Path) -> None:
 @pytest.mark.usefixtures("redis_tools")
 def test_load_beside_redis_benchmark(tmp_path: Path) -> None:
     arguments = ("load", "--compare", "--rounds", "1", "--seconds", "0.1")
-    result = result_of(tmp_path, "load-compare", *arguments)
+    result = result_of(tmp_path, *arguments, kind="load-compare")
     assert [(row["command"], row["clients"], row["depth"]) for row in result["rows"]] == [
         (command, shape.clients, shape.depth) for command in ("SET", "GET") for shape in load.SHAPES
     ]
@@ -224,7 +234,7 @@ def test_load_beside_redis_benchmark(tmp_path: Path) -> None:
 def test_load_of_a_server(tmp_path: Path) -> None:
     with peers.contestants.redis_server(tmp_path / "redis") as port:
         arguments = ("--port", str(port), "--rate", "1000", "--seconds", "0.2", "--reads", "0.5", "--clients", "4")
-        result = result_of(tmp_path, "load", "load", *arguments)
+        result = result_of(tmp_path, "load", *arguments)
     (everything, writes, reads) = result["rows"]
     assert [row["requests"] for row in result["rows"]] == ["all", "SET", "GET"]
     counts = [sum(count for _, count in row["histogram"]) for row in result["rows"]]
@@ -234,7 +244,8 @@ def test_load_of_a_server(tmp_path: Path) -> None:
     assert everything["max_ms"] == max(writes["max_ms"], reads["max_ms"]) >= everything["p99_ms"] > 0
 
 
-@pytest.mark.sample(1)
+@pytest.mark.sample(2)
+@pytest.mark.usefixtures("redis_tools")
 @pytest.mark.parametrize(
     ("arguments", "code", "said"),
     [
@@ -242,9 +253,187 @@ def test_load_of_a_server(tmp_path: Path) -> None:
         (("load", "--port", "1", "--compare"), 2, "give either --port or --compare"),
         (("load", "--port", "1"), 1, "127.0.0.1:1: Connection refused"),
         (("load", "--port", "1", "--host", "no.such.host.invalid"), 1, "no.such.host.invalid:1: "),
+        (("against", "nosuch"), 1, "'nosuch' is not a commit of"),
+        (("against", "HEAD", "--shapes", "SET:1x1,PUT:1x1"), 2, "'PUT:1x1': expected a load such as"),
+        (("sweep", "--window", "0"), 2, "[limits] window"),
+        (("sweep", "--batch-bytes", "1"), 2, "[limits] batch_bytes"),
+        (("sweep", "--value-bytes", "-1"), 2, "'-1'"),
+        (("sweep", "--load", "50"), 2, "'50'"),
+        (("sweep", "--fsync", "sometimes"), 2, "fsync 'sometimes': expected always, interval:MS or never"),
     ],
 )
 def test_mistakes_are_one_line(arguments: tuple[str, ...], code: int, said: str, tmp_path: Path) -> None:
     done = bench(*arguments, "--out", str(tmp_path), timeout=60)
     assert (done.returncode, done.stdout) == (code, "")
     assert done.stderr.startswith(f"bench: {said}") and done.stderr.count("\n") == 1
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("redis_tools")
+def test_quick(tmp_path: Path) -> None:
+    result = result_of(tmp_path, "quick", "--rounds", "1", "--seconds", "0.1")
+    assert result.keys() >= {"machine", "commit", "settings", "rows"}
+    assert result["settings"]["fsync"] == "always"
+    shapes = [(row["command"], row["clients"], row["depth"]) for row in result["rows"]]
+    assert shapes == [
+        (command, clients, depth) for command in ("SET", "GET") for clients, depth in ((1, 1), (20, 1), (50, 16))
+    ]
+    for row in result["rows"]:
+        rates = {name: figures["rps"] for name, figures in row["results"].items()}
+        assert rates.keys() == CONTESTANTS
+        assert min(rates.values()) > 0
+        assert row["compiled_to_redis"] == rates["compiled"] / rates["redis alone"]
+        assert row["compiled_to_reference"] == rates["compiled"] / rates["reference"]
+
+
+def test_parts_on_both_cores(tmp_path: Path) -> None:
+    result = result_of(tmp_path, "hotpath", "--seconds", "0.001", "-k", "test_resp_parse or test_store_get")
+    parts = {"RESP parse to operation, SET", "RESP parse to operation, GET", "store get"}
+    assert {(row["part"], row["core"]) for row in result["rows"]} == {
+        (part, core) for part in parts for core in ("compiled", "reference")
+    }
+    ns = {(row["part"], row["core"]): row["ns_per_operation"] for row in result["rows"]}
+    for row in result["rows"]:
+        assert row["bytes_per_second"] > 0
+        assert row["compiled_to_reference"] == ns[row["part"], "reference"] / ns[row["part"], "compiled"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("select", ["nosuchbenchmark", "a and"])
+def test_a_bad_choice_is_one_line(tmp_path: Path, select: str) -> None:
+    done = bench("hotpath", "-k", select, "--out", str(tmp_path))
+    assert done.returncode == 1
+    assert re.fullmatch(r"bench: .+\n", done.stderr), done.stderr
+
+
+def test_a_row_divides_a_call() -> None:
+    row = hotpath.row("part", {"core": "compiled", "operations": 1000, "bytes": 5000}, 0.002, 7)
+    assert row["ns_per_operation"] == pytest.approx(2000)
+    assert row["bytes_per_second"] == pytest.approx(2.5e6)
+    assert hotpath.with_ratios([row]) == [row]
+
+
+@pytest.mark.long
+def test_snapshot(tmp_path: Path) -> None:
+    result = result_of(tmp_path, "snapshot", "--megabytes", "1", "--pairs", "2", "--seconds", "0.2", "--load", "4x2")
+    (row,) = result["rows"]
+    assert (row["clients"], row["depth"], row["megabytes"], row["keys"]) == (4, 2, 1, 9039)
+    assert len(row["ratio_of_pairs"]) == 2
+    assert row["low"] <= row["ratio"] <= row["high"]
+    assert row["snapshots"] >= 2 and row["snapshots_given_up"] == 0
+    assert row["snapshot_bytes"] > 9039 * 116
+    assert row["snapshot_seconds"] > 0 and row["longest_step_ms"] > 0
+
+
+@pytest.mark.long
+def test_catchup(tmp_path: Path) -> None:
+    result = result_of(tmp_path, "catchup", "--writes", "3000", "--rounds", "1", "--seconds", "0.5")
+    assert [row["source"] for row in result["rows"]] == ["log", "snapshot"]
+    for row in result["rows"]:
+        assert row["by_snapshot"] == 0  # the logs are short
+        assert row["seconds"] > 0
+        assert row["ratio"] == row["p99_ms"] / row["p99_ms_before"]
+
+
+@pytest.mark.long
+def test_scale() -> None:
+    centre = scale.Point(2000, 100, 2, 3)
+    result = scale.run({"replicas": (1, 3)}, centre, 1, 0.1, Console(quiet=True))
+    assert [(row["axis"], row["keys"], row["replicas"]) for row in result["rows"]] == [
+        ("centre", 2000, 3), ("replicas", 2000, 1),
+    ]  # fmt: skip
+    for row in result["rows"]:
+        assert min(row["results"][name]["rps"] for name in ("SET", "GET")) > 0
+        assert min(row[key] for key in ("start_seconds", "snapshot_seconds", "longest_step_ms")) > 0
+    scale.show(result, Console(quiet=True))
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("redis_tools")
+def test_table1(tmp_path: Path) -> None:
+    result = result_of(
+        tmp_path, "table1", "--replicas", "3", "--rounds", "1", "--seconds", "0.05", "--database-mb", "1"
+    )
+    rows = result["rows"]
+    lines = [(1, 5), (10, 5), (20, 5), (1, 8192), (4, 8192), (1, 32768)]
+    assert [(row["workers"], row["value_bytes"], row["core"]) for row in rows] == [
+        (*line, core) for line in lines for core in ("compiled", "reference")
+    ]
+    for row in rows:
+        assert row["replicas"] == 3
+        assert 0 < row["p50_ms"] <= row["p99_ms"] <= row["p999_ms"]
+        assert row["to_paper"] == pytest.approx(row["rps"] / row["paper_rps"])
+        assert row["to_paper"] * row["of_paper"] == pytest.approx(1)
+        kilobytes = row["value_bytes"] / 1024
+        assert row["figure"] == pytest.approx(row["rps"] * (kilobytes if row["unit"] == "KB/s" else 1))
+        assert ("snapshots" in row) == (row["core"] == "compiled" and row["paper_snapshot_ratio"] is not None)
+    for row in (row["snapshots"] for row in rows if "snapshots" in row):
+        assert 0 < row["low"] <= row["ratio"] <= row["high"]
+        assert (len(row["rps_with"]), len(row["rps_without"])) == (18, 18)
+        assert 0 < row["whole"]["slowest"] <= row["whole"]["ratio"]
+        assert row["whole"]["bytes"] > 1 << 20
+    assert "prints no latencies" in result["settings"]["latency_of_the_paper"]
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("redis_tools")
+def test_sweep(tmp_path: Path) -> None:
+    result = result_of(
+        tmp_path, "sweep", "--rounds", "2", "--seconds", "0.05", "--batch-bytes", "65536,1048576",
+        "--window", "1", "--fsync", "always,never", "--value-bytes", "10", "--load", "1x1,5x2",
+    )  # fmt: skip
+    rows = result["rows"]
+    assert {(row["batch_bytes"], row["window"], row["fsync"]) for row in rows} == SETTINGS
+    assert {(row["value_bytes"], row["clients"], row["depth"]) for row in rows} == {(10, 1, 1), (10, 5, 2)}
+    assert len(rows) == len(SETTINGS) * 2
+    for row in rows:
+        assert len(row["rps_of_rounds"]) == 2
+        assert min(row["rps_of_rounds"]) <= row["rps"] <= max(row["rps_of_rounds"])
+        assert row["rps"] > 0
+    assert [chosen["fsync"] for chosen in result["choice"]] == ["always", "never"]
+    for chosen in result["choice"]:
+        assert (chosen["batch_bytes"], chosen["window"], chosen["fsync"]) in SETTINGS
+        assert f"batch_bytes = {chosen['batch_bytes']}" in chosen["why"]
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("redis_tools")
+def test_recovery(tmp_path: Path) -> None:
+    result = result_of(tmp_path, "recovery", "--keys", "20000", "--rounds", "1")
+    rows = {row["what"]: row for row in result["rows"]}
+    alone = rows["compiled: a replica, from its log"]
+    assert alone["keys"] == 20000
+    assert rows["reference: a replica, from its log"]["keys"] == 2000
+    for row in (alone, rows["redis alone: from its AOF"]):
+        assert row["log_bytes"] > 20000 * 116
+        assert row["replay_seconds"] < row["seconds"]
+        assert row["rss_bytes"] > row["rss_empty_bytes"]
+    assert rows["compiled: the cell, from its logs"]["seconds"] > 0
+    saved = rows["compiled: a replica, from a snapshot"]
+    assert saved["keys"] == 20000
+    assert alone["snapshot"] == 0 < saved["snapshot"]
+    target = 0.95 * result["rows"][-1]["rss_per_key"]  # of redis-server; the other target is for a million keys
+    assert saved["targets"] == {"rss_per_key": pytest.approx(target)}
+    assert rows["reference: the cell, from snapshots"]["seconds"] > 0
+
+
+def children(pid: int) -> list[int]:
+    return [int(word) for word in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+
+
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("how", [signal.SIGINT, signal.SIGTERM])
+@pytest.mark.usefixtures("redis_tools")
+def test_a_signal_ends_all_children(tmp_path: Path, how: signal.Signals) -> None:
+    process = subprocess.Popen(
+        [sys.executable, "-m", "bench", "recovery", "--out", str(tmp_path)], cwd=ROOT, stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL, start_new_session=True,
+    )  # fmt: skip
+    try:
+        started = wait_until(lambda: found if len(found := children(process.pid)) == 3 else [], "three replicas")
+        process.send_signal(how)
+        assert process.wait(60) != 0
+        wait_until(lambda: not any(os.path.exists(f"/proc/{pid}") for pid in started), "the end of its replicas")
+    finally:
+        process.kill()
+        process.wait()
