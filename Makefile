@@ -133,7 +133,8 @@ asan: build $(VENV)/fuzzer
 	$(SANITIZED) $(BIN)/python -c "import fastpaxos_live._core as core; assert 'build/asan' in core.__file__, core"
 	$(SANITIZED) $(BIN)/python -m pytest --capture=no -p no:cacheprovider --numprocesses $$(nproc) --dist worksteal \
 		$(ASAN_TESTS)
-	$(SANITIZED) $(BIN)/python -m tests.fuzz --seconds 15
+	$(BIN)/python -m tests.fuzz --seconds 10
+	$(SANITIZED) $(BIN)/python -m tests.fuzz --seconds 10 --unguided
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --seeds 0:40 --jobs $$(nproc)
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan snapshots --seeds 0:10 --jobs $$(nproc)
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan choke --seeds 0:1
