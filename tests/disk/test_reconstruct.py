@@ -30,6 +30,8 @@ from fastpaxos_live.disk.tools.replay import Moment, replay_until, save
 from fastpaxos_live.disk.tools.survey import survey, survey_all
 from fastpaxos_live.disk.tools.verify import verify
 from fastpaxos_live.sim.cell.disk import Disk, SimFile
+from fastpaxos_live.sim.faults.runbook import damage_file, read_log
+from fastpaxos_live.sim.runs.case import Case
 from fastpaxos_live.spec.limits import SEAL_US
 
 SEGMENT = 8192
@@ -95,43 +97,6 @@ def contents(disk):
     return {name: bytes(file.data) for name, file in disk.files.items()}
 
 
-def damage(disk, random):
-    """Damage one file in one of the ways in which disks and operators do, and say how."""
-    name = random.choice([name for name in sorted(disk.files) if name not in ("lock", "reserve")])
-    file = disk.files[name]
-    used = len(file.data.rstrip(b"\0 "))
-    spares_header = file_number(name) is not None and used > SEGMENT_HEADER_BYTES and random.random() < 0.8
-    at = random.randrange(SEGMENT_HEADER_BYTES if spares_header else 0, used or 1)
-    how = random.choice(("flip", "sector", "block", "zeros to the end", "garbage", "short", "gone", "unreadable"))
-    size = {"sector": 512, "block": 4096, "garbage": 512}.get(how, 1)
-    begin, data = at - at % size, bytes(file.data)
-    if how == "gone" or not data:
-        disk.lose([name])
-    elif how == "flip":
-        file.flip(at, 1 << random.randrange(8))
-    elif how == "unreadable":
-        file.unreadable = at
-    elif how == "short":
-        file.damage(data[:at])
-    elif how == "zeros to the end":
-        file.damage(data[:at].ljust(len(data), b"\0"))
-    else:
-        filler = random.randbytes(size) if how == "garbage" else bytes(size)
-        file.damage((data[:begin] + filler + data[begin + size :])[: len(data)])
-    return f"{how} at {at} of {name}"
-
-
-def is_intact(disk, position, data):
-    found = b""
-    for piece in pieces(position, len(data), SEGMENT):
-        file = disk.files.get(file_name(piece.number))
-        blocks = range(piece.offset // 4096, (piece.offset + piece.size - 1) // 4096 + 1)
-        if file is None or file.unreadable // 4096 in blocks:
-            return False
-        found += file.data[piece.offset : piece.offset + piece.size]
-    return found == data
-
-
 def sound_snapshot(run, disk):
     """Return the instance of the newest snapshot that is as it was written, or 0."""
     whole = {name: file.data for name, file in disk.files.items() if file.unreadable < 0}
@@ -144,7 +109,7 @@ def least(run, disk):
     reached = snapshot = sound_snapshot(run, disk)
     for position, data, highest in run.groups:
         if highest > snapshot or not snapshot:
-            if not is_intact(disk, position, data):
+            if read_log(disk, position, len(data), SEGMENT) != data:
                 break
             reached = highest
     return reached
@@ -165,7 +130,7 @@ def assert_kept(run, before, after):
     snapshot, files = sound_snapshot(run, before), contents(after).values()
     assert not snapshot or before.files[snapshot_name(snapshot)].data in files
     for position, data, highest in run.groups:
-        if highest > snapshot and is_intact(before, position, data):
+        if highest > snapshot and read_log(before, position, len(data), SEGMENT) == data:
             for piece in pieces(position, len(data), SEGMENT):
                 part = before.files[file_name(piece.number)].data[piece.offset : piece.offset + piece.size]
                 assert any(part.rstrip(b"\0") in file for file in files), position
@@ -216,12 +181,17 @@ def test_any_damage(saves, seeds):
     run = lived(saves)
     for seed in seeds:
         random, disk = Random(f"{saves} {seed}"), deepcopy(run.disk)
-        done = [damage(disk, random) for _ in range(random.choice((1, 1, 2, 3)))]
+        done = [damage_file(disk, random) for _ in range(random.choice((1, 1, 2, 3)))]
         try:
             check_tools(run, disk)
         except AssertionError as error:
             error.add_note(f"seed {seed}: {done}")
             raise
+
+
+def test_the_simulator_restarts_a_recovered_and_a_restored_cell():
+    outcome = Case(1, plan="runbook", seconds=4.0).world().run()
+    assert (outcome.violation, outcome.faults["second_phase"]) == (None, 2)
 
 
 def flipped(run, instance):

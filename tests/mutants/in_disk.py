@@ -28,4 +28,24 @@ MUTANTS = (
         "        if not instance and begins.instance:\n            break\n", "",
         "snapshots",
     ),
+    Mutant(
+        "drop a sound snapshot that lies after damage in the log", "disk/reconstruct",
+        "                    raise _Ahead(instance, position)\n", "                    return False\n",
+        "runbook",
+    ),
+    Mutant(
+        "recover without a jump of the epoch", "disk/tools/recover",
+        "log.epoch + EPOCHS, incarnation", "log.epoch, incarnation",
+        "runbook",
+    ),
+    Mutant(
+        "back up a replica that lags behind the master", "disk/tools/backup",
+        "    wanted = master.commit_index\n", "    wanted = 0\n",
+        "runbook",
+    ),
+    Mutant(
+        "restore over newer writes without being told to", "disk/tools/restore",
+        "if not self._discard_newer:", "if whole_cell and not self._discard_newer:",
+        "runbook",
+    ),
 )
