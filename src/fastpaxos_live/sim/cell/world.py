@@ -2,7 +2,9 @@
 
 from collections.abc import Callable
 from random import Random
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
+
+from .disk import Disk, SimFile
 
 if TYPE_CHECKING:
     from ..._api import Config, Replica
@@ -14,6 +16,26 @@ if TYPE_CHECKING:
     from .node import Node
     from .plan import Plan
     from .streams import Streams
+
+
+class Restart(NamedTuple):
+    """The disks that a tool has left, and what a cell that starts on them must have."""
+
+    cause: str
+    disks: dict[int, Disk]  # by replica
+    stale: set[int]  # replicas that must rebuild; they start after the others
+    kept: int  # up to this instance the log is that of the first phase
+    instances: int  # of the log before the tool added to it
+    time_ms: int  # the log time then
+
+
+class Backup(NamedTuple):
+    """A snapshot that `backup` has downloaded and accepted."""
+
+    cause: str
+    began: int  # true time (us) of the command
+    instance: int
+    file: SimFile
 
 
 class World(Protocol):
@@ -44,6 +66,8 @@ class World(Protocol):
     happened: "list[Happened]"
     history: "list[Request]"
     written: list[list[bytes]]  # by id: groups for the disk
+    backups: list[Backup]
+    restart: Restart | None  # what the last `recover` has left
 
     def at(self, time: int, call: Callable, *arguments: object) -> None:
         """Schedule a call at that time, or now if it has passed."""

@@ -11,9 +11,10 @@ from .occasion import Fault
 from .operator import KINDS as OPERATOR
 from .peer import KINDS as PEER
 from .process import KINDS as PROCESS
+from .runbook import KINDS as RUNBOOK
 
 KINDS: dict[str, Fault] = {
-    fault.__name__: fault for fault in PROCESS + NETWORK + OPERATOR + AIMED + DISK + PEER + MEMORY
+    fault.__name__: fault for fault in PROCESS + NETWORK + OPERATOR + AIMED + DISK + PEER + MEMORY + RUNBOOK
 }
 DAMAGE = tuple(fault.__name__ for fault in DAMAGING)
 

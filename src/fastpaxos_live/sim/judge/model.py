@@ -10,8 +10,8 @@ from xxhash import xxh64_intdigest
 from ...codec import ops
 from ...codec.frames import Value
 from ...spec import operations
-from ...spec.formats import EPOCH, OPERATIONS, VALUE_BYTES
-from ...spec.limits import CREATED_PLACES, SESSION_MS, SHOWN_AHEAD_MS
+from ...spec.formats import EPOCH, MEMBERS, OPERATIONS, VALUE_BYTES
+from ...spec.limits import CREATED_PLACES, SESSION_MS, SHOWN_AHEAD_MS, STAMPS_LOST
 from .requests import FOREVER, LATER_REQUEST, NO_SESSION, NOT_A_NUMBER, OK, database_of, place_of
 
 Entry = tuple[bytes, int, int]
@@ -44,6 +44,9 @@ class Model:
             self.epoch += 1
             self.told_ms = self.time_ms + SHOWN_AHEAD_MS
             self.created, self.began = {}, self.stamp
+        elif header.kind == MEMBERS and header.epoch > self.epoch:  # after `recover` or `restore` no version repeats
+            self.stamp += STAMPS_LOST + header.epoch - self.epoch
+            self.epoch = header.epoch
         self.time_ms = max(self.time_ms, header.time_ms)
         self.told_ms = max(self.told_ms, self.time_ms)
         self.sessions = {id: last for id, last in self.sessions.items() if last[2] > self.time_ms}

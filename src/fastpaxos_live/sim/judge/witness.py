@@ -108,8 +108,11 @@ class Log:
     takes effect.
     """
 
-    def __init__(self, values: Iterable[bytes], applied_at: list[int]) -> None:
-        """Replay the values; `applied_at` has the time (us) at which the first replica applied each of them."""
+    def __init__(self, values: Iterable[bytes], applied_at: list[int], given: int = 0) -> None:
+        """Replay the values; `applied_at` has the time (us) at which the first replica applied each of them.
+
+        The first `given` values are older than the history: they only make the state with which it begins.
+        """
         self.model = Model()
         self.applied_at = [0, *applied_at]  # from here on indexed by instance
         self.starts = [0]  # first place of each instance
@@ -118,8 +121,11 @@ class Log:
         self.states: dict[bytes, Places] = {}  # by key: Entry or None
         self.writes: dict[bytes, Places] = {}  # by operation: its replies
         self.last = 0  # place
-        for value in values:
+        for instance, value in enumerate(values, 1):
             self._replay(value)
+            if instance == given:
+                self.states = {key: Places([0], states.what[-1:]) for key, states in self.states.items()}
+                self.writes.clear()
 
     def _replay(self, value: bytes) -> None:
         model = self.model

@@ -26,11 +26,12 @@ FAULTS = tuple(KINDS)
 # Only in the plans made for them.
 APART = frozenset((
     "malformed", "all_full", "depose", "vm_pause", "put_back", "outvote", "rot_end", "rot_snapshot", "inherit", "flip",
-    "flip_sum", "outage",
+    "flip_sum", "outage", "recover", "backup",
 ))  # fmt: skip
 HARSH = frozenset(("disk_hang", "wall_wrong"))  # not in the polite mix
 DRAWN = tuple(kind for kind in FAULTS if kind not in APART)
 
+RUNBOOK_SHARE = 0.1  # of the default plans, in which an operator runs `recover`, or `backup` and `restore`
 DRIFT_SMALL_PPM = 200  # the drift of quartz clocks
 
 POLITE_CELLS = {1: 12, 3: 70, 5: 16, 7: 2}  # size -> how often it is drawn
@@ -41,7 +42,11 @@ SLOW = 10  # factor by which a slow replica is slower
 def draw_plan(random: Random) -> Plan:
     """Draw the plan of one run, all of it from `random`."""
     plan = _draw_manners(random, _harden(random, _draw_mix(random, CELLS, DRAWN)))
-    return replace(plan, snapshot_us=random.choice((0, 0, 0, 200_000)))
+    plan = replace(plan, snapshot_us=random.choice((0, 0, 0, 200_000)))
+    operator = Random(repr(plan))  # so that the run's other draws are as without an operator
+    if operator.random() < RUNBOOK_SHARE:
+        plan.faults[operator.choice(("recover", "backup"))] = 2_000_000
+    return plan
 
 
 def polite_plan(random: Random) -> Plan:
@@ -554,6 +559,16 @@ def distant_plan(random: Random) -> Plan:
     )  # fmt: skip
 
 
+def runbook_plan(random: Random) -> Plan:
+    """Draw a plan in which an operator takes backups and recovers damaged disks, while masters change."""
+    return replace(
+        relay_plan(random), replicas=random.choice((1, 1, 2, 3, 3, 5)), drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5,
+        clients=3, readers=0, think_us=40_000, keys=20, value_bytes=random.choice((0, 300)), segment_bytes=16 << 10,
+        snapshot_us=random.choice((0, 300_000, 300_000)),
+        faults={"recover": 600_000, "backup": 600_000, "relay": 600_000, "crash": 800_000},
+    )  # fmt: skip
+
+
 PLANS = {
     "swarm": draw_plan, "polite": polite_plan, "relay": relay_plan, "lossy": lossy_plan, "restart": restart_plan,
     "boost": boost_plan, "drift": drift_plan, "aimed": aimed_plan, "disk": disk_plan, "doomed": doomed_plan,
@@ -563,5 +578,5 @@ PLANS = {
     "sever": sever_plan, "images": images_plan,
     "backups": backups_plan, "blocks": blocks_plan, "ends": ends_plan, "snapshots": snapshots_plan,
     "cuts": cuts_plan, "memory": memory_plan, "crammed": crammed_plan, "sessions": sessions_plan,
-    "watches": watches_plan, "steady": steady_plan, "distant": distant_plan,
+    "watches": watches_plan, "steady": steady_plan, "distant": distant_plan, "runbook": runbook_plan,
 }  # fmt: skip

@@ -5,6 +5,7 @@ import traceback
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
+from dataclasses import replace
 from heapq import heappop, heappush
 from itertools import count
 from random import Random
@@ -19,8 +20,10 @@ from ..cell.network import Network
 from ..cell.node import WALL_MS, Node
 from ..cell.plan import Plan
 from ..cell.streams import Streams
+from ..cell.world import Backup, Restart
 from ..cell.writer import RETRY_US
 from ..faults.lasting import LASTING, PERIODS, draw_broken, pairs_cut, start_flapping
+from ..faults.runbook import check_backup, restore
 from ..faults.schedule import Schedule
 from ..judge.invariants import CellCheck, Violation
 from ..judge.linear import GaveUp, check_history
@@ -28,6 +31,7 @@ from ..judge.model import Model
 from ..judge.outcome import Happened, Outcome
 from ..judge.progress import Progress
 from ..judge.requests import FOREVER, Request
+from ..judge.restarted import RestartedCheck
 from ..judge.trace import Trace
 from ..judge.witness import Clocks, Log, check_answers, check_scans, chosen_values
 from ..load.eager import new_client
@@ -45,6 +49,7 @@ CHANGES_MAX = 1  # of the mastership after that, until the end of the run
 WATCH_LEASES = 15  # from the end of the faults, at least, if a minority stays broken
 SEARCH_EVERY = 4  # one seed in this many is also judged by `linear.py`
 STEP_US = 50_000  # between two checks whether the cell is healthy
+SECOND_PHASE_S = 1.0  # of load after `recover` or `restore`; it goes on until all replicas have rebuilt
 GARBAGE = 200_000, 20, 20  # thresholds of Python's collector: a run makes many objects, and hardly any cycles
 
 
@@ -66,6 +71,8 @@ class Simulation:
     the rows taken. `takes` chooses among the faults.
     """
 
+    node_type = Node
+
     def __init__(
         self, seed: int, core: ModuleType, seconds: float = 10.0, show: Callable[[str], None] | None = None,
         draw: Callable[[Random], Plan] = draw_plan, rows: bool = False, takes: Callable[[str], bool] | None = None,
@@ -73,6 +80,7 @@ class Simulation:
         self.seed = seed
         self.random = Random(seed)
         self.plan = draw(self.random)
+        self.core = core
         self.new_replica: Callable[[Config], Replica] = core.Replica
         self.around: Callable[[], AbstractContextManager[None]] = getattr(core, "around", nullcontext)  # planted bugs
         self.outcome = Outcome(seed)
@@ -99,9 +107,14 @@ class Simulation:
         self.hash_seed = Random(f"{seed} hash").getrandbits(64)
         self._events: list[tuple[int, int, Callable, tuple]] = []
         self._sequence = count()  # events at the same time are called in the order in which they were scheduled
+        self.backups: list[Backup] = []
+        self.restart: Restart | None = None  # what the last `recover` has left
+        self._build(takes)
+
+    def _build(self, takes: Callable[[str], bool] | None) -> None:
         self.network = Network(self, self.plan.replicas)
         self.nodes: list[Node] = cast("list[Node]", [None])  # by id
-        self.nodes += [Node(self, id) for id in range(1, self.plan.replicas + 1)]
+        self.nodes += [self.node_type(self, id) for id in range(1, self.plan.replicas + 1)]
         self.streams = Streams(self)
         self.clients = [new_client(self, id) for id in range(1, self.plan.clients + 1)]
         self.clients += [SteadyClient(self, self.plan.clients + 1)] if self.plan.steady_us else []
@@ -211,6 +224,10 @@ class Simulation:
             if node.replica is not None and not node.damage:
                 node.revive()
         self._check_answers()
+        if self.restart is not None:
+            SecondPhase(self, self.restart).check_all()
+        if self.backups:
+            SecondPhase(self, restore(self, self.backups[-1])).check_all()
 
     def _await(self, missing: Callable[[], str | None], patience: int, verdict: str) -> None:
         # Runs until nothing is missing, for at most `patience` (us) after the last fault.
@@ -294,13 +311,15 @@ class Simulation:
         problem = check_answers(history, log, self._clocks()) or check_scans(history, log)
         if problem := problem or self._check_state(log.model) or self._search(history):
             raise Violation(problem)
+        for backup in self.backups:
+            check_backup(self, backup, log)
 
-    def _applied_log(self) -> Log:
+    def _applied_log(self, given: int = 0) -> Log:
         try:
             values = chosen_values(self.written, self.check.values)
         except KeyError as instance:
             raise Violation(f"instance {instance} was applied, but no replica wrote its value") from None
-        return Log(values, self.check.applied_at)
+        return Log(values, self.check.applied_at, given)
 
     def _search(self, history: list[Request]) -> str | None:
         try:
@@ -346,3 +365,68 @@ class Simulation:
         clocks = self._clocks()
         wall_error_ms = clocks.ahead_ms + clocks.behind_ms
         return 2 * wall_error_ms * 1000 + self.now * 2 * self.drift_ppm_max // 1_000_000 + 20_000
+
+
+class _Rejoining(Node):
+    def forget(self, lost: str) -> None:
+        if self.is_mute():  # it may have met a stale replica first, and adopted the abandoned generation
+            self.damage, self.sure = "recover", False
+        super().forget(lost)
+
+
+class SecondPhase(Simulation):
+    """The cell of a run that has passed, started again on the disks that `recover` or `restore` has left.
+
+    It has new clients, and processes crash. The clocks are right, and no earlier than the log time.
+    """
+
+    node_type = _Rejoining
+
+    def __init__(self, first: Simulation, restart: Restart) -> None:
+        self._first, self._restart = first, restart
+        replicas, ahead_ms = first.plan.replicas, max(0, restart.time_ms - WALL_MS)
+        plan = replace(
+            first.plan, faults={"crash": 4 * first.plan.lease_us}, drift_ppm=(0,) * replicas,
+            wall_offset_ms=(ahead_ms,) * replicas)
+        super().__init__(first.seed, first.core, SECOND_PHASE_S, draw=lambda _: plan)
+
+    def _build(self, takes: Callable[[str], bool] | None) -> None:
+        first, restart = self._first, self._restart
+        self.cell_id, self.hash_seed, self.trace = first.cell_id, first.hash_seed, first.trace
+        self.happened = first.happened
+        self.check = check = RestartedCheck(self.check, first.check, restart.kept, restart.stale)
+        self.written += [check.groups, *first.written]
+        self._stale = check.stale
+        super()._build(lambda name: not name.startswith(LASTING) and first.faults.takes(name))
+
+    def _format_disks(self) -> None:
+        for node, before in zip(self.nodes[1:], self._first.nodes[1:], strict=True):
+            node.disk, node.boots, node.kernel = self._restart.disks[node.id], before.boots, before.kernel + 1
+            if node.id in self._stale:
+                node.damage, node.sure, node.starts, node.offline = self._restart.cause, False, 1, True
+                self.after(int(self.random.random() * 2 * self.plan.lease_us), self._let_start, node)
+
+    def _let_start(self, node: Node) -> None:
+        node.offline = False
+        node.start()
+
+    def _unwell(self) -> str | None:
+        return f"replicas {sorted(self._stale)} do not rebuild" if self._stale else super()._unwell()
+
+    def _settled_at(self) -> int:
+        return FOREVER  # each replica that votes again ends a mastership
+
+    def _applied_log(self, given: int = 0) -> Log:
+        return super()._applied_log(self._restart.instances)
+
+    def _search(self, history: list[Request]) -> str | None:
+        return None  # it assumes an empty store at the start
+
+    def check_all(self) -> None:
+        """Run to the end. Raises Violation."""
+        self.faults.note(self._restart.cause, "the second phase begins")
+        try:
+            self._run()
+        except Violation as violation:
+            raise Violation(f"after {self._restart.cause}: {violation}") from None
+        self._first.count("second_phase")
