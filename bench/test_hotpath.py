@@ -114,9 +114,7 @@ def test_frame_encode(measure: Measure, core: str, size: int) -> None:
 def test_frame_verify(measure: Measure, core: str, size: int) -> None:
     count = count_for(size)
     frames = log_frame.frame_encode(SEED, formats.ACCEPT, 1, 1, payload=b"x" * size) * count
-    verified = measure(
-        f"frame verify, {text(size)}", core, count, len(frames), make_probe(core).verify_frames, frames
-    )
+    verified = measure(f"frame verify, {text(size)}", core, count, len(frames), make_probe(core).verify_frames, frames)
     assert verified == count
 
 

@@ -3,5 +3,3 @@
 from .reference.api import probe
 
 Probe: type[probe.Probe]
-SnapshotProbe: type[probe.SnapshotProbe]
-MemoryProbe: type[probe.MemoryProbe]

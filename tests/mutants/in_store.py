@@ -14,8 +14,8 @@ MUTANTS = (
     ),
     Mutant(
         "go on with a SCAN after the next key", "reference/store/store",
-        "            return cursor << SCAN_COUNT_BITS, keys\n",
-        "            return cursor + 1 << SCAN_COUNT_BITS, keys\n",
+        "            return Listed(cursor << SCAN_COUNT_BITS, keys)\n",
+        "            return Listed(cursor + 1 << SCAN_COUNT_BITS, keys)\n",
         "relay",
     ),
     Mutant(

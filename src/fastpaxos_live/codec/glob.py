@@ -8,13 +8,7 @@ Only a long part that often matches almost can take long: the comparisons are co
 from itertools import groupby
 from math import inf
 
-from ..spec.limits import (
-    PATTERN_BYTES_MAX,
-    PATTERN_STARS_MAX,
-    PATTERN_WORK_EACH,
-    PATTERN_WORK_LEAST,
-    PATTERN_WORK_MAX,
-)
+from ..spec.limits import PATTERN_BYTES_MAX, PATTERN_STARS_MAX, PATTERN_WORK_EACH, PATTERN_WORK_LEAST, PATTERN_WORK_MAX
 
 ANY = (1 << 256) - 1  # an element is a set of bytes, with a bit for each
 STAR = -1  # no element: any bytes may be here

@@ -15,16 +15,15 @@ A line may give several cases:
 import re
 from collections.abc import Callable, Iterator
 from itertools import permutations
-from random import Random
 from typing import NamedTuple
 
-from tests.compat.redis_server.manners import END, Difference, Rule, Target, differ, rules
-from tests.compat.redis_server.resp_requests import request
-from tests.compat.redis_server.witness import Line, Reader, Redis, split
+from tests.compat.redis_server.comparison import END, Difference, differ, rules
+from tests.compat.redis_server.witness import Line, Reader, split
 from tests.kit import ROOT
 
 from fastpaxos_live.codec.rdb import pack
 from fastpaxos_live.reference.commands import parse
+from fastpaxos_live.testing import request
 
 DATA = ROOT / "tests/data" / "commands"
 CASES_EACH = 100  # in a connection
@@ -149,22 +148,6 @@ def talks(resp: int, mode: Mode) -> list[Talk]:
     return found
 
 
-def ask_redis(port: int, talk: Talk) -> list[bytes]:
-    """Return the replies of a redis-server."""
-    redis, found = Redis(port), []
-    redis.send(talk.data())
-    while (reply := redis.reply()) and END not in reply:
-        found.append(reply)
-    redis.close()
-    return found
-
-
-def ask_cell(target: Target, follower: bool, talk: Talk) -> list[bytes]:
-    """Return the replies of a cell."""
-    found = split(target.talk(follower, [talk.data()], Random(1)))
-    return found[:-1] if found and END in found[-1] else found
-
-
 class Failure(NamedTuple):
     """A case in which the replies are different."""
 
@@ -203,10 +186,5 @@ def time_difference(args: list[bytes], ours: bytes, theirs: bytes) -> Difference
     return Difference(str(args), str(x), str(y))
 
 
-RULES: list[Rule] = []
-
-
 def is_documented(at: set[str], difference: Difference) -> bool:
-    if not RULES:
-        RULES.extend(rules())
-    return any(rule.fits(at, difference) for rule in RULES)
+    return any(rule.fits(at, difference) for rule in rules())

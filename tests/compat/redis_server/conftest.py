@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 from tests.compat.redis_server.served import Served
-from tests.compat.redis_server.witness import redis_server
+from tests.compat.redis_server.witness import Redis, redis_server
 
 
 @pytest.fixture(scope="module")
@@ -12,6 +12,15 @@ def port(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
     """Run a redis-server, and yield its port."""
     with redis_server(tmp_path_factory.mktemp("redis")) as free:
         yield free
+
+
+@pytest.fixture
+def redis(port: int) -> Iterator[Redis]:
+    """Yield a connection to the redis-server, which has no keys."""
+    connection = Redis(port)
+    assert connection.ask(b"FLUSHALL") == b"+OK\r\n"
+    yield connection
+    connection.close()
 
 
 @pytest.fixture(scope="module", params=["cython", "python"])

@@ -1,52 +1,21 @@
-"""Random requests for the tests of the database and RESP layers."""
+"""Random requests to the commands that the core answers."""
 
 from random import Random
 
-from tests.compat.redis_server.key_requests import MAKERS
-from tests.compat.redis_server.value_requests import PLAIN_REALS
+from tests.compat.redis_server.arguments import MAKERS, PLAIN_REALS
 
 from fastpaxos_live.spec.commands import COMMANDS
 
 INTEGERS = [
-    b"0",
-    b"1",
-    b"-1",
-    b"7",
-    b"9223372036854775807",
-    b"-9223372036854775808",
-    b"9223372036854775808",
-    b"9223372036854775",
-    b"9223372036854776",
-    b"-9223372036854775",
-    b"-9223372036854776",
-    b"",
-    b"01",
-    b"+1",
-    b"-0",
-    b"1.5",
-    b" 1",
-    b"1 ",
-    b"abc",
-    b"1\0",
+    b"0", b"1", b"-1", b"7", b"9223372036854775807", b"-9223372036854775808", b"9223372036854775808",
+    b"9223372036854775", b"9223372036854776", b"-9223372036854775", b"-9223372036854776", b"", b"01", b"+1", b"-0",
+    b"1.5", b" 1", b"1 ", b"abc", b"1\0",
 ]
 VALUES = [b"", b"v", b"10", b"\r\n", b"\0", b"x" * 40, b"y" * 1500, b"z" * 5000]
 KEYS = [b"a", b"b", b"c", b"", b"k\r\n", b"{a}1", b"key:000000000042", b"l" * 70]
 OPTIONS = [
-    b"NX",
-    b"XX",
-    b"GT",
-    b"LT",
-    b"GET",
-    b"KEEPTTL",
-    b"PERSIST",
-    b"EX",
-    b"PX",
-    b"EXAT",
-    b"PXAT",
-    b"ASYNC",
-    b"SYNC",
-    b"BAD",
-    b"bad\r\noption\n",
+    b"NX", b"XX", b"GT", b"LT", b"GET", b"KEEPTTL", b"PERSIST", b"EX", b"PX", b"EXAT", b"PXAT", b"ASYNC", b"SYNC",
+    b"BAD", b"bad\r\noption\n",
 ]
 # Commands that no Redis has, so there is nothing to compare.
 NOT_REDIS = {"fpl.epoch", "fpl.multiop", "fpl.session", "fpl.version"}
@@ -55,12 +24,6 @@ TRANSACTIONS = {"discard", "exec", "multi", "unwatch", "watch"}
 NAMES = [name.upper().encode() for name, row in COMMANDS.items() if row.core and name not in {"reset", *TRANSACTIONS}]
 FLUSHES = [b"FLUSHALL", b"FLUSHDB"]
 COMMON = [name for name in NAMES if name not in FLUSHES and name.decode().lower() not in NOT_REDIS]
-
-
-def request(*args: bytes) -> bytes:
-    """Return a request as a RESP array."""
-    head = b"*%d\r\n" % len(args)
-    return head + b"".join(b"$%d\r\n%b\r\n" % (len(arg), arg) for arg in args)
 
 
 def test_of(random: Random) -> list[bytes]:
@@ -124,7 +87,7 @@ class Sensible:
     @staticmethod
     def is_time(args: list[bytes]) -> bool:
         """Return whether the request asks for the remaining life of a key."""
-        return args[0] in (b"TTL", b"PTTL", b"EXPIRETIME", b"PEXPIRETIME")
+        return args[0].upper() in (b"TTL", b"PTTL", b"EXPIRETIME", b"PEXPIRETIME")
 
     def args(self) -> list[bytes]:
         """Return the next request."""
@@ -137,9 +100,7 @@ class Sensible:
         if name == b"GETEX":
             return [name, self._key(), *random.choice([[], [b"PERSIST"], self._future()])]
         if name.startswith((b"EXPIRE", b"PEXPIRE")) and not name.endswith(b"TIME"):
-            time = self._time(
-                not name.startswith(b"P"), not name.endswith(b"AT"), random.random() < 0.2
-            )
+            time = self._time(not name.startswith(b"P"), not name.endswith(b"AT"), random.random() < 0.2)
             return [
                 name,
                 self._key(),
@@ -183,9 +144,7 @@ class Sensible:
             if random.random() < 0.12
         ]
         if random.random() < 0.4:
-            options.append(
-                self._future() if random.random() < 0.8 else [b"PX", self._time(False, True, True)]
-            )
+            options.append(self._future() if random.random() < 0.8 else [b"PX", self._time(False, True, True)])
         random.shuffle(options)
         return [word for option in options for word in option]
 

@@ -1,24 +1,12 @@
 """Every case of tests/data/commands gets the replies of a redis-server."""
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from functools import cache
 
 import pytest
-from tests.compat.redis_server.cases import (
-    MODES,
-    Case,
-    Mode,
-    Requests,
-    Talk,
-    ask_cell,
-    ask_redis,
-    cases,
-    failures,
-    talks,
-)
-from tests.compat.redis_server.manners import InProcess
-from tests.compat.redis_server.witness import redis_server
+from tests.compat.redis_server.cases import MODES, Case, Mode, Requests, Talk, cases, failures, talks
+from tests.compat.redis_server.comparison import InProcess, ask_cell, ask_redis
 
 LEAST = 3000  # cases
 # The reference core takes ten times as long, and more at a follower. There it gets each fourth connection, unless this
@@ -32,10 +20,9 @@ Expected = Callable[[int, Mode], list[tuple[Talk, list[bytes]]]]
 
 
 @pytest.fixture(scope="module")
-def expected(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Expected]:
-    """Yield a function that returns all cases with the replies of a redis-server, for a version of RESP and a mode."""
-    with redis_server(tmp_path_factory.mktemp("redis")) as port:
-        yield cache(lambda resp, mode: [(talk, ask_redis(port, talk)) for talk in talks(resp, mode)])
+def expected(port: int) -> Expected:
+    """Return a function that gives all cases with the replies of a redis-server, for a version of RESP and a mode."""
+    return cache(lambda resp, mode: [(talk, ask_redis(port, talk.data())) for talk in talks(resp, mode)])
 
 
 @pytest.mark.sample(1)
@@ -46,7 +33,7 @@ def test_each_case(core: str, resp: int, follower: bool, each: int, mode: Mode, 
     found = [
         failure
         for talk, there in expected(resp, mode)[::each]
-        for failure in failures(talk, ask_cell(target, follower, talk), there, follower)
+        for failure in failures(talk, ask_cell(target, follower, [talk.data()]), there, follower)
     ]
     assert not found, f"{len(found)} differences\n" + "\n".join(map(str, found[:20]))
 
@@ -93,7 +80,7 @@ def test_the_same_is_counted(core: str, follower: bool, each: int, expected: Exp
     for talk, there in expected(2, counted)[::each]:
         here_before, there_before = [], []
         for (case, ours), (_, theirs) in zip(
-            talk.replies(ask_cell(target, follower, talk)), talk.replies(there), strict=True
+            talk.replies(ask_cell(target, follower, [talk.data()])), talk.replies(there), strict=True
         ):
             here_after, there_after = counts(ours), counts(theirs)
             if here_before and not COUNTED_OTHERWISE.search(case.text.upper()):

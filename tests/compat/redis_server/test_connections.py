@@ -1,9 +1,10 @@
 """What a connection gets as a whole, byte by byte, is what a redis-server sends: its replies, and nothing else."""
 
 import pytest
-from tests.compat.redis_server.resp_requests import request
 from tests.compat.redis_server.served import Served
 from tests.compat.redis_server.witness import Redis
+
+from fastpaxos_live.testing import request
 
 END = b"$3\r\nend\r\n"
 # Requests in one pipeline; "*x" is not one. An ECHO follows each; without a reply to it the connection must close.

@@ -4,24 +4,13 @@ from collections.abc import Iterator
 from random import Random
 
 import pytest
-from tests.compat.redis_server.resp_requests import request
 from tests.compat.redis_server.witness import Reader, Redis
+from tests.core.store.probes import PROBES, T
 
-from fastpaxos_live import _probe
 from fastpaxos_live.codec.rdb import seal
-from fastpaxos_live.reference.api import probe as reference_probe
+from fastpaxos_live.testing import request
 
 VALUE_BYTES_MAX = 1 << 20
-T = 1_000_000
-PROBES = pytest.mark.parametrize("make", [reference_probe.Probe, _probe.Probe], ids=["reference", "compiled"])
-
-
-@pytest.fixture
-def redis(port: int) -> Iterator[Redis]:
-    connection = Redis(port)
-    assert connection.ask(b"FLUSHALL") == b"+OK\r\n"
-    yield connection
-    connection.close()
 
 
 def values(random: Random) -> Iterator[bytes]:

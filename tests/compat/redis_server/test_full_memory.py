@@ -1,9 +1,8 @@
 """When the memory is full, the same requests are refused as at a redis-server, with the same words."""
 
-from collections.abc import Iterator
 
 import pytest
-from tests.compat.redis_server.witness import Redis, redis_server, split
+from tests.compat.redis_server.witness import Redis, split
 from tests.kit import CORES
 from tests.kit.hand import Cell
 
@@ -28,12 +27,6 @@ TRANSACTIONS = {
     "MULTI|GET a|DEL a": "EXEC|GET a",
     "WATCH a|MULTI|SET a 2": "EXEC|MULTI|EXEC",
 }
-
-
-@pytest.fixture(scope="module")
-def redis(tmp_path_factory: pytest.TempPathFactory) -> Iterator[int]:
-    with redis_server(tmp_path_factory.mktemp("redis")) as port:
-        yield port
 
 
 class Both:
@@ -61,16 +54,16 @@ class Both:
 
 @pytest.mark.parametrize("core", CORES)
 @pytest.mark.parametrize("requests", REQUESTS.splitlines())
-def test_requests_to_a_full_server(core: str, requests: str, redis: int) -> None:
-    both = Both(core, redis)
+def test_requests_to_a_full_server(core: str, requests: str, port: int) -> None:
+    both = Both(core, port)
     both.fill()
     both.same(requests)
 
 
 @pytest.mark.parametrize("core", CORES)
 @pytest.mark.parametrize("before", TRANSACTIONS)
-def test_a_transaction_that_finds_no_memory_at_its_end(core: str, before: str, redis: int) -> None:
-    both = Both(core, redis)
+def test_a_transaction_that_finds_no_memory_at_its_end(core: str, before: str, port: int) -> None:
+    both = Both(core, port)
     both.same(before)
     both.fill()
     both.same(TRANSACTIONS[before])

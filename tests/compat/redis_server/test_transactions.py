@@ -7,9 +7,10 @@ import time
 from random import Random
 
 import pytest
-from tests.compat.redis_server.resp_requests import request
 from tests.compat.redis_server.served import Served
 from tests.compat.redis_server.witness import Reader, Redis, shown
+
+from fastpaxos_live.testing import request
 
 PAUSE = "pause"  # until a key with PX 1 is due
 PAUSE_MS = 10

@@ -3,13 +3,12 @@
 import time
 from random import Random
 
-import pytest
-from tests.compat.redis_server.resp_requests import KEYS, Sensible, request
+from tests.compat.redis_server.resp_requests import KEYS, Sensible
 from tests.compat.redis_server.witness import Redis
+from tests.core.store.probes import PROBES
 
-from fastpaxos_live import _probe
-from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.spec.errors import ERR_LCS
+from fastpaxos_live.testing import request
 
 VALUE_BYTES_MAX = 1 << 20
 WRITES = 2500
@@ -20,13 +19,12 @@ def is_judged(args: list[bytes]) -> bool:
     return args[0].upper() != b"BITFIELD" or len(args) < 7
 
 
-@pytest.mark.parametrize(
-    "probe_class", [reference_probe.SnapshotProbe, _probe.SnapshotProbe], ids=["reference", "compiled"])
-def test_versions(probe_class, port: int) -> None:
+@PROBES
+def test_versions(make, port: int) -> None:
     random = Random(6)
     writer, watcher = Redis(port), Redis(port)
     assert writer.ask(b"FLUSHALL") == b"+OK\r\n"
-    probe = probe_class(1, VALUE_BYTES_MAX, 2)
+    probe = make(1, VALUE_BYTES_MAX, 2)
     requests = Sensible(random, int(time.time() * 1000))
     seen = set()
     for _ in range(WRITES):

@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from tests.compat.redis_server.resp_requests import request
 
 from fastpaxos_live.codec.rdb import unpack
+from fastpaxos_live.testing import request
 
 HOST = "127.0.0.1"
 START_S = 20.0

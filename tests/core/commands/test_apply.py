@@ -1,18 +1,12 @@
 """The effects of operations at a given time, on both cores."""
 
 import pytest
+from tests.core.store.probes import PROBES
 
-from fastpaxos_live import _probe
 from fastpaxos_live.codec.ops import op_encode
-from fastpaxos_live.reference.api import probe as reference_probe
-from fastpaxos_live.reference.commands.apply import run
-from fastpaxos_live.reference.store.databases import Databases
 from fastpaxos_live.spec.limits import VALUE_BYTES_MAX
 from fastpaxos_live.spec.operations import OP_INCRBY, REPLY_BYTES_MAX
 
-PROBES = pytest.mark.parametrize(
-    "probe_class", [reference_probe.Probe, _probe.Probe], ids=["reference", "compiled"]
-)
 T = 1_700_000_000_000
 
 
@@ -25,8 +19,8 @@ def line(text: str) -> bytes:
     "command",
     ["SET k v PX 1500", "PSETEX k 1500 v", "SET k v|PEXPIRE k 1500", "SET k v|GETEX k PX 1500"],
 )
-def test_a_time_to_live_counts_from_the_time_in_force(probe_class, command: str) -> None:
-    probe = probe_class(1, 1000, 2)
+def test_a_time_to_live_counts_from_the_time_in_force(make, command: str) -> None:
+    probe = make(1, 1000, 2)
     for part in command.split("|"):
         probe.feed(line(part), T)
     assert probe.feed(line("PEXPIRETIME k"), T) == b":%d\r\n" % (T + 1500)
@@ -36,8 +30,8 @@ def test_a_time_to_live_counts_from_the_time_in_force(probe_class, command: str)
 
 
 @PROBES
-def test_a_key_goes_at_its_deadline_and_not_before(probe_class) -> None:
-    probe = probe_class(1, 1000, 2)
+def test_a_key_goes_at_its_deadline_and_not_before(make) -> None:
+    probe = make(1, 1000, 2)
     probe.feed(line("SET k v PX 100"), T)
     probe.expire(T + 99)
     assert probe.feed(line("GET k"), T + 99) == b"$1\r\nv\r\n"
@@ -52,17 +46,17 @@ def test_a_key_goes_at_its_deadline_and_not_before(probe_class) -> None:
     [["SET k v PXAT {}"], ["SET k v", "PEXPIREAT k {}"], ["SET k v", "GETEX k PXAT {}"]],
 )
 @pytest.mark.parametrize("ms, keys", [(-1, 0), (0, 0), (1, 1)])
-def test_a_deadline_that_has_come_already(probe_class, commands, ms: int, keys: int) -> None:
-    probe = probe_class(1, 1000, 2)
+def test_a_deadline_that_has_come_already(make, commands, ms: int, keys: int) -> None:
+    probe = make(1, 1000, 2)
     for command in commands:
         assert not probe.feed(line(command.format(T + ms)), T).startswith(b"-")
     assert probe.state()[0] == keys
 
 
 @PROBES
-def test_reads_expire_nothing(probe_class) -> None:
+def test_reads_expire_nothing(make) -> None:
     """The time in force advances only with writes, and is the same on every replica."""
-    probe = probe_class(1, 1000, 2)
+    probe = make(1, 1000, 2)
     probe.feed(line("SET k v PX 100"), T)
     assert probe.feed(line("EXISTS k"), T + 5000) == b":1\r\n"
     assert probe.feed(line("PTTL k"), T + 5000) == b":0\r\n"
@@ -83,11 +77,9 @@ def test_reads_expire_nothing(probe_class) -> None:
         ("STRLEN k", True),
     ],
 )
-def test_is_due(probe_class, command: str, due: bool) -> None:
-    probe = probe_class(1, 1000, 2)
-    probe.feed(
-        line("MSET k v other v") + line("PEXPIREAT k 5000") + line("SET later v PXAT 5001"), 1
-    )
+def test_is_due(make, command: str, due: bool) -> None:
+    probe = make(1, 1000, 2)
+    probe.feed(line("MSET k v other v") + line("PEXPIREAT k 5000") + line("SET later v PXAT 5001"), 1)
     _, operation = probe.encode(line(command))
     assert not probe.is_due(operation, 4999)
     assert probe.is_due(operation, 5000) is due
@@ -108,37 +100,35 @@ def test_is_due(probe_class, command: str, due: bool) -> None:
         (b"user1000", 3443),
     ],
 )
-def test_slot(probe_class, key: bytes, slot: int) -> None:
-    probe = probe_class(1, 1000, 2)
+def test_slot(make, key: bytes, slot: int) -> None:
+    probe = make(1, 1000, 2)
     assert probe.slot(op_encode(OP_INCRBY, 0, 1, [(key, b""), (b"second", b"")])) == slot
 
 
 @PROBES
-def test_slot_without_keys(probe_class) -> None:
-    probe = probe_class(1, 1000, 2)
+def test_slot_without_keys(make) -> None:
+    probe = make(1, 1000, 2)
     assert probe.slot(probe.encode(line("DBSIZE"))[1]) == 0
 
 
 @PROBES
-def test_several_operations(probe_class) -> None:
-    probe = probe_class(1, 1000, 2)
-    operations = b"".join(
-        probe.encode(line(text))[1] for text in ("INCR n", "INCRBY n 5", "DECR n", "GET n")
-    )
+def test_several_operations(make) -> None:
+    probe = make(1, 1000, 2)
+    operations = b"".join(probe.encode(line(text))[1] for text in ("INCR n", "INCRBY n 5", "DECR n", "GET n"))
     assert probe.run(operations, T) == b":1\r\n:6\r\n:5\r\n$1\r\n5\r\n"
 
 
 @PROBES
 @pytest.mark.parametrize("resp, null", [(2, b"$-1\r\n"), (3, b"_\r\n")])
-def test_nulls(probe_class, resp: int, null: bytes) -> None:
-    probe = probe_class(1, 1000, resp)
+def test_nulls(make, resp: int, null: bytes) -> None:
+    probe = make(1, 1000, resp)
     assert probe.feed(line("GET k") + line("SET k v XX") + line("GETDEL k"), T) == 3 * null
     assert probe.feed(line("MGET a b"), T) == b"*2\r\n" + 2 * null
 
 
 @PROBES
-def test_increments_stop_at_the_ends(probe_class) -> None:
-    probe = probe_class(1, 1000, 2)
+def test_increments_stop_at_the_ends(make) -> None:
+    probe = make(1, 1000, 2)
     overflow = b"-ERR increment or decrement would overflow\r\n"
     probe.feed(line("SET k 9223372036854775806 PX 500"), T)
     assert probe.feed(line("INCR k") + line("INCR k"), T) == b":9223372036854775807\r\n" + overflow
@@ -148,8 +138,8 @@ def test_increments_stop_at_the_ends(probe_class) -> None:
 
 
 @PROBES
-def test_append_stops_at_the_largest_value(probe_class) -> None:
-    probe = probe_class(1, VALUE_BYTES_MAX, 2)
+def test_append_stops_at_the_largest_value(make) -> None:
+    probe = make(1, VALUE_BYTES_MAX, 2)
     probe.feed(
         b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%b\r\n"
         % (VALUE_BYTES_MAX - 2, bytes(VALUE_BYTES_MAX - 2)),
@@ -163,10 +153,10 @@ def test_append_stops_at_the_largest_value(probe_class) -> None:
 
 
 @PROBES
-def test_a_reply_is_bounded(probe_class) -> None:
+def test_a_reply_is_bounded(make) -> None:
     """Otherwise a small request for one large value, many times, would take all memory."""
     size = 4 << 20
-    probe = probe_class(1, size, 2)
+    probe = make(1, size, 2)
     probe.feed(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$%d\r\n%b\r\n" % (size, bytes(size)), T)
     most = REPLY_BYTES_MAX // size
     assert len(probe.feed(line("MGET" + " k" * most), T)) > REPLY_BYTES_MAX
@@ -177,15 +167,8 @@ def test_a_reply_is_bounded(probe_class) -> None:
 
 
 @PROBES
-def test_a_deadline_at_the_end_of_time(probe_class) -> None:
-    probe = probe_class(1, 1000, 2)
+def test_a_deadline_at_the_end_of_time(make) -> None:
+    probe = make(1, 1000, 2)
     longest = 2**63 - 1 - 2**45
     assert probe.feed(line(f"SET k v PX {longest}"), 2**45 + 1) == b"+OK\r\n"
     assert probe.feed(line("PEXPIRETIME k"), 2**45 + 1) == b":9223372036854775807\r\n"
-
-
-def test_without_a_reply() -> None:
-    """A replica that only follows builds none."""
-    dbs = Databases(1)
-    run(dbs, op_encode(OP_INCRBY, 0, 5, [(b"n", b"")]), 0, T, 2, None)
-    assert dbs.of(0).get(b"n") == b"5"

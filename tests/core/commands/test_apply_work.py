@@ -69,7 +69,6 @@ def longest_turn(cell: Cell, master: int, late: int) -> int:
     raise AssertionError("it does not catch up")
 
 
-@pytest.mark.parametrize("core", ["cython", "python"])
 def test_catch_up_ends_its_turn_by_work_and_the_follower_answers(core: str) -> None:
     cell = Cell(core, apply_work_max=TURN).start()
     master = cell.master()
@@ -84,7 +83,6 @@ def test_catch_up_ends_its_turn_by_work_and_the_follower_answers(core: str) -> N
     assert longest_turn(cell, master, late) <= 2 * TURN
 
 
-@pytest.mark.parametrize("core", ["cython", "python"])
 def test_values_that_come_at_once_after_a_pause_are_applied_in_turns(core: str) -> None:
     cell = Cell(core, apply_work_max=TURN).start()
     master = cell.master()
@@ -98,7 +96,6 @@ def test_values_that_come_at_once_after_a_pause_are_applied_in_turns(core: str) 
     assert not cell.sent(FETCH) and not cell.sent(NACK)
 
 
-@pytest.mark.parametrize("core", ["cython", "python"])
 def test_a_replay_reports_its_progress_by_work(core: str) -> None:
     """A start can be stopped only there."""
     cell = Cell(core).start()

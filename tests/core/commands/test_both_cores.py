@@ -5,14 +5,14 @@ from random import Random
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from tests.compat.redis_server.resp_requests import INTEGERS, KEYS, OPTIONS, VALUES, multiop, part_of, request, wild
+from tests.compat.redis_server.resp_requests import INTEGERS, KEYS, OPTIONS, VALUES, multiop, part_of, wild
+from tests.core.store.probes import pair
 
-from fastpaxos_live import _probe
 from fastpaxos_live.codec import frames, ops
-from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.reference.commands import dispatch
 from fastpaxos_live.reference.commands.request import READ, REPLY, WRITE
 from fastpaxos_live.spec import formats, operations
+from fastpaxos_live.testing import request
 
 VALUE_BYTES_MAX = 4000  # some of VALUES are larger
 TIME_MS = 1_700_000_000_000
@@ -21,31 +21,17 @@ NAMES = st.sampled_from([*dispatch.COMMANDS, b"nosuch", b"fpl.x"]).flatmap(
     lambda name: st.sampled_from([name, name.lower()])
 )
 ARGUMENTS = st.sampled_from(KEYS + VALUES + INTEGERS + OPTIONS) | st.binary(max_size=8)
-REQUESTS = st.builds(
-    lambda name, args: request(name, *args), NAMES, st.lists(ARGUMENTS, max_size=6)
-)
+REQUESTS = st.builds(lambda name, args: request(name, *args), NAMES, st.lists(ARGUMENTS, max_size=6))
 LINES = st.text("abc \"'\\xnrt0\0\t\v\r", max_size=30).map(lambda text: text.encode() + b"\n")
 GARBAGE = st.binary(max_size=12) | st.sampled_from(
     [
-        b"*2\r\n$4\r\n",
-        b"*1\r\n$5000\r\n",
-        b"*-1\r\n",
-        b"*0\r\n",
-        b"\r\n",
-        b"$1\r\n",
-        b"*1048577\r\n",
+        b"*2\r\n$4\r\n", b"*1\r\n$5000\r\n", b"*-1\r\n", b"*0\r\n", b"\r\n", b"$1\r\n", b"*1048577\r\n",
         b"*1\r\n$x\r\n",
     ]
 )
-STREAMS = st.lists(st.one_of(REQUESTS, REQUESTS, REQUESTS, LINES, GARBAGE), max_size=20).map(
-    b"".join
-)
+STREAMS = st.lists(st.one_of(REQUESTS, REQUESTS, REQUESTS, LINES, GARBAGE), max_size=20).map(b"".join)
 CUTS = st.lists(st.integers(1, 40), min_size=1, max_size=8)
 STEPS = st.lists(st.sampled_from([0, 0, 1, 999, 100_000]), min_size=1, max_size=8)
-
-
-def pair(resp: int):
-    return reference_probe.Probe(7, VALUE_BYTES_MAX, resp), _probe.Probe(7, VALUE_BYTES_MAX, resp)
 
 
 def feed_both(probes, data: bytes, cuts: list[int], steps: list[int]) -> None:
@@ -65,13 +51,13 @@ def feed_both(probes, data: bytes, cuts: list[int], steps: list[int]) -> None:
 @settings(deadline=None)
 @given(STREAMS, st.sampled_from([2, 3]), CUTS, STEPS)
 def test_any_stream(data: bytes, resp: int, cuts: list[int], steps: list[int]) -> None:
-    feed_both(pair(resp), data, cuts, steps)
+    feed_both(pair(7, VALUE_BYTES_MAX, resp), data, cuts, steps)
 
 
 @settings(deadline=None)
 @given(STREAMS, CUTS)
 def test_replies_do_not_depend_on_where_the_stream_is_cut(data: bytes, cuts: list[int]) -> None:
-    for whole, pieces in zip(pair(2), pair(2), strict=True):
+    for whole, pieces in zip(pair(7, VALUE_BYTES_MAX), pair(7, VALUE_BYTES_MAX), strict=True):
         expected = whole.feed(data, TIME_MS)
         replies = b""
         at = i = 0
@@ -89,7 +75,7 @@ def test_long_streams(seed: int) -> None:
     data = b"".join(request(*wild(random)) for _ in range(2000))
     cuts = [random.choice([1, 7, 100, 5000]) for _ in range(50)]
     feed_both(
-        pair(2 + seed % 2), data, cuts, [random.choice([0, 0, 1, 500, 100_000]) for _ in range(50)]
+        pair(7, VALUE_BYTES_MAX, 2 + seed % 2), data, cuts, [random.choice([0, 0, 1, 500, 100_000]) for _ in range(50)]
     )
 
 
@@ -100,16 +86,14 @@ def test_bytes_gone_wrong(seed: int) -> None:
     for _ in range(200):
         data = bytearray(b"".join(request(*wild(random)) for _ in range(10)))
         for _ in range(random.randrange(1, 4)):
-            data[random.randrange(len(data))] = random.choice(
-                [*b"*$\r\n09-", random.randrange(256)]
-            )
-        feed_both(pair(2), bytes(data), [random.choice([1, 10, 1000])], [0])
+            data[random.randrange(len(data))] = random.choice([*b"*$\r\n09-", random.randrange(256)])
+        feed_both(pair(7, VALUE_BYTES_MAX), bytes(data), [random.choice([1, 10, 1000])], [0])
 
 
 @settings(deadline=None)
 @given(NAMES, st.lists(ARGUMENTS, max_size=6), st.sampled_from([2, 3]))
 def test_operations(name: bytes, args: list[bytes], resp: int) -> None:
-    reference, compiled = pair(resp)
+    reference, compiled = pair(7, VALUE_BYTES_MAX, resp)
     kind, operation = reference.encode(request(name, *args))
     assert compiled.encode(request(name, *args)) == (kind, operation)
     if kind == READ:
@@ -138,7 +122,7 @@ def test_operations(name: bytes, args: list[bytes], resp: int) -> None:
 def test_multiops(seed: int) -> None:
     """Each one can be applied, and its bounds hold for everything that it consists of."""
     random = Random(seed)
-    reference, compiled = probes = pair(2 + seed % 2)
+    reference, compiled = probes = pair(7, VALUE_BYTES_MAX, 2 + seed % 2)
     written, before = 0, b""  # the last write, which is not applied yet
     for time_ms in range(TIME_MS, TIME_MS + 3000):
         data = request(b"FPL.MULTIOP", *multiop(random))
@@ -173,8 +157,8 @@ def test_sessions(seed: int) -> None:
     """Both cores do the same, and so does a replica that has no client for the replies."""
     random = Random(seed)
     resp = 2 + seed % 2
-    reference, compiled = probes = pair(resp)
-    followers = pair(2)
+    reference, compiled = probes = pair(7, VALUE_BYTES_MAX, resp)
+    followers = pair(7, VALUE_BYTES_MAX)
     last: dict[bytes, int] = {}
     for time_ms in range(TIME_MS, TIME_MS + 3000):
         number = 0
@@ -231,7 +215,7 @@ MULTIOPS = st.builds(
 @given(any_of({*range(operations.LAST + 2), *operations.READS, 255} - operations.CONTAINERS) | MULTIOPS)
 def test_any_operation(operation: bytes) -> None:
     """This includes operations that no request leads to: a newer replica may have proposed them."""
-    reference, compiled = pair(2)
+    reference, compiled = pair(7, VALUE_BYTES_MAX)
     key = ops.op_decode(next(ops.op_parts(operation), operation), 0)[3][0][0]
     for probe in (reference, compiled):
         probe.feed(request(b"SET", key, b"5", b"PX", b"1000"), TIME_MS)
@@ -241,7 +225,7 @@ def test_any_operation(operation: bytes) -> None:
 
 
 def test_command_tables() -> None:
-    reference, compiled = pair(2)
+    reference, compiled = pair(7, VALUE_BYTES_MAX)
     for name in dispatch.COMMANDS:
         for count in range(7):
             data = request(name, *[b"5"] * count)

@@ -5,11 +5,10 @@ from random import Random
 import pytest
 from tests.core.commands.test_multiop import ORDINARY
 from tests.core.replica.test_transactions import FORWARD, agree, pipeline, talk
+from tests.core.store.probes import pair
 from tests.kit.costs import cases
 from tests.kit.hand import Cell
 
-from fastpaxos_live import _probe
-from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.reference.replica.admission import ERR_COST
 from fastpaxos_live.spec.commands import COMMANDS
 from fastpaxos_live.spec.errors import ERR_HANDLED
@@ -18,7 +17,6 @@ from fastpaxos_live.testing import request
 LONG = "1 SETRANGE k 8388607 x"
 MIDDLE = "1 SETRANGE k 131071 x"
 FAR = 64 * 2**20 - 1
-CORES = pytest.mark.parametrize("core", ["cython", "python"])
 BOTH_IN_THE_LONG_RUN = pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
 
 # As in test_multiop: the requests before a transaction, and its commands, each with the number of its repetitions.
@@ -83,12 +81,10 @@ def test_a_transaction_that_would_take_too_long_stays_out_of_the_log(core: str, 
     assert executed(core, text) == (ERR_COST, 0)
 
 
-@CORES
 def test_the_refusal_comes_through_a_follower(core: str) -> None:
     assert executed(core, REFUSED[0], 3) == (ERR_COST, 0)
 
 
-@CORES
 def test_earlier_writes_of_the_client_count(core: str) -> None:
     assert executed(core, f"{LONG} | 1 SET x 1; 300 BITCOUNT k") == (ERR_COST, 0)
     cell = Cell(core, 1).start()
@@ -102,7 +98,6 @@ def test_the_documented_number_of_changes_of_a_long_value(before: str, most: int
     assert executed("cython", f"{before} | {most + 1} SETBIT k 5 1")[0] == ERR_HANDLED
 
 
-@CORES
 def test_a_repetition_in_a_session_gets_its_first_reply(core: str) -> None:
     cell = Cell(core, 1).start()
     [session] = talk(cell, cell.master(), "FPL.SESSION OPEN")
@@ -140,7 +135,7 @@ def test_hundreds_of_thousands_of_keys_in_one_command() -> None:
 
 def test_lcs_in_words_finds_what_the_table_of_the_reference_finds() -> None:
     random = Random(1)
-    probes = [make(1, 1 << 20, 2) for make in (reference_probe.Probe, _probe.Probe)]
+    probes = pair(1, 1 << 20)
     for _ in range(60):
         letters = random.choice([b"a", b"ab", b"a" * 50 + b"b", bytes(range(256))])
         a, b = (bytes(random.choices(letters, k=random.choice([1, 7, 8, 63, 64, 65, 128, 200]))) for _ in range(2))

@@ -7,36 +7,19 @@ from typing import Any
 import pytest
 from fastpaxos_live.disk.offline import learned_group, members_value
 from tests.core.replica.test_replies import started
-from tests.core.store.test_steps import SEED, T, apply, set_operation
+from tests.core.store.probes import PROBES, SEED, T, apply, set_operation
 from tests.kit.hand import CELL_ID, config
 from tests.kit.solo import Solo
 
-from fastpaxos_live import _probe
 from fastpaxos_live._api import Replica
 from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.chunks import state_decode, state_encode
 from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.codec.ops import op_encode, op_place
-from fastpaxos_live.reference.api import probe as reference_probe
-from fastpaxos_live.spec.formats import (
-    EPOCH,
-    FEATURES,
-    OPERATIONS,
-    SECTION_ENTRIES,
-    SECTION_STATE,
-    SNAPSHOT_MORE,
-)
+from fastpaxos_live.spec.formats import EPOCH, FEATURES, OPERATIONS, SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_MORE
 from fastpaxos_live.spec.limits import DATABASES_MAX, REMOVED_KEYS
 from fastpaxos_live.spec.operations import FLAG_NX, OP_MOVE, OP_SET
 from fastpaxos_live.testing import request
-
-PROBES = pytest.mark.parametrize(
-    "make", [reference_probe.SnapshotProbe, _probe.SnapshotProbe], ids=["reference", "compiled"])
-
-
-@pytest.fixture(params=["cython", "python"])
-def core(request: pytest.FixtureRequest) -> str:
-    return request.param
 
 
 def talk(probe: Any, text: str) -> list[str]:
@@ -106,7 +89,7 @@ def test_the_bounds_of_a_value_are_for_all_databases_together(make: Any) -> None
     probe = make(SEED, 1000, 2)
     keys = range(REMOVED_KEYS)
     for database in (0, 1, 15):
-        apply(probe, 1, [op_place(set_operation(b"%d" % key, T), database) for key in keys])
+        apply(probe, 1, [op_place(set_operation(b"%d" % key, b"v", T), database) for key in keys])
     assert probe.state()[:2] == (3 * REMOVED_KEYS, 3 * REMOVED_KEYS)
     for number in range(1, 4):
         apply(probe, T, [])
@@ -122,7 +105,7 @@ def test_keys_that_move_do_not_accumulate(make: Any) -> None:
     for number in range(4):
         names = [b"%d" % key for key in range(3000 * number, 3000 * (number + 1))]
         moves = [op_encode(OP_MOVE, FLAG_NX, 7, [(name, b"")]) for name in names]
-        sets = [set_operation(name, T + number + 1) for name in names]
+        sets = [set_operation(name, b"v", T + number + 1) for name in names]
         apply(probe, T + number, [one for pair in zip(sets, moves, strict=True) for one in pair])
     assert probe.work()[3] >= 3 * 3000
 

@@ -1,10 +1,9 @@
 """The classes of requests: reads, writes, answered at once, or left to Python."""
 
 import pytest
+from tests.core.store.probes import PROBES
 
-from fastpaxos_live import _probe
 from fastpaxos_live.codec.ops import op_decode
-from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.reference.commands.request import CALL, READ, REPLY, WRITE
 from fastpaxos_live.spec.operations import (
     FLAG_ABSOLUTE,
@@ -20,10 +19,6 @@ from fastpaxos_live.spec.operations import (
     OP_INCRBY,
     OP_MSET,
     OP_SET,
-)
-
-PROBES = pytest.mark.parametrize(
-    "probe_class", [reference_probe.Probe, _probe.Probe], ids=["reference", "compiled"]
 )
 
 
@@ -50,8 +45,8 @@ PROBES = pytest.mark.parametrize(
         (b"EXPIREAT k -5 GT", WRITE, (OP_EXPIRE, FLAG_ABSOLUTE | FLAG_GT, -5000, [(b"k", b"")])),
     ],
 )
-def test_operations(probe_class, line: bytes, kind: int, operation: tuple) -> None:
-    found, data = probe_class(1, 1000, 2).encode(line + b"\n")
+def test_operations(make, line: bytes, kind: int, operation: tuple) -> None:
+    found, data = make(1, 1000, 2).encode(line + b"\n")
     assert found == kind
     assert op_decode(data, 0) == operation
 
@@ -68,23 +63,21 @@ def test_operations(probe_class, line: bytes, kind: int, operation: tuple) -> No
         (b"NOSUCH *", b"-ERR unknown command 'NOSUCH', with args beginning with: '*' \r\n"),
     ],
 )
-def test_replies(probe_class, line: bytes, reply: bytes) -> None:
-    assert probe_class(1, 1000, 2).encode(line + b"\n") == (REPLY, reply)
+def test_replies(make, line: bytes, reply: bytes) -> None:
+    assert make(1, 1000, 2).encode(line + b"\n") == (REPLY, reply)
 
 
 @PROBES
 @pytest.mark.parametrize(
     "line", [b"hello 3", b"CONFIG", b"Client ID", b"FPL.CELL", b"fpl.anything x", b"WAIT 1 1", b"EVAL x 0"]
 )
-def test_calls(probe_class, line: bytes) -> None:
-    assert probe_class(1, 1000, 2).encode(line + b"\n") == (CALL, b"")
+def test_calls(make, line: bytes) -> None:
+    assert make(1, 1000, 2).encode(line + b"\n") == (CALL, b"")
 
 
 @PROBES
-@pytest.mark.parametrize(
-    "name", [b"FPL", b"FPLX", b"GE", b"GETS", b"GET\\0", b"x" * 17, b"A" * 1000]
-)
-def test_not_quite_a_command(probe_class, name: bytes) -> None:
-    kind, reply = probe_class(1, 1000, 2).encode(name + b" k\n")
+@pytest.mark.parametrize("name", [b"FPL", b"FPLX", b"GE", b"GETS", b"GET\\0", b"x" * 17, b"A" * 1000])
+def test_not_quite_a_command(make, name: bytes) -> None:
+    kind, reply = make(1, 1000, 2).encode(name + b" k\n")
     assert kind == REPLY
     assert reply.startswith(b"-ERR unknown command '")

@@ -5,17 +5,15 @@ from typing import Any
 
 import pytest
 from tests.compat.redis_server.witness import Reader
+from tests.core.store.probes import PROBES, pair
 from xxhash import xxh64_intdigest
 
-from fastpaxos_live import _probe
 from fastpaxos_live.codec.crc64 import crc64
 from fastpaxos_live.codec.rdb import pack, seal
-from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.reference.commands.scan import cursor_of
 from fastpaxos_live.spec.operations import SCAN_COUNT_BITS
 from fastpaxos_live.testing import request
 
-PROBES = pytest.mark.parametrize("make", [reference_probe.Probe, _probe.Probe], ids=["reference", "compiled"])
 T = 1_700_000_000_000
 LIMIT = 1000
 VALUE = pack(b"value")
@@ -130,7 +128,7 @@ def test_the_checksum() -> None:
 
 def test_both_cores_take_and_give_the_same_payloads() -> None:
     random = Random(3)
-    probes = [make(1, 1 << 20, 2) for make in (reference_probe.Probe, _probe.Probe)]
+    probes = pair(1, 1 << 20)
     for _ in range(300):
         value = random.randbytes(random.choice((0, 3, 21, 100, 20_000)))
         text = b"\0\xc3" + random.randbytes(random.randrange(1, 30))

@@ -11,7 +11,6 @@ from fastpaxos_live.testing import request
 OTHER = CLIENT + 1
 MANY = KEYS_SLOTS_MAX * 2 // 3 + 1  # the table has more than KEYS_SLOTS_MAX slots
 LONG = [b"%d" % number * (KEYS_BYTES_MAX // 2) for number in range(7)]  # a step lists two
-CORES = pytest.mark.parametrize("core", ["cython", "python"])
 LARGE = pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
 
 
@@ -73,7 +72,6 @@ def test_a_large_table(core: str, where: str) -> None:
     assert talk(cell, me, "KEYS key:777?7", "MULTI", "KEYS *", "EXEC")[-1] == "[-ERR]"
 
 
-@CORES
 def test_long_keys_after_a_reply_that_is_not_taken_yet(core: str) -> None:
     cell = with_long_keys(core, replicas=1)
     cell.deaf.add(cell.at)
@@ -84,7 +82,6 @@ def test_long_keys_after_a_reply_that_is_not_taken_yet(core: str) -> None:
     assert sorted(reader.next()) == [*LONG, b"new"] and not reader.more()  # type: ignore[call-overload]
 
 
-@CORES
 def test_a_follower_waits_longer_than_for_a_write(core: str) -> None:
     cell = with_long_keys(core, write_timeout_us=60_000)
     me = cell.others(cell.at)[0]
@@ -94,7 +91,6 @@ def test_a_follower_waits_longer_than_for_a_write(core: str) -> None:
     assert cell.keys(me) == [LONG[3]]
 
 
-@CORES
 def test_a_key_that_is_due_is_not_listed(core: str) -> None:
     cell = Listed(core)
     talk(cell, cell.at, "SET due 1 PX 10", "SET stays 1")
@@ -103,7 +99,6 @@ def test_a_key_that_is_due_is_not_listed(core: str) -> None:
     assert cell.keys(cell.at) == [b"stays"]
 
 
-@CORES
 def test_steps_of_a_master_that_was_replaced_do_not_count(core: str) -> None:
     """It has not seen the keys that the new one has written before the request came."""
     cell = with_long_keys(core)

@@ -5,31 +5,16 @@ from struct import pack
 from typing import Any
 
 import pytest
-from tests.core.commands.test_databases import PROBES, talk
-from tests.core.store.test_steps import SEED, T, apply
+from tests.core.commands.test_databases import talk
+from tests.core.store.probes import MIB, PROBES, SEED, T, apply
 from tests.kit.hand import Cell
 
 from fastpaxos_live.codec.ops import op_encode, op_multiop
 from fastpaxos_live.codec.rdb import seal
 from fastpaxos_live.reference.commands.dispatch import encode
 from fastpaxos_live.spec.errors import ERR_HANDLED
-from fastpaxos_live.spec.operations import (
-    HANDLED_BYTES_MAX,
-    OP_RANDOMKEY,
-    OP_SET,
-    OP_TEST,
-    PARTS_MAX,
-    TEST_EQUAL,
-)
+from fastpaxos_live.spec.operations import HANDLED_BYTES_MAX, OP_RANDOMKEY, OP_SET, OP_TEST, PARTS_MAX, TEST_EQUAL
 from fastpaxos_live.testing import request
-
-MIB = 1 << 20
-
-
-@pytest.fixture(params=["cython", "python"])
-def core(request: pytest.FixtureRequest) -> str:
-    return request.param
-
 
 TALKS = {  # the replies to the last request
     "FPL.MULTIOP": "[[] []]",

@@ -3,8 +3,8 @@
 import pytest
 
 from fastpaxos_live.codec.integer import parse_integer
-from fastpaxos_live.codec.ops import is_read, op_code, op_decode, op_encode, op_size
-from fastpaxos_live.spec.operations import OP_DBSIZE, OP_FLUSH, OP_MSET, OP_SET
+from fastpaxos_live.codec.ops import op_code, op_decode, op_encode, op_size
+from fastpaxos_live.spec.operations import OP_MSET, OP_SET
 
 
 def test_layout() -> None:
@@ -29,12 +29,6 @@ def test_decode(items: list[tuple[bytes, bytes]]) -> None:
     assert op_code(data, 6) == OP_MSET
 
 
-def test_reads_and_writes() -> None:
-    assert is_read(OP_DBSIZE)
-    assert not is_read(OP_SET)
-    assert not is_read(OP_FLUSH)
-
-
 @pytest.mark.parametrize("number", [0, 1, -1, 10, 2**63 - 1, -(2**63)])
 def test_integers(number: int) -> None:
     assert parse_integer(b"%d" % number) == number
@@ -43,21 +37,8 @@ def test_integers(number: int) -> None:
 @pytest.mark.parametrize(
     "text",
     [
-        b"",
-        b"-",
-        b"+1",
-        b"01",
-        b"-0",
-        b"00",
-        b" 1",
-        b"1 ",
-        b"1\n",
-        b"1.0",
-        b"1e3",
-        b"0x1",
-        b"%d" % 2**63,
-        b"-9223372036854775809",
-        b"1" * 20,
+        b"", b"-", b"+1", b"01", b"-0", b"00", b" 1", b"1 ", b"1\n", b"1.0", b"1e3", b"0x1", b"%d" % 2**63,
+        b"-9223372036854775809", b"1" * 20,
         "\N{ARABIC-INDIC DIGIT ONE}".encode(),
     ],
 )

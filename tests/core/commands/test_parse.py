@@ -1,24 +1,11 @@
 """Requests parsed from a stream: limits, skipping, and the cost of input in tiny pieces."""
 
 import pytest
-from tests.compat.redis_server.resp_requests import request
+from tests.core.store.probes import PROBES
 
-from fastpaxos_live import _probe
-from fastpaxos_live.reference.api import probe as reference_probe
-from fastpaxos_live.reference.commands.parse import (
-    BROKEN,
-    MORE,
-    REQUEST,
-    TOO_LARGE,
-    Parser,
-    Unbalanced,
-    split,
-)
+from fastpaxos_live.reference.commands.parse import BROKEN, MORE, REQUEST, TOO_LARGE, Parser, Unbalanced, split
 from fastpaxos_live.spec.limits import ARGUMENTS_MAX, BULK_BYTES_MAX, INLINE_BYTES_MAX, REQUEST_SLACK
-
-PROBES = pytest.mark.parametrize(
-    "probe_class", [reference_probe.Probe, _probe.Probe], ids=["reference", "compiled"]
-)
+from fastpaxos_live.testing import request
 
 
 def take(parser: Parser, data: bytearray) -> int:
@@ -63,9 +50,7 @@ class Counted(bytearray):
         return found
 
 
-@pytest.mark.parametrize(
-    "whole", [request(*[b"x"] * 2000), b"echo " + b"x" * 60_000 + b"\n", request(b"x" * 60_000)]
-)
+@pytest.mark.parametrize("whole", [request(*[b"x"] * 2000), b"echo " + b"x" * 60_000 + b"\n", request(b"x" * 60_000)])
 def test_bytes_that_trickle_are_looked_at_once(whole: bytes) -> None:
     parser = Parser(1 << 20)
     data = Counted()
@@ -77,9 +62,9 @@ def test_bytes_that_trickle_are_looked_at_once(whole: bytes) -> None:
 
 
 @PROBES
-def test_many_arguments_byte_by_byte(probe_class) -> None:
+def test_many_arguments_byte_by_byte(make) -> None:
     """To parse this from its start with each byte would take hours."""
-    probe = probe_class(1, 1000, 2)
+    probe = make(1, 1000, 2)
     data = request(b"DEL", *[b"x"] * 40_000)
     for i in range(len(data) - 1):
         assert probe.feed(data[i : i + 1], 1) == b""
@@ -88,8 +73,8 @@ def test_many_arguments_byte_by_byte(probe_class) -> None:
 
 @PROBES
 @pytest.mark.parametrize("piece", [1000, 65_536, 10_000_000])
-def test_what_is_too_large_is_not_kept(probe_class, piece: int) -> None:
-    probe = probe_class(1, 1000, 2)
+def test_what_is_too_large_is_not_kept(make, piece: int) -> None:
+    probe = make(1, 1000, 2)
     data = request(b"SET", b"k", b"x" * 3_000_000, b"EX", b"10") + request(b"ECHO", b"next")
     replies = b""
     for at in range(0, len(data), piece):
@@ -100,8 +85,8 @@ def test_what_is_too_large_is_not_kept(probe_class, piece: int) -> None:
 
 
 @PROBES
-def test_the_largest_argument(probe_class) -> None:
-    probe = probe_class(1, 1000, 2)
+def test_the_largest_argument(make) -> None:
+    probe = make(1, 1000, 2)
     assert probe.feed(request(b"SET", b"k", b"x" * 1000), 1) == b"+OK\r\n"
     assert probe.feed(request(b"SET", b"k", b"x" * 1001), 1) == b"-TOO_LARGE\r\n"
 
@@ -122,18 +107,18 @@ def request_of(size: int, part: int) -> bytes:
 @pytest.mark.sample(1)
 @PROBES
 @pytest.mark.parametrize("part", [1, 8, 1000, 1 << 16])
-def test_the_largest_request(probe_class, part: int) -> None:
+def test_the_largest_request(make, part: int) -> None:
     largest = 1 << 17
     bound = largest + REQUEST_SLACK
-    probe = probe_class(1, largest, 2)
+    probe = make(1, largest, 2)
     for size, fits in ((bound - 1, True), (bound, True), (bound + 1, False), (4 * bound, False), (bound, True)):
         assert probe.feed(request_of(size, part), 1) == (b":0\r\n" if fits else b"-TOO_LARGE\r\n"), size
         assert probe.waiting() == 0
 
 
 @PROBES
-def test_what_goes_before_a_request_is_not_kept_with_it(probe_class) -> None:
-    probe = probe_class(1, 1000, 2)
+def test_what_goes_before_a_request_is_not_kept_with_it(make) -> None:
+    probe = make(1, 1000, 2)
     part = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$5\r\nva"
     assert probe.feed(b"\r\n" * 50_000 + b"*0\r\n" * 50_000 + part, 1) == b""
     assert probe.waiting() == len(part)
@@ -142,7 +127,7 @@ def test_what_goes_before_a_request_is_not_kept_with_it(probe_class) -> None:
 
 
 @PROBES
-def test_bounds_of_what_is_garbage(probe_class) -> None:
+def test_bounds_of_what_is_garbage(make) -> None:
     count, bulk = b"*%d\r\n", b"*1\r\n$%d\r\n"
     length = b"-ERR Protocol error: invalid multibulk length\r\n"
     size = b"-ERR Protocol error: invalid bulk length\r\n"
@@ -160,12 +145,12 @@ def test_bounds_of_what_is_garbage(probe_class) -> None:
         (b"\r\n" * INLINE_BYTES_MAX, b""),
         (b"x" * (INLINE_BYTES_MAX + 1) + b"\n", inline),
     ]:
-        assert probe_class(1, 1000, 2).feed(data, 1) == reply
+        assert make(1, 1000, 2).feed(data, 1) == reply
 
 
 @PROBES
-def test_garbage_behind_something_too_large(probe_class) -> None:
-    probe = probe_class(1, 1000, 2)
+def test_garbage_behind_something_too_large(make) -> None:
+    probe = make(1, 1000, 2)
     assert probe.feed(b"*3\r\n$2000\r\n" + b"x" * 2002 + b"$1\r\na\r\n", 1) == b""
     assert probe.waiting() == 0
     assert probe.feed(b"+1\r\n", 1) == b"-ERR Protocol error: expected '$', got '+'\r\n"
@@ -173,8 +158,8 @@ def test_garbage_behind_something_too_large(probe_class) -> None:
 
 
 @PROBES
-def test_empty_lines_are_not_kept(probe_class) -> None:
-    probe = probe_class(1, 1000, 2)
+def test_empty_lines_are_not_kept(make) -> None:
+    probe = make(1, 1000, 2)
     for _ in range(100):
         assert probe.feed(b"\r\n*0\r\n*-1\r\n \r\n", 1) == b""
         assert probe.waiting() == 0

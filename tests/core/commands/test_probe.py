@@ -5,16 +5,15 @@ from typing import Any
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from tests.compat.redis_server.resp_requests import request
+from tests.core.store.probes import pair
 from xxhash import xxh64_intdigest
 
-from fastpaxos_live import _probe
 from fastpaxos_live.codec import frames
 from fastpaxos_live.codec.ops import op_encode
-from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.spec import formats
 from fastpaxos_live.spec.limits import GROUP_ALIGN
 from fastpaxos_live.spec.operations import OP_DEL, OP_SET
+from fastpaxos_live.testing import request
 
 SEED = 7
 BYTES = st.binary(max_size=200)
@@ -22,13 +21,9 @@ COUNTS = st.integers(0, 9)
 KEYS = st.lists(st.sampled_from([b"a", b"b", b"cc", b""]), max_size=6)
 
 
-def both() -> list[Any]:
-    return [reference_probe.Probe(SEED, 1000, 2), _probe.Probe(SEED, 1000, 2)]
-
-
 def same(name: str, *args: object) -> Any:
     """Return the result of both cores, which must be equal."""
-    reference, compiled = (getattr(probe, name)(*args) for probe in both())
+    reference, compiled = (getattr(probe, name)(*args) for probe in pair(SEED, 1000))
     assert reference == compiled
     return reference
 
@@ -69,7 +64,7 @@ def test_frames_are_counted_up_to_the_first_bad_one(
 @settings(deadline=None)
 @given(st.lists(st.tuples(BYTES, COUNTS), max_size=4))
 def test_groups_are_as_long_as_their_frames(groups: list[tuple[bytes, int]]) -> None:
-    probes = both()
+    probes = pair(SEED, 1000)
     end = 0
     for payload, count in groups:
         size = count * len(frame(payload))
@@ -86,7 +81,7 @@ def test_an_acceptor_stores_and_answers_each_accept(count: int) -> None:
 @settings(deadline=None)
 @given(KEYS, KEYS, BYTES)
 def test_the_store_gives_what_was_put(keys: list[bytes], others: list[bytes], data: bytes) -> None:
-    probes = both()
+    probes = pair(SEED, 1000)
     for probe in probes:
         probe.put(keys, data)
     assert [probe.get(others) for probe in probes] == [len(data) * sum(key in keys for key in others)] * 2
@@ -99,7 +94,7 @@ def test_the_store_gives_what_was_put(keys: list[bytes], others: list[bytes], da
 def test_a_value_is_applied(keys: list[bytes], gone: list[bytes]) -> None:
     operations = [op_encode(OP_SET, 0, 0, [(key, b"1")]) for key in keys]
     operations += [op_encode(OP_DEL, 0, 0, [(key, b"")]) for key in gone]
-    probes = both()
+    probes = pair(SEED, 1000)
     assert [probe.apply(value(operations)) for probe in probes] == [len(operations)] * 2
     reference, compiled = probes
     assert reference.state() == compiled.state()
@@ -122,7 +117,7 @@ def test_requests_are_counted(requests: list[list[bytes]], cut: int) -> None:
 
 @pytest.mark.parametrize("core", range(2), ids=["reference", "compiled"])
 def test_a_step_leaves_the_stream_of_requests_alone(core: int) -> None:
-    probe = both()[core]
+    probe = pair(SEED, 1000)[core]
     assert probe.feed(b"*2\r\n$3\r\nGET\r\n", 1) == b""
     probe.parse(request(b"GET", b"a"))
     probe.reply(b"x", 2)

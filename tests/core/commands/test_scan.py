@@ -6,11 +6,10 @@ from typing import Any
 
 import pytest
 from tests.compat.redis_server.witness import Reader
-from tests.core.store.test_collisions import SEED, colliding_keys
+from tests.core.store.probes import KINDS, MIB, PROBES, SEED, T, tidy
+from tests.core.store.test_collisions import colliding_keys
 
-from fastpaxos_live import _probe
 from fastpaxos_live.codec.chunks import state_encode
-from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.spec.formats import SECTION_STATE
 from fastpaxos_live.spec.limits import (
     KEYS_BYTES_MAX,
@@ -22,11 +21,6 @@ from fastpaxos_live.spec.limits import (
     SCAN_SLOTS_MAX,
 )
 from fastpaxos_live.testing import request
-
-CORES = [reference_probe.SnapshotProbe, _probe.SnapshotProbe]
-PROBES = pytest.mark.parametrize("make", CORES, ids=["reference", "compiled"])
-T = 1_000_000
-MIB = 1 << 20
 
 
 def new(make: Any, keys: int = 0) -> Any:
@@ -107,7 +101,7 @@ def test_a_cursor_is_good_for_another_table(make: Any) -> None:
 
 def test_both_cores_reply_alike() -> None:
     random = Random(4)
-    probes = [new(make) for make in CORES]
+    probes = [new(make) for make in KINDS.values()]
     for _ in range(400):
         changes = random.getrandbits(32)
         for probe in probes:
@@ -225,8 +219,7 @@ def test_few_keys_of_many_are_soon_found(make: Any) -> None:
     large.put(keys[:9], b"")
     large.feed(request(b"DEL", keys[0]), T)
     assert large.feed(request(b"KEYS", b"*"), T).startswith(b"-ERR too many keys "), "most slots are still to be moved"
-    while large.tidy():
-        pass
+    tidy(large)
     assert sorted(ask(large, b"KEYS", b"*")) == keys[1:9]
 
 
@@ -279,7 +272,7 @@ def test_a_pattern_has_a_limit(make: Any) -> None:
 @pytest.mark.long
 def test_a_pattern_that_takes_too_long() -> None:
     """Both cores refuse the same ones."""
-    probes = [new(make) for make in CORES]
+    probes = [new(make) for make in KINDS.values()]
     for probe in probes:
         probe.put([b"%d" % i + b"a" * 3000 for i in range(20)], b"")
     refused = []

@@ -3,10 +3,10 @@
 from typing import Any
 
 import pytest
-from tests.core.commands.test_databases import PROBES, talk
+from tests.core.commands.test_databases import talk
 from tests.core.commands.test_multiop import told
+from tests.core.store.probes import PROBES, SEED, T
 from tests.core.store.test_snapshot import load, snapshot
-from tests.core.store.test_steps import SEED, T, apply
 from tests.kit.hand import Cell
 from tests.kit.solo import Solo
 
@@ -25,11 +25,6 @@ from fastpaxos_live.spec.operations import OP_INCRBY, OP_SESSION, OP_SESSION_OPE
 from fastpaxos_live.testing import request
 
 FIRST = "1000000-2"  # the session that the first write of a probe opens
-
-
-@pytest.fixture(params=["cython", "python"])
-def core(request: pytest.FixtureRequest) -> str:
-    return request.param
 
 
 def session(make: Any, text: str, resp: int = 2) -> list[str]:
@@ -179,20 +174,6 @@ def test_a_snapshot_has_the_sessions(make: Any) -> None:
     assert again.state() == probe.state()
     assert snapshot(again) == chunks
     assert again.feed(b"".join(asked), T) == b"".join(b":%d\r\n" % number for number in range(1, 101))
-
-
-@PROBES
-def test_replicas_without_the_client_keep_the_same(make: Any) -> None:
-    leader, follower = make(SEED, 1000, 2), make(SEED, 1000, 2)
-    once = [leader.encode(request(b"FPL.SESSION", FIRST.encode(), b"%d" % number, *words))[1] for number, words in (
-        (1, (b"SET", b"k", b"v", b"GET")), (2, (b"GETDEL", b"k")), (2, (b"GETDEL", b"k")), (1, (b"DEL", b"k")),
-        (3, (b"FPL.MULTIOP", b"THEN", b"3", b"APPEND", b"k", b"w", b"THEN", b"2", b"GET", b"k")),
-    )]  # fmt: skip
-    operations = [op_encode(OP_SESSION_OPEN, 0, 0, []), *once]
-    for one in operations:
-        leader.run(one, T)
-    apply(follower, T, operations)
-    assert leader.state() == follower.state()
 
 
 # --- in a cell

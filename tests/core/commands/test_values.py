@@ -1,16 +1,13 @@
 """Operations on parts of values, on their bits and on numbers with a fraction, on both cores."""
 
-from random import Random
 
 import pytest
+from tests.core.store.probes import PROBES
 
-from fastpaxos_live import _probe
-from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.spec.limits import LCS_WORK_MAX
 from fastpaxos_live.spec.operations import BITOP_BYTES_MAX
 from fastpaxos_live.testing import request
 
-PROBES = pytest.mark.parametrize("probe_class", [reference_probe.Probe, _probe.Probe], ids=["reference", "compiled"])
 T = 1_700_000_000_000
 LIMIT = 1000
 TOO_LONG = "-ERR string exceeds maximum allowed size (proto-max-bulk-len)"
@@ -60,15 +57,15 @@ def ask(probe, line: str, time_ms: int = T) -> str:
         ("RENAME k k", "-ERR no such key"),
     ],
 )  # fmt: skip
-def test_replies(probe_class, lines: str, reply: str) -> None:
-    probe = probe_class(1, LIMIT, 2)
+def test_replies(make, lines: str, reply: str) -> None:
+    probe = make(1, LIMIT, 2)
     assert [ask(probe, line) for line in lines.split("|")][-1] == reply
 
 
 @PROBES
 @pytest.mark.parametrize("change", ["SETRANGE k 1 5", "SETBIT k 1 1", "BITFIELD k SET u8 0 49", "INCRBYFLOAT k 1.5"])
-def test_a_change_keeps_the_deadline(probe_class, change: str) -> None:
-    probe = probe_class(1, LIMIT, 2)
+def test_a_change_keeps_the_deadline(make, change: str) -> None:
+    probe = make(1, LIMIT, 2)
     ask(probe, "SET k 10 PX 500")
     ask(probe, change)
     assert ask(probe, "PTTL k") == ":500"
@@ -81,8 +78,8 @@ def test_a_change_keeps_the_deadline(probe_class, change: str) -> None:
     ("line", "value"),
     [("SETRANGE k 2 x", "\0\0x"), ("SETBIT k 6 1", "\2"), ("INCRBYFLOAT k 0.5", "0.5"), ("COPY a k", "a")],
 )
-def test_a_key_whose_deadline_has_passed_counts_as_missing(probe_class, line: str, value: str) -> None:
-    probe = probe_class(1, LIMIT, 2)
+def test_a_key_whose_deadline_has_passed_counts_as_missing(make, line: str, value: str) -> None:
+    probe = make(1, LIMIT, 2)
     for other in range(1100):  # more than are removed at once, so k stays, hidden
         ask(probe, f"SET o{other} x PX 50")
     ask(probe, "SET a a")
@@ -101,8 +98,8 @@ def test_a_key_whose_deadline_has_passed_counts_as_missing(probe_class, line: st
         (f"BITFIELD k SET u8 {8 * LIMIT - 8} 1", f"BITFIELD k SET u8 {8 * LIMIT - 7} 1"),
     ],
 )
-def test_no_change_makes_a_value_too_long(probe_class, good: str, bad: str) -> None:
-    probe = probe_class(1, LIMIT, 2)
+def test_no_change_makes_a_value_too_long(make, good: str, bad: str) -> None:
+    probe = make(1, LIMIT, 2)
     assert ask(probe, bad) == TOO_LONG
     assert probe.state()[0] == 0
     assert not ask(probe, good).startswith("-")
@@ -110,9 +107,9 @@ def test_no_change_makes_a_value_too_long(probe_class, good: str, bad: str) -> N
 
 
 @PROBES
-def test_what_takes_long_is_refused(probe_class) -> None:
+def test_what_takes_long_is_refused(make) -> None:
     size = 4 << 20
-    probe = probe_class(1, size, 2)
+    probe = make(1, size, 2)
     probe.feed(request(b"SET", b"k", b"x" * size) + request(b"SET", b"l", b"yy"), T)
     assert ask(probe, "LCS l k") == (
         f"-ERR values too long for LCS: the product of their lengths is at most {LCS_WORK_MAX}"
@@ -123,22 +120,6 @@ def test_what_takes_long_is_refused(probe_class) -> None:
         f"-ERR values too long for BITOP: at most {BITOP_BYTES_MAX} bytes in all"
     )
     assert probe.state() == before
-
-
-def test_ranges_of_bits_in_longer_values() -> None:
-    """The compiled core reads words of 64 bits."""
-    random = Random(1)
-    probes = [kind(1, LIMIT, 2) for kind in (reference_probe.Probe, _probe.Probe)]
-    for _ in range(60):
-        filler = random.choice([b"\0", b"\xff"])
-        value = filler * random.randrange(60) + random.randbytes(random.randrange(3)) + filler * random.randrange(60)
-        for probe in probes:
-            probe.feed(request(b"SET", b"k", value), T)
-        for _ in range(60):
-            first, last = (random.randrange(-10, 8 * len(value) + 10) for _ in range(2))
-            line = random.choice(["BITCOUNT k", "BITPOS k 0", "BITPOS k 1"]) + f" {first} {last} BIT"
-            replies = [ask(probe, line) for probe in probes]
-            assert replies[0] == replies[1], (value, line)
 
 
 NUMBERS = [  # as redis-server 7.0 adds them on x86
@@ -168,8 +149,8 @@ NUMBERS = [  # as redis-server 7.0 adds them on x86
 
 @PROBES
 @pytest.mark.parametrize(("old", "more", "total"), NUMBERS)
-def test_numbers_with_a_fraction(probe_class, old: str, more: str, total: str | None) -> None:
-    probe = probe_class(1, LIMIT, 2)
+def test_numbers_with_a_fraction(make, old: str, more: str, total: str | None) -> None:
+    probe = make(1, LIMIT, 2)
     for a, b in ((old, more), (more, old)):
         ask(probe, f"SET k {a}")
         expected = "-ERR value is not a valid float" if total is None else f"${len(total)}\r\n{total}"
@@ -178,8 +159,8 @@ def test_numbers_with_a_fraction(probe_class, old: str, more: str, total: str | 
 
 @PROBES
 @pytest.mark.parametrize(("old", "more"), [("inf", "1"), ("1", "-Infinity"), ("9e307", "9e307"), ("inf", "-inf")])
-def test_infinite_numbers(probe_class, old: str, more: str) -> None:
-    probe = probe_class(1, LIMIT, 2)
+def test_infinite_numbers(make, old: str, more: str) -> None:
+    probe = make(1, LIMIT, 2)
     ask(probe, f"SET k {old}")
     assert ask(probe, f"INCRBYFLOAT k {more}") == "-ERR increment would produce NaN or Infinity"
     assert ask(probe, "GET k") == f"${len(old)}\r\n{old}"

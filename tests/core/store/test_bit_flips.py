@@ -10,12 +10,12 @@ from typing import Any
 
 import pytest
 from fastpaxos_live.disk.evidence import KEPT, Fault, blame_memory, is_open, keep_evidence, text_of
+from tests.core.store.probes import KINDS, T, tidy
 from tests.disk.test_datadir import open_dir
 from tests.kit.hand import BEAT_US, LEASE_US, STEP_US, Cell
 
 from fastpaxos_live import _probe
 from fastpaxos_live.codec.ops import op_encode
-from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.reference.store.databases import Databases
 from fastpaxos_live.spec.formats import (
     COMPARE,
@@ -32,8 +32,6 @@ from fastpaxos_live.spec.formats import (
 from fastpaxos_live.spec.limits import CHECKED_BYTES, ENTRY_SIZE_MAX, SCRUB_BYTES, SCRUB_SLOTS
 from fastpaxos_live.spec.operations import FLAG_ABSOLUTE, OP_DEL, OP_SET
 
-T = 1_000_000
-CORES = {"reference": reference_probe.MemoryProbe, "compiled": _probe.MemoryProbe}
 ALL_KEYS = 1 << 64
 
 USES = """
@@ -51,7 +49,7 @@ OTHERS = "GET other|SET other 1|SCAN 0|KEYS *|DBSIZE|RANDOMKEY|SWAPDB 0 1|FLUSHA
 
 
 def new(core: str, value: bytes = b"1234567") -> Any:
-    probe = CORES[core](3, 1 << 20, 2)
+    probe = KINDS[core](3, 1 << 20, 2)
     probe.put([b"key"], value)
     probe.put([b"other"], b"7654321")
     return probe
@@ -67,7 +65,7 @@ def flip(probe: Any, key: bytes, bit: int, database: int = 0) -> None:
 def faults(command: str, value: bytes, bit: int) -> list[Any]:
     """Return what both cores find when a command meets that bit changed."""
     found = []
-    for core in CORES:
+    for core in KINDS:
         probe = new(core, value)
         flip(probe, b"key", bit)
         probe.feed(command.encode() + b"\r\n", T)
@@ -85,7 +83,7 @@ def test_each_use_of_an_entry_checks_it(command: str) -> None:
 def test_each_use_of_a_deadline_checks_it(command: str, size: int) -> None:
     """Also if it has hidden the key now, or if the key gets another one: its old one is not found any more."""
     for bit in (0, 5, 19, 38):
-        for core in CORES:
+        for core in KINDS:
             probe = new(core, b"1" * size)
             probe.feed(b"PEXPIRE key 600000\r\n", T)
             while probe.flip_fact(0, place := Random(bit).getrandbits(64), bit) != b"key":
@@ -98,20 +96,20 @@ def test_each_use_of_a_deadline_checks_it(command: str, size: int) -> None:
             probe.expire(T + 700_000)
 
 
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 @pytest.mark.parametrize("size", [7, CHECKED_BYTES + 1])
 @pytest.mark.parametrize("command", [b"FPL.VERSION key", b"FPL.MULTIOP IF VERSION key = 1 THEN 2 DEL key", b"GET key"])
 def test_each_use_of_a_version_checks_it(core: str, size: int, command: bytes) -> None:
-    probe = CORES[core](3, 1 << 20, 2)
+    probe = KINDS[core](3, 1 << 20, 2)
     probe.put([b"key"], b"1" * size)
     assert probe.flip_fact(0, 0, 3) == b"key"
     probe.feed(command + b"\r\n", T)
     assert probe.fault() == (FAULT_VALUE, 0, b"key", b"1" * min(size, CHECKED_BYTES), -1)
 
 
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 def test_a_due_key_whose_deadline_has_changed_is_missed(core: str) -> None:
-    probe = CORES[core](3, 1 << 20, 2)
+    probe = KINDS[core](3, 1 << 20, 2)
     probe.feed(b"SET key 1 PX 50\r\n", T)
     assert probe.flip_fact(0, 0, 39) == b"key"
     probe.feed(b"SET other 1 PX 500\r\n", T)
@@ -119,9 +117,9 @@ def test_a_due_key_whose_deadline_has_changed_is_missed(core: str) -> None:
     assert probe.fault() == (FAULT_DEADLINE, 0, b"", b"", -1)
 
 
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 def test_values_of_due_keys_are_not_read(core: str) -> None:
-    probe = CORES[core](3, 1 << 20, 2)
+    probe = KINDS[core](3, 1 << 20, 2)
     probe.feed(b"SET key value PX 50\r\n", T)
     probe.flip(0, 0, 3)
     probe.expire(T + 60)
@@ -152,7 +150,7 @@ def test_a_long_value_is_checked_if_all_of_it_is_used(command: str) -> None:
     assert seen == [(FAULT_VALUE, 0, b"key", value[:CHECKED_BYTES], -1) if is_whole else None] * 2
 
 
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 @pytest.mark.parametrize("size", [0, 1, 31, 32, 100, CHECKED_BYTES])
 def test_the_bit_that_changed_is_known(core: str, size: int) -> None:
     value = bytes(range(256)) * 16
@@ -194,10 +192,9 @@ def key_of(number: int, more: int = 0) -> bytes:
 @pytest.mark.parametrize("bit", [0, 77, 300])
 def test_a_key_that_changed_is_found(use: str, bit: int) -> None:
     """Only the compiled core has keys in its own memory, twice: as a hash in the table, too."""
-    probe = _probe.MemoryProbe(3, 1 << 20, 2)
+    probe = _probe.Probe(3, 1 << 20, 2)
     probe.put([key_of(number) for number in range(80)], b"value")
-    while probe.tidy():
-        pass
+    tidy(probe)
     assert flip_in_heap(key_of(7), bit)
     USES_OF_A_KEY[use](probe)
     changed = bytearray(key_of(7))
@@ -208,7 +205,7 @@ def test_a_key_that_changed_is_found(use: str, bit: int) -> None:
 @pytest.mark.parametrize("use", ["keys", "scan"])
 def test_a_long_key_that_changed_is_not_listed(use: str) -> None:
     """Its entry has its hash, which is still right."""
-    probe = _probe.MemoryProbe(3, 1 << 20, 2)
+    probe = _probe.Probe(3, 1 << 20, 2)
     probe.put([key_of(number, ENTRY_SIZE_MAX) for number in range(80)], b"value")
     assert flip_in_heap(key_of(7, ENTRY_SIZE_MAX), 77)
     USES_OF_A_KEY[use](probe)
@@ -218,7 +215,7 @@ def test_a_long_key_that_changed_is_not_listed(use: str) -> None:
 def filled(core: str, keys: int, value_bytes: int, databases: int = 1) -> Any:
     """Return a probe with many keys; every third one has a deadline, and some of these are due and not removed."""
     random = Random(keys)
-    probe = CORES[core](keys, 1 << 20, 2)
+    probe = KINDS[core](keys, 1 << 20, 2)
     for number in range(keys):
         value = random.randbytes(random.randrange(value_bytes + 1))
         deadline = T + random.randrange(1, 3000) if number % 3 == 0 else 0
@@ -232,7 +229,7 @@ def filled(core: str, keys: int, value_bytes: int, databases: int = 1) -> Any:
     "keys, value_bytes, databases",
     [(0, 0, 1), (1, 10, 1), (40, 100, 3), (4 * SCRUB_SLOTS, 8, 2), (50, SCRUB_BYTES // 4, 2), (700, 3000, 1)])
 def test_all_entries_are_checked_in_steps(keys: int, value_bytes: int, databases: int) -> None:
-    probes = [filled(core, keys, value_bytes, databases) for core in CORES]
+    probes = [filled(core, keys, value_bytes, databases) for core in KINDS]
     checked = 0
     for sweep in (1, 2, 3):
         steps = [(0, 0, 0), (0, 0, 0)]
@@ -245,7 +242,7 @@ def test_all_entries_are_checked_in_steps(keys: int, value_bytes: int, databases
     assert [probe.fault() for probe in probes] == [None, None]
 
 
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 def test_a_fault_in_any_entry_is_found(core: str) -> None:
     random = Random(5)
     for _ in range(20):
@@ -258,21 +255,20 @@ def test_a_fault_in_any_entry_is_found(core: str) -> None:
 
 
 @pytest.mark.sample(1)
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 def test_a_replica_with_a_fault_goes_on_until_it_is_written_down(core: str) -> None:
     """Deadlines are not kept in order any more."""
     for place in range(20):
-        probe, keys = CORES[core](5, 1 << 20, 2), [b"%d" % i for i in range(2000)]
+        probe, keys = KINDS[core](5, 1 << 20, 2), [b"%d" % i for i in range(2000)]
         for i, key in enumerate(keys):
             probe.run(op_encode(OP_SET, FLAG_ABSOLUTE, T + i, [(key, b"v" * 20)]), 1)
         probe.flip(0, place << 59, 3)
         probe.run(op_encode(OP_DEL, 0, 0, [(key, b"") for key in keys]), 1)
         assert probe.fault() is not None
-        while probe.tidy():
-            pass
+        tidy(probe)
 
 
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 @pytest.mark.parametrize("touched", [False, True])
 def test_no_snapshot_has_a_fault(core: str, touched: bool) -> None:
     """Whether the bit changes before the snapshot begins, or while it is taken."""
@@ -290,11 +286,6 @@ def test_no_snapshot_has_a_fault(core: str, touched: bool) -> None:
 
 
 # --- cells
-@pytest.fixture(params=["cython", "python"])
-def core(request: pytest.FixtureRequest) -> str:
-    return request.param
-
-
 class Far(Cell):
     """A cell in which frames may be on their way for long."""
 
@@ -479,7 +470,6 @@ def test_the_scrubber_finds_what_no_client_asks_for(core: str) -> None:
     cell.until(lambda: len(found(cell)) == 3, LEASE_US)
 
 
-@pytest.mark.parametrize("core", ["cython", "python"])
 def test_a_snapshot_of_a_wrong_sum_is_given_up(core: str) -> None:
     cell = Cell(core, 1).start()
     assert cell.ask(cell.master(), b"SET key value") == b"+OK\r\n"

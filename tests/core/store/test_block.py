@@ -9,14 +9,13 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from tests.compat.redis_server.resp_requests import request
-from tests.core.store.test_steps import SEED, T, apply
+from tests.core.store.probes import MIB, SEED, T, apply
 from tests.kit.allocator import in_use
 from tests.kit.hand import Cell, config
 
 from fastpaxos_live import _probe
+from fastpaxos_live.testing import request
 
-MIB = 1 << 20
 LAST_BIT = 8 * MIB - 1
 PADDING = bytes(8 * MIB)  # a probe encodes no request for a value that is longer than its input
 PLAIN_ALLOCATOR = pytest.mark.skipif("libasan" in os.environ.get("LD_PRELOAD", ""), reason="it has its own allocator")
@@ -84,8 +83,30 @@ def test_a_replay_keeps_no_cleared_keys() -> None:
     assert in_use() - before < replica.memory()["used"] + 2 * MIB
 
 
+VALUE = bytes(255 << 10)  # not a large block, and some pages of any size
+KEYS = [b"%d" % number for number in range(64)]
+REMOVALS = {"DEL": (b"DEL", *KEYS), "MSET": (b"MSET", *(word for key in KEYS for word in (key, b"short")))}
+
+
+@PLAIN_ALLOCATOR
+@pytest.mark.parametrize("command", REMOVALS)
+def test_memory_is_returned_in_steps(command: str) -> None:
+    """Each page takes the system about as long as all the rest of a DEL, and the cost of a request has none of them."""
+    probe = _probe.Probe(3, MIB, 2)
+    before = in_use()
+    probe.put(KEYS, VALUE)
+    levels = [in_use()]
+    assert probe.feed(request(*REMOVALS[command]), 1) in (b":64\r\n", b"+OK\r\n")
+    levels.append(in_use())
+    while probe.tidy():
+        levels.append(in_use())
+    levels.append(in_use())
+    assert max(first - second for first, second in zip(levels, levels[1:], strict=False)) < 5 * MIB
+    assert levels[-1] < before + MIB
+
+
 def child(program: str, **environment: str) -> subprocess.CompletedProcess[str]:
-    head = "from fastpaxos_live import _probe\nprobe = _probe.MemoryProbe(3, 1 << 29, 2)\n"
+    head = "from fastpaxos_live import _probe\nprobe = _probe.Probe(3, 1 << 29, 2)\n"
     command = [sys.executable, "-c", head + program]
     return subprocess.run(command, env=os.environ | environment, capture_output=True, text=True, timeout=60)
 

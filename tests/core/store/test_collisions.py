@@ -7,23 +7,19 @@ change of the first, for about half of all seeds. Each lane of each stripe is su
 from collections import defaultdict
 from itertools import product
 from random import Random
-from typing import Any
 
 import pytest
+from tests.core.store.probes import SEED, T, apply, set_operation
 from xxhash import xxh64_intdigest
 
 from fastpaxos_live import _probe
-from fastpaxos_live.codec import frames
 from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.reference.api import probe as reference_probe
-from fastpaxos_live.spec import formats
-from fastpaxos_live.spec.operations import FLAG_ABSOLUTE, OP_DEL, OP_SET
+from fastpaxos_live.spec.operations import OP_DEL
 
 PRIME_2 = 0xC2B2AE3D27D4EB4F
 INVERSE = pow(PRIME_2, -1, 1 << 64)
 WORD = (1 << 64) - 1
-SEED = 3
-T = 1_000_000
 
 
 def switched(word: int, added: int) -> int:
@@ -50,15 +46,6 @@ def colliding_keys(stripes: int, least: int) -> list[bytes]:
     raise AssertionError("no keys of one hash were found")
 
 
-def apply(probe: Any, time_ms: int, *operations: bytes) -> None:
-    body = b"".join(operations)
-    probe.apply(frames.value_encode(SEED, time_ms, 0, len(operations), formats.OPERATIONS, body))
-
-
-def put(key: bytes, value: bytes = b"", deadline_ms: int = T) -> bytes:
-    return op_encode(OP_SET, FLAG_ABSOLUTE, deadline_ms, [(key, value)])
-
-
 @pytest.mark.parametrize("order", range(4))
 def test_any_number_of_equal_deadlines(order: int) -> None:
     keys = colliding_keys(3, 100)
@@ -66,15 +53,15 @@ def test_any_number_of_equal_deadlines(order: int) -> None:
     compiled, reference = (make(SEED, 1000, 2) for make in (_probe.Probe, reference_probe.Probe))
     for probe in (compiled, reference):
         for key in keys:
-            apply(probe, 1, put(key, key))
+            apply(probe, 1, [set_operation(key, key, T)])
         for key in keys[::3]:
-            apply(probe, 1, op_encode(OP_DEL, 0, 0, [(key, b"")]))
+            apply(probe, 1, [op_encode(OP_DEL, 0, 0, [(key, b"")])])
         for key in keys[::2]:
-            apply(probe, 1, put(key, b"", T + 1))
+            apply(probe, 1, [set_operation(key, b"", T + 1)])
         compiled.check()
     assert compiled.state() == reference.state()
     for probe in (compiled, reference):
-        apply(probe, T)
+        apply(probe, T, [])
     compiled.check()
     assert compiled.state() == reference.state()
 
@@ -90,16 +77,16 @@ def test_the_order_of_removal_does_not_depend_on_where_a_key_lies(trial: int) ->
     at = random.randrange(count)
     for probe in (busy, idle, reference):
         for i in range(count):
-            apply(probe, 1, put(b"%d" % i, b"x", T + 9))
+            apply(probe, 1, [set_operation(b"%d" % i, b"x", T + 9)])
             if i == at:
-                apply(probe, 1, put(pair[0], b"first"))
+                apply(probe, 1, [set_operation(pair[0], b"first", T)])
             if i == min(count - 1, at + 3):
-                apply(probe, 1, put(pair[1], b"second"))
+                apply(probe, 1, [set_operation(pair[1], b"second", T)])
             while probe is idle and probe.tidy():
                 pass
         # As many other keys are due earlier, so that the limit of one value lies between the two.
-        apply(probe, 1, *[put(b"before %d" % i, b"", T - 1) for i in range(1023)])
+        apply(probe, 1, [set_operation(b"before %d" % i, b"", T - 1) for i in range(1023)])
         while probe is idle and probe.tidy():
             pass
-        apply(probe, T)
+        apply(probe, T, [])
     assert busy.state() == idle.state() == reference.state()

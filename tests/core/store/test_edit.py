@@ -4,25 +4,23 @@ from random import Random
 from typing import Any
 
 import pytest
-from tests.compat.redis_server.resp_requests import request
-from tests.core.store.test_steps import apply
+from tests.core.store.probes import MIB, T, apply, tidy
 
 from fastpaxos_live import _probe
 from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.spec.formats import FAULT_VALUE, SNAPSHOT_GIVEN_UP, SNAPSHOT_MORE
+from fastpaxos_live.testing import request
 
-T = 1_000_000
-MIB = 1 << 20
 PIECE, EDITED = 4 << 10, 16 << 10  # as in core/store/edit.pyx
 KEYS = [b"a", b"b", b"another", b"k" * 200]
 
 
 def compiled() -> Any:
-    return _probe.MemoryProbe(3, 16 * MIB, 2)
+    return _probe.Probe(3, 16 * MIB, 2)
 
 
 def both() -> list[Any]:
-    return [reference_probe.MemoryProbe(3, 16 * MIB, 2), compiled()]
+    return [reference_probe.Probe(3, 16 * MIB, 2), compiled()]
 
 
 def run(probe: Any, *words: object, time_ms: int = T) -> bytes:
@@ -82,15 +80,13 @@ def test_replies_sums_and_snapshots_are_those_of_the_reference(seed: int) -> Non
             same([probe.scrub() for probe in probes])
         if not taking and random.random() < 0.02:
             for probe in probes:
-                while probe.tidy():
-                    pass
+                tidy(probe)
             taking = same([probe.begin_snapshot() for probe in probes])
         elif taking and random.random() < 0.2 and same([probe.step_snapshot() for probe in probes])[0] != SNAPSHOT_MORE:
             taking = False
             for probe in probes:
                 probe.end_snapshot()
-                while probe.tidy():
-                    pass
+                tidy(probe)
     same([probe.state() for probe in probes])
     assert [probe.fault() for probe in probes] == [None, None]
 
@@ -228,11 +224,11 @@ def test_bits_are_counted_found_and_combined_at_any_place() -> None:
             for _ in range(random.randrange(3)):
                 value[random.randrange(len(value))] ^= 1 << random.randrange(8)
             same([run(probe, "SET", key, bytes(value)) for probe in probes])
-        first, last, bits = random.randrange(300), random.randrange(1300), random.randint(1, 64)
+        first, last, bits = random.randrange(-10, 300), random.randrange(-10, 1300), random.randint(1, 64)
         for words in (
             ("BITCOUNT", "a", first, last, "BIT"), ("BITPOS", "a", 0, first, last, "BIT"), ("BITPOS", "a", 1),
             ("BITPOS", "a", 1, first, last, "BIT"), ("BITOP", random.choice(("AND", "OR", "XOR")), "c", "a", "b"),
-            ("GET", "c"), ("BITFIELD_RO", "b", "GET", f"i{bits}", last),
-            ("BITFIELD", "b", "INCRBY", f"i{bits}", last, random.getrandbits(63)), ("GET", "b"),
+            ("GET", "c"), ("BITFIELD_RO", "b", "GET", f"i{bits}", abs(last)),
+            ("BITFIELD", "b", "INCRBY", f"i{bits}", abs(last), random.getrandbits(63)), ("GET", "b"),
         ):  # fmt: skip
             same([run(probe, *words) for probe in probes])

@@ -7,12 +7,11 @@ from struct import pack
 from typing import Any
 
 import pytest
+from tests.core.store.probes import KINDS, SEED, T, tidy
 from tests.core.store.test_collisions import colliding_keys
 
-from fastpaxos_live import _probe
 from fastpaxos_live.codec.chunks import entries_of, state_decode, state_encode
 from fastpaxos_live.codec.ops import op_encode
-from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.spec.formats import (
     ENTRIES_VERSION,
     SECTION_ENTRIES,
@@ -41,9 +40,6 @@ from fastpaxos_live.spec.operations import (
     OP_SWAPDB,
 )
 
-CORES = {"reference": reference_probe.SnapshotProbe, "compiled": _probe.SnapshotProbe}
-SEED = 3
-T = 1_000_000
 CLEAR_FIRST_BIT = packing(FieldRecord).pack(0, 0, FIELD_SET, 0, 1, 0, 0)  # half of the time this changes nothing
 
 Chunk = tuple[int, int, int, bytes]
@@ -51,7 +47,7 @@ Chunk = tuple[int, int, int, bytes]
 
 
 def new(core: str) -> Any:
-    return CORES[core](SEED, 1 << 20, 2)
+    return KINDS[core](SEED, 1 << 20, 2)
 
 
 def change(random: Random, keys: int, clears: bool) -> tuple[str, Any]:
@@ -110,13 +106,12 @@ def snapshot(probe: Any) -> list[Chunk]:
     assert not probe.begin_snapshot()
     chunks = rest(probe)
     probe.end_snapshot()
-    while probe.tidy():
-        pass
+    tidy(probe)
     return chunks
 
 
 @pytest.mark.sample(3)
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 @pytest.mark.parametrize(("keys", "seed"), [(3, 1), (40, 2), (2000, 3), (4000, 4), (300, 5)])
 def test_a_snapshot_shows_the_state_in_which_it_began(core: str, keys: int, seed: int) -> None:
     random = Random(seed)
@@ -142,8 +137,7 @@ def test_a_snapshot_shows_the_state_in_which_it_began(core: str, keys: int, seed
         assert more == SNAPSHOT_LAST
         assert chunks == want
         probe.end_snapshot()
-        while probe.tidy():
-            pass
+        tidy(probe)
         probe.check()
         assert probe.state() == calm.state()
 
@@ -154,7 +148,7 @@ def test_a_snapshot_shows_the_state_in_which_it_began(core: str, keys: int, seed
         assert snapshot(again) == want
 
 
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 def test_each_key_comes_once_while_the_table_grows(core: str) -> None:
     for begin in range(40):
         for keys in range(1, 50):
@@ -165,7 +159,7 @@ def test_each_key_comes_once_while_the_table_grows(core: str) -> None:
 
 
 @pytest.mark.sample(2)
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 @pytest.mark.parametrize("left", [1, 40, 900])
 def test_each_key_comes_once_while_the_table_shrinks(core: str, left: int) -> None:
     """It may then have fewer slots than the snapshot has parts."""
@@ -187,7 +181,7 @@ def test_each_key_comes_once_while_the_table_shrinks(core: str, left: int) -> No
     assert probe.state()[0] == left + 300
 
 
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 def test_a_chunk_may_end_between_keys_with_equal_hashes(core: str) -> None:
     random = Random(1)
     keys = colliding_keys(3, 100)
@@ -210,7 +204,7 @@ def test_a_chunk_may_end_between_keys_with_equal_hashes(core: str) -> None:
 
 def test_both_cores_write_the_same_bytes() -> None:
     random = Random(7)
-    probes = [new(core) for core in CORES]
+    probes = [new(core) for core in KINDS]
     for _ in range(10_000):
         one = change(random, 5000, clears=False)
         for probe in probes:
@@ -227,7 +221,7 @@ def test_both_cores_write_the_same_bytes() -> None:
         assert all(SNAPSHOT_CHUNK_BYTES <= size < SNAPSHOT_CHUNK_BYTES + 3100 for size in each[:-1])
 
 
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 def test_without_keys_there_is_only_the_state(core: str) -> None:
     probe = new(core)
     assert probe.begin_snapshot()
@@ -245,7 +239,7 @@ def changes_of(key: bytes, size: int) -> list[bytes]:
     ]
 
 
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 @pytest.mark.parametrize("size", [ENTRY_LARGE - 20, 5 * ENTRY_LARGE])
 @pytest.mark.parametrize("ending", ["at once", "in steps", "cleared", "given up"])
 def test_an_entry_is_kept_whatever_happens_to_it(core: str, size: int, ending: str) -> None:
@@ -269,13 +263,12 @@ def test_an_entry_is_kept_whatever_happens_to_it(core: str, size: int, ending: s
     if ending != "given up":
         assert [*filter(lambda chunk: chunk[-1], chunks), *rest(probe)] == want
     probe.end_snapshot()
-    while probe.tidy():
-        pass
+    tidy(probe)
     probe.check()
     assert snapshot(probe) == snapshot(calm)
 
 
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 def test_one_value_may_change_any_number_of_large_entries(core: str) -> None:
     probe, count, size = new(core), 4, 4 << 20
     for way in (0, 4, 7):
@@ -286,11 +279,10 @@ def test_one_value_may_change_any_number_of_large_entries(core: str) -> None:
             probe.run(changes_of(b"%d" % key, 0)[way], T)
         assert sum(entries for *_, entries, _ in rest(probe)) == count
         probe.end_snapshot()
-        while probe.tidy():
-            pass
+        tidy(probe)
 
 
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 def test_a_chunk_that_makes_no_sense_is_refused(core: str) -> None:
     source = new(core)
     for i in range(10):
@@ -305,7 +297,7 @@ def test_a_chunk_that_makes_no_sense_is_refused(core: str) -> None:
     assert not load(source, state)  # there are keys already
 
 
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 def test_versions_come_with_their_keys(core: str) -> None:
     source, copy = new(core), new(core)
     for number in range(3):
@@ -323,7 +315,7 @@ def test_versions_come_with_their_keys(core: str) -> None:
         assert probe.version(b"key 0") == 2
 
 
-@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("core", KINDS)
 def test_entries_of_an_earlier_version_are_read(core: str) -> None:
     probe = new(core)
     chunk = b"".join(pack("<IIQ", 1, 2, deadline) + key + b"vw" for key, deadline in ((b"a", 0), (b"b", T)))

@@ -8,18 +8,17 @@ from typing import Any
 import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
+from tests.core.store.probes import MIB, PROBES, SEED, T, apply, pair, set_operation, tidy
 from tests.kit.allocator import mallinfo
 from xxhash import xxh64_intdigest
 
 from fastpaxos_live import _probe
-from fastpaxos_live.codec import frames
 from fastpaxos_live.codec.ops import op_encode
 from fastpaxos_live.mutants.core_mutant import load_mutant
 from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.server.memory import give_back
 from fastpaxos_live.spec import formats, limits
 from fastpaxos_live.spec.operations import (
-    FLAG_ABSOLUTE,
     FLAG_KEEP,
     OP_DBSIZE,
     OP_DEL,
@@ -34,20 +33,8 @@ from fastpaxos_live.spec.operations import (
     OP_TTL,
 )
 
-PROBES = pytest.mark.parametrize("make", [reference_probe.Probe, _probe.Probe], ids=["reference", "compiled"])
-SEED = 3
-T = 1_000_000
 Values = list[tuple[int, list[bytes]]]
 """The time of each, and its operations."""
-
-
-def set_operation(key: bytes, deadline_ms: int = 0, size: int = 1) -> bytes:
-    return op_encode(OP_SET, FLAG_ABSOLUTE if deadline_ms else 0, deadline_ms, [(key, b"v" * size)])
-
-
-def apply(probe: Any, time_ms: int, operations: list[bytes]) -> None:
-    body = b"".join(operations)
-    probe.apply(frames.value_encode(SEED, time_ms, 0, len(operations), formats.OPERATIONS, body))
 
 
 def new_keys(operation: bytes) -> int:
@@ -106,7 +93,7 @@ def values_of(steps: Steps) -> Iterator[tuple[str, Values]]:
         if what == "keys":
             names = [b"%d" % key for key in range(first, first + count)]
             parts = [names[:1]] + [names[at : at + 500] for at in range(1, count, 500)]
-            values = [(time_ms, [set_operation(key, deadline_ms) for key in part]) for part in parts]
+            values = [(time_ms, [set_operation(key, b"v", deadline_ms) for key in part]) for part in parts]
         elif what == "delete":
             values = [(time_ms, [op_encode(OP_DEL, 0, 0, [(b"%d" % key, b"")])]) for key in range(first, first + count)]
         elif what == "flush":
@@ -135,7 +122,7 @@ def run(probe: Any, steps: Steps) -> str | None:
 @example(SHRINKS)
 @example([*SHRINKS[:3], ("time", 0, 4, 0), ("keys", 5000, 50, 0)])
 def test_each_value_does_a_bounded_part_in_both_cores(steps: Steps) -> None:
-    probes = reference_probe.Probe(SEED, 1000, 2), _probe.Probe(SEED, 1000, 2)
+    probes = pair(SEED, 1000)
     found = [run(probe, steps) for probe in probes]
     assert found == [None, None]
     reference, compiled = probes
@@ -157,7 +144,7 @@ PLANTED = {
         "reference/store/table",
         "self.swept += self.sweep(FLUSHED_SLOTS)", "self.swept += self.sweep(self.junk)", FLUSHES),
     "clear at once": (
-        "reference/store/table", "self._shared.junk += self._slots", "self._shared.swept += self._slots", FLUSHES),
+        "reference/store/table", "self._shared.junk += self.slots", "self._shared.swept += self.slots", FLUSHES),
     "finish sweeping with the next new key": (
         "reference/store/store",
         "shared.swept += shared.sweep(SWEPT_SLOTS)", "shared.swept += shared.sweep(shared.junk)",
@@ -181,7 +168,7 @@ def test_a_planted_bug_is_found(name: str) -> None:
 def test_large_values_are_removed_by_their_bytes(make: Any) -> None:
     probe = make(SEED, LARGEST, 2)
     for key in range(40):
-        apply(probe, 1, [set_operation(b"%d" % key, T, LARGEST)])
+        apply(probe, 1, [set_operation(b"%d" % key, b"v" * LARGEST, T)])
     apply(probe, T, [])
     parts = [probe.work()[3]]
     while probe.state()[3]:
@@ -195,7 +182,7 @@ def test_more_than_comes_due_is_removed(make: Any) -> None:
     """A cell that is never idle removes keys as fast as it gets them."""
     probe = make(SEED, 1000, 2)
     for i in range(4):
-        keys = [set_operation(b"%d" % key, T + i + 1) for key in range(3000 * i, 3000 * (i + 1))]
+        keys = [set_operation(b"%d" % key, b"v", T + i + 1) for key in range(3000 * i, 3000 * (i + 1))]
         apply(probe, T + i, keys)
     apply(probe, T + 9, [])
     assert probe.work()[3] >= 3 * 3000
@@ -208,8 +195,8 @@ HIDDEN = 1400
 def with_hidden(make: Any) -> Any:
     """Return a probe with more due keys than one value removes, and with keys that are still valid."""
     probe = make(SEED, 1000, 2)
-    apply(probe, 1, [set_operation(b"%d" % key, T) for key in range(HIDDEN)])
-    apply(probe, 1, [set_operation(b"stays", T + 1), set_operation(b"last", T + 1), set_operation(b"plain")])
+    apply(probe, 1, [set_operation(b"%d" % key, b"v", T) for key in range(HIDDEN)])
+    apply(probe, 1, [*(set_operation(key, b"v", T + 1) for key in (b"stays", b"last")), set_operation(b"plain")])
     apply(probe, T, [])
     probe.check()
     return probe
@@ -280,10 +267,10 @@ def test_what_is_hidden_is_cleared_as_well(make: Any) -> None:
 @pytest.mark.parametrize("spread", [1, 50, 100_000], ids=lambda spread: f"{spread} deadlines")
 def test_any_number_of_deadlines(spread: int) -> None:
     """Compare the tree of deadlines, wide and deep, with the sorted list of the reference."""
-    probes = reference_probe.Probe(SEED, 1000, 2), _probe.Probe(SEED, 1000, 2)
+    probes = pair(SEED, 1000)
     for i in range(12):
         keys = range(3000 * i, 3000 * i + 2500)
-        operations = [set_operation(b"%d" % (key * 31 % 9000), T + key * 7919 % spread) for key in keys]
+        operations = [set_operation(b"%d" % (key * 31 % 9000), b"v", T + key * 7919 % spread) for key in keys]
         operations += [op_encode(OP_DEL, 0, 0, [(b"%d" % key, b"")]) for key in range(i, 9000, 17)]
         operations += [op_encode(OP_PERSIST, 0, 0, [(b"%d" % key, b"")]) for key in range(i, 9000, 23)]
         for probe in probes:
@@ -295,7 +282,6 @@ def test_any_number_of_deadlines(spread: int) -> None:
 
 
 # --- memory, which is also given back in parts
-MIB = 1 << 20
 
 
 def resident() -> int:
@@ -318,7 +304,7 @@ def test_much_memory_is_not_given_back_at_once(size: int) -> None:
     give_back()
     probe, total = _probe.Probe(SEED, 1000, 2), 100 * MIB
     for key in range(total // size):
-        apply(probe, T, [set_operation(b"%d" % key, size=size)])
+        apply(probe, T, [set_operation(b"%d" % key, b"v" * size)])
     apply(probe, T, [FLUSH])
     first = resident()
     assert first - tidied(probe) > total // 2
@@ -352,7 +338,7 @@ def test_memory_of_deleted_keys_is_given_back_when_no_key_is_left(left: int) -> 
 def test_what_is_left_of_a_large_value_is_given_back_by_turns_as_well() -> None:
     """This also happens without further writes; afterwards no work is left."""
     probe = _probe.Probe(SEED, 1000, 2)
-    apply(probe, T, [set_operation(b"a", size=30 * MIB)])
+    apply(probe, T, [set_operation(b"a", b"v" * 30 * MIB)])
     apply(probe, T, [op_encode(OP_DEL, 0, 0, [(b"a", b"")])])
     turns = 1
     while probe.tidy():
@@ -367,8 +353,7 @@ def test_small_blocks_are_joined_one_by_one() -> None:
     for first in range(0, 50_000, 100):
         apply(probe, T, [set_operation(b"%d" % key) for key in range(first, first + 100)])
     apply(probe, T, [FLUSH])
-    while probe.tidy():
-        pass
+    tidy(probe)
     assert mallinfo().fsmblks <= before  # free blocks that wait to be joined
 
 
@@ -377,10 +362,10 @@ def test_other_effects_of_values_have_another_number(make: Any) -> None:
     """Replicas with different effects would differ, and end. If this fails, `RULES` must grow, with a new sum here."""
     sums = {1: 6210030151262190589}
     probe = make(SEED, limits.VALUE_BYTES_MAX, 2)
-    apply(probe, T, [set_operation(b"large %d" % number, T + 1, 4 << 20) for number in range(8)])
-    apply(probe, T, [set_operation(b"%d" % number, T + 2) for number in range(3 * limits.REMOVED_KEYS)])
+    apply(probe, T, [set_operation(b"large %d" % number, b"v" * 4 * MIB, T + 1) for number in range(8)])
+    apply(probe, T, [set_operation(b"%d" % number, b"v", T + 2) for number in range(3 * limits.REMOVED_KEYS)])
     seen = [probe.state()[2]]
     for time_ms in (T + 1, T + 2, T + 2):
-        apply(probe, time_ms, [set_operation(b"new %d" % number, T + 9) for number in range(5)])
+        apply(probe, time_ms, [set_operation(b"new %d" % number, b"v", T + 9) for number in range(5)])
         seen.append(probe.state()[2])
     assert {formats.RULES: xxh64_intdigest(repr(seen).encode())} == sums

@@ -6,10 +6,9 @@ from random import Random
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
+from tests.core.store.probes import PROBES, pair, set_operation, tidy
 
-from fastpaxos_live import _probe
 from fastpaxos_live.codec.ops import op_encode
-from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.reference.store.databases import Databases
 from fastpaxos_live.spec.formats import FieldRecord, packing
 from fastpaxos_live.spec.limits import SLOT_BYTES, SPARSE_SLOTS
@@ -25,12 +24,7 @@ from fastpaxos_live.spec.operations import (
     OP_GET,
     OP_PERSIST,
     OP_SCAN,
-    OP_SET,
     OP_SETRANGE,
-)
-
-PROBES = pytest.mark.parametrize(
-    "probe_class", [reference_probe.Probe, _probe.Probe], ids=["reference", "compiled"]
 )
 
 KEYS = st.integers(0, 30).map(lambda i: b"k%d" % i)
@@ -58,10 +52,6 @@ class Model(dict[bytes, tuple[bytes, int]]):
             self.pop(key, None)  # a value that is due already is not kept
         else:
             self[key] = value, deadline_ms
-
-
-def set_operation(key: bytes, value: bytes, deadline_ms: int = 0) -> bytes:
-    return op_encode(OP_SET, FLAG_ABSOLUTE if deadline_ms else 0, deadline_ms, [(key, value)])
 
 
 def step(probe, model: Model, what: str, key: bytes, value: bytes, time_ms: int) -> None:
@@ -114,8 +104,8 @@ def check(probe, model: Model) -> None:
 @PROBES
 @settings(deadline=None)
 @given(steps=STEPS)
-def test_as_a_dictionary(probe_class, steps: list[tuple[str, bytes, bytes, int]]) -> None:
-    probe = probe_class(3, 1000, 2)
+def test_as_a_dictionary(make, steps: list[tuple[str, bytes, bytes, int]]) -> None:
+    probe = make(3, 1000, 2)
     model = Model()
     for each in steps:
         step(probe, model, *each)
@@ -124,9 +114,9 @@ def test_as_a_dictionary(probe_class, steps: list[tuple[str, bytes, bytes, int]]
 
 @pytest.mark.sample(1)
 @PROBES
-def test_many_keys_come_and_go(probe_class) -> None:
+def test_many_keys_come_and_go(make) -> None:
     random = Random(5)
-    probe = probe_class(3, 1000, 2)
+    probe = make(3, 1000, 2)
     model = Model()
     for turn in range(3):
         for i in range(20_000):
@@ -142,9 +132,9 @@ def test_many_keys_come_and_go(probe_class) -> None:
 
 @PROBES
 @pytest.mark.parametrize("deadline_ms", [0, 5])
-def test_an_empty_store_needs_no_more_memory_than_a_new_one(probe_class, deadline_ms: int) -> None:
+def test_an_empty_store_needs_no_more_memory_than_a_new_one(make, deadline_ms: int) -> None:
     """Its table was large."""
-    probe, model = probe_class(3, 1000, 2), Model()
+    probe, model = make(3, 1000, 2), Model()
     for i in range(3000):
         step(probe, model, "put", b"%d" % i, b"v", deadline_ms)
     assert probe.run(op_encode(OP_SCAN, 0, 10, [(b"*", b"")]), 0).startswith(b"*2\r\n")
@@ -153,15 +143,15 @@ def test_an_empty_store_needs_no_more_memory_than_a_new_one(probe_class, deadlin
     while probe.state()[3]:
         step(probe, model, "expire", b"", b"", deadline_ms)
     check(probe, model)
-    assert probe.weighed() == probe_class(3, 1000, 2).weighed()
+    assert probe.weighed() == make(3, 1000, 2).weighed()
     step(probe, model, "put", b"k", b"v", 0)
     check(probe, model)
 
 
 @PROBES
-def test_a_store_with_few_keys_needs_little_memory(probe_class) -> None:
+def test_a_store_with_few_keys_needs_little_memory(make) -> None:
     """It had many."""
-    probe, model = probe_class(3, 1000, 2), Model()
+    probe, model = make(3, 1000, 2), Model()
     for first in (0, 7):
         for i in range(first, 3000):
             step(probe, model, "put", b"%d" % i, b"v", 0)
@@ -170,16 +160,15 @@ def test_a_store_with_few_keys_needs_little_memory(probe_class) -> None:
             if i % 100 == 0:
                 probe.check()
         check(probe, model)
-        while probe.tidy():
-            pass
-        few = probe_class(3, 1000, 2)
+        tidy(probe)
+        few = make(3, 1000, 2)
         few.put([b"%d" % i for i in range(7)], b"v")
         assert probe.weighed()[0] <= few.weighed()[0] + SPARSE_SLOTS * 7 * SLOT_BYTES
 
 
 @PROBES
-def test_values_that_grow_and_shrink(probe_class) -> None:
-    probe = probe_class(3, 1000, 2)
+def test_values_that_grow_and_shrink(make) -> None:
+    probe = make(3, 1000, 2)
     model = Model()
     for size in (0, 10, 100_000, 3, 99_999, 0, 50_000, 100_001):
         step(probe, model, "put", b"k", b"%d" % (size % 10) * size, 0)
@@ -188,8 +177,8 @@ def test_values_that_grow_and_shrink(probe_class) -> None:
 
 
 @PROBES
-def test_values_that_move_keep_their_deadlines(probe_class) -> None:
-    probe = probe_class(3, 1000, 2)
+def test_values_that_move_keep_their_deadlines(make) -> None:
+    probe = make(3, 1000, 2)
     model = Model()
     for size in (1, 100, 3000):
         for i in range(500):
@@ -203,7 +192,7 @@ def test_values_that_move_keep_their_deadlines(probe_class) -> None:
 
 
 @PROBES
-def test_the_sum_tells_states_apart(probe_class) -> None:
+def test_the_sum_tells_states_apart(make) -> None:
     states: list[Model] = [
         {},
         {b"a": (b"", 0)},
@@ -217,7 +206,7 @@ def test_the_sum_tells_states_apart(probe_class) -> None:
     ]
     sums = set()
     for state in states:
-        probe = probe_class(3, 1000, 2)
+        probe = make(3, 1000, 2)
         for key, (value, deadline) in state.items():
             probe.run(set_operation(key, value, deadline), 0)
         sums.add(probe.state()[2])
@@ -225,18 +214,18 @@ def test_the_sum_tells_states_apart(probe_class) -> None:
 
 
 @PROBES
-def test_the_sum_depends_on_the_seed(probe_class) -> None:
+def test_the_sum_depends_on_the_seed(make) -> None:
     sums = set()
     for seed in (1, 2, 2**64 - 1):
-        probe = probe_class(seed, 1000, 2)
+        probe = make(seed, 1000, 2)
         probe.run(set_operation(b"a", b"b"), 0)
         sums.add(probe.state()[2])
     assert len(sums) == 3
 
 
 @PROBES
-def test_a_key_that_came_back_does_not_expire_by_its_old_deadline(probe_class) -> None:
-    probe = probe_class(3, 1000, 2)
+def test_a_key_that_came_back_does_not_expire_by_its_old_deadline(make) -> None:
+    probe = make(3, 1000, 2)
     model = Model()
     for what, deadline_ms in [("put", 100), ("delete", 0), ("put", 200), ("expire", 100), ("put", 0), ("expire", 1000)]:
         step(probe, model, what, b"k", b"v", deadline_ms)
@@ -264,7 +253,7 @@ def change(random: Random, keys: list[bytes]) -> bytes:
 def test_entries_of_all_sizes(seed: int) -> None:
     """In the compiled core an entry has only the fields that it needs."""
     random = Random(seed)
-    reference, compiled = reference_probe.Probe(3, 1000, 2), _probe.Probe(3, 1000, 2)
+    reference, compiled = pair(3, 1000)
     keys = [random.randbytes(size) for size in (0, 1, 7, 8, 9, 16, 63, 64, 65, 254, 255, 256, 257, 4090, 9000)]
     for turn in range(1500):
         one = change(random, keys)

@@ -120,6 +120,7 @@ cdef class LogSteps:
 cdef class Probe(LogSteps):
     """A parser and a store that execute whatever is fed at once."""
     cdef Databases dbs
+    cdef Scrubber scrubber
     cdef RespParser parser
     cdef Buf data
     cdef Buf op
@@ -285,11 +286,11 @@ cdef class Probe(LogSteps):
     def get(self, keys: list) -> int:
         """Return the size of all values that the store has under these keys."""
         cdef bytes key
-        cdef size_t size
+        cdef const Entry *entry
         cdef uint64_t total = 0
         for key in keys:
-            if db_get(self.dbs.of[0], key, len(key), &size) != NULL:
-                total += size
+            entry = db_entry(self.dbs.of[0], key, len(key))
+            total += entry.value_size if entry != NULL else 0
         return total
 
     def put(self, keys: list, value: bytes) -> None:
@@ -332,10 +333,7 @@ cdef class Probe(LogSteps):
                 total += buf_size(&self.out)
         return total
 
-
-cdef class SnapshotProbe(Probe):
-    """A probe whose store can be taken and loaded in chunks."""
-
+    # --- snapshots
     def begin_snapshot(self) -> bool:
         """Begin a snapshot of the store; return False if there is one."""
         return bool(db_begin_snapshot(&self.dbs))
@@ -356,11 +354,7 @@ cdef class SnapshotProbe(Probe):
         """Return the version of a key, 0: there is no such key."""
         return db_version(self.dbs.of[<uint32_t>database], key, len(key))
 
-
-cdef class MemoryProbe(SnapshotProbe):
-    """A probe whose memory can be changed, and checked."""
-    cdef Scrubber scrubber
-
+    # --- memory corruption
     def flip(self, uint32_t database, uint64_t place, uint64_t bit):
         """Change a bit, as `_api.Replica.flip` does."""
         cdef Entry *entry = db_flip(self.dbs.of[database], place, bit)

@@ -14,9 +14,8 @@ cdef int resp_database(const RespRequest *q, uint32_t i, int64_t *number) noexce
 cdef int resp_select(const RespRequest *q, const RespCommand *row) noexcept nogil:
     cdef int64_t number
     cdef char database
-    cdef int state = resp_database(q, 1, &number)
-    if state != RESP_GO_ON:
-        return state
+    if resp_database(q, 1, &number) == RESP_REPLY:
+        return RESP_REPLY
     database = <char>number
     buf_add(q.op, &database, 1)
     return RESP_SELECT

@@ -52,7 +52,6 @@ cdef int resp_expire(const RespRequest *q, const RespCommand *row) noexcept nogi
     cdef uint8_t conditions = 0
     cdef int64_t ms
     cdef uint32_t i
-    cdef int state
     for i in range(3, q.argc):
         resp_option(q, i, &option)
         if resp_is(&option, b"NX"):
@@ -69,9 +68,8 @@ cdef int resp_expire(const RespRequest *q, const RespCommand *row) noexcept nogi
         return resp_error(q, b"NX and XX, GT or LT options at the same time are not compatible")
     if conditions & FLAG_GT and conditions & FLAG_LT:
         return resp_error(q, b"GT and LT options at the same time are not compatible")
-    state = resp_lifetime(q, 2, row.arg, row.flags, INTEGER_MIN // row.arg, &ms)
-    if state != RESP_GO_ON:
-        return state
+    if not resp_lifetime(q, 2, row.arg, row.flags, INTEGER_MIN // row.arg, &ms):
+        return RESP_REPLY
     return resp_single(q, OP_EXPIRE, row.flags | conditions, ms, b"", 0)
 
 
@@ -124,16 +122,14 @@ cdef int resp_copy(const RespRequest *q, const RespCommand *row) noexcept nogil:
     cdef uint8_t flags = FLAG_NX
     cdef int64_t number = q.database
     cdef uint32_t at = 3
-    cdef int state
     while at < q.argc:
         resp_option(q, at, &option)
         at += 1
         if resp_is(&option, b"REPLACE"):
             flags = 0
         elif resp_is(&option, b"DB") and at < q.argc:
-            state = resp_database(q, at, &number)
-            if state != RESP_GO_ON:
-                return state
+            if resp_database(q, at, &number) == RESP_REPLY:
+                return RESP_REPLY
             at += 1
         else:
             return resp_error(q, REPLY_ERR_SYNTAX)
@@ -147,9 +143,8 @@ cdef int resp_copy(const RespRequest *q, const RespCommand *row) noexcept nogil:
 
 cdef int resp_move(const RespRequest *q, const RespCommand *row) noexcept nogil:
     cdef int64_t number
-    cdef int state = resp_database(q, 2, &number)
-    if state != RESP_GO_ON:
-        return state
+    if resp_database(q, 2, &number) == RESP_REPLY:
+        return RESP_REPLY
     if number == q.database:
         return resp_error(q, REPLY_ERR_SAME)
     return resp_single(q, row.opcode, row.flags, number, b"", 0)

@@ -193,9 +193,7 @@ cdef int resp_first_line(RespParser *p, const char *data, size_t size) noexcept 
         return RESP_MORE
     if data[p.at] != c'*':
         return resp_inline(p, data, size)
-    state = resp_count(
-        p, data, size, b"Protocol error: too big mbulk count string", &count, &after
-    )
+    state = resp_count(p, data, size, b"Protocol error: too big mbulk count string", &count, &after)
     if state != RESP_GO_ON:
         return state
     if count > ARGUMENTS_MAX:
@@ -237,9 +235,7 @@ cdef int resp_inline(RespParser *p, const char *data, size_t size) noexcept nogi
 cdef int resp_bulk_line(RespParser *p, const char *data, size_t size) noexcept nogil:
     cdef int64_t bulk
     cdef size_t after
-    cdef int state = resp_count(
-        p, data, size, b"Protocol error: too big bulk count string", &bulk, &after
-    )
+    cdef int state = resp_count(p, data, size, b"Protocol error: too big bulk count string", &bulk, &after)
     if state != RESP_GO_ON:
         return state
     if data[p.at] != c'$':

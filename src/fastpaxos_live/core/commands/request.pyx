@@ -86,17 +86,16 @@ cdef int64_t resp_time_mistake(
     return 0
 
 
-cdef int resp_lifetime(
+cdef bint resp_lifetime(
     const RespRequest *q, uint32_t i, int64_t unit, uint8_t flag, int64_t least, int64_t *ms
 ) noexcept nogil:
-    # Read the time in argument i, in ms. Return RESP_GO_ON, or RESP_REPLY after an error. `flag`: FLAG_RELATIVE or
-    # FLAG_ABSOLUTE.
+    # The same, but reply with the error, and return False. `flag`: FLAG_RELATIVE or FLAG_ABSOLUTE.
     cdef int64_t mistake = resp_time_mistake(q, i, unit, flag, least, ms)
     if mistake == MISTAKE_INTEGER:
-        return resp_error(q, REPLY_ERR_INTEGER)
-    if mistake:
-        return resp_bad_time(q)
-    return RESP_GO_ON
+        resp_error(q, REPLY_ERR_INTEGER)
+    elif mistake:
+        resp_name_error(q, b"-ERR invalid expire time in '")
+    return not mistake
 
 
 # Operations.
@@ -195,18 +194,16 @@ cdef void resp_show(const RespRequest *q, uint32_t i, size_t size_max, bint lowe
         at += 1
 
 
-cdef int resp_bad_arity(const RespRequest *q) noexcept nogil:
-    reply_text(q.reply, b"-ERR wrong number of arguments for '")
+cdef int resp_name_error(const RespRequest *q, const char *before) noexcept nogil:
+    # Reply with an error that ends with the name of the command.
+    reply_text(q.reply, before)
     resp_show(q, 0, NAME_BYTES_MAX, True)
     reply_text(q.reply, b"' command\r\n")
     return RESP_REPLY
 
 
-cdef int resp_bad_time(const RespRequest *q) noexcept nogil:
-    reply_text(q.reply, b"-ERR invalid expire time in '")
-    resp_show(q, 0, NAME_BYTES_MAX, True)
-    reply_text(q.reply, b"' command\r\n")
-    return RESP_REPLY
+cdef inline int resp_bad_arity(const RespRequest *q) noexcept nogil:
+    return resp_name_error(q, b"-ERR wrong number of arguments for '")
 
 
 # Encoders that several groups use.

@@ -88,9 +88,8 @@ cdef int resp_set(const RespRequest *q, const RespCommand *row) noexcept nogil:
 
 cdef int resp_setex(const RespRequest *q, const RespCommand *row) noexcept nogil:
     cdef int64_t ms = 0
-    cdef int state = resp_lifetime(q, 2, row.arg, FLAG_RELATIVE, 1, &ms)
-    if state != RESP_GO_ON:
-        return state
+    if not resp_lifetime(q, 2, row.arg, FLAG_RELATIVE, 1, &ms):
+        return RESP_REPLY
     return resp_single(q, OP_SET, FLAG_RELATIVE, ms, resp_text(q, 3), resp_size(q, 3))
 
 
@@ -124,7 +123,6 @@ cdef int resp_options(const RespRequest *q, uint8_t opcode, uint32_t at) noexcep
     cdef uint8_t flags = 0, time_flag = 0, flag
     cdef int64_t ms = 0, unit, time_unit = 0
     cdef bint is_set = opcode == OP_SET
-    cdef int state
     cdef int64_t bad = 0
     while at < q.argc:
         resp_option(q, at, &option)
@@ -153,10 +151,8 @@ cdef int resp_options(const RespRequest *q, uint8_t opcode, uint32_t at) noexcep
         bad = resp_time_mistake(q, time_at, time_unit, time_flag, 1, &ms)
         if bad:   # reported only if the key exists
             return resp_single(q, OP_GET, 0, bad, b"", 0)
-    elif time_flag:
-        state = resp_lifetime(q, time_at, time_unit, time_flag, 1, &ms)
-        if state != RESP_GO_ON:
-            return state
+    elif time_flag and not resp_lifetime(q, time_at, time_unit, time_flag, 1, &ms):
+        return RESP_REPLY
     flags |= time_flag
     if is_set:
         return resp_single(q, opcode, flags, ms, resp_text(q, 2), resp_size(q, 2))

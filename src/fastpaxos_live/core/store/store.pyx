@@ -156,15 +156,6 @@ cdef inline Entry *db_peek(Store *s, const Item *item, uint64_t hash) noexcept n
     return NULL if entry == NULL or db_hidden(s, entry) else entry
 
 
-cdef const char *db_get(Store *s, const char *key, size_t key_size, size_t *value_size) noexcept nogil:
-    # Return the value, valid until the next write, or NULL if the key does not exist.
-    cdef Entry *entry = db_entry(s, key, key_size)
-    if entry == NULL:
-        return NULL
-    value_size[0] = entry.value_size
-    return db_value(entry)
-
-
 cdef inline uint64_t db_counted(const Shared *shared, uint64_t stamp) noexcept nogil:
     # Return the version that this stamp means.
     return stamp - shared.uncounted if stamp > shared.uncounted else 0

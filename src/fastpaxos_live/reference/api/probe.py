@@ -94,6 +94,7 @@ class Probe(LogSteps):
         super().__init__(seed)
         self._dbs = Databases(seed)
         self._dbs.count_versions()
+        self._scrubber = Scrubber(self._dbs)
         self._parser = Parser(value_bytes_max)
         self._resp = resp
         self._database = 0
@@ -228,10 +229,7 @@ class Probe(LogSteps):
         """Return the total size of `count` replies with this value."""
         return sum(len(bulk(value)) for _ in range(count))
 
-
-class SnapshotProbe(Probe):
-    """A probe whose store can be taken and loaded in chunks."""
-
+    # --- snapshots
     def begin_snapshot(self) -> bool:
         """Begin a snapshot of the store; return False if there is one."""
         return self._dbs.begin_snapshot()
@@ -252,15 +250,7 @@ class SnapshotProbe(Probe):
         """Return the version of a key, 0: there is no such key."""
         return self._dbs.of(database).version(key)
 
-
-class MemoryProbe(SnapshotProbe):
-    """A probe whose memory can be changed, and checked."""
-
-    def __init__(self, seed: int, value_bytes_max: int, resp: int) -> None:
-        """See `Probe`."""
-        super().__init__(seed, value_bytes_max, resp)
-        self._scrubber = Scrubber(self._dbs)
-
+    # --- memory corruption
     def flip(self, database: int, place: int, bit: int) -> tuple[bytes, int] | None:
         """Change a bit, as `_api.Replica.flip` does."""
         return flip(self._dbs.of(database), place, bit)

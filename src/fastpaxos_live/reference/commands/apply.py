@@ -57,9 +57,7 @@ def multiop_size(data: bytes) -> int:
 
 
 # --- execution
-def run(
-    all: Databases, data: bytes | memoryview, at: int, time_ms: int, resp: int, out: bytearray | None
-) -> None:
+def run(all: Databases, data: bytes | memoryview, at: int, time_ms: int, resp: int, out: bytearray | None) -> None:
     """Execute the operation at `data[at:]` at the time in force `time_ms`, and append its reply to `out`.
 
     `resp` is the RESP version of the reply, 2 or 3. Without `out` there is no reply. Before a write, the caller must

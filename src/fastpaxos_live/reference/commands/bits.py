@@ -7,73 +7,48 @@ from typing import NamedTuple
 from ...codec.integer import parse_integer
 from ...codec.ops import Operation
 from ...codec.reply import array, integer
+from ...spec import operations as spec
 from ...spec.errors import ERR_BITOP, ERR_OFFSET, ERR_SYNTAX, ERR_TOO_LONG
 from ...spec.formats import FIELD_BYTES, FieldRecord, packing
 from ...spec.limits import BULK_BYTES_MAX
-from ...spec.operations import (
-    BITOP_AND,
-    BITOP_BYTES_MAX,
-    BITOP_NOT,
-    BITOP_OR,
-    BITOP_XOR,
-    BITS_ONES,
-    BITS_OPEN,
-    BITS_UNIT,
-    COST_STEP,
-    FIELD_ALONE,
-    FIELD_GET,
-    FIELD_INCRBY,
-    FIELD_SET,
-    FORM_RAW,
-    MISTAKE_INTEGER,
-    MISTAKE_SYNTAX,
-    OP_BITCOUNT,
-    OP_BITFIELD,
-    OP_BITFIELD_RO,
-    OP_BITOP,
-    OP_BITPOS,
-    OVERFLOW_FAIL,
-    OVERFLOW_SAT,
-    OVERFLOW_WRAP,
-)
 from ..store.store import Store
 from .call import Call, span
 from .request import RANGE, Encoded, Refused, Request, on_keys, option_of, pack_range
 
 _FIELD = packing(FieldRecord)
-_ACTIONS = {b"GET": FIELD_GET, b"SET": FIELD_SET, b"INCRBY": FIELD_INCRBY}
-_OVERFLOWS = {b"WRAP": OVERFLOW_WRAP, b"SAT": OVERFLOW_SAT, b"FAIL": OVERFLOW_FAIL}
-_UNITS = {b"BIT": BITS_UNIT, b"BYTE": 0}
-_KINDS = {b"AND": BITOP_AND, b"OR": BITOP_OR, b"XOR": BITOP_XOR, b"NOT": BITOP_NOT}
+_ACTIONS = {b"GET": spec.FIELD_GET, b"SET": spec.FIELD_SET, b"INCRBY": spec.FIELD_INCRBY}
+_OVERFLOWS = {b"WRAP": spec.OVERFLOW_WRAP, b"SAT": spec.OVERFLOW_SAT, b"FAIL": spec.OVERFLOW_FAIL}
+_UNITS = {b"BIT": spec.BITS_UNIT, b"BYTE": 0}
+_KINDS = {b"AND": spec.BITOP_AND, b"OR": spec.BITOP_OR, b"XOR": spec.BITOP_XOR, b"NOT": spec.BITOP_NOT}
 
 
 # --- BITCOUNT and BITPOS. Redis reports most errors in their arguments only if the key exists.
 def encode_bitcount(request: Request) -> Encoded:
     args = request.args
     if len(args) not in (2, 4, 5):
-        return _deferred(request, 0, MISTAKE_SYNTAX)
+        return _deferred(request, 0, spec.MISTAKE_SYNTAX)
     first, last = map(parse_integer, args[2:4] or [b"0", b"-1"])
     if first is None or last is None:
-        return _deferred(request, 0, MISTAKE_INTEGER)
+        return _deferred(request, 0, spec.MISTAKE_INTEGER)
     unit = _UNITS.get(option_of(args[4])) if len(args) == 5 and not last < first < 0 else 0
     if unit is None:
-        return _deferred(request, 0, MISTAKE_SYNTAX)
-    return request.single(OP_BITCOUNT, unit, 0, pack_range(first, last))
+        return _deferred(request, 0, spec.MISTAKE_SYNTAX)
+    return request.single(spec.OP_BITCOUNT, unit, 0, pack_range(first, last))
 
 
 def encode_bitpos(request: Request) -> Encoded:
     args, wanted = request.args, request.integer(2)
     if wanted not in (0, 1):
         raise Refused(b"The bit argument must be 1 or 0.")
-    flags = (BITS_ONES if wanted else 0) | (BITS_OPEN if len(args) <= 4 else 0)
+    flags = (spec.BITS_ONES if wanted else 0) | (spec.BITS_OPEN if len(args) <= 4 else 0)
     first = parse_integer(args[3]) if len(args) > 3 else 0
     last = parse_integer(args[4]) if len(args) > 4 else -1
     unit = _UNITS.get(option_of(args[5])) if len(args) > 5 else 0
     if len(args) > 6 or unit is None and first is not None:
-        return _deferred(request, flags, MISTAKE_SYNTAX)
+        return _deferred(request, flags, spec.MISTAKE_SYNTAX)
     if first is None or last is None or unit is None:
-        return _deferred(request, flags, MISTAKE_INTEGER)
-    return request.single(OP_BITPOS, flags | unit, 0, RANGE.pack(first, last))
+        return _deferred(request, flags, spec.MISTAKE_INTEGER)
+    return request.single(spec.OP_BITPOS, flags | unit, 0, RANGE.pack(first, last))
 
 
 def _deferred(request: Request, flags: int, mistake: int) -> Encoded:
@@ -82,7 +57,7 @@ def _deferred(request: Request, flags: int, mistake: int) -> Encoded:
 
 def _bits(call: Call, value: bytes) -> tuple[str, int]:
     """Return the bits in the operation's range, and where they begin."""
-    unit = 1 if call.flags & BITS_UNIT else 8
+    unit = 1 if call.flags & spec.BITS_UNIT else 8
     first, end = (at * unit for at in span(call.items[0][1], len(value) * 8 // unit))
     number = int.from_bytes(value[: (end + 7) // 8], "big") >> -end % 8
     return f"{number & ((1 << (end - first)) - 1):0{end - first}b}" if end > first else "", first
@@ -97,14 +72,14 @@ def run_bitcount(call: Call) -> bytes:
 
 def run_bitpos(call: Call) -> bytes:
     value = call.read()[0]
-    ones = call.flags & BITS_ONES
+    ones = call.flags & spec.BITS_ONES
     if value is None:
         return integer(-1 if ones else 0)
     if call.arg:
         return call.mistake()
     bits, first = _bits(call, value)
     at = bits.find("1" if ones else "0")
-    if at < 0 and bits and not ones and call.flags & BITS_OPEN:
+    if at < 0 and bits and not ones and call.flags & spec.BITS_OPEN:
         at = len(bits)
     return integer(first + at if at >= 0 else -1)
 
@@ -114,15 +89,15 @@ def encode_bitop(request: Request) -> Encoded:
     kind = _KINDS.get(option_of(request.args[1]))
     if kind is None:
         raise Refused(ERR_SYNTAX)
-    if kind == BITOP_NOT and len(request.args) != 4:
+    if kind == spec.BITOP_NOT and len(request.args) != 4:
         raise Refused(b"BITOP NOT must be called with a single source key.")
-    return on_keys(OP_BITOP, kind, 0, request.args[2:])
+    return on_keys(spec.OP_BITOP, kind, 0, request.args[2:])
 
 
 def run_bitop(call: Call) -> bytes:
     call.read(1)
     values = [call.store.whole(key) or b"" for key, _ in call.items[1:]]
-    if sum(map(len, values)) > BITOP_BYTES_MAX:
+    if sum(map(len, values)) > spec.BITOP_BYTES_MAX:
         return ERR_BITOP
     size = max(map(len, values), default=0)
     key = call.items[0][0]
@@ -130,17 +105,17 @@ def run_bitop(call: Call) -> bytes:
         call.changed(call.store.delete(key))
         return integer(0)
     numbers = [int.from_bytes(value.ljust(size, b"\0"), "big") for value in values]
-    call.store.put(key, _combined(call.flags, numbers, size).to_bytes(size, "big"), 0, FORM_RAW)
+    call.store.put(key, _combined(call.flags, numbers, size).to_bytes(size, "big"), 0, spec.FORM_RAW)
     call.changed()
     return integer(size)
 
 
 def _combined(kind: int, numbers: list[int], size: int) -> int:
-    if kind == BITOP_NOT:
+    if kind == spec.BITOP_NOT:
         return numbers[0] ^ ((1 << 8 * size) - 1)
-    if kind == BITOP_AND:
+    if kind == spec.BITOP_AND:
         return reduce(int.__and__, numbers)
-    return reduce(int.__or__ if kind == BITOP_OR else int.__xor__, numbers)
+    return reduce(int.__or__ if kind == spec.BITOP_OR else int.__xor__, numbers)
 
 
 # --- BITFIELD: integers of any width at any offset. SETBIT and GETBIT are a single step of it.
@@ -152,7 +127,7 @@ class Field(NamedTuple):
     action: int
     signed: int
     bits: int
-    overflow: int = OVERFLOW_WRAP
+    overflow: int = spec.OVERFLOW_WRAP
     zero: int = 0
 
 
@@ -160,12 +135,12 @@ def encode_bit(request: Request) -> Encoded:
     args, offset = request.args, _offset(request.args[2], 0)
     if len(args) == 4 and args[3] not in (b"0", b"1"):
         raise Refused(b"bit is not an integer or out of range")
-    field = Field(int(args[3]), offset, FIELD_SET, 0, 1) if len(args) == 4 else Field(0, offset, FIELD_GET, 0, 1)
-    return _encode_fields(request, request.row.opcode, FIELD_ALONE, [field])
+    number, action = (int(args[3]), spec.FIELD_SET) if len(args) == 4 else (0, spec.FIELD_GET)
+    return _encode_fields(request, request.row.opcode, spec.FIELD_ALONE, [Field(number, offset, action, 0, 1)])
 
 
 def encode_bitfield(request: Request) -> Encoded:
-    args, fields, overflow, at = request.args, [], OVERFLOW_WRAP, 2
+    args, fields, overflow, at = request.args, [], spec.OVERFLOW_WRAP, 2
     while at < len(args):
         option = option_of(args[at])
         if option == b"OVERFLOW" and at + 1 < len(args):
@@ -175,18 +150,18 @@ def encode_bitfield(request: Request) -> Encoded:
             at += 2
             continue
         action = _ACTIONS.get(option)
-        size = 3 if action == FIELD_GET else 4
+        size = 3 if action == spec.FIELD_GET else 4
         if action is None or at + size > len(args):
             raise Refused(ERR_SYNTAX)
         signed, bits = _type(args[at + 1])
         offset = _offset(args[at + 2], bits)
-        number = 0 if action == FIELD_GET else request.integer(at + 3)
+        number = 0 if action == spec.FIELD_GET else request.integer(at + 3)
         fields.append(Field(number, offset, action, signed, bits, overflow))
         at += size
-    writes = any(field.action != FIELD_GET for field in fields)
-    if writes and request.row.opcode == OP_BITFIELD_RO:
+    writes = any(field.action != spec.FIELD_GET for field in fields)
+    if writes and request.row.opcode == spec.OP_BITFIELD_RO:
         raise Refused(b"BITFIELD_RO only supports the GET subcommand")
-    return _encode_fields(request, OP_BITFIELD if writes else OP_BITFIELD_RO, 0, fields)
+    return _encode_fields(request, spec.OP_BITFIELD if writes else spec.OP_BITFIELD_RO, 0, fields)
 
 
 def _offset(text: bytes, bits: int) -> int:
@@ -221,20 +196,20 @@ def _steps(records: bytes) -> Iterator[Field]:
 def fields_are_sound(records: bytes) -> bool:
     """Return whether these are the steps of a BITFIELD, which can be executed."""
     return len(records) > 0 and len(records) % FIELD_BYTES == 0 and all(
-        offset < 8 * BULK_BYTES_MAX and action <= FIELD_INCRBY and signed <= 1 and 1 <= bits <= 63 + signed
-        and overflow <= OVERFLOW_FAIL and not zero
+        offset < 8 * BULK_BYTES_MAX and action <= spec.FIELD_INCRBY and signed <= 1 and 1 <= bits <= 63 + signed
+        and overflow <= spec.OVERFLOW_FAIL and not zero
         for _, offset, action, signed, bits, overflow, zero in _steps(records)
     )  # fmt: skip
 
 
 def fields_end(records: bytes) -> int:
     """Return the length (bytes) that a value needs for all fields that are written."""
-    ends = [field.offset + field.bits for field in _steps(records) if field.action != FIELD_GET]
+    ends = [field.offset + field.bits for field in _steps(records) if field.action != spec.FIELD_GET]
     return (max(ends, default=0) + 7) // 8
 
 
 def check_bitfield(op: Operation) -> bool:
-    return fields_are_sound(op.items[0][1]) or op.opcode == OP_BITFIELD_RO and not op.items[0][1]
+    return fields_are_sound(op.items[0][1]) or op.opcode == spec.OP_BITFIELD_RO and not op.items[0][1]
 
 
 def length_bitfield(op: Operation) -> int:
@@ -242,7 +217,7 @@ def length_bitfield(op: Operation) -> int:
 
 
 def cost_bitfield(store: Store, op: Operation, lengths: list[int], usual: int) -> int:
-    return usual + COST_STEP * (len(op.items[0][1]) // FIELD_BYTES)
+    return usual + spec.COST_STEP * (len(op.items[0][1]) // FIELD_BYTES)
 
 
 def run_bitfield_ro(call: Call) -> bytes:
@@ -256,14 +231,14 @@ def run_bitfield(call: Call) -> bytes:
     grows, changes = len(value) > len(old or b""), call.all.shared.changes
     reply = _run(call, value, grows)
     if old is None or grows or call.all.shared.changes != changes:  # as in Redis, WATCH notices nothing else
-        call.store.put(key, bytes(value), call.store.deadline(key), FORM_RAW)
+        call.store.put(key, bytes(value), call.store.deadline(key), spec.FORM_RAW)
     return reply
 
 
 def _run(call: Call, value: bytearray, grown: bool) -> bytes:
     results = [_step(call, value, field, grown) for field in _steps(call.items[0][1])]
     replies = [call.null if result is None else integer(result) for result in results]
-    return b"".join(replies) if call.flags & FIELD_ALONE else array(replies)
+    return b"".join(replies) if call.flags & spec.FIELD_ALONE else array(replies)
 
 
 def _step(call: Call, value: bytearray, field: Field, grown: bool) -> int | None:
@@ -276,25 +251,25 @@ def _step(call: Call, value: bytearray, field: Field, grown: bool) -> int | None
     shift = -(offset + bits) % 8
     around = int.from_bytes(value[first:end].ljust(end - first, b"\0"), "big")
     old = _wrapped(around >> shift, bits, signed)
-    if action == FIELD_GET:
+    if action == spec.FIELD_GET:
         return old
-    if action == FIELD_SET:
+    if action == spec.FIELD_SET:
         new = number if signed else number % (1 << 64)  # as in Redis, a negative number is a large one
     else:
         new = old + number
     wrapped = _wrapped(new, bits, signed)
-    if new != wrapped and overflow == OVERFLOW_FAIL:
+    if new != wrapped and overflow == spec.OVERFLOW_FAIL:
         return None
-    if new != wrapped and overflow == OVERFLOW_SAT:
+    if new != wrapped and overflow == spec.OVERFLOW_SAT:
         highest = (1 << (bits - signed)) - 1
         # As in Redis, the lowest numbers are too high for SET: their distance from the highest one takes 64 bits.
-        is_high = new > highest or action == FIELD_SET and highest - new >= 1 << 63
+        is_high = new > highest or action == spec.FIELD_SET and highest - new >= 1 << 63
         wrapped = highest if is_high else ~highest * signed
     call.changed(grown or wrapped != old)
     mask = (1 << bits) - 1
     around = around & ~(mask << shift) | (wrapped & mask) << shift
     value[first:end] = around.to_bytes(end - first, "big")
-    return old if action == FIELD_SET else wrapped
+    return old if action == spec.FIELD_SET else wrapped
 
 
 def _wrapped(number: int, bits: int, signed: int) -> int:

@@ -25,6 +25,7 @@ from ...codec.ops import (
     part_keys,
 )
 from ...codec.real import REAL_BYTES_MAX
+from ...spec import operations as spec
 from ...spec.formats import OP_BYTES
 from ...spec.limits import (
     CHECKED_BYTES,
@@ -35,43 +36,6 @@ from ...spec.limits import (
     LOOKUP_BYTES,
     SESSION_REPLY_BYTES_MAX,
     SESSIONS_AT,
-)
-from ...spec.operations import (
-    APPENDS,
-    CONTAINERS,
-    COPIES,
-    COST_BYTE,
-    COST_COPIED_KIB,
-    COST_FILLED_KIB,
-    COST_FREE_BYTES,
-    COST_FREE_KEYS,
-    COST_KEPT_KIB,
-    COST_MAX,
-    COST_PART,
-    COST_PATTERN_BYTE,
-    COST_READ_KEY,
-    COST_READ_KIB,
-    COST_SWAPPED_KEY,
-    COST_WRITTEN_KEY,
-    EMPTIES,
-    FILLS,
-    FLAG_RELATIVE,
-    GIVES_VALUE,
-    HANDLED_BYTES_MAX,
-    HANDLED_SHARE,
-    KEEPS_LENGTH,
-    LENGTHENS,
-    MULTIOPS,
-    NEEDS_MEMORY,
-    ON_ALL_KEYS,
-    ON_RANGE,
-    OP_EXPIRE,
-    OP_INCRBYFLOAT,
-    OP_SESSION,
-    OP_SWAPDB,
-    REPLY_BYTES_MAX,
-    TAKES_LONG,
-    TO_DATABASE,
 )
 from ..store.databases import Databases
 from ..store.store import Store
@@ -109,7 +73,7 @@ class Growth:
 
     def note(self, all: Databases, operation: bytes, growths: Sequence["Growth"]) -> None:
         """Note a write. `growths` has all that may be applied before, with this object."""
-        if op_code(operation, 0) == OP_SESSION:
+        if op_code(operation, 0) == spec.OP_SESSION:
             [(id, write)] = op_decode(operation, 0).items
             if has_long_reply(write):
                 self._add(_place(id), SESSION_REPLY_BYTES_MAX, 0)
@@ -119,21 +83,21 @@ class Growth:
 
     def _note(self, all: Databases, part: bytes, growths: Sequence["Growth"]) -> None:
         opcode = op_code(part, 0)
-        self.largest = max(self.largest, REAL_BYTES_MAX if opcode == OP_INCRBYFLOAT else len(part))
-        needs_memory = opcode in NEEDS_MEMORY
+        self.largest = max(self.largest, REAL_BYTES_MAX if opcode == spec.OP_INCRBYFLOAT else len(part))
+        needs_memory = opcode in spec.NEEDS_MEMORY
         if needs_memory:
             self.memory += len(part) + GROWN_ENTRY * op_count(part)
-        if len(part) <= GROWN_BYTES and opcode not in LENGTHENS:
+        if len(part) <= GROWN_BYTES and opcode not in spec.LENGTHENS:
             return
         items = op_decode(part, 0).items
         made = made_bytes(part)
-        if opcode == OP_SWAPDB:
+        if opcode == spec.OP_SWAPDB:
             self.swaps = True
-        if opcode in COPIES:
+        if opcode in spec.COPIES:
             made = max(longest(all, part, key, growths) for key, _ in items)
         self.memory += made * needs_memory
         for key, value in items:
-            if opcode in APPENDS:
+            if opcode in spec.APPENDS:
                 self._add(_place(key), 0, len(value))
             elif max(made, len(value)) > GROWN_BYTES:
                 self._add(_place(key), max(made, len(value)), 0)
@@ -159,7 +123,7 @@ def _place(key: bytes) -> int:
 def made_bytes(part: bytes) -> int:
     """Return the least length that a value has after a write that pads it; 0 for other operations."""
     length_of = _LENGTH.get(op_code(part, 0))
-    return min(length_of(op_decode(part, 0)), REPLY_BYTES_MAX) if length_of else 0  # no value is longer
+    return min(length_of(op_decode(part, 0)), spec.REPLY_BYTES_MAX) if length_of else 0  # no value is longer
 
 
 def length(store: Store, key: bytes) -> int:
@@ -180,7 +144,7 @@ def longest(all: Databases, part: bytes, key: bytes, growths: Sequence[Growth]) 
         made, more = growth.places.get(_place(key), (0, 0)) if growth.places else (0, 0)
         size = max(size, made, min(growth.largest, GROWN_BYTES))
         appended += more
-    return min(size + appended, max(size, REPLY_BYTES_MAX))
+    return min(size + appended, max(size, spec.REPLY_BYTES_MAX))
 
 
 def _lengths(all: Databases, part: bytes, op: Operation, growths: Sequence[Growth]) -> list[int]:
@@ -198,7 +162,7 @@ def kept_bound(all: Databases, id: bytes, growths: Sequence[Growth]) -> int:
 # --- replies. Work that grows with the values counts as if it were a part of the reply.
 def takes_long(operation: bytes) -> bool:
     """Return whether this takes as long as if the reply were a value."""
-    return op_has(operation, TAKES_LONG)
+    return op_has(operation, spec.TAKES_LONG)
 
 
 def reply_bound(all: Databases, operation: bytes, growths: Sequence[Growth] = ()) -> int:
@@ -207,13 +171,13 @@ def reply_bound(all: Databases, operation: bytes, growths: Sequence[Growth] = ()
     `growths` covers all writes that can be applied before it.
     """
     op = op_decode(operation, 0)
-    if op.opcode == OP_SESSION:  # the reply is that of the operation in it, or one that was kept
+    if op.opcode == spec.OP_SESSION:  # the reply is that of the operation in it, or one that was kept
         bound = REPLY_SHORT + LOOKUP_BYTES + len(operation) + kept_bound(all, op.items[0][0], growths)
         return bound + reply_bound(all, op.items[0][1], growths)
-    if op.opcode in CONTAINERS:  # a MultiOp that handles more does nothing
+    if op.opcode in spec.CONTAINERS:  # a MultiOp that handles more does nothing
         bound = sum(REPLY_SHORT + LOOKUP_BYTES * op_count(part) for part in op_parts(operation))
         handled = handled_bytes(all, op_parts(operation), growths)
-        return REPLY_SHORT + op_size(operation, 0) + bound + min(handled, HANDLED_BYTES_MAX)
+        return REPLY_SHORT + op_size(operation, 0) + bound + min(handled, spec.HANDLED_BYTES_MAX)
     bound = REPLY_SHORT + LOOKUP_BYTES * len(op.items)
     if op.opcode in _BOUND:
         largest = max((growth.largest for growth in growths), default=0)
@@ -222,11 +186,11 @@ def reply_bound(all: Databases, operation: bytes, growths: Sequence[Growth] = ()
 
 
 def _returns_values(part: bytes) -> bool:
-    return op_code(part, 0) in GIVES_VALUE or op_code(part, 0) in COPIES or gives_value(part)
+    return op_code(part, 0) in spec.GIVES_VALUE or op_code(part, 0) in spec.COPIES or gives_value(part)
 
 
 def _handled(all: Databases, part: bytes, op: Operation, growths: Sequence[Growth]) -> Handled:
-    if not _returns_values(part) and op.opcode not in TAKES_LONG:
+    if not _returns_values(part) and op.opcode not in spec.TAKES_LONG:
         return Handled(0)
     lengths = _lengths(all, part, op, growths)
     if op.opcode in _HANDLED:
@@ -248,8 +212,8 @@ def handled_bytes(all: Databases, parts: Iterable[bytes], growths: Sequence[Grow
     growths = [growth, *growths]
     for part in parts:
         returned, read = _handled(all, part, op_decode(part, 0), growths)
-        total += returned + read // HANDLED_SHARE
-        if total > HANDLED_BYTES_MAX:
+        total += returned + read // spec.HANDLED_SHARE
+        if total > spec.HANDLED_BYTES_MAX:
             break
         growth.note(all, part, growths)
     return total
@@ -260,8 +224,9 @@ def handled_bytes(all: Databases, parts: Iterable[bytes], growths: Sequence[Grow
 def note_work(all: Databases, operation: bytes) -> None:
     """Count a write, or a part of one, before it runs."""
     opcode = op_code(operation, 0)
-    if opcode not in CONTAINERS and (opcode in TAKES_LONG or opcode in GIVES_VALUE or gives_value(operation)):
-        in_place = opcode in LENGTHENS and opcode not in COPIES
+    on_values = opcode in spec.TAKES_LONG or opcode in spec.GIVES_VALUE or gives_value(operation)
+    if on_values and opcode not in spec.CONTAINERS:
+        in_place = opcode in spec.LENGTHENS and opcode not in spec.COPIES
         all.handled += _in_place(all, operation) if in_place else reply_bound(all, operation)
 
 
@@ -283,16 +248,16 @@ def _in_place(all: Databases, operation: bytes) -> int:
 # applied before a large request of it is admitted; if other clients lengthen values, `handled_bytes` still limits it.
 def is_cheap(operation: bytes) -> bool:
     """Return whether no estimate is needed."""
-    if op_code(operation, 0) in CONTAINERS:
-        return op_size(operation, 0) <= COST_FREE_BYTES
-    return op_count(operation) <= COST_FREE_KEYS
+    if op_code(operation, 0) in spec.CONTAINERS:
+        return op_size(operation, 0) <= spec.COST_FREE_BYTES
+    return op_count(operation) <= spec.COST_FREE_KEYS
 
 
 def cost(all: Databases, operation: bytes) -> int:
     """Return the cost of an operation. Above COST_MAX the sum is incomplete."""
-    inner = op_inner(operation, 0) if op_code(operation, 0) == OP_SESSION else 0
-    fixed, parts = COST_BYTE * op_size(operation, 0), list(op_parts(operation))
-    if op_code(operation, inner) not in MULTIOPS:
+    inner = op_inner(operation, 0) if op_code(operation, 0) == spec.OP_SESSION else 0
+    fixed, parts = spec.COST_BYTE * op_size(operation, 0), list(op_parts(operation))
+    if op_code(operation, inner) not in spec.MULTIOPS:
         return _Costing(all, parts).total(fixed)
     tests, then, _ = op_counts(op_decode(operation, inner).arg)
     fixed = _Costing(all, parts[:tests]).total(fixed)
@@ -306,7 +271,7 @@ class _Costing:
         self._all = all
         self._parts = parts
         self._growth = Growth()  # how long the parts so far may have made values
-        self._fills = any(op_code(part, 0) in FILLS for part in parts)  # only then the next two are noted
+        self._fills = any(op_code(part, 0) in spec.FILLS for part in parts)  # only then the next two are noted
         self._least: dict[tuple[int, bytes], int] = {}  # the length that a value has at least, if a part has written it
         self._emptied = False  # any other value may be gone
         self._changed: set[tuple[int, bytes]] = set()  # long values that a part has changed in place
@@ -314,9 +279,9 @@ class _Costing:
     def total(self, total: int) -> int:
         """Return `total` plus the cost of the parts."""
         for part in self._parts:
-            if total <= COST_MAX:
-                total += COST_PART + self._of_keys(part)
-            if total > COST_MAX:
+            if total <= spec.COST_MAX:
+                total += spec.COST_PART + self._of_keys(part)
+            if total > spec.COST_MAX:
                 break
             total += self._of_part(part)
             self._growth.note(self._all, part, [self._growth])
@@ -324,34 +289,34 @@ class _Costing:
 
     def _of_keys(self, part: bytes) -> int:
         # Returns the cost of the look-ups, which needs none.
-        each = COST_READ_KEY if is_read(op_code(part, 0)) else COST_WRITTEN_KEY
+        each = spec.COST_READ_KEY if is_read(op_code(part, 0)) else spec.COST_WRITTEN_KEY
         if self._growth.swaps:
-            each += COST_SWAPPED_KEY * sum(map(self._all.has_keys, range(DATABASES_MAX)))
+            each += spec.COST_SWAPPED_KEY * sum(map(self._all.has_keys, range(DATABASES_MAX)))
         return each * part_keys(part)
 
     def _of_part(self, part: bytes) -> int:
         # Returns the rest of the cost of a part.
         op, store = op_decode(part, 0), self._all.of(op_database(part, 0))
-        if op.opcode in ON_ALL_KEYS and op.opcode in _BOUND:
-            return _BOUND[op.opcode](store, op, self._growth.largest) + COST_PATTERN_BYTE * (len(part) - OP_BYTES)
+        if op.opcode in spec.ON_ALL_KEYS and op.opcode in _BOUND:
+            return _BOUND[op.opcode](store, op, self._growth.largest) + spec.COST_PATTERN_BYTE * (len(part) - OP_BYTES)
         cost = self._of_filling(part) if self._fills and not is_read(op.opcode) else 0
         if not part_keys(part):
             return cost
         lengths = _lengths(self._all, part, op, [self._growth])
-        cost += COST_READ_KIB * sum(size for size in lengths if size <= CHECKED_BYTES) >> 10
+        cost += spec.COST_READ_KIB * sum(size for size in lengths if size <= CHECKED_BYTES) >> 10
         usual = self._of_values(part, op, sum(lengths))
         return cost + (_COST[op.opcode](store, op, lengths, usual) if op.opcode in _COST else usual)
 
     def _of_values(self, part: bytes, op: Operation, size: int) -> int:
         # Returns the cost that follows from the properties, for values of that size in all.
-        if op.opcode in ON_RANGE:
+        if op.opcode in spec.ON_RANGE:
             size = span_bound(op.items[0][1], size)
         if _returns_values(part):  # a longer reply is an error
-            return COST_COPIED_KIB * size >> 10 if size <= REPLY_BYTES_MAX else 0
-        cost = COST_READ_KIB * size >> 10 if op.opcode in TAKES_LONG else 0
-        in_place = op.opcode in LENGTHENS and size > CHECKED_BYTES
+            return spec.COST_COPIED_KIB * size >> 10 if size <= spec.REPLY_BYTES_MAX else 0
+        cost = spec.COST_READ_KIB * size >> 10 if op.opcode in spec.TAKES_LONG else 0
+        in_place = op.opcode in spec.LENGTHENS and size > CHECKED_BYTES
         if in_place and self._changes_first(op_database(part, 0), op.items[0][0]):
-            cost += COST_KEPT_KIB * size >> 10
+            cost += spec.COST_KEPT_KIB * size >> 10
         return cost
 
     def _changes_first(self, database: int, key: bytes) -> bool:
@@ -364,18 +329,19 @@ class _Costing:
         # Returns the cost of the zeros that a write adds. It may have to add them again after each DEL.
         opcode, flags, arg, items = op_decode(part, 0)
         database = op_database(part, 0)
-        if opcode in EMPTIES:
+        expires_later = opcode == spec.OP_EXPIRE and flags & spec.FLAG_RELATIVE and arg > 0
+        if opcode in spec.EMPTIES:
             self._least.clear()
             self._emptied = True
-        elif opcode in FILLS:
+        elif opcode in spec.FILLS:
             key, made = items[0][0], made_bytes(part)
             least = self._least.get((database, key), 0 if self._emptied else length(self._all.of(database), key))
             if made > least:
                 self._least[database, key] = made
-                return COST_FILLED_KIB * (made - least) >> 10
-        elif opcode not in KEEPS_LENGTH and not (opcode == OP_EXPIRE and flags & FLAG_RELATIVE and arg > 0):
+                return spec.COST_FILLED_KIB * (made - least) >> 10
+        elif opcode not in spec.KEEPS_LENGTH and not expires_later:
             for key, _ in items:
                 self._least[database, key] = 0
-                if opcode in TO_DATABASE:
+                if opcode in spec.TO_DATABASE:
                     self._least[arg, key] = 0
         return 0

@@ -4,24 +4,9 @@ from ...codec.crc64 import crc64
 from ...codec.integer import parse_integer
 from ...codec.rdb import packed_bytes
 from ...codec.reply import OK, array, bulk, integer, line
+from ...spec import operations as spec
 from ...spec.errors import ERR_FREQ, ERR_NO_KEY, ERR_NO_TEXT, ERR_REPLY, ERR_SYNTAX
 from ...spec.limits import REQUEST_KEYS_MAX
-from ...spec.operations import (
-    FLAG_NX,
-    FORM_RAW,
-    FORM_SET,
-    OBJECT_ALL,
-    OBJECT_ENCODING,
-    OBJECT_FREQ,
-    OBJECT_IDLETIME,
-    OBJECT_LENGTHS,
-    OBJECT_MEMORY,
-    OBJECT_REFCOUNT,
-    OP_DIGEST,
-    OP_MSET,
-    OP_OBJECT,
-    SCAN_COUNT_BITS,
-)
 from .call import Call
 from .request import REPLY, Encoded, Refused, Request, encode_call, on_keys, operation, option_of
 from .scan import cursor_of
@@ -33,7 +18,8 @@ SHARED_REFERENCES = 2147483647
 POPULATED_BYTES = 32  # that a key needs at most besides the prefix, with a value of no given length
 
 _OBJECT = {
-    b"ENCODING": OBJECT_ENCODING, b"REFCOUNT": OBJECT_REFCOUNT, b"IDLETIME": OBJECT_IDLETIME, b"FREQ": OBJECT_FREQ,
+    b"ENCODING": spec.OBJECT_ENCODING, b"REFCOUNT": spec.OBJECT_REFCOUNT, b"IDLETIME": spec.OBJECT_IDLETIME,
+    b"FREQ": spec.OBJECT_FREQ,
 }  # fmt: skip
 
 
@@ -41,7 +27,7 @@ def encode_object(request: Request) -> Encoded:
     args = request.args
     if len(args) != 3 or args[1].upper() not in _OBJECT:
         return encode_call(request)
-    return on_keys(OP_OBJECT, _OBJECT[args[1].upper()], 0, args[2:])
+    return on_keys(spec.OP_OBJECT, _OBJECT[args[1].upper()], 0, args[2:])
 
 
 def encode_memory(request: Request) -> Encoded:
@@ -51,15 +37,15 @@ def encode_memory(request: Request) -> Encoded:
     for at in range(3, len(args), 2):  # a string has no elements to sample
         if option_of(args[at]) != b"SAMPLES" or at + 1 == len(args) or request.integer(at + 1) < 0:
             raise Refused(ERR_SYNTAX)
-    return on_keys(OP_OBJECT, OBJECT_MEMORY, 0, args[2:3])
+    return on_keys(spec.OP_OBJECT, spec.OBJECT_MEMORY, 0, args[2:3])
 
 
 def encode_debug(request: Request) -> Encoded:
     args, word = request.args, option_of(request.args[1])
     if len(args) == 3 and word in (b"OBJECT", b"SDSLEN"):
-        return on_keys(OP_OBJECT, OBJECT_ALL if word == b"OBJECT" else OBJECT_LENGTHS, 0, args[2:])
+        return on_keys(spec.OP_OBJECT, spec.OBJECT_ALL if word == b"OBJECT" else spec.OBJECT_LENGTHS, 0, args[2:])
     if len(args) >= 3 and word == b"DIGEST-VALUE":
-        return on_keys(OP_DIGEST, 0, 0, args[2:])
+        return on_keys(spec.OP_DIGEST, 0, 0, args[2:])
     if 3 <= len(args) <= 5 and word == b"POPULATE":
         return populate(args, request.value_bytes_max)
     return encode_call(request)
@@ -78,46 +64,46 @@ def populate(args: list[bytes], value_bytes_max: int) -> Encoded:
     for number in range(count):
         value = b"value:%d" % number
         items.append((b"%b:%d" % (prefix, number), value[:size].ljust(size, b"\0") if size else value))
-    return operation(OP_MSET, FLAG_NX, 0, items) if items else Encoded(REPLY, OK)
+    return operation(spec.OP_MSET, spec.FLAG_NX, 0, items) if items else Encoded(REPLY, OK)
 
 
 def run_object(call: Call) -> bytes:
     key = call.items[0][0]
-    if call.flags >= OBJECT_MEMORY:  # which Redis does not count as reads
+    if call.flags >= spec.OBJECT_MEMORY:  # which Redis does not count as reads
         return _inspected(call, key)
     value = call.read()[0]
     if value is None:
         return call.null
     encoding, references = _stored(value, call.store.form(key))
-    if call.flags == OBJECT_ENCODING:
+    if call.flags == spec.OBJECT_ENCODING:
         return bulk(encoding)
-    if call.flags == OBJECT_REFCOUNT:
+    if call.flags == spec.OBJECT_REFCOUNT:
         return integer(references)
-    return integer(0) if call.flags == OBJECT_IDLETIME else ERR_FREQ  # accesses are not recorded
+    return integer(0) if call.flags == spec.OBJECT_IDLETIME else ERR_FREQ  # accesses are not recorded
 
 
 def _stored(value: bytes, form: int) -> tuple[bytes, int]:
     # Returns Redis's encoding of a value, and its number of references.
-    number = parse_integer(value) if form == FORM_SET else None
+    number = parse_integer(value) if form == spec.FORM_SET else None
     if number is not None:
         return b"int", SHARED_REFERENCES if 0 <= number < SHARED_NUMBERS else 1
-    return b"embstr" if len(value) <= EMBEDDED_BYTES_MAX and form != FORM_RAW else b"raw", 1
+    return b"embstr" if len(value) <= EMBEDDED_BYTES_MAX and form != spec.FORM_RAW else b"raw", 1
 
 
 def _inspected(call: Call, key: bytes) -> bytes:
     # Returns the reply to MEMORY USAGE, DEBUG OBJECT or DEBUG SDSLEN.
     value = call.store.get(key)
     if value is None:
-        return call.null if call.flags == OBJECT_MEMORY else ERR_NO_KEY
+        return call.null if call.flags == spec.OBJECT_MEMORY else ERR_NO_KEY
     memory, (encoding, references) = call.store.memory_of(key), _stored(value, call.store.form(key))
-    if call.flags == OBJECT_MEMORY:
+    if call.flags == spec.OBJECT_MEMORY:
         return integer(memory)
-    if call.flags == OBJECT_ALL:
-        place = cursor_of(call.store.seed, call.store.rank(key)[0] >> SCAN_COUNT_BITS)
+    if call.flags == spec.OBJECT_ALL:
+        place = cursor_of(call.store.seed, call.store.rank(key)[0] >> spec.SCAN_COUNT_BITS)
         return line(
             b"Value at:0x%x refcount:%d encoding:%b serializedlength:%d lru:0 lru_seconds_idle:0"
             % (place, references, encoding, packed_bytes(value)))
-    if call.flags != OBJECT_LENGTHS:  # no request has such flags
+    if call.flags != spec.OBJECT_LENGTHS:  # no request has such flags
         return ERR_FREQ
     if encoding == b"int":
         return ERR_NO_TEXT

@@ -18,30 +18,12 @@ from ...codec.ops import (
     op_size,
 )
 from ...codec.reply import array, integer, null_array
+from ...spec import operations as spec
 from ...spec.errors import ERR_HANDLED, ERR_INSIDE, ERR_PARTS, ERR_REPLY, ERR_SYNTAX
 from ...spec.limits import DATABASES_MAX
-from ...spec.operations import (
-    HANDLED_BYTES_MAX,
-    MULTIOP_PLAIN,
-    ON_ALL_KEYS,
-    OP_EXISTS,
-    OP_LITERAL,
-    OP_MISTAKE,
-    OP_TEST,
-    PARTS_BYTES_MAX,
-    PARTS_MAX,
-    TEST_EPOCH,
-    TEST_EQUAL,
-    TEST_FLAGS,
-    TEST_GREATER,
-    TEST_LESS,
-    TEST_NOWHERE,
-    TEST_PRESENT,
-    TEST_UNCHANGED,
-    TEST_VERSION,
-)
 from ..store.created import created_hash
 from ..store.databases import Databases
+from ..store.table import Failure
 from .call import Call, mistake
 from .request import (
     DISCARD,
@@ -60,22 +42,22 @@ from .request import (
 )
 
 _RELATIONS = {
-    b"=": TEST_EQUAL, b"!=": TEST_LESS | TEST_GREATER, b"<": TEST_LESS, b"<=": TEST_LESS | TEST_EQUAL,
-    b">": TEST_GREATER, b">=": TEST_GREATER | TEST_EQUAL,
+    b"=": spec.TEST_EQUAL, b"!=": spec.TEST_LESS | spec.TEST_GREATER, b"<": spec.TEST_LESS,
+    b"<=": spec.TEST_LESS | spec.TEST_EQUAL, b">": spec.TEST_GREATER, b">=": spec.TEST_GREATER | spec.TEST_EQUAL,
 }  # fmt: skip
 _TEST_WORDS = {b"ABSENT": 2, b"PRESENT": 2, b"VALUE": 4, b"VERSION": 4, b"EPOCH": 3}
 
 
 # --- encoding
 def encode_multiop(request: Request) -> Encoded:
-    args, at, room = request.args, 1, PARTS_BYTES_MAX
+    args, at, room = request.args, 1, spec.PARTS_BYTES_MAX
     lists: dict[bytes, list[bytes]] = {b"IF": [], b"THEN": [], b"ELSE": []}
     for word, parts in lists.items():
         while at < len(args) and option_of(args[at]) == word:
             part, at = (_test if word == b"IF" else _command)(request, at + 1)
             parts.append(part)
             room -= len(part)
-            if sum(map(len, lists.values())) > PARTS_MAX or room < 0:
+            if sum(map(len, lists.values())) > spec.PARTS_MAX or room < 0:
                 raise Refused(ERR_PARTS)
     if at < len(args):
         raise Refused(ERR_SYNTAX)
@@ -98,8 +80,8 @@ def _command(request: Request, at: int) -> tuple[bytes, int]:
     if kind == REPLY:
         if data.startswith(b"-"):
             raise Refused(data)
-        return op_encode(OP_LITERAL, 0, 0, [(b"", data)]), end
-    if op_code(data, 0) == OP_MISTAKE:  # the command fails, whatever the data is
+        return op_encode(spec.OP_LITERAL, 0, 0, [(b"", data)]), end
+    if op_code(data, 0) == spec.OP_MISTAKE:  # the command fails, whatever the data is
         raise Refused(mistake(op_decode(data, 0).arg))
     return data, end
 
@@ -113,15 +95,15 @@ def _test(request: Request, at: int) -> tuple[bytes, int]:
         raise Refused(ERR_SYNTAX)
     key = b"" if subject == b"EPOCH" else args[at + 1]
     if subject in (b"ABSENT", b"PRESENT"):
-        flags = TEST_VERSION | (TEST_EQUAL if subject == b"ABSENT" else TEST_GREATER)
-        return op_encode(OP_TEST, flags, 0, [(key, b"")], database), end
+        flags = spec.TEST_VERSION | (spec.TEST_EQUAL if subject == b"ABSENT" else spec.TEST_GREATER)
+        return op_encode(spec.OP_TEST, flags, 0, [(key, b"")], database), end
     relation = _RELATIONS.get(args[end - 2])
     if relation is None:
         raise Refused(ERR_SYNTAX)
     if subject == b"VALUE":
-        return op_encode(OP_TEST, relation, 0, [(key, args[end - 1])], database), end
-    flags = TEST_EPOCH if subject == b"EPOCH" else TEST_VERSION
-    return op_encode(OP_TEST, flags | relation, request.integer(end - 1), [(key, b"")], database), end
+        return op_encode(spec.OP_TEST, relation, 0, [(key, args[end - 1])], database), end
+    flags = spec.TEST_EPOCH if subject == b"EPOCH" else spec.TEST_VERSION
+    return op_encode(spec.OP_TEST, flags | relation, request.integer(end - 1), [(key, b"")], database), end
 
 
 # --- requests about transactions, which replica/transaction.py executes
@@ -142,7 +124,7 @@ def encode_unwatch(request: Request) -> Encoded:
 
 
 def encode_watch(request: Request) -> Encoded:
-    return Encoded(WATCH, on_keys(OP_EXISTS, 0, 0, request.args[1:]).data)
+    return Encoded(WATCH, on_keys(spec.OP_EXISTS, 0, 0, request.args[1:]).data)
 
 
 # --- execution
@@ -155,15 +137,15 @@ def run_multiop(call: Call) -> bytes:
     data = call.items[0][1]
     parts = [data[at : at + op_size(data, at)] for at in op_places(data, 0)]
     tests, count, _ = op_counts(call.arg)
-    if call.engine.handled_bytes(call.all, parts[:tests]) > HANDLED_BYTES_MAX:
+    if call.engine.handled_bytes(call.all, parts[:tests]) > spec.HANDLED_BYTES_MAX:
         return ERR_HANDLED
     results = [call.nested(test, call.resp, call.asked) for test in parts[:tests]]
     passed = all(result == integer(1) for result in results)
     chosen = parts[tests : tests + count] if passed else parts[tests + count :]
-    plain = call.flags & MULTIOP_PLAIN
+    plain = call.flags & spec.MULTIOP_PLAIN
     if plain and not passed:
         return null_array(call.resp)
-    if call.engine.handled_bytes(call.all, chosen) > HANDLED_BYTES_MAX:
+    if call.engine.handled_bytes(call.all, chosen) > spec.HANDLED_BYTES_MAX:
         return ERR_HANDLED
     replies: list[bytes] = []
     replied = 0
@@ -171,7 +153,7 @@ def run_multiop(call: Call) -> bytes:
         replies.append(_part(call, part, replied))
         replied += len(replies[-1])
         if call.asked and replies[-1].startswith(b"-"):
-            call.all.shared.failures.append((number, replies[-1]))
+            call.all.shared.failures.append(Failure(number, replies[-1]))
     return array(replies) if plain else array([array(results), array(replies)])
 
 
@@ -179,7 +161,7 @@ def _part(call: Call, part: bytes, replied: int) -> bytes:
     # Executes an operation of a MultiOp, after replies of `replied` bytes. Reads run only where a client waits.
     if is_read(op_code(part, 0)) and not call.asked:
         return b""
-    if op_code(part, 0) in ON_ALL_KEYS and replied > HANDLED_BYTES_MAX:  # there are very long keys
+    if op_code(part, 0) in spec.ON_ALL_KEYS and replied > spec.HANDLED_BYTES_MAX:  # there are very long keys
         return ERR_REPLY
     return call.nested(part, call.resp, call.asked)
 
@@ -195,16 +177,16 @@ def run_epoch(call: Call) -> bytes:
 
 # --- tests
 def check_test(op: Operation) -> bool:
-    return op.flags <= TEST_FLAGS
+    return op.flags <= spec.TEST_FLAGS
 
 
 def run_test(call: Call) -> bytes:
     key, wanted = call.items[0]
-    if call.flags & TEST_EPOCH:
+    if call.flags & spec.TEST_EPOCH:
         order = _order(call.all.shared.epoch, call.arg)
-    elif call.flags & TEST_VERSION:
+    elif call.flags & spec.TEST_VERSION:
         order = _order(call.store.version(key), call.arg)
-    elif call.flags & TEST_UNCHANGED:
+    elif call.flags & spec.TEST_UNCHANGED:
         return integer(_is_unchanged(call, key))
     else:
         value = call.store.whole(key)
@@ -223,27 +205,27 @@ def _is_unchanged(call: Call, key: bytes) -> bool:
     # only of a key that no database had.
     store, since = call.store, call.arg
     version, swapped = store.version(key), call.all.shared.created.swapped(store.number) > since
-    if version or call.flags & TEST_PRESENT:
-        return call.flags & TEST_PRESENT > 0 and 0 < version <= since and not swapped
-    if swapped and not call.flags & TEST_NOWHERE:
+    if version or call.flags & spec.TEST_PRESENT:
+        return call.flags & spec.TEST_PRESENT > 0 and 0 < version <= since and not swapped
+    if swapped and not call.flags & spec.TEST_NOWHERE:
         return False
     databases = range(DATABASES_MAX) if swapped else [store.number]
-    return all(store.created(key, number) <= since for number in databases)
+    return all(call.all.shared.created.created(key, number) <= since for number in databases)
 
 
 def watch(all: Databases, database: int, key: bytes) -> bytes:
     """Return the test that a key is as it is now."""
     having = all.having(key)
-    flags = TEST_PRESENT if database in having else 0 if having else TEST_NOWHERE
+    flags = spec.TEST_PRESENT if database in having else 0 if having else spec.TEST_NOWHERE
     if database not in having:
         all.shared.created.watch(created_hash(key, database), all.shared.stamp)
-    return op_encode(OP_TEST, TEST_UNCHANGED | flags, all.shared.stamp, [(key, b"")], database)
+    return op_encode(spec.OP_TEST, spec.TEST_UNCHANGED | flags, all.shared.stamp, [(key, b"")], database)
 
 
 def stayed_missing(all: Databases, test: bytes) -> bool:
     """Return whether this is the test of a watched key that has been missing ever since, as far as is known here."""
     _, flags, since, [(key, _)] = op_decode(test, 0)
     created, database = all.shared.created, op_database(test, 0)
-    if flags & ~TEST_NOWHERE != TEST_UNCHANGED or created.swapped(database) > since:
+    if flags & ~spec.TEST_NOWHERE != spec.TEST_UNCHANGED or created.swapped(database) > since:
         return False
     return 0 < created.watched(created_hash(key, database)) <= since

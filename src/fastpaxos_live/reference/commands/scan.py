@@ -39,7 +39,7 @@ from ...spec.operations import (
     SCAN_COUNT_BITS,
     SCAN_OTHERS,
 )
-from ..store.store import PLACES, Store, scan
+from ..store.store import PLACES, Listed, Store, scan
 from .call import Call, Handled
 from .request import Encoded, Refused, Request, on_keys, option_of
 
@@ -125,7 +125,7 @@ def _count(arg: int) -> int:
     return max(1, min(arg % (1 << SCAN_COUNT_BITS), SCAN_KEYS_MAX))
 
 
-def _listed(store: Store, arg: int) -> tuple[int, list[bytes]]:
+def _listed(store: Store, arg: int) -> Listed:
     """Return what a SCAN asks for."""
     first = _place_of(store.seed, arg % PLACES >> SCAN_COUNT_BITS) << SCAN_COUNT_BITS
     return scan(store, first, _count(arg), SCAN_BYTES_MAX, _slots(store, _count(arg), SCAN_SLOTS_MAX))
@@ -221,7 +221,7 @@ def run_randomkey(call: Call) -> bytes:
     at = number % store.slots
     next_, keys = scan(store, at * (PLACES // store.slots), RANDOM_KEYS, inf, slots)
     if not next_:  # go on at the beginning
-        keys += scan(store, 0, RANDOM_KEYS - len(keys), inf, min(slots, at))[1]
+        keys += scan(store, 0, RANDOM_KEYS - len(keys), inf, min(slots, at)).keys
     if keys:
         return bulk(keys[(number >> 32) % len(keys)])
     return ERR_RANDOM if store.size else call.null

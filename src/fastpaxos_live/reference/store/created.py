@@ -10,8 +10,6 @@ The master also notes the creation of each missing key that a client has watched
 the replicated state: the master uses it to rewrite tests before they enter the log (`replica_watch`).
 """
 
-from collections.abc import Iterator
-from struct import error
 
 from xxhash import xxh64_intdigest
 
@@ -96,17 +94,12 @@ class Created:
 
     def load(self, data: bytes) -> None:
         """Begin with that of a snapshot. Raises ValueError if it makes no sense."""
-        for place, stamp in _records(data):
+        if len(data) % CREATED_BYTES:
+            raise ValueError(f"{len(data)} bytes are not a multiple of the record size, {CREATED_BYTES}")
+        for place, stamp in _RECORD.iter_unpack(data):
             if not place:
                 self.begin(stamp)
             elif place <= DATABASES_MAX + CREATED_PLACES:
                 self._note(place, stamp)
             else:
                 raise ValueError("a snapshot names a place that does not exist")
-
-
-def _records(data: bytes) -> Iterator[tuple[int, int]]:
-    try:
-        yield from _RECORD.iter_unpack(data)
-    except error:
-        raise ValueError(f"{len(data)} bytes are no records of {CREATED_BYTES} bytes") from None

@@ -77,5 +77,5 @@ def flip_fact(store: Store, place: int, bit: int) -> bytes | None:
 
 
 def _any(store: Store, place: int) -> bytes | None:
-    keys = scan(store, place, 1, 1 << 64, store.slots)[1] or scan(store, 0, 1, 1 << 64, store.slots)[1]
+    keys = scan(store, place, 1, 1 << 64, store.slots).keys or scan(store, 0, 1, 1 << 64, store.slots).keys
     return keys[0] if keys else None

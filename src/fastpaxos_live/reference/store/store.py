@@ -27,6 +27,7 @@ count, since they are soon freed.
 
 from bisect import bisect_left, insort
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from xxhash import xxh64_intdigest
 
@@ -171,13 +172,7 @@ class Store(Tables):
         entry = self._whole(key)
         return 0 if entry is None else max(entry.version, 1)
 
-    def created(self, key: bytes, database: int) -> int:
-        """Return the last write that may have created such a key in that database."""
-        return self._shared.created.created(key, database)
-
-    def put(
-        self, key: bytes, value: bytes, deadline_ms: int, form: int = FORM_SET, version: int | None = None
-    ) -> None:
+    def put(self, key: bytes, value: bytes, deadline_ms: int, form: int = FORM_SET, version: int | None = None) -> None:
         """Insert or replace a key, even a hidden one; `deadline_ms` 0 means none.
 
         Its version is that of the present write, unless one is given.
@@ -312,7 +307,7 @@ class Store(Tables):
 
     def clear(self) -> None:
         """Remove all keys. `Shared.flush` comes before, so that cleared slots do not accumulate."""
-        if self._entries or self.old_slots or self._slots > SLOTS_OF_STORE_MIN:
+        if self._entries or self.old_slots or self.slots > SLOTS_OF_STORE_MIN:
             self._shared.changes += len(self._entries)
             if self._shared.snapshot is not None and self._part is not None:
                 self._shared.snapshot.hold(self._part, self.memory)
@@ -359,8 +354,15 @@ class Store(Tables):
 PLACES = 1 << 64  # in the order
 
 
-def scan(store: Store, first: int, count: int, bytes_max: float, slots: int) -> tuple[int, list[bytes]]:
-    """Return visible keys from a place on, and the place where the next one may be (0: nowhere).
+class Listed(NamedTuple):
+    """The result of `scan`."""
+
+    next: int  # the position where the next key may be; 0: this is the end
+    keys: list[bytes]
+
+
+def scan(store: Store, first: int, count: int, bytes_max: float, slots: int) -> Listed:
+    """Return visible keys from a position on.
 
     These are up to `count` keys in that many homes, and no more once they have `bytes_max` bytes. Keys that share the
     visible part of a cursor stay together.
@@ -378,8 +380,8 @@ def scan(store: Store, first: int, count: int, bytes_max: float, slots: int) -> 
             continue
         cursor = place >> SCAN_COUNT_BITS
         if (len(keys) >= count or size >= bytes_max) and cursor != last:
-            return cursor << SCAN_COUNT_BITS, keys
+            return Listed(cursor << SCAN_COUNT_BITS, keys)
         keys.append(key)
         size += len(key)
         last = cursor
-    return end % PLACES, keys
+    return Listed(end % PLACES, keys)

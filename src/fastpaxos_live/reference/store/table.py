@@ -3,6 +3,8 @@
 Only the sizes of the tables are here, since a dictionary has the entries. `db_store` says how the tables grow.
 """
 
+from typing import NamedTuple
+
 from ...spec.limits import (
     CHECKED_BYTES,
     FLUSHED_SLOTS,
@@ -21,6 +23,13 @@ from .snapshot import Snapshot
 _EMPTY_BYTES = SLOT_BYTES * SLOTS_OF_STORE_MIN  # of a store without keys
 
 
+class Failure(NamedTuple):
+    """A command of a MultiOp whose reply is an error."""
+
+    part: int  # its index among those that were executed
+    error: bytes
+
+
 class Shared:
     """What the stores of all databases have in common."""
 
@@ -35,7 +44,7 @@ class Shared:
         self.added = 0  # new keys so far
         self.moved = self.swept = self.removed = self.bytes = 0  # slots, slots, keys and their bytes, by writes so far
         self.hits = self.misses = 0  # keys that clients read so far and that existed, or did not
-        self.failures: list[tuple[int, bytes]] = []  # of the last MultiOp: the indexes of parts, and their errors
+        self.failures: list[Failure] = []  # of the last MultiOp
         self.changes = 0  # by writes so far, as Redis counts them: a MSET has several
         self.choices = 0  # by RANDOMKEY
         self.snapshot: Snapshot | None = None  # the one under way
@@ -71,16 +80,11 @@ class Tables:
         self._begin_tables()
 
     def _begin_tables(self) -> None:
-        self._slots = SLOTS_OF_STORE_MIN
+        self.slots = SLOTS_OF_STORE_MIN  # of the table, without those of the previous one
         self._before = 0  # slots of the previous table, 0: all are moved
         self.old_slots = 0  # of these, slots that are still to be moved
         self._prepares = False  # it has the next, larger table, which it will need soon
         self.memory = _EMPTY_BYTES  # bytes that this store needs: entries, tables and deadlines
-
-    @property
-    def slots(self) -> int:
-        """The number of slots of the table, without those of the previous one."""
-        return self._slots
 
     def _weigh(self, more: int) -> None:
         # Counts memory that the store needs now, or does not need any more.
@@ -88,27 +92,27 @@ class Tables:
         self._shared.memory += more
 
     def _slot_memory(self) -> int:
-        return SLOT_BYTES * (self._slots + self._before + (2 * self._slots if self._prepares else 0))
+        return SLOT_BYTES * (self.slots + self._before + (2 * self.slots if self._prepares else 0))
 
     @property
     def shrinks(self) -> bool:
         """Whether the previous table was larger."""
-        return self._before > self._slots
+        return self._before > self.slots
 
     @property
     def visited(self) -> int:
         """The number of slots that have the keys with the same home: more than one while the table shrinks."""
-        return self._before // self._slots if self.shrinks else 1
+        return self._before // self.slots if self.shrinks else 1
 
     def _make_room(self, keys: int) -> None:
         # Prepares the next table in time for that many keys, and grows.
-        if 8 * keys > 5 * self._slots and not self._prepares:
+        if 8 * keys > 5 * self.slots and not self._prepares:
             self._prepares = True
-            self._weigh(2 * SLOT_BYTES * self._slots)
-        if 3 * keys > 2 * self._slots:
+            self._weigh(2 * SLOT_BYTES * self.slots)
+        if 3 * keys > 2 * self.slots:
             assert not self.old_slots
-            self.old_slots = self._before = self._slots
-            self._slots *= 2
+            self.old_slots = self._before = self.slots
+            self.slots *= 2
             self._prepares = False
         if self.shrinks:
             self.move(SPARSE_MOVED)
@@ -117,12 +121,12 @@ class Tables:
         # A key was removed, and that many are left.
         if self.old_slots:
             self.move(SPARSE_MOVED if self.shrinks else MOVED_SLOTS)
-        elif 0 < SPARSE_SLOTS * keys < self._slots:
-            self._weigh(-2 * SLOT_BYTES * self._slots * self._prepares)
+        elif 0 < SPARSE_SLOTS * keys < self.slots:
+            self._weigh(-2 * SLOT_BYTES * self.slots * self._prepares)
             self._prepares = False
-            self.old_slots = self._before = self._slots
-            self._slots //= SHRUNK_PART
-            self._weigh(SLOT_BYTES * self._slots)
+            self.old_slots = self._before = self.slots
+            self.slots //= SHRUNK_PART
+            self._weigh(SLOT_BYTES * self.slots)
 
     def move(self, count: int) -> int:
         """Move some slots of the previous table; return how many."""
@@ -135,12 +139,12 @@ class Tables:
 
     def reserve(self, keys: int) -> None:
         """Make an empty table as large as it would have grown with that many keys."""
-        while 3 * keys > 2 * self._slots:
-            self._weigh(SLOT_BYTES * self._slots)
-            self._slots *= 2
+        while 3 * keys > 2 * self.slots:
+            self._weigh(SLOT_BYTES * self.slots)
+            self.slots *= 2
 
     def _clear_tables(self) -> None:
         # They are freed in steps. They do not count any more, since that is soon done.
-        self._shared.junk += self._slots + self.old_slots
+        self._shared.junk += self.slots + self.old_slots
         self._weigh(_EMPTY_BYTES - self.memory)
         self._begin_tables()

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 
 import pytest
-from tests.compat.redis_server.manners import Comparison, InProcess, Witnesses, witnesses
+from tests.compat.redis_server.comparison import Comparison, InProcess, Witnesses, witnesses
 
-SEED = 7  # `make manners` uses new ones each time
+SEED = 7  # `make compat` uses new ones each time
 CORES = pytest.mark.parametrize(("core", "requests"), [("cython", 10_000), ("python", 3000)], ids=["cython", "python"])
 
 

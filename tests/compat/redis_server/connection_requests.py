@@ -116,7 +116,7 @@ def names() -> list[str]:
     return [name for name in found if name not in ("bgrewriteaof", "bgsave", "save") and name not in TRANSACTIONS]
 
 
-class Manners:
+class AnyCommand:
     """Requests of one connection; with `cluster` they go to a member of a cluster, and none is about data."""
 
     def __init__(self, random: Random, now_ms: int, cluster: bool) -> None:

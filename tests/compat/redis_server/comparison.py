@@ -1,4 +1,4 @@
-"""Compare the replies of a cell with those of a redis-server (`python -m tests.compat.redis_server.manners --help`).
+"""Compare the replies of a cell with those of a redis-server (`python -m tests.compat.redis_server.comparison --help`).
 
 Intended differences are in a table of docs/commands.md; any other difference is a failure.
 """
@@ -11,19 +11,28 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import cache
 from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple, Protocol
 
-from tests.compat.redis_server.manners_requests import CONNECTS, OF_7_2, OTHER_TALKS, SAMPLES, Manners, names, pieces
-from tests.compat.redis_server.resp_requests import request
+from tests.compat.redis_server.connection_requests import (
+    CONNECTS,
+    OF_7_2,
+    OTHER_TALKS,
+    SAMPLES,
+    AnyCommand,
+    names,
+    pieces,
+)
+from tests.compat.redis_server.resp_requests import Sensible
 from tests.compat.redis_server.served import Served
 from tests.compat.redis_server.witness import Line, Map, Reader, Redis, alike, printable, redis_server, shown, split
 from tests.kit import ROOT
 
 from fastpaxos_live.spec.commands import COMMANDS
-from fastpaxos_live.testing import HOST, WAIT_S, Cell
+from fastpaxos_live.testing import HOST, WAIT_S, Cell, request
 
 DOCS = ROOT / "docs" / "commands.md"
 HEAD = "| request | at | here | redis-server 7.0 | why |"
@@ -53,6 +62,7 @@ def matches(pattern: str, text: str) -> bool:
     return re.fullmatch(".*".join(map(re.escape, pattern.split("*"))), text, re.IGNORECASE | re.DOTALL) is not None
 
 
+@cache
 def rules() -> list[Rule]:
     """Return the rows of the table in docs/commands.md."""
     lines = iter(DOCS.read_text().splitlines())
@@ -108,7 +118,7 @@ def differ(args: list[bytes], here: bytes, there: bytes) -> Difference | None:
     ours, theirs = (essence(args, Reader(reply).next()) for reply in (here, there))
     if ours == theirs and here[:1] == there[:1]:
         return None
-    if is_time(args) and is_near(ours, theirs):
+    if Sensible.is_time(args) and is_near(ours, theirs):
         return None
     text = " ".join(map(printable, args))
     return Difference(text if is_ours(args) else f"(not in COMMAND) {text}", shown(ours), shown(theirs))
@@ -121,10 +131,6 @@ def is_ours(args: list[bytes]) -> bool:
     if command is None or not command.subcommands or not words[1:]:
         return command is not None
     return f"{words[0]}|{words[1]}" in {sub.name for sub in command.subcommands}
-
-
-def is_time(args: list[bytes]) -> bool:
-    return args[0].upper() in (b"TTL", b"PTTL", b"EXPIRETIME", b"PEXPIRETIME")
 
 
 def is_near(ours: object, theirs: object) -> bool:
@@ -213,7 +219,7 @@ ESSENCES: dict[bytes, Callable[[Any], object]] = {
     b"command": listed,
     b"command|info": listed,
     b"command|list": lambda reply: sorted(name for name in reply if name.decode() in KNOWN),
-    b"command|docs": lambda reply: documented(reply),
+    b"command|docs": documented,
     b"debug|digest": lambda reply: len(reply.text),
     b"debug|digest-value": lambda reply: [(len(one.text), int(one.text, 16) > 0, reply.index(one)) for one in reply],
     b"debug|object": lambda reply: re.sub(rb"at:\w+|refcount:[12]\b|lru:\w+|idle:\w+", b"", reply.text),
@@ -276,6 +282,22 @@ class OverSockets:
         return bytes(found)
 
 
+def ask_redis(port: int, data: bytes) -> list[bytes]:
+    """Return the replies of a redis-server, up to the ECHO that marks the end."""
+    redis, found = Redis(port), []
+    redis.send(data)
+    while (reply := redis.reply()) and END not in reply:
+        found.append(reply)
+    redis.close()
+    return found
+
+
+def ask_cell(target: Target, follower: bool, data: list[bytes], random: Random | None = None) -> list[bytes]:
+    """Return the same for a cell, which gets the requests in these pieces."""
+    found = split(target.talk(follower, data, random or Random(1)))
+    return found[:-1] if found and END in found[-1] else found
+
+
 class Comparison:
     """Conversations with a cell and a witness, until there were enough requests."""
 
@@ -306,9 +328,9 @@ class Comparison:
         while self.asked < requests:
             cluster = self.random.random() < 0.1
             follower = self.random.random() < 0.5
-            manners = Manners(self.random, int(time.time() * 1000), cluster)
+            source = AnyCommand(self.random, int(time.time() * 1000), cluster)
             resp = self.random.choice([2, 3])
-            talk = [[b"HELLO", b"%d" % resp]] + [manners.args() for _ in range(REQUESTS_EACH)]
+            talk = [[b"HELLO", b"%d" % resp]] + [source.args() for _ in range(REQUESTS_EACH)]
             if self.random.random() < 0.1:
                 talk = [*talk[:5], [b"quit"]]  # requests after it get no reply
             self.converse(talk, cluster, follower)
@@ -323,14 +345,12 @@ class Comparison:
         if len(here) != len(there):
             self._judge(at, Difference(f"{len(talk)} requests", f"{len(here)} replies", f"{len(there)} replies"))
 
-    def ask(
-        self, talk: list[list[bytes]], follower: bool, cluster: bool = False
-    ) -> tuple[list[bytes], list[bytes]]:
+    def ask(self, talk: list[list[bytes]], follower: bool, cluster: bool = False) -> tuple[list[bytes], list[bytes]]:
         """Return the replies of the cell and those of the witness."""
         data = b"".join(request(*args) for args in [*talk, [b"ECHO", END]])
-        there = self._ask_redis(data, cluster)
+        there = ask_redis(self.ports.cluster if cluster else self.ports.plain, data)
         self.asked += len(talk)
-        return self._ask_cell(data, follower), there
+        return ask_cell(self.target, follower, pieces(self.random, data), self.random), there
 
     def _judge(self, at: set[str], difference: Difference) -> None:
         for rule in self.rules:
@@ -338,19 +358,6 @@ class Comparison:
                 self.used[rule] += 1
                 return
         self.undocumented.append(difference)
-
-    def _ask_redis(self, data: bytes, cluster: bool) -> list[bytes]:
-        redis = Redis(self.ports.cluster if cluster else self.ports.plain)
-        redis.send(data)
-        found = []
-        while (reply := redis.reply()) and END not in reply:
-            found.append(reply)
-        redis.close()
-        return found
-
-    def _ask_cell(self, data: bytes, follower: bool) -> list[bytes]:
-        found = split(self.target.talk(follower, pieces(self.random, data), self.random))
-        return found[:-1] if found and END in found[-1] else found
 
 
 def main() -> int:

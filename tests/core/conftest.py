@@ -1,0 +1,8 @@
+"""Fixtures for the tests of both cores."""
+
+import pytest
+
+
+@pytest.fixture(params=["cython", "python"])
+def core(request: pytest.FixtureRequest) -> str:
+    return request.param
