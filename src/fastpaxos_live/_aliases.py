@@ -200,6 +200,7 @@ RENAMED = {
     "reference.db_apply": {"run_multiop_ro": "run_multiop"},
     "reference.db_scan": {"scan_bound": "bound_listing"},
     "reference.db_strings": {"run_setnx": "run_msetnx"},
+    "reference.probe": {"MemoryProbe": "Probe", "SnapshotProbe": "Probe"},
     "reference.resp_bits": {name: f"encode_{name}" for name in ("bit", "bitcount", "bitfield", "bitop", "bitpos")},
     "reference.resp_databases": {name: f"encode_{name}" for name in ("copy", "move", "swapdb")},
     "reference.resp_dump": {"restore": "encode_restore"},

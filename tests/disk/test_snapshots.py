@@ -17,7 +17,7 @@ from fastpaxos_live.disk.snapshots import (
     snapshot_name,
     snapshots,
 )
-from fastpaxos_live.reference.api.probe import SnapshotProbe
+from fastpaxos_live.reference.api.probe import Probe
 from fastpaxos_live.sim.cell.disk import Disk, SimFile
 from fastpaxos_live.spec.formats import SNAPSHOT_BYTES
 from fastpaxos_live.spec.limits import SNAPSHOT_CHUNK_BYTES
@@ -27,7 +27,7 @@ MEMBERS = load_core("python").Replica(config(1)).members()
 
 def take(disk: Disk, instance: int, keys: int = 30, size: int = 20, history: int = 5) -> Handle:
     """Write a snapshot of a store with that many keys."""
-    probe = SnapshotProbe(CELL_ID, 1 << 20, 2)
+    probe = Probe(CELL_ID, 1 << 20, 2)
     probe.put([b"key %d" % i for i in range(keys)], bytes(size))
     handle = Handle(instance, history, 1000, 2, 9, keys, probe.state()[2], MEMBERS)
     writer = SnapshotWriter(disk, CELL_ID, handle)

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from tests.compat.clients.test_redis_py import run
 from tests.compat.clients.test_redis_tools import cli
-from tests.compat.redis_server.manners import Comparison, OverSockets, witnesses
+from tests.compat.redis_server.comparison import Comparison, OverSockets, witnesses
 from tests.kit.programs import require_tool
 
 from fastpaxos_live.testing import HOST, Cell, Connection, wait_until
