@@ -111,6 +111,3 @@ def _is_due(all: Databases, part: bytes, clock_ms: int) -> bool:
         return store.due(clock_ms) > 0
     entries = (store.peek(key) for key, _ in op_decode(part, 0).items)
     return any(entry is not None and 0 < entry.deadline <= clock_ms for entry in entries)
-
-
-from ...codec.ops import asks_time  # noqa: E402, F401

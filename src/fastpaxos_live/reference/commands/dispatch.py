@@ -42,6 +42,3 @@ def _missing(name: bytes, args: list[bytes]) -> Encoded:
     if name in ABSENT and may_call(args):
         return Encoded(CALL)
     raise Refused(unknown(args).removeprefix(b"ERR "))
-
-
-from .request import DEPART, DISCARD, EXEC, MULTI, NOTHING, SELECT, UNWATCH  # noqa: E402, F401

@@ -136,6 +136,3 @@ class Snapshot:
             self._borrowed.discard(place)
             self._kept_bytes -= self._kept.pop(place, 0)
         return Step(SNAPSHOT_MORE if self._rest else SNAPSHOT_LAST, SECTION_ENTRIES, database, count, bytes(chunk))
-
-
-from ...codec.chunks import entries_of, state_decode, state_encode  # noqa: E402, F401

@@ -1,3 +1,0 @@
-"""Moved to `bounds`."""
-
-from .bounds import Growth  # noqa: F401
