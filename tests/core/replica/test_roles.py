@@ -7,7 +7,7 @@ from structlog.testing import capture_logs
 from tests.compat.redis_server.served import Served
 from tests.kit.cells import DEFAULTS, request
 
-from fastpaxos_live.reference.commands.dispatch import unknown
+from fastpaxos_live.codec.reply import unknown
 from fastpaxos_live.server.commands.dispatch import HINTED_MAX, Hints, hint_of
 
 LEASE_MS = DEFAULTS["lease_us"] // 1000

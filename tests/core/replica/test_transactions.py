@@ -9,8 +9,8 @@ import pytest
 from tests.core.commands.test_multiop import told
 from tests.kit.hand import CLIENT, Cell, config
 
+from fastpaxos_live.codec.chunks import state_encode
 from fastpaxos_live.codec.ops import op_encode, op_multiop
-from fastpaxos_live.reference.store.snapshot import state_encode
 from fastpaxos_live.spec.formats import CREATED_BYTES, SECTION_STATE, STREAM_DATA, STREAM_RESET
 from fastpaxos_live.spec.limits import REQUEST_KEYS_MAX
 from fastpaxos_live.spec.operations import OP_SET, PARTS_BYTES_MAX, PARTS_MAX
