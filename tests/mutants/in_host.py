@@ -18,4 +18,9 @@ MUTANTS = (
         'raise Forgotten(f"lost state: the others know more of this disk: {lost}")', "return",
         "backups",
     ),
+    Mutant(
+        "give up each snapshot for which too much changes", "host/snapshots",
+        "self._attempt += 1", "pass",
+        "steady",
+    ),
 )
