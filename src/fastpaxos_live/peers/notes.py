@@ -12,7 +12,7 @@ They also exchange the *generation* of the cell. That of a recovery outranks all
 decided so. That of a restore has no rank: a replica gives up its log only for a majority of the cell.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import NamedTuple, Protocol
 
 _U64_END = 1 << 64
@@ -46,7 +46,7 @@ class Knows(Protocol):
 
     def highest(self) -> int: ...
     def is_back(self) -> bool: ...
-    def stored(self) -> list[tuple[int, int]]: ...
+    def stored(self) -> Sequence[tuple[int, int]]: ...
     def is_taken(self, peer: int, disk_id: int) -> bool: ...
 
 

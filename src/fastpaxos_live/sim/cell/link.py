@@ -1,25 +1,24 @@
 """A client's connection: the bytes that travel on it, and how a client reads them."""
 
+from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from ..judge.invariants import Violation
-
-if TYPE_CHECKING:
-    from collections import deque
-
-    from ..judge.requests import Request
-    from .node import Node
-    from .world import World
+from ..judge.requests import Request
+from .environment import Process
+from .network import Networked
 
 
 class Client(Protocol):
     """The client at the end of a connection."""
 
-    world: "World"
     id: int
     link: "Link | None"  # the current one
-    asked: "deque[Request]"  # not answered yet
+    asked: deque[Request]  # not answered yet
+
+    @property
+    def world(self) -> Networked: ...
 
     def on_data(self, link: "Link", data: bytes) -> None:
         """Take bytes from the replica."""
@@ -79,7 +78,7 @@ class Link:
     """
 
     def __init__(
-        self, client: Client, node: "Node", *, resp: int = 2, redirect: bool = False, window: int = 0, nap_us: int = 0
+        self, client: Client, node: Process, *, resp: int = 2, redirect: bool = False, window: int = 0, nap_us: int = 0
     ) -> None:
         self.client = client
         self.node = node

@@ -1,15 +1,13 @@
 """The memory of a simulated replica, in which a fault may change a bit (PML 6.2)."""
 
 from random import Random
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from ...disk.memory_faults import Fault, text_of
 from ...spec.formats import FAULT_START
 from ...spec.limits import CHECKED_BYTES, DATABASES_MAX
 from ..judge.invariants import Violation
-
-if TYPE_CHECKING:
-    from .node import Node
+from .environment import Environment, Process
 
 VALUE_BYTES_MIN = 8  # a shorter value, such as a counter, may be written again as the fault made it
 TRIES = 20  # to find a suitable value
@@ -29,9 +27,9 @@ class Flipped(NamedTuple):
 class Memory:
     """The faults in the memory of one replica's process, until it finds them."""
 
-    def __init__(self, node: "Node") -> None:
+    def __init__(self, world: Environment, node: Process) -> None:
         self.node = node
-        self.world = node.world
+        self.world = world
         self.forget()
 
     def forget(self) -> None:

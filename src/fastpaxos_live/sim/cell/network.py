@@ -9,7 +9,7 @@ a stream.
 
 from collections import deque
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from ...peers.handshake import CHANNELS, Handshake, Hello, Refused
 from ...peers.notes import Forgotten
@@ -17,10 +17,8 @@ from ...spec.formats import FETCH, FETCHED, LEARN
 from ..judge.invariants import Violation
 from ..judge.trace import Fields, frames_of
 from .disk import Died
+from .environment import Environment
 from .handshake import Handshakes, Recording, feed_whole, judge, says_nonce_only, try_answer, try_call
-
-if TYPE_CHECKING:
-    from .world import World
 
 PACKET_BYTES = 1460  # the least that arrives at once over a slow link ...
 PIECE_BYTES = 16 << 10  # ... and the most; between them, the bytes of a hundredth of a second
@@ -80,7 +78,7 @@ class Connection:
 class Network:
     """All links of a cell."""
 
-    def __init__(self, world: "World", replicas: int) -> None:
+    def __init__(self, world: Environment, replicas: int) -> None:
         self.world = world
         self.replicas = replicas
         self.handshakes = Handshakes(world.cell_id, replicas, {"fsync": world.plan.fsync})
@@ -452,3 +450,9 @@ class Network:
         self.unblock(sorted(self.blocked))
         self.unslow(sorted(self.bandwidth))
         self.strangers.clear()
+
+
+class Networked(Environment, Protocol):
+    """A run with its network."""
+
+    network: Network

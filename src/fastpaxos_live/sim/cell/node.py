@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from copy import deepcopy
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from ..._api import COMPLAINTS, Config
 from ...disk.compaction import Beginning
@@ -28,17 +28,14 @@ from ..judge import trace as t
 from ..judge.invariants import Violation
 from .disk import Died, Disk
 from .effort import Effort
+from .link import Link
 from .memory import Memory
 from .network import Connection
-from .outbound import Outbound
+from .outbound import Cell, Outbound
 from .replay import Replay
 from .runtime import NOTES_US as NOTES_US
 from .runtime import VirtualRuntime, small_limits
 from .writer import Writer
-
-if TYPE_CHECKING:
-    from .link import Link
-    from .world import World
 
 PPM = 1_000_000
 WALL_MS = 1_700_000_000_000  # the wall clock when a run begins
@@ -55,7 +52,7 @@ class Node:
     runtime: VirtualRuntime
     saving: Saving
 
-    def __init__(self, world: "World", id: int) -> None:
+    def __init__(self, world: Cell, id: int) -> None:
         random = world.random
         self.world = world
         self.id = id
@@ -93,8 +90,8 @@ class Node:
         self.down_for_good = False
         self.offline = False  # an operator keeps it from starting
         self.events: Counter[str] = Counter()  # of its hosts' logs, by text
-        self.writer = Writer(self)
-        self.memory = Memory(self)
+        self.writer = Writer(world, self)
+        self.memory = Memory(world, self)
         self._reset()
 
     def _reset(self) -> None:
@@ -105,7 +102,7 @@ class Node:
         self.stopped: dict[int, list[bytes]] = {}  # client id -> data that arrives while the replica refuses it
         self.undrained: dict[int, Link] = {}  # have output, or are to be closed, and no room
         self.roomy: list[int] = []  # have room again
-        self.outbound = Outbound(self)
+        self.outbound = Outbound(self.world, self)
         self.halted = False  # it takes no more turns, since its process is about to end
         self.when_ended: list[Callable[[], None]] = []
         self.scheduled = False
@@ -724,7 +721,7 @@ class Node:
             self._event(t.CLOSE_PEER, peer, conn.channel)
             self.replica.close_peer(peer, conn.channel)
 
-    def _on_open_client(self, link: "Link") -> None:
+    def _on_open_client(self, link: Link) -> None:
         link.id = next(id for id in range(len(self.links) + 1) if id not in self.links)
         self.links[link.id] = link
         self._event(t.OPEN_CLIENT, link.id)
@@ -732,7 +729,7 @@ class Node:
         if link.resp != 2 or link.redirect:  # as HELLO and CLUSTER do, and READONLY of every other client
             self.replica.set_client(link.id, link.resp, link.redirect, link.redirect and link.client.id % 2 == 1)
 
-    def _on_feed_client(self, link: "Link", data: bytes) -> None:
+    def _on_feed_client(self, link: Link, data: bytes) -> None:
         if self.links.get(link.id) is not link:
             return
         if link.id in self.stopped or not self.replica.wants_client(link.id):
@@ -742,7 +739,7 @@ class Node:
         self.effort.feed(len(data))
         self.replica.feed_client(link.id, data)
 
-    def _on_close_client(self, link: "Link") -> None:
+    def _on_close_client(self, link: Link) -> None:
         if self.links.get(link.id) is link:
             del self.links[link.id]
             self.stopped.pop(link.id, None)
@@ -750,7 +747,7 @@ class Node:
             self._event(t.CLOSE_CLIENT, link.id)
             self.replica.close_client(link.id)
 
-    def _on_client_reads(self, link: "Link") -> None:
+    def _on_client_reads(self, link: Link) -> None:
         if self.undrained.get(link.id) is link:
             del self.undrained[link.id]
             self.roomy.append(link.id)

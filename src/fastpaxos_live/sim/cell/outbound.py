@@ -1,18 +1,26 @@
 """A replica's output for its peers: frames that leave, and frames that wait because a connection is full."""
 
-from typing import TYPE_CHECKING
+
+from typing import Protocol
 
 from ..judge import trace as t
 from ..judge.trace import Fields, headers_of
+from .environment import Process
+from .network import Networked
+from .streams import Streams
 
-if TYPE_CHECKING:
-    from .node import Node
+
+class Cell(Networked, Protocol):
+    """A run with its network, and the checks of forwarded requests."""
+
+    streams: Streams
 
 
 class Outbound:
     """The output of one life of a node."""
 
-    def __init__(self, node: "Node") -> None:
+    def __init__(self, world: Cell, node: Process) -> None:
+        self._world = world
         self._node = node
         self._waits: dict[tuple[int, int], int] = {}
         """Connections that are full, and the highest number that the replica had answered when they became so."""
@@ -30,7 +38,7 @@ class Outbound:
             if conn.unread[key[0]] < conn.most or conn.takes(key[0]):
                 keys.append(key)
             else:
-                self._waits.setdefault(key, node.world.check.views[node.id].told)
+                self._waits.setdefault(key, self._world.check.views[node.id].told)
         return self._take(keys, boot) if keys else []
 
     def ends(self) -> list[tuple]:
@@ -42,14 +50,14 @@ class Outbound:
         return self._take(keys, self._node.boot_us())
 
     def _take(self, keys: list[tuple[int, int]], boot: int) -> list[tuple]:
-        node, world = self._node, self._node.world
+        node, world = self._node, self._world
         replica, send, calls = node.replica, world.network.send, []
         sent: list[Fields] = []
         late: list[tuple[int, list[Fields]]] = []
         for key in keys:
             peer, channel = key
             data = replica.drain_peer(peer, channel)
-            node.note(world.now, node.id, t.TO_PEER, peer, channel, data)
+            world.trace.event(world.now, node.id, t.TO_PEER, peer, channel, data)
             frames = headers_of(data)
             if channel:
                 world.streams.sent(node, peer, frames)

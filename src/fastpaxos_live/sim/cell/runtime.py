@@ -10,13 +10,14 @@ from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from random import Random
-from typing import Any, Protocol, TypeVar
+from typing import Any, TypeVar
 
 from ...disk.datadir import InstallFailed
 from ...disk.snapshots import BadSnapshot
 from ...host.limits import HostLimits
 from ...host.runtime import ANY_THREAD, Job
-from .disk import Died, Disk
+from .disk import Died
+from .environment import Environment, Process
 from .plan import Plan
 
 NOTES_US = 1_000_000  # between two writes of the notes about the peers' disks
@@ -42,30 +43,6 @@ def small_limits(plan: Plan, fetch_bytes: int) -> HostLimits:
         transfer_retry_s=4 * lease_s, pin_s=PINNED_LEASES * lease_s, pin_growth_bytes=1 << 20, fetch_bytes=fetch_bytes,
         vote_check_s=lease_s / 4, notes_s=NOTES_US / 1e6 / (1 + LATE), evidence_s=lease_s)
     return replace(limits, **plan.limits)
-
-
-class Machine(Protocol):
-    """The part of a node that its runtime uses."""
-
-    disk: Disk
-    disk_hangs_until: int
-    paused_until: int
-    stalled_until: int
-
-    def boot_us(self) -> int: ...
-    def wall_ms(self) -> int: ...
-    def boot_id(self) -> str: ...
-    def fail(self, error: Exception) -> None: ...
-    def observe_host(self) -> None: ...
-
-
-class Scheduler(Protocol):
-    """The part of a simulation that a runtime uses."""
-
-    plan: Plan
-    now: int
-
-    def at(self, time: int, call: Callable, *arguments: object) -> None: ...
 
 
 class _Log:
@@ -99,12 +76,12 @@ class VirtualRuntime:
 
     new_lock = nullcontext
 
-    def __init__(self, world: Scheduler, machine: Machine, random: Random, on_event: Callable[[str], None]) -> None:
+    def __init__(self, world: Environment, node: Process, random: Random, on_event: Callable[[str], None]) -> None:
         self.log = _Log(on_event)
         self.is_dead = False  # the process has ended: nothing runs any more
         self.busy_until = 0  # true time until which the loop is blocked
         self._world = world
-        self._machine = machine
+        self._node = node
         self._random = random
         self._threads: dict[str, Queue] = {}
 
@@ -112,19 +89,19 @@ class VirtualRuntime:
         return max(self._world.now, self.busy_until)
 
     def now(self) -> float:
-        return (self._machine.boot_us() + self._true_now() - self._world.now) / 1e6
+        return (self._node.boot_us() + self._true_now() - self._world.now) / 1e6
 
     def boot_us(self) -> int:
-        return self._machine.boot_us()
+        return self._node.boot_us()
 
     def wall_ms(self) -> int:
-        return self._machine.wall_ms()
+        return self._node.wall_ms()
 
     def random_id(self) -> int:
         return self._random.getrandbits(64)
 
     def boot_id(self) -> str:
-        return self._machine.boot_id()
+        return self._node.boot_id()
 
     def call_later(self, delay_s: float, call: Callable[[], None]) -> _Timer:
         timer = _Timer(call)
@@ -136,7 +113,7 @@ class VirtualRuntime:
     def _fire(self, timer: _Timer) -> None:
         if self.is_dead or timer.call is None:
             return
-        free_at = max(self.busy_until, self._machine.paused_until, self._machine.stalled_until)
+        free_at = max(self.busy_until, self._node.paused_until, self._node.stalled_until)
         if free_at > self._world.now:
             self._world.at(free_at + 1, self._fire, timer)  # a turn that has waited, too, comes first
         else:
@@ -151,8 +128,8 @@ class VirtualRuntime:
         self._world.at(queue[-1][0], self._go_on, queue)
 
     def _go_on(self, queue: Queue) -> None:
-        machine = self._machine
-        free_at = max(machine.disk_hangs_until, machine.paused_until)
+        node = self._node
+        free_at = max(node.disk_hangs_until, node.paused_until)
         if free_at > self._world.now and not self.is_dead:
             self._world.at(free_at, self._go_on, queue)
         else:
@@ -163,10 +140,10 @@ class VirtualRuntime:
         while queue and queue[0][0] <= until and not self.is_dead:
             job = queue.popleft()[1]
             job.run()
-            self._machine.observe_host()
+            self._node.observe_host()
             if isinstance(job.error, Died):
                 job.is_done = False  # the host never learns of it
-                self._machine.fail(job.error)
+                self._node.fail(job.error)
             elif job.error is not None and not isinstance(job.error, OSError | BadSnapshot | InstallFailed):
                 raise job.error
             else:
@@ -176,7 +153,7 @@ class VirtualRuntime:
         if job.is_done or self.is_dead:
             return
         until = self._true_now() + 1 + int(timeout_s * 1e6)
-        if self._machine.disk_hangs_until <= self._world.now:
+        if self._node.disk_hangs_until <= self._world.now:
             until = min(until, job.handle[-1][0])
             self._work(job.handle, until)
         self.busy_until = max(self.busy_until, until)
@@ -187,6 +164,6 @@ class VirtualRuntime:
         return work(), step_us / 1e6
 
     def truncate(self, name: str, size: int) -> bool:
-        file = self._machine.disk.open(name)
+        file = self._node.disk.open(name)
         file.damage(file.data[:size])
         return True

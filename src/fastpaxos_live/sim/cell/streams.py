@@ -1,16 +1,12 @@
 """Requests that replicas forward to the master, as the frames between replicas show them."""
 
-from typing import TYPE_CHECKING
 
 from ...spec.formats import HEADER_BYTES, STREAM_DATA, STREAM_REPLIES
 from ..judge.invariants import Violation
+from ..judge.requests import Request
 from ..judge.trace import Fields
-
-if TYPE_CHECKING:
-    from ..judge.requests import Request
-    from .link import Link
-    from .node import Node
-    from .world import World
+from .environment import Environment, Process
+from .link import Link
 
 REPLIES_BYTES_MAX = 1 << 20  # of replies in one frame: other clients share the channel
 FOLLOW_LEASES = 2  # from a new master's first write until no request may be bound to an older one
@@ -20,10 +16,10 @@ LOOKS = 8  # one lease apart
 class Streams:
     """The forwarded requests of a cell. All methods raise Violation."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: Environment) -> None:
         self.world = world
 
-    def sent(self, node: "Node", peer: int, frames: list[Fields]) -> None:
+    def sent(self, node: Process, peer: int, frames: list[Fields]) -> None:
         """Record frames that `node` sends over the second channel."""
         for kind, _, _, length, _, _, count, _, _, stream in frames:
             if kind == STREAM_DATA:
@@ -41,7 +37,7 @@ class Streams:
             if length > HEADER_BYTES + REPLIES_BYTES_MAX:
                 raise Violation(f"replica {node.id} sends {length} bytes of replies to {peer} in one frame")
 
-    def unknown(self, link: "Link", request: "Request") -> None:
+    def unknown(self, link: Link, request: Request) -> None:
         """Check that a request whose outcome was called unknown may have been done.
 
         It must have left the replica, or have waited for room in a connection. The replica can't distinguish the two.
@@ -75,7 +71,7 @@ class Streams:
                 if served_at < link.forward_at < since:  # requests that it executed itself are not forwarded
                     self._bound(link, since, master)
 
-    def _bound(self, link: "Link", since: int, master: int) -> None:
+    def _bound(self, link: Link, since: int, master: int) -> None:
         asked = link.client.asked
         if link.client.link is not link or not asked or asked[0].asked > since or link.ended or not link.silent:
             return

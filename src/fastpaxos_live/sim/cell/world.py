@@ -1,21 +1,13 @@
-"""The interface of a run for its replicas, clients and faults: time, randomness, and each other."""
+"""The interface of a run for its clients, faults and checks."""
 
 from collections.abc import Callable
-from random import Random
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
+from ..judge.outcome import Happened
+from ..judge.requests import Request
 from .disk import Disk, SimFile
-
-if TYPE_CHECKING:
-    from ..._api import Config, Replica
-    from ..judge.invariants import CellCheck
-    from ..judge.outcome import Happened, Outcome
-    from ..judge.requests import Request
-    from ..judge.trace import Trace
-    from .network import Network
-    from .node import Node
-    from .plan import Plan
-    from .streams import Streams
+from .node import Node
+from .outbound import Cell
 
 
 class Restart(NamedTuple):
@@ -38,45 +30,18 @@ class Backup(NamedTuple):
     file: SimFile
 
 
-class World(Protocol):
-    """The part of `sim.runs.simulation.Simulation` that its members use. Times are true times in microseconds."""
+class World(Cell, Protocol):
+    """A part of `sim.runs.simulation.Simulation`. Times are true times in microseconds."""
 
-    seed: int
-    plan: "Plan"
-    random: Random
-    now: int
-    faulty: bool  # faults may still happen
-    heal_at: int  # when they end
-    fetched_at: int  # when a replica last got a part of another one's snapshot; a master may need that replica
+    nodes: list[Node]  # by id, from 1
+    heal_at: int  # when the faults end
     load_until: int  # when clients stop sending new requests
-    cell_id: int
-    hash_seed: int
-    drift_ppm_max: int
-    new_replica: "Callable[[Config], Replica]"
-    nodes: "list[Node]"  # by id, from 1
-    network: "Network"
-    streams: "Streams"
-    check: "CellCheck"
-    trace: "Trace"
-    outcome: "Outcome"
-    count: Callable[[str], None]  # counts a fault by its kind
     count_reply: Callable[[str], None]  # counts an error or a time-out
     completed: int  # requests answered
-    elected: list[tuple[int, int]]  # when a replica began to serve, and which one
-    happened: "list[Happened]"
-    history: "list[Request]"
-    written: list[list[bytes]]  # by id: groups for the disk
+    happened: list[Happened]
+    history: list[Request]
     backups: list[Backup]
     restart: Restart | None  # what the last `recover` has left
 
-    def at(self, time: int, call: Callable, *arguments: object) -> None:
-        """Schedule a call at that time, or now if it has passed."""
-
-    def after(self, delay: int, call: Callable, *arguments: object) -> None:
-        """Schedule a call after that many microseconds."""
-
     def is_settled(self, since: int) -> bool:
         """Return whether the cell was healthy at `since`, and had been for a while, under the current master."""
-
-    def count_election(self, replica: int) -> None:
-        """Record that a replica began to serve."""

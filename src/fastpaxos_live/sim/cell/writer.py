@@ -1,17 +1,14 @@
 """The log of a running replica on its disk, in virtual time: writes, syncs, reads, and new files."""
 
-from typing import TYPE_CHECKING
+
+from collections.abc import Callable
 
 from ...disk.storage import NoRoom, StorageError
 from ...spec.limits import SECTOR_BYTES
 from ..judge import trace as t
 from ..judge.invariants import Violation
 from .disk import Died
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from .node import Node
+from .environment import Environment, Process
 
 RETRY_US = 1_000_000  # until a log file that could not be made is tried again
 
@@ -19,9 +16,9 @@ RETRY_US = 1_000_000  # until a log file that could not be made is tried again
 class Writer:
     """It does what the real edge and its writer thread do."""
 
-    def __init__(self, node: "Node") -> None:
+    def __init__(self, world: Environment, node: Process) -> None:
         self.node = node
-        self.world = node.world
+        self.world = world
         self.writing: tuple[int, bytes, bool] | None = None  # the current group: position, bytes, must be synced
         self.writing_since = 0  # true time
         self.writes = 0  # groups begun so far
@@ -102,12 +99,14 @@ class Writer:
 
     def _prepare(self, number: int) -> bool:
         # Makes the log's files up to that number. False: there is no room for now, or it failed.
+        host, files = self.node.host, self.node.storage.files
         try:
             self.node.storage.prepare(number)
         except NoRoom as error:
             self.world.count("no_room")
+            if not host.transfers.is_disk_full:
+                host.on_disk_full(str(error))
             if not self.lacking:
-                self.node.host.on_disk_full(str(error))
                 self.world.after(RETRY_US, self._prepare_again, self.node.boots)
             self.lacking = True
             self.node.post(("limit_log", self.node.storage.limit))
@@ -115,9 +114,10 @@ class Writer:
         except (OSError, Died) as error:
             self.node.fail(error)
             return False
+        if host.transfers.is_disk_full and number >= files:
+            host.on_disk_full("")
         if self.lacking and number >= self.node.storage.files - 1:
             self.lacking = False
-            self.node.host.on_disk_full("")
             self.node.post(("limit_log", 0))
         return True
 
@@ -159,7 +159,7 @@ class Writer:
     def read(self, reads: list[tuple[int, int]]) -> None:
         world = self.world
         for position, length in reads:
-            self.node._event(t.WANT_READ, position, length)
+            world.trace.event(world.now, self.node.id, t.WANT_READ, position, length)
             fails = world.faulty and world.plan.read_fails and world.random.random() < world.plan.read_fails
             if fails:
                 world.count("read_fails")
@@ -167,7 +167,7 @@ class Writer:
             if self.node.replica is None:
                 return
             took = self.node.slow * (100 + int(400 * world.random.random()))
-            now_s = self.node.runtime.now()
+            now_s = self.node.host.runtime.now()
             took += int(1e6 * (self.node.host.catch_up.begins_at(now_s, length, self.durable) - now_s))
             self.read_at = max(self.read_at, self.node.disk_hangs_until, world.now + took)
             world.at(self.read_at, self._was_read, self.node.boots, position, data)
