@@ -39,7 +39,7 @@ def notes(*known: tuple[int, Note], log: Log | None = None, generation: int = 1,
         (Note(DISK + 1, 9, 1, 999), ""),  # of an earlier disk
         (Note(DISK, 4, 1, 250), ""),
         (Note(DISK, 3, 1, 100), ""),
-        (Note(DISK, 5, PROCESS, 999), ""),  # of this life, which goes on
+        (Note(DISK, 5, PROCESS, 999), ""),  # of this process run, which goes on
         (Note(DISK, 4, 1, 251), "it had instance 251, and went on from 250"),
         (Note(DISK, 3, 1, 101), "it had instance 101, and went on from 100"),
         (Note(DISK, 6, 1, 1), "it was started 6 times, and knows of 5"),
@@ -53,7 +53,7 @@ def test_what_a_disk_lacks(note: Note | None, lost: str) -> None:
 
 
 def test_a_machine_that_went_back_with_its_memory_finds_out() -> None:
-    """It is still the same process, in the same life."""
+    """It is still the same process."""
     note = Note(DISK, 5, PROCESS, 251)
     assert what_is_lost(note, DISK, LIVES, PROCESS, 251) == ""
     assert what_is_lost(note, DISK, LIVES, PROCESS, 250) == "it had instance 251, and went on from 250"
@@ -61,7 +61,7 @@ def test_a_machine_that_went_back_with_its_memory_finds_out() -> None:
         notes().check_own(2, Past(1, ((1, 0),), 8, ((2, note),)))
 
 
-def test_the_past_is_said_and_read() -> None:
+def test_the_lines_of_a_hello_are_read_as_they_were_written() -> None:
     past = Past(3 << 32, LIVES, PROCESS, ((1, Note(DISK, 4, 5, 6)), (3, Note(1, 2, 3, (1 << 64) - 1))))
     lines = {"fsync": "always", **past_lines(past)}
     assert past_of(lines) == past and lines == {"fsync": "always"}
@@ -69,7 +69,7 @@ def test_the_past_is_said_and_read() -> None:
 
 
 @pytest.mark.parametrize("line", [{"lives": "1"}, {"lives": "1:-2"}, {"notes": "1:2:3:4:x"}, {"process": "x"}])
-def test_a_past_that_nobody_says(line: dict[str, str]) -> None:
+def test_malformed_lines_are_refused(line: dict[str, str]) -> None:
     with pytest.raises(ValueError, match="."):
         past_of(line)
 
@@ -91,7 +91,7 @@ def test_each_side_finds_out() -> None:
     with pytest.raises(Forgotten, match="the others know more of this disk: it was started 6 times"):
         notes().check_own(2, Past(1, ((1, 0),), 8, (theirs,)))
     notes().check_own(3, Past(1, ((1, 0),), 8, (theirs,)))
-    assert "its disk is not as it was: it was started 6" in notes(theirs).problem(2, DISK, Past(1, LIVES, PROCESS))
+    assert "rolled back or copied: it was started 6" in notes(theirs).problem(2, DISK, Past(1, LIVES, PROCESS))
     assert notes(theirs).problem(3, DISK, Past(1, LIVES, PROCESS)) == ""
 
 

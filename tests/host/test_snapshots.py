@@ -138,7 +138,7 @@ def test_a_snapshot_leaves_its_space_to_the_entries_that_it_waits_for():
     taker = Taker()
     taker.shown["disk_full"], taker.replica.keeps = True, lambda _: False
     taker.take()
-    assert (taker.saving.error, taker.disk.names()) == ("the log lacks room for its last values", [])
+    assert (taker.saving.error, taker.disk.names()) == ("the disk is too full for the last log entries", [])
 
 
 @pytest.mark.parametrize(("same_us", "full", "doubted", "taken"), [
@@ -151,6 +151,20 @@ def test_a_snapshot_waits_until_a_peer_has_the_same_state(same_us, full, doubted
     taker.replica.checks = lambda: {"same_us": same_us, "doubted": doubted}
     taker.take()
     assert (taker.saving.taken, len(snapshots(taker.disk))) == (taken, taken)
+
+
+@pytest.mark.parametrize("operation", ["create", "write", "sync", "read", "rename"])
+def test_a_snapshot_that_fails_leaves_no_file(operation):
+    taker = Taker()
+    taker.take()
+    before = taker.disk.names()
+    taker.change(1)
+    taker.disk.trouble = lambda name: OSError(5, "Input/output error") if name == operation else None
+    taker.take()
+    assert (taker.saving.error, taker.disk.names()) == ("Input/output error", before)
+    taker.disk.trouble = None
+    taker.take()
+    assert len(snapshots(taker.disk)) == 2
 
 
 def test_a_snapshot_goes_when_its_pin_ends():

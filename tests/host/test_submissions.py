@@ -31,8 +31,8 @@ class Logs(Cell):
 
     def __init__(self, core: str, replicas: int = 3, **more: int) -> None:
         super().__init__(core, replicas, **more)
-        self.lives = dict.fromkeys(self.ids, 0)
-        self.seen: dict[int, Seen] = {}  # by each member, in its present life
+        self.sessions = dict.fromkeys(self.ids, 0)
+        self.seen: dict[int, Seen] = {}  # by each member, in its present session
         self.out: dict[bytes, int] = {}  # results of submissions: value -> instance
         self.snapshots: dict[int, tuple[Moment, Submissions]] = {}  # with which members go on at their next start
         self.make = self.make_member
@@ -48,15 +48,16 @@ class Logs(Cell):
             fits = driven.begin_after(moment, lambda: self.seen[me].clear())
             assert fits()
         else:
-            self.lives[me] += 1
+            self.sessions[me] += 1
             seen = self.seen[me] = []
-            driven = ByHand(member, Submissions(member, CELL_ID, me, self.life(me), lambda *value: seen.append(value)))
+            submissions = Submissions(member, CELL_ID, me, self.session(me), lambda *value: seen.append(value))
+            driven = ByHand(member, submissions)
         driven.me = me
         return driven
 
-    def life(self, me: int) -> int:
-        """Return a number that no other life has."""
-        return me << 48 | self.lives[me] << 30 | 5
+    def session(self, me: int) -> int:
+        """Return a number that no other session has."""
+        return me << 48 | self.sessions[me] << 30 | 5
 
     def submit(self, me: int, value: bytes) -> None:
         def done(instance: int) -> None:
@@ -102,12 +103,12 @@ def test_each_value_is_there_once_whatever_happens(core: str, seed: int) -> None
     """Members are killed and cut off while all submit; a killed member never learns the outcome of its last values."""
     random = Random(seed)
     cell = Logs(core, boost_us=1_500_000).start()
-    lives: dict[tuple[int, int], list[bytes]] = {}
+    sessions: dict[tuple[int, int], list[bytes]] = {}
     for number in range(400):
         me = random.choice(list(cell.replicas))
         value = b"%d" % number
         cell.submit(me, value)
-        lives.setdefault((me, cell.lives[me]), []).append(value)
+        sessions.setdefault((me, cell.sessions[me]), []).append(value)
         cell.run(random.choice((1, 3, 20)) * 1000)
         what = random.random()
         if what < 0.02 and len(cell.replicas) == 3:
@@ -131,12 +132,12 @@ def test_each_value_is_there_once_whatever_happens(core: str, seed: int) -> None
         for b in cell.others(a):
             for channel in (0, 1):
                 cell.replicas[a].open_peer(b, channel)
-    living = {value for (me, life), values in lives.items() if life == cell.lives[me] for value in values}
+    living = {value for (me, session), values in sessions.items() if session == cell.sessions[me] for value in values}
     cell.until(lambda: living <= cell.out.keys() and cell.seen[1] == cell.seen[2] == cell.seen[3], 30_000_000)
     seen = [value for _, value in cell.seen[1]]
     assert len(seen) == len(set(seen))
     assert cell.out.items() <= {value: instance for instance, value in cell.seen[1]}.items()
-    for values in lives.values():  # the chosen values of each life are its first ones, in order
+    for values in sessions.values():  # the chosen values of each session are its first ones, in order
         own = [value for value in seen if value in set(values)]
         assert own == values[: len(own)]
 
@@ -178,7 +179,7 @@ def test_what_no_member_sends_changes_nothing(core: str, said: bytes) -> None:
 
 
 def test_a_member_that_lost_its_log_does_not_take_old_values_for_its_own(core: str) -> None:
-    """It starts from nothing, and submits as many values as its former life, before it knows the log."""
+    """It starts from nothing, and submits as many values as its former session, before it knows the log."""
     cell = Logs(core).start()
     old, new = ([b"%b %d" % (word, number) for number in range(5)] for word in (b"old", b"new"))
     for value in old:
@@ -237,7 +238,7 @@ def test_only_a_log_that_leads_to_a_snapshot_goes_on_after_it(core: str) -> None
 
 def test_the_tickets_of_old_lives_are_forgotten() -> None:
     progress = Progress(b"")
-    for life in range(TICKETS_MAX + 1):
-        progress.came_out(1, life + 1)
-        progress.came_out(life + 2, 7)
+    for session in range(TICKETS_MAX + 1):
+        progress.came_out(1, session + 1)
+        progress.came_out(session + 2, 7)
     assert (progress.ticket(1), progress.ticket(2), progress.ticket(4)) == (TICKETS_MAX + 1, 0, 7)

@@ -127,7 +127,7 @@ def test_the_next_process_goes_on(sources: dict[int, Disk], lost: int) -> None:
 def test_a_source_that_is_away_for_a_moment_is_waited_for(
     sources: dict[int, Disk], resumed: bool, silent: int, expected: int
 ) -> None:
-    """The log knows only of replicas that answer. Another one has another snapshot, which would begin anew."""
+    """The log knows only of replicas that answer. Another one has another snapshot, which would start over."""
     take(sources[1], 9, keys=100, size=SNAPSHOT_PART_BYTES // 10)
     disk = Disk("r3")
     receiver = Receiver(disk, CELL_ID, [1, 2])
@@ -198,7 +198,7 @@ def test_a_snapshot_that_can_not_be_read_is_replaced_by_another(sources: dict[in
 
 def test_a_replica_without_snapshots_says_so() -> None:
     receiver = Receiver(Disk("r3"), CELL_ID)
-    with pytest.raises(BadSnapshot, match="has none"):
+    with pytest.raises(BadSnapshot, match="has no snapshot"):
         receive(receiver, {1: Disk("r1")})
 
 
@@ -217,7 +217,7 @@ def test_the_log_never_begins_after_a_snapshot_that_is_gone() -> None:
 
 
 @pytest.mark.parametrize("counts", [True, False])
-def test_a_snapshot_makes_no_replica_count(sources: dict[int, Disk], counts: bool) -> None:
+def test_a_snapshot_makes_no_replica_vote(sources: dict[int, Disk], counts: bool) -> None:
     disk = Disk("r3")
     data_dir = opened(disk, 3, new=True)
     handle = receive(Receiver(disk, CELL_ID), sources)
@@ -311,7 +311,7 @@ def test_a_start_copes_with_an_installation_that_failed(sources: dict[int, Disk]
 
 
 @pytest.mark.parametrize("damaged", ["log.00000000", "meta.json", ""])
-def test_a_start_takes_the_room_of_a_snapshot_that_has_come_in_part(damaged: str) -> None:
+def test_a_start_takes_the_space_of_a_snapshot_that_has_come_in_part(damaged: str) -> None:
     """Otherwise each start would fail, since only a process that serves goes on with the parts or removes them."""
     disk, part = Disk("r3"), snapshot_name(7) + ARRIVING
     data_dir = opened(disk, 3, new=True)

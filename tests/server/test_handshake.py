@@ -160,10 +160,10 @@ def test_truncated_at_any_byte_it_waits() -> None:
         (b"\x16\x03\x01" + bytes(61), "does not speak the protocol"),
         (bytes(HEADER_BYTES), "does not speak the protocol"),
         (b"\xff" * HEADER_BYTES, "does not speak the protocol"),
-        (frame_encode(CELL, HEARTBEAT, 1, 1), "something else than a CHALLENGE"),
-        (short_frame(PROOF, bytes(32)), "something else than a CHALLENGE"),
-        (short_frame(CHALLENGE, bytes(31)), "something else than a CHALLENGE"),
-        (short_frame(CHALLENGE, bytes(33)), "something else than a CHALLENGE"),
+        (frame_encode(CELL, HEARTBEAT, 1, 1), "something other than a CHALLENGE"),
+        (short_frame(PROOF, bytes(32)), "something other than a CHALLENGE"),
+        (short_frame(CHALLENGE, bytes(31)), "something other than a CHALLENGE"),
+        (short_frame(CHALLENGE, bytes(33)), "something other than a CHALLENGE"),
         (frame_encode(0, CHALLENGE, 1, 0, payload=bytes(32)), "its CHALLENGE is damaged"),
         (frame_encode(0, CHALLENGE, 0, 0, extra=1, payload=bytes(32)), "its CHALLENGE is damaged"),
         (frame_encode(0, HELLO, 1, 1, instance=1, extra=CELL, payload=b"first"), "older version"),
@@ -189,7 +189,7 @@ def test_a_later_version_is_named() -> None:
 def test_a_hello_has_a_bound() -> None:
     caller, called = pair(greeter(1), greeter(2))
     long = frame_encode(0, HELLO, 1, 1, payload=bytes(TEXT_BYTES_MAX + 33))
-    with pytest.raises(Refused, match="something else than a HELLO"):
+    with pytest.raises(Refused, match="something other than a HELLO"):
         talk(caller, called, lambda number, said: long[:HEADER_BYTES] if number == 4 else said)
 
 
@@ -258,13 +258,13 @@ def test_reflected_words_prove_nothing() -> None:
     """The caller gets its own proof back; the called side gets a challenge instead of a proof."""
     caller = greeter(1).call(2, 1, 7, NONCES[0])
     proof = deliver(caller, caller.begin())
-    with pytest.raises(Refused, match="something else than a HELLO"):
+    with pytest.raises(Refused, match="something other than a HELLO"):
         deliver(caller, proof)
 
     called, second = greeter(2).answer(NONCES[1]), greeter(2).answer(NONCES[1])
     challenge = deliver(called, short_frame(CHALLENGE, NONCES[1]))
     assert deliver(second, challenge) == challenge
-    with pytest.raises(Refused, match="something else than a PROOF"):
+    with pytest.raises(Refused, match="something other than a PROOF"):
         deliver(called, challenge)
 
 
@@ -331,7 +331,7 @@ def test_what_safety_rests_on_is_the_same_on_both_sides(key: str, dialled: int |
     del other[key]
     with pytest.raises(Refused) as caught:
         greeter(2).accept(CALL._replace(settings=other))
-    assert str(caught.value) == f"first does not say its {key} (here it is {TERMS.said()[key]})"
+    assert str(caught.value) == f"first does not state its {key} (here it is {TERMS.said()[key]})"
     greeter(2).accept(CALL._replace(settings=TERMS.said() | {"of a later version": "1"}))
 
 
@@ -351,7 +351,7 @@ def test_the_newest_connection_of_a_channel_wins() -> None:
     judge.accept(CALL._replace(counter=6 << 32))
 
 
-def test_the_calls_of_a_new_disk_are_counted_anew() -> None:
+def test_the_calls_of_a_new_disk_are_counted_separately() -> None:
     judge = greeter()
     judge.accept(CALL)
     judge.accept(CALL._replace(incarnation=0, disk_id=7, counter=1 << 32))

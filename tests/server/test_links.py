@@ -29,6 +29,7 @@ NAMES = ["r1", "r2", "r3"]
 SECRET = bytes(range(32))
 KEY = handshake_key(CELL, SECRET)
 WAIT_S = 20.0
+OPENED: list["Node"] = []  # `run` closes them
 
 
 class Node:
@@ -44,6 +45,7 @@ class Node:
         loop = asyncio.get_running_loop()
         self.links = Links(loop, greeter, own, addresses, counter, self.meet, self.adopt, self.forgotten.append)
         self.links.start()
+        OPENED.append(self)
 
     def meet(self, peer: int, disk_id: int, begun: bool) -> None:
         assert (disk_id, begun) == (0, False)
@@ -55,6 +57,7 @@ class Node:
         return len(self.sockets.get((peer, channel), []))
 
     async def close(self) -> None:
+        OPENED.remove(self)
         await self.links.close()
         for sockets in self.sockets.values():
             for sock in sockets:
@@ -71,11 +74,24 @@ def addresses(count: int = 3) -> list[tuple[str, int]]:
     return [(HOST, port) for port in free_ports(count)]
 
 
+def pair(**first: Any) -> tuple[Node, Node]:
+    places = addresses(2)
+    return Node(1, places, NAMES[:2], **first), Node(2, places, NAMES[:2])
+
+
 def run(test: Callable[[], Awaitable[None]]) -> list[dict[str, Any]]:
     # Run the test; return the log lines.
     with capture_logs() as logs:
-        asyncio.run(test())
+        asyncio.run(closing(test))
     return [dict(line) for line in logs]
+
+
+async def closing(test: Callable[[], Awaitable[None]]) -> None:
+    try:
+        await test()
+    finally:
+        while OPENED:
+            await OPENED[0].close()
 
 
 def hello(replica: int, name: str, counter: int, names: list[str] = NAMES, **more: Any) -> Hello:
@@ -118,62 +134,48 @@ def test_both_channels_of_every_pair() -> None:
         for (peer, _), (sock,) in nodes[0].sockets.items():
             assert sock.getpeername() == places[peer - 1]
             assert sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY)
-        for node in nodes:
-            await node.close()
 
     assert run(test) == []
 
 
 def test_both_ends_notice_a_peer_that_vanishes() -> None:
     async def test() -> None:
-        places = addresses(2)
-        nodes = [Node(own, places, NAMES[:2]) for own in (1, 2)]
-        for node, peer in zip(nodes, (2, 1), strict=True):
+        for node, peer in zip(pair(), (2, 1), strict=True):
             await until(lambda: node.count(peer, 1))  # noqa: B023
             (sock,) = node.sockets[peer, 1]
             assert sock.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
             assert sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE) == links_module.KEEPALIVE_S
             assert sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT) == links_module.USER_TIMEOUT_MS
-        for node in nodes:
-            await node.close()
 
     run(test)
 
 
 def test_it_calls_again_when_a_connection_is_lost() -> None:
     async def test() -> None:
-        places = addresses(2)
-        first = Node(1, places, NAMES[:2])
-        second = Node(2, places, NAMES[:2])
+        first, second = pair()
         for round in range(1, 4):
             await until(lambda: first.count(2) == second.count(1) == round)  # noqa: B023
             first.sockets[2, 0][-1].close()
             first.links.lost(2, 0, refused=False)
         await until(lambda: second.count(1) == 4)
         assert first.count(2, 1) == 1
-        await first.close()
-        await second.close()
 
     assert run(test) == []
 
 
-def test_who_sends_nonsense_each_time_is_told_once_and_again_when_it_went_well(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_bad_frames_are_logged_once_and_again_after_a_steady_connection(monkeypatch: pytest.MonkeyPatch) -> None:
     async def test() -> None:
-        places = addresses(2)
-        first = Node(1, places, NAMES[:2])
-        second = Node(2, places, NAMES[:2])
+        first, _ = pair()
         for round in range(1, 6):
             await until(lambda: first.count(2) == round)  # noqa: B023
             if round == 5:
                 monkeypatch.setattr(links_module, "STEADY_S", -1)  # as if it had lasted
             first.links.lost(2, 0, refused=True)
-        await first.close()
-        await second.close()
 
-    assert [line["reason"] for line in run(test)] == [links_module.SPOILED] * 2
+    assert [line["reason"] for line in run(test)] == [links_module.BAD_FRAMES] * 2
 
 
-def test_no_trouble_of_its_own_ends_its_calls(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_lack_of_threads_or_memory_does_not_end_the_dialling(monkeypatch: pytest.MonkeyPatch) -> None:
     troubles = [RuntimeError("can't start new thread"), MemoryError()]
 
     async def test() -> None:
@@ -189,8 +191,6 @@ def test_no_trouble_of_its_own_ends_its_calls(monkeypatch: pytest.MonkeyPatch) -
         monkeypatch.setattr(loop, "sock_connect", short)
         nodes = [Node(own, places, NAMES[:2]) for own in (1, 2)]
         await until(lambda: all(nodes[0].count(2, channel) for channel in range(CHANNELS)))
-        for node in nodes:
-            await node.close()
 
     reasons = {line["reason"] for line in run(test)}
     assert reasons >= {"MemoryError()"}
@@ -201,10 +201,8 @@ def test_it_calls_until_the_other_is_there_and_complains_once() -> None:
         places = addresses(2)
         first = Node(1, places, NAMES[:2])
         await asyncio.sleep(10 * links_module.REDIAL_MIN_S)  # time for some failed calls
-        second = Node(2, places, NAMES[:2])
+        Node(2, places, NAMES[:2])
         await until(lambda: first.count(2, 0) and first.count(2, 1))
-        await first.close()
-        await second.close()
 
     (line,) = run(test)
     assert line["reason"] == "Connection refused"
@@ -232,22 +230,17 @@ def test_the_wrong_ones_are_refused_with_one_line(own: Hello, reason: str) -> No
             assert await ends(sock)
             sock.close()
         assert node.sockets == {}
-        await node.close()
 
     lines = [line for line in run(test) if line["address"] == HOST]  # without the lines of calls that it made
     assert len(lines) == 1
     assert lines[0]["reason"].startswith(reason)
 
 
-def test_a_caller_of_another_cell_is_told_by_both_sides() -> None:
+def test_a_caller_of_another_cell_is_logged_by_both_sides() -> None:
     async def test() -> None:
-        places = addresses(2)
-        first = Node(1, places, NAMES[:2], cell=8)
-        second = Node(2, places, NAMES[:2])
-        await asyncio.sleep(20 * links_module.REDIAL_MIN_S)
+        first, second = pair(cell=8)
+        await until(lambda: first.links._warned and second.links._warned)
         assert first.sockets == second.sockets == {}
-        await first.close()
-        await second.close()
 
     reasons = sorted(line["reason"] for line in run(test))
     assert reasons == ["cell mismatch: got 7, want 8", "cell mismatch: got 8, want 7"]
@@ -268,24 +261,19 @@ def test_the_newest_connection_wins() -> None:
         assert node.sockets[1, 0][-1].getpeername() == newer.getsockname()
         older.close()
         newer.close()
-        await node.close()
 
     (line,) = run(test)
     assert line["reason"].startswith("connection 11 of r1 is not newer than 12")
 
 
-def test_one_with_another_secret_is_told_by_both_sides() -> None:
+def test_one_with_another_secret_is_logged_by_both_sides() -> None:
     async def test() -> None:
-        places = addresses(2)
-        first = Node(1, places, NAMES[:2], key=handshake_key(CELL, None))
-        second = Node(2, places, NAMES[:2])
+        first, second = pair(key=handshake_key(CELL, None))
         await until(lambda: len(lines) >= 2)
         assert first.sockets == second.sockets == {}
-        await first.close()
-        await second.close()
 
     with capture_logs() as lines:
-        asyncio.run(test())
+        asyncio.run(closing(test))
     said = {line["address"] == HOST: line["reason"] for line in lines}
     assert said == {
         True: "it does not know this cell's secret (it is of another cell, or has another secret file)",
@@ -307,24 +295,23 @@ def test_an_older_version_is_named_where_it_calls_and_where_it_is_called() -> No
             await loop.sock_sendall(sock, frame_encode(0, HELLO, 1, 1, instance=1, extra=CELL, payload=b"r1"))
             assert await ends(sock)
         await first.close()
-        caller = Node(1, [addresses(1)[0], places[0]], NAMES[:2])
+        Node(1, [addresses(1)[0], places[0]], NAMES[:2])
         sock, _ = await loop.sock_accept(old)
         await loop.sock_recv(sock, 64)
         sock.close()  # with unread bytes
         await until(lambda: len(lines) >= 2)
-        await caller.close()
         old.close()
 
     with capture_logs() as lines:
-        asyncio.run(test())
+        asyncio.run(closing(test))
     assert [line["reason"] for line in lines[:2]] == [
-        "it speaks as an older version of this program does: update it",
-        "it closed the connection unasked: it is busy, or an older version of this program",
+        "it runs an older version of this program: update it",
+        "it closed the connection without an answer: it is busy, or an older version of this program",
     ]
 
 
 @pytest.mark.parametrize("says", [b"", short_frame(CHALLENGE, bytes(NONCE_BYTES)), bytes(10)])
-def test_however_many_prove_nothing_a_peer_gets_in(monkeypatch: pytest.MonkeyPatch, says: bytes) -> None:
+def test_idle_strangers_do_not_keep_a_peer_out(monkeypatch: pytest.MonkeyPatch, says: bytes) -> None:
     monkeypatch.setattr(links_module, "HANDSHAKE_S", 1000.0)  # they would stay
 
     async def test() -> None:
@@ -341,8 +328,6 @@ def test_however_many_prove_nothing_a_peer_gets_in(monkeypatch: pytest.MonkeyPat
         for sock in idle:
             sock.close()
         await until(lambda: not second.links._greetings)
-        await first.close()
-        await second.close()
 
     (line,) = run(test)
     assert line["reason"] == "it opens many connections and proves nothing on them"
@@ -359,7 +344,6 @@ def test_one_address_takes_no_place_of_another() -> None:
         assert not is_closed(other)
         for sock in (other, *crowd):
             sock.close()
-        await second.close()
 
     run(test)
 
@@ -374,15 +358,14 @@ def is_closed(sock: socket.socket) -> bool:
         return True
 
 
-def test_who_says_nothing_is_sent_away(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_silent_connection_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(links_module, "HANDSHAKE_S", 0.1)
 
     async def test() -> None:
         places = addresses(2)
-        second = Node(2, places, NAMES[:2])
+        Node(2, places, NAMES[:2])
         with socket.create_connection(places[1]) as sock:
             sock.setblocking(False)
             assert await ends(sock)
-        await second.close()
 
     assert run(test) == []

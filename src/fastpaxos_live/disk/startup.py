@@ -44,10 +44,10 @@ def start_up(
     preparing: AbstractContextManager[object] | None = None, progress: Progress | None = None,
     load: Load[R] | None = None, smaller: str = SMALLER,
 ) -> Started[R]:
-    """Check the files, replay the log, and settle its tail. If the disk has lost something, begin anew (PML 5.1).
+    """Check the files, replay the log, and repair its tail. If the disk has lost something, begin a rebuild (PML 5.1).
 
     `make_replica` gets the incarnation. Without `load` no snapshot is used. The caller must call `data_dir.begin`
-    before the replica serves. Raises LostState if the replica can't begin anew, OSError, and DataDirError with the
+    before the replica serves. Raises LostState if the replica can't be rebuilt, OSError, and DataDirError with the
     advice `smaller` if members were taken out, or too many were added.
     """
     def start() -> Started[R]:
@@ -70,7 +70,7 @@ def start_up(
             if load:
                 drop_unused(directory, begins.instance, proof.snapshot)
             storage.drop_before(begins.position)  # that may have been interrupted
-            storage.settle(proof.found, _doubtful(data_dir, proof.found))
+            storage.settle(proof.found, _unsynced_from(data_dir, proof.found))
             found = grow(proof.replica, data_dir, storage, proof.found, boot_id)
         except (DataDirError, LostState, OSError):
             storage.close()
@@ -86,10 +86,10 @@ def start_up(
 
 
 def check_members(replica: Restarts, data_dir: DataDir, advice: str) -> None:
-    """Raise DataDirError if the cell had more members. Some of its values may be only in the logs of these.
+    """Raise DataDirError if the cell had more members. Some log entries may be only in the logs of these.
 
-    A replica that does not count can lose nothing. Its members may be those of a backup: the value that replaces them
-    comes after the snapshot that it got. But without others it would never get that value.
+    A non-voting replica can lose nothing. Its members may be those of a backup: the log entry that replaces them
+    comes after the snapshot that it got. But without peers it would never get that entry.
     """
     if (replica.life() or data_dir.alone) and (lacking := replica.beyond()):
         raise DataDirError(
@@ -97,7 +97,7 @@ def check_members(replica: Restarts, data_dir: DataDir, advice: str) -> None:
             f"than the configuration, and may lose writes without them: {advice}")
 
 
-def _doubtful(data_dir: DataDir, found: Recovery) -> int:
+def _unsynced_from(data_dir: DataDir, found: Recovery) -> int:
     # Returns the position from which on a sync of the last process may have failed.
     meta = data_dir.meta
     if meta.clean:

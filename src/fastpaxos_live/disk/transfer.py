@@ -1,6 +1,6 @@
-"""A snapshot on its way from one replica to another that needs values which only snapshots have by now (PML 5.5).
+"""A snapshot on its way from one replica to a peer that needs log entries which were compacted (PML 5.5).
 
-The receiver asks for each part (`Window`), so it sets the pace, and may go on after a broken connection or a
+The receiver asks for each part (`Window`), so it sets the speed, and may go on after a broken connection or a
 restart. It goes on with any replica that has the same snapshot, which the first part shows. But replicas take theirs at
 different instances: so if the first one has it no more, or is silent for long, the receiver mostly has to begin again
 with another snapshot. Before that it asks each other replica, also those that were away when the log asked.
@@ -85,7 +85,7 @@ class Receiver:
         self._peers: list[int] = []  # that have what the log lacks
         self._asked: list[int] = []  # these, and others that may have the rest of the snapshot of which a part is here
         self._lacking: set[int] = set()  # those of them that were silent, or had only other snapshots
-        self._givers: set[int] = set()  # those from which the parts came, 0: an earlier process got some
+        self._senders: set[int] = set()  # those from which the parts came, 0: an earlier process got some
         self._agreed = True  # the source's snapshot begins like the one of which a part is here
         self._damaged: dict[int, int] = {}  # by replica the instance of its snapshot that can't be used
         self._tries = 0  # requests since the last part came
@@ -98,7 +98,7 @@ class Receiver:
         for instance in found[:-1]:
             self._directory.unlink(snapshot_name(instance) + ARRIVING)
         if found:
-            self.instance, self._givers, self._agreed = found[-1], {0}, False
+            self.instance, self._senders, self._agreed = found[-1], {0}, False
             try:
                 self._file = self._directory.open(snapshot_name(self.instance) + ARRIVING)
                 self.offset = whole_bytes(self._file, self._cell_id, self._go_on)
@@ -140,18 +140,18 @@ class Receiver:
             return False
         if not part.instance:
             self._tries = TRIES
-            raise BadSnapshot("that replica has none")
+            raise BadSnapshot("that replica has no snapshot")
         self._tries = 0
         if not is_same:
             self.discard()
             if part.size > self._directory.free():
-                raise OSError(ENOSPC, f"No room for a snapshot of {part.size} bytes")
+                raise OSError(ENOSPC, f"Not enough free space for a snapshot of {part.size} bytes")
             self.instance, self.size = part.instance, part.size
             self._file = self._directory.create(snapshot_name(part.instance) + ARRIVING)
         if self._file is None or part.size != self.size or not 0 < len(part.data) <= self.size - self.offset:
             raise BadSnapshot("its parts do not fit together")
         self._lacking.discard(peer)
-        self._givers.add(peer)
+        self._senders.add(peer)
         self._file.pwrite(part.data, self.offset)
         self.offset += len(part.data)
         self._unsynced += len(part.data)
@@ -161,7 +161,7 @@ class Receiver:
         return self._finish(self._file) if self.offset == self.size else True
 
     def _begins_like(self, part: Part) -> bool:
-        # Is this the first part of the snapshot of which a part is here? Its header has the hash of all values up to
+        # Is this the first part of the snapshot of which a part is here? Its header has the log hash up to
         # there. The digest at its end does not cover that, and after `recover` another snapshot may have this name.
         assert self._file is not None
         here = self._file.pread(min(len(part.data), self.offset), 0)
@@ -182,13 +182,13 @@ class Receiver:
                 raise BadSnapshot(f"it shows instance {handle.instance}")
         except BadSnapshot:
             self._tries = TRIES
-            if self._givers == {self.source}:  # otherwise its parts may be sound, and do not fit those of another one
+            if self._senders == {self.source}:  # otherwise its parts may be sound, and do not fit those of another one
                 self._damaged[self.source] = self.instance
             raise
         return handle
 
     def close(self) -> None:
-        """Close the file. A process that goes on without this would keep its room on the disk."""
+        """Close the file. A process that goes on without this would keep its space on the disk."""
         file, self._file = self._file, None
         if file is not None:
             with suppress(OSError):
@@ -205,7 +205,7 @@ class Receiver:
             with suppress(OSError):
                 self._directory.unlink(snapshot_name(self.instance) + ARRIVING)
         self.instance = self.offset = self.size = self._unsynced = 0
-        self._lacking, self._givers, self._agreed = set(), set(), True
+        self._lacking, self._senders, self._agreed = set(), set(), True
 
 
 class Window:

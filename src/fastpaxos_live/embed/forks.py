@@ -12,7 +12,7 @@ from ..server.files import OsDirectory
 
 
 class KeptDirectory(OsDirectory):
-    """A directory that stays open and locked from one life of a member to the next, until `release`."""
+    """A directory that stays open and locked across a member's restarts, until `release`."""
 
     def enter(self, *, make: bool) -> None:
         """Open the directory, unless it is open."""
@@ -25,7 +25,7 @@ class KeptDirectory(OsDirectory):
             super().lock(name)
 
     def close(self) -> None:
-        """Keep it for the next life."""
+        """Keep it for the restart."""
 
     def release(self) -> None:
         """Unlock and close the directory."""

@@ -46,7 +46,7 @@ from .driven import Driven
 from .forks import Connections, KeptDirectory
 from .progress import Moment, Progress
 from .snapshots import Report, Reports, Saver, Snapshot, open_data, read_moment
-from .submissions import LIFE_BITS, WAITING_BYTES_MAX, Busy, Submissions, cost
+from .submissions import SESSION_BITS, WAITING_BYTES_MAX, Busy, Submissions, cost
 
 logger = structlog.get_logger()
 
@@ -119,8 +119,8 @@ class Log:
         self._new = new
         self._on_value = on_value
         self._on_snapshot = on_snapshot
-        self._told = 0  # the last instance that the program got, alone or in a snapshot
-        self._progress: Progress | None = None  # up to there; the log may be learned again, and have less for a while
+        self._delivered = 0  # the last instance that the program got, alone or in a snapshot
+        self._progress: Progress | None = None  # up to there; a log that is being rebuilt has less for a while
         self._config = CellConfig(
             path=Path(data), name=f"log-{cell:x}", id=cell,
             replicas=tuple(_member(id, *member, Path(data)) for id, member in enumerate(members.items(), 1)),
@@ -242,7 +242,7 @@ class Log:
                     replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=SEGMENT_BYTES)
                 try:
                     return await self._serve(runtime, host)
-                except Installed as installed:  # the next incarnation begins with that snapshot
+                except Installed as installed:  # the member restarts from that snapshot
                     logger.info(str(installed))
                     new, self._error = False, None
                     self._ended.clear()
@@ -257,15 +257,15 @@ class Log:
         settings = replica_config(config, self._me.name, secrets.randbits(64), secret=self._secret)
         member = load_core(self._core).LogMember(settings | own)
         if self._submissions is None:
-            life = secrets.randbits(LIFE_BITS)
-            self._submissions = Submissions(member, config.id, self._me.id, life, self._tell)
+            session = secrets.randbits(SESSION_BITS)
+            self._submissions = Submissions(member, config.id, self._me.id, session, self._deliver)
         else:
             self._submissions.restart(member)
         return Driven(member, self._submissions)
 
     def _load(self, driven: Driven, directory: Directory, cell_id: int, instance: int) -> Callable[[], bool]:
         moment = read_moment(directory, cell_id, instance)
-        return driven.begin_after(moment, partial(self._tell_snapshot, directory, cell_id, moment))
+        return driven.begin_after(moment, partial(self._deliver_snapshot, directory, cell_id, moment))
 
     async def _serve(self, runtime: AsyncioRuntime, host: Host) -> None:
         config, me, loop = self._config, self._me, asyncio.get_running_loop()
@@ -318,19 +318,19 @@ class Log:
         self._connections.end(peer, channel)
         links.lost(peer, channel, refused)
 
-    def _tell(self, instance: int, value: bytes) -> None:
-        # If the log turns out to be damaged, the member learns everything again, also values that `on_value` got.
-        if instance > self._told:
+    def _deliver(self, instance: int, value: bytes) -> None:
+        # If the log turns out to be damaged, the member is rebuilt, and replays values that `on_value` got.
+        if instance > self._delivered:
             self._reach(instance)
             self._on_value(instance, value)
 
     def _reach(self, instance: int) -> None:
         assert self._submissions is not None
-        self._told, self._progress = instance, self._submissions.progress
+        self._delivered, self._progress = instance, self._submissions.progress
 
-    def _tell_snapshot(self, directory: Directory, cell_id: int, moment: Moment) -> None:
+    def _deliver_snapshot(self, directory: Directory, cell_id: int, moment: Moment) -> None:
         instance = moment.handle.instance
-        if instance <= self._told:
+        if instance <= self._delivered:
             return
         if self._on_snapshot is None:
             raise RuntimeError(f"only a snapshot has the values up to instance {instance}: this Log needs on_snapshot")

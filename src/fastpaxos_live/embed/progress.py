@@ -7,16 +7,16 @@ from ..codec.frames import Value, extend_log_hash
 from ..disk.snapshots import Handle
 from ..spec.formats import EPOCH, MEMBERS, VALUE_BYTES
 
-TICKETS_MAX = 1000  # lives whose last tickets are kept
+TICKETS_MAX = 1000  # sessions whose last tickets are kept
 
-_TICKET = Struct("<QQ")  # life and ticket
+_TICKET = Struct("<QQ")  # session and ticket
 
 
 class Moment(NamedTuple):
     """The moment after a value."""
 
     handle: Handle
-    tickets: bytes  # the last one of each life
+    tickets: bytes  # the last one of each session
 
 
 class Progress:
@@ -27,10 +27,10 @@ class Progress:
         self.instance = 0
         self.epoch = 0  # number of masterships so far
         self.opened = 0  # the number at which the last of them began
-        self._history = 0  # hash over all values
+        self._history = 0  # the log hash
         self._members = members
-        # By life the last submission that came out, the latest at the end. A member that gets a snapshot finds out here
-        # which of its submissions are in it. It would need too old a ticket only after TICKETS_MAX later lives.
+        # By session the last submission that came out, the latest at the end. A member that gets a snapshot sees here
+        # which of its submissions are in it. Its own ticket is gone only after TICKETS_MAX later sessions.
         self._tickets: dict[int, int] = {}
 
     def begin(self, instance: int, history: int, members: bytes) -> None:
@@ -47,16 +47,16 @@ class Progress:
         elif header.kind == MEMBERS:
             self._members = value
 
-    def came_out(self, life: int, ticket: int) -> None:
+    def came_out(self, session: int, ticket: int) -> None:
         """Note that the last value was this submission."""
-        self._tickets.pop(life, None)
-        self._tickets[life] = ticket
+        self._tickets.pop(session, None)
+        self._tickets[session] = ticket
         if len(self._tickets) > TICKETS_MAX:
             del self._tickets[next(iter(self._tickets))]
 
-    def ticket(self, life: int) -> int:
-        """Return the last submission of this life that came out, 0: none did."""
-        return self._tickets.get(life, 0)
+    def ticket(self, session: int) -> int:
+        """Return the last submission of this session that came out, 0: none did."""
+        return self._tickets.get(session, 0)
 
     def now(self) -> Moment:
         """Return the present moment."""

@@ -2,7 +2,7 @@
 
 A member sends its values to the master, which proposes them in the current epoch. They take effect only in that epoch.
 When another master's epoch begins, values that have not come out of the log never will, and the member submits them
-again. Within an epoch the master takes each value of a member once, by its ticket. So a member can send values again
+again. Within an epoch the master takes each value of a session once, by its ticket. So a member can send values again
 that were on their way when a connection broke. A snapshot says which values of each member are in it.
 """
 
@@ -20,10 +20,10 @@ from .progress import Moment, Progress
 UNDER_WAY_BYTES_MAX = 4 << 20  # of one member's values at the master, and not out of the log yet
 WAITING_BYTES_MAX = 64 << 20  # submitted here, and not out of the log yet
 VALUE_COST = 1024  # bytes that a value counts in addition to its length
-LIFE_BITS = 56
+SESSION_BITS = 56
 TICKET_BITS = 40
 
-_HEAD = Struct("<QQQ")  # epoch, life and ticket, before a value that goes to the master
+_HEAD = Struct("<QQQ")  # epoch, session and ticket, before a value that goes to the master
 
 
 class Busy(Exception):
@@ -47,23 +47,23 @@ class Submissions:
     """The submissions of one member."""
 
     def __init__(
-        self, member: LogMember, cell_id: int, me: int, life: int, on_value: Callable[[int, bytes], None]
+        self, member: LogMember, cell_id: int, me: int, session: int, on_value: Callable[[int, bytes], None]
     ) -> None:
         """Start without submissions.
 
-        `life` is a random number of LIFE_BITS bits. No other life of any member may have the same, not even that of a
-        member that lost its directory: a value of another life must never count as one of this life. `on_value` is
-        called with each instance and value, in order.
+        `session` is a random number of SESSION_BITS bits that names this run of the program. No other run on any member
+        may have the same, not even on one that lost its directory: its values must never pass for this one's.
+        `on_value` is called with each instance and value, in order.
         """
         self._cell_id = cell_id
         self._me = me
-        self._life = life
+        self._session = session
         self._on_value = on_value
         self._tickets = self._finished = 0  # the last one given, and the last one that came out of the log
         self._waiting: deque[Submission] = deque()
         self._under_way: deque[Submission] = deque()  # older than the waiting ones
         self._waiting_bytes = self._under_way_bytes = 0
-        # As master: the values to propose, and the last ticket of each life that was taken in this epoch.
+        # As master: the values to propose, and the last ticket of each session that was taken in this epoch.
         self._queue: deque[tuple[int, int, bytes]] = deque()
         self._taken: dict[int, int] = {}
         self.restart(member)
@@ -88,7 +88,7 @@ class Submissions:
             self.progress.resume(snapshot)
             self._snapshot = None
             load()
-            self._finish(self.progress.instance, self.progress.ticket(self._life))
+            self._finish(self.progress.instance, self.progress.ticket(self._session))
 
     def submit(self, value: bytes, done: Callable[[int], None]) -> None:
         """Queue a value; `go_on` calls `done` later. Raises Busy, or ValueError if the value is too long."""
@@ -116,20 +116,20 @@ class Submissions:
         for _, data in self._member.drain_heard():
             if not _HEAD.size <= len(data) <= _HEAD.size + VALUE_BYTES_MAX:
                 continue  # no member sends that
-            epoch, life, ticket = _HEAD.unpack_from(data)
-            if life >> LIFE_BITS or ticket >> TICKET_BITS:
+            epoch, session, ticket = _HEAD.unpack_from(data)
+            if session >> SESSION_BITS or ticket >> TICKET_BITS:
                 continue
             if master == self._me and epoch == self.progress.epoch:
-                self._take(life, ticket, data[_HEAD.size :])
+                self._take(session, ticket, data[_HEAD.size :])
         if master != self._master:
             self._master = master
             self._again()
         if master:
             self._send()
         while self._queue and master == self._me:
-            life, ticket, value = self._queue[0]
+            session, ticket, value = self._queue[0]
             # The header's time and count hold the origin: neither has another meaning in such a log.
-            time, count = (life >> 32) << TICKET_BITS | ticket, life & 0xFFFFFFFF
+            time, count = (session >> 32) << TICKET_BITS | ticket, session & 0xFFFFFFFF
             sealed = value_encode(self._cell_id, time, self.progress.epoch, count, OPERATIONS, value)
             if not self._member.propose(sealed):
                 return
@@ -145,11 +145,11 @@ class Submissions:
             self._taken.clear()
             self._again()
         elif header.kind == OPERATIONS and header.epoch == self.progress.epoch:
-            life = (header.time_ms >> TICKET_BITS) << 32 | header.operations
+            session = (header.time_ms >> TICKET_BITS) << 32 | header.operations
             ticket = header.time_ms & (1 << TICKET_BITS) - 1
-            self.progress.came_out(life, ticket)
+            self.progress.came_out(session, ticket)
             self._on_value(instance, value[VALUE_BYTES:])
-            if life == self._life:
+            if session == self._session:
                 assert ticket <= self._finished + 1, "values of a member came out of the log in another order"
                 self._finish(instance, ticket)
 
@@ -176,16 +176,16 @@ class Submissions:
         while self._waiting and self._under_way_bytes < UNDER_WAY_BYTES_MAX:
             submission = self._waiting[0]
             if self._master == self._me:
-                self._take(self._life, submission.ticket, submission.value)
+                self._take(self._session, submission.ticket, submission.value)
             elif not self._member.send(
-                self._master, _HEAD.pack(self.progress.epoch, self._life, submission.ticket) + submission.value
+                self._master, _HEAD.pack(self.progress.epoch, self._session, submission.ticket) + submission.value
             ):
                 return
             self._under_way.append(self._waiting.popleft())
             self._waiting_bytes -= cost(submission.value)
             self._under_way_bytes += cost(submission.value)
 
-    def _take(self, life: int, ticket: int, value: bytes) -> None:
-        if ticket > self._taken.get(life, 0):
-            self._taken[life] = ticket
-            self._queue.append((life, ticket, value))
+    def _take(self, session: int, ticket: int, value: bytes) -> None:
+        if ticket > self._taken.get(session, 0):
+            self._taken[session] = ticket
+            self._queue.append((session, ticket, value))

@@ -17,7 +17,7 @@ T = TypeVar("T")
 
 @dataclass(slots=True)
 class Context:
-    """One incarnation's replica and files, and the ways to the outside."""
+    """The replica and the files of one process run, and the callbacks of its driver."""
 
     runtime: Runtime
     limits: HostLimits

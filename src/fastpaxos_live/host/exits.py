@@ -40,8 +40,8 @@ class StateDiverged(Fatal):
 
     def __init__(self, text: str, directory: str) -> None:
         super().__init__(
-            f"{text}, for the second time in a row: its disk is wrong, or the others are. Copy {directory}, which "
-            "stays as it is; docs/operations.md says how to go on")
+            f"{text}, for the second time in a row: either its disk or its peers are wrong. Copy {directory}, which "
+            "is left unchanged, and see docs/operations.md")
 
 
 class LogDiverged(Fatal):
@@ -54,9 +54,9 @@ class LogDiverged(Fatal):
 
     def __init__(self, own: str, master: str, instance: int, directory: str) -> None:
         super().__init__(
-            f"two histories: {own} and the master {master} know different values up to instance {instance}, since a "
-            f"disk was put back to an earlier state, or lost writes, and no replica noticed. Copy {directory}: only "
-            "this directory may have some acknowledged writes. docs/operations.md says how to go on")
+            f"log divergence: {own} and the master {master} have different log entries up to instance {instance}: a "
+            f"disk was rolled back or lost writes, and no replica noticed. Copy {directory}, which may have the only "
+            "copy of acknowledged writes, and see docs/operations.md")
 
 
 def reason_of(error: BaseException) -> str:

@@ -1,4 +1,4 @@
-"""Ends a replica whose memory is corrupt, and lets the next incarnation say whether the disk is sound (PML 6.2)."""
+"""Ends a replica whose memory is corrupt, and lets the next process say whether the disk is sound (PML 6.2)."""
 
 from ..disk.memory_faults import Fault, blame_memory, is_open, keep_evidence, text_of
 from .context import Context
@@ -12,7 +12,7 @@ class MemoryFaults:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._is_found = False
-        self.known = len(context.data_dir.faults())  # found by earlier incarnations, as far as they are kept
+        self.known = len(context.data_dir.faults())  # found by earlier processes, as far as they are kept
 
     def start(self) -> None:
         if is_open(self._context.data_dir):
@@ -51,9 +51,9 @@ class MemoryFaults:
         if self._is_found:
             return
         if self._is_alone():
-            log.warning("the state was made again from the disk after a memory fault; no other replica can compare it")
+            log.warning("the state was reloaded from the disk after a memory fault; no peer can confirm it")
         else:
-            log.warning("the disk led to the same state as the others have: the memory was at fault, not the disk")
+            log.warning("the reloaded state matches that of the peers: the memory was at fault, not the disk")
         try:
             await context.run(blame_memory, context.data_dir)
         except OSError as error:

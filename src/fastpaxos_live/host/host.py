@@ -1,6 +1,6 @@
 """The life cycle of a replica: open the directory, recover, serve, and end with a verdict or a clean stop.
 
-A `Host` is one incarnation. Its driver owns the sockets, the replica's turns and the log's writes:
+A `Host` is one process run. Its driver owns the sockets, the replica's turns and the log's writes:
 
     host = Host(runtime, limits, directory, ...)    # locks the directory
     host.recover(make_replica, load, ...)           # loads a snapshot and replays the log
@@ -46,7 +46,7 @@ class Application(Protocol):
 
 
 class Host:
-    """One incarnation of a replica."""
+    """One process run of a replica."""
 
     def __init__(
         self, runtime: Runtime, limits: HostLimits, directory: Directory, identity: Identity, *, new: bool,
@@ -86,7 +86,7 @@ class Host:
         for reason in started.unused:
             log.warning("a snapshot can't be used", reason=reason)
         if found.tail != "clean":
-            log.warning("the end of the log was cut", tail=found.tail, position=found.position)
+            log.warning("the incomplete end of the log was truncated", tail=found.tail, position=found.position)
         seconds = round(runtime.now() - began, 3)
         log.info("log replayed", position=found.position, snapshot=started.snapshot, seconds=seconds)
         self._on_end = on_end
@@ -94,7 +94,7 @@ class Host:
             runtime, self.limits, cast(Replica, started.replica), data_dir, started.storage, self._peers, touch,
             self.fail)
         self.notes = load_notes(context)
-        self.first_call = (data_dir.meta.boots + 1) << COUNTER_SHIFT  # above all calls of earlier incarnations
+        self.first_call = (data_dir.meta.boots + 1) << COUNTER_SHIFT  # above all calls of earlier runs
         self.catch_up = CatchUpThrottle(self.limits, beat_us / 1e6)
         self.transfers = Transfers(context)
         self.files = SnapshotFiles(context, self.transfers.pinned)
@@ -135,12 +135,12 @@ class Host:
         if reason:
             self.runtime.log.error("no new log file can be made, writes will be refused", reason=reason)
         else:
-            self.runtime.log.info("there is room for the log again")
+            self.runtime.log.info("the disk has free space for the log again")
         self.transfers.is_disk_full = bool(reason)
         self._application.on_disk_full(bool(reason))
 
     def on_state_lost(self, what: str) -> None:
-        """End, since a peer knows that this disk has lost something. The next incarnation rebuilds the replica."""
+        """End, since a peer knows that this disk has lost something. The next start rebuilds the replica."""
         try:
             self.data_dir.disown()
         except OSError as error:
@@ -157,7 +157,7 @@ class Host:
         return Fatal(f"the disk did not finish within {self.limits.stop_s:.0f} s")
 
     def fail(self, verdict: Fatal) -> None:
-        """End the incarnation for this reason, unless there is an earlier one."""
+        """End the run for this reason, unless there is an earlier one."""
         if self.verdict is None:
             self.verdict = verdict
             self._on_end(verdict)

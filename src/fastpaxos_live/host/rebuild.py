@@ -8,11 +8,11 @@ from .context import Context
 
 
 def load_notes(context: Context) -> Notes:
-    """Return the notes with which an incarnation begins, after the replay of its log."""
+    """Return the notes with which a process begins, after the replay of its log."""
     data_dir, replica = context.data_dir, context.replica
     known = data_dir.notes()
     if known is None:
-        context.log.warning("the notes about the other replicas' disks are damaged, and begin anew")
+        context.log.warning("the notes about the peers' disks are damaged, and were discarded")
     notes = tuple((peer, Note(*note)) for peer, note in (known or {}).items())
     past = Past(data_dir.meta.generation, data_dir.lives(replica.highest()), context.runtime.random_id(), notes)
     return Notes(data_dir.meta.disk_id, past, replica, data_dir.adopt)
@@ -29,7 +29,7 @@ async def keep_notes(context: Context, notes: Notes) -> None:
         try:
             await context.run(context.data_dir.keep_notes, past.generation, dict(past.notes))
         except OSError as error:  # such as a full disk: older notes are better than none
-            context.log.warning("the notes about the other replicas' disks can't be written", reason=error.strerror)
+            context.log.warning("the notes about the peers' disks can't be written", reason=error.strerror)
         kept = past
 
 
@@ -37,8 +37,8 @@ def log_if_rebuilding(data_dir: DataDir, log: Any) -> None:
     """Log why this start begins a rebuild, if it does."""
     if data_dir.lost:
         log.warning(
-            "this replica begins anew, and counts when it has learned everything from the others; "
-            "a new cell begins when all are started as new ones", reason=data_dir.lost)
+            "this replica rebuilds from its peers, and does not vote until it has caught up; "
+            "to create a new cell, start all replicas as new", reason=data_dir.lost)
 
 
 async def watch_rebuild(context: Context) -> None:
@@ -49,10 +49,10 @@ async def watch_rebuild(context: Context) -> None:
             return
         if context.now() - logged_at >= context.limits.progress_s:
             logged_at = context.now()
-            context.log.info("learning from the others", instance=context.replica.highest())
+            context.log.info("rebuilding from the peers", instance=context.replica.highest())
     try:
         await context.run(context.data_dir.count)
     except OSError as error:
         context.log.warning("meta.json can't be written", reason=error.strerror)
     else:
-        context.log.info("this replica counts again")
+        context.log.info("this replica votes again")

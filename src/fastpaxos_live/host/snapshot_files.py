@@ -155,7 +155,7 @@ class SnapshotFiles:
         deadline = self._context.now() + self._limits.log_wait_s
         while not self._leads_to(writer.instance) and not writer.abandoned:
             if self.is_disk_full and self._context.now() >= deadline:
-                raise OSError(ENOSPC, "the log lacks room for its last values")
+                raise OSError(ENOSPC, "the disk is too full for the last log entries")
             await sleep(self._limits.poll_s)
 
     def _leads_to(self, instance: int) -> bool:
@@ -222,7 +222,7 @@ class SnapshotFiles:
             if self._data_dir.aside and not self._has_logged_aside:
                 self._has_logged_aside = True
                 self._context.log.warning(
-                    "the disk is short of room, and has files that were set aside: if the cell is healthy and no "
+                    "the disk is nearly full, and has files that were set aside: if the cell is healthy and no "
                     "snapshot fits, move them away", files=f"{self._data_dir.directory.path}/{ASIDE}*")
 
     async def drop_outdated(self) -> None:
@@ -258,5 +258,5 @@ class SnapshotFiles:
                     remove = None if at_once else self._retire
                     await self.run(self._context.storage.drop_before, begins.position, remove)
         except (OSError, RuntimeError, BadSnapshot) as error:
-            self._context.log.warning("the log was not shortened", reason=reason_of(error))
+            self._context.log.warning("the log was not compacted", reason=reason_of(error))
         self._free()

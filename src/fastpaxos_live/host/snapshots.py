@@ -243,14 +243,14 @@ class Snapshots:
     async def _escalate(self) -> int:
         # Makes attempts under growing pressure, and returns the snapshot's instance.
         if not self._replica.delivered():
-            raise GivenUp("the log has no value yet")
+            raise GivenUp("the log is empty")
         while True:
             try:
                 instance = await self._attempt_once()
             except _Overloaded:
                 self._attempt += 1
                 self._context.log.warning(
-                    "a snapshot begins again, and slows clients more: too much has changed meanwhile")
+                    "a snapshot begins again, and throttles clients more: too much data changed while it was written")
             else:
                 self._attempt = max(0, self._attempt - 1)  # writes are probably as frequent as before
                 return instance
@@ -323,7 +323,7 @@ class Snapshots:
             served_before, served = served, status["operations"] + status["reads"]
             state, section, database, count, payload = self._on_loop(self._replica.step_snapshot)
             if state == SNAPSHOT_GIVEN_UP:
-                raise GivenUp("it has found a fault of the memory")
+                raise GivenUp("it found a memory fault")
             if state != SNAPSHOT_MORE:  # it has all entries, and must not be given up for them any more
                 self._on_loop(self._replica.end_snapshot)
             sleep_s = LOOP_SLEEP * sleep_share(self._files.pressure()) * self._step_s if served != served_before else 0
@@ -337,7 +337,7 @@ class Snapshots:
 
     async def _confirm(self, since_us: int) -> None:
         # Waits until a peer has had the same state since the snapshot began. So a corrupt state reaches neither a later
-        # incarnation nor, in a snapshot, the peers: the right one could then be outvoted.
+        # process nor, in a snapshot, the peers: the right one could then be outvoted.
         #
         # A replica whose disk is full lags, so it can't be compared, and only this snapshot lets it catch up.
         deadline = self._context.now() + self._limits.confirm_s
@@ -348,7 +348,7 @@ class Snapshots:
             if self._context.now() >= deadline:
                 if self._was_full and not checks["doubted"]:
                     self._context.log.warning(
-                        "a snapshot is kept that no other replica has confirmed: the log needs the room")
+                        "a snapshot is kept that no peer has confirmed, since the disk is full")
                     return
-                raise GivenUp("no other replica has shown the same state")
+                raise GivenUp("no peer confirmed the state")
             await sleep(self._limits.poll_s)

@@ -1,6 +1,6 @@
 """Transfers of snapshots (PML 5.5): to peers that need entries which all logs have compacted, and to this replica.
 
-A peer's snapshot takes effect at the next start. So the incarnation ends when the snapshot is complete.
+A peer's snapshot takes effect at the next start. So the process ends when the snapshot is complete.
 """
 
 from collections import deque
@@ -132,7 +132,7 @@ class Transfers:
         try:
             await self._run(self.receiver.resume)
         except OSError as error:
-            context.log.warning("a part of a snapshot can't be read, and comes again", reason=error.strerror)
+            context.log.warning("a partly received snapshot can't be read, and is fetched again", reason=error.strerror)
         if self.receiver.offset:  # it may take a while until the log shows that the snapshot is still needed
             self._asked_at = context.now()
         while True:
@@ -195,7 +195,7 @@ class Transfers:
         if context.now() >= self._logged_at + self._limits.progress_s:
             self._logged_at = context.now()
             context.log.info(
-                "getting a snapshot", source=peer, instance=receiver.instance, size=receiver.size,
+                "receiving a snapshot", source=peer, instance=receiver.instance, size=receiver.size,
                 percent=100 * receiver.offset // max(1, receiver.size))
 
     async def _install(self, peer: int, handle: Handle) -> None:
@@ -203,10 +203,10 @@ class Transfers:
         if handle.instance <= replica.delivered():
             await self._run(self.receiver.discard)  # the log has caught up after all
             return
-        begins, votes = beginning_after(replica, handle), replica.life() > 0
+        begins, votes = beginning_after(replica, handle), replica.incarnation() > 0
         try:
             await self._run(lambda: context.data_dir.install(begins, counts=votes))
         except InstallFailed as error:
             context.fail(Fatal(str(error)))
         else:
-            context.fail(Installed(f"got a snapshot with all up to instance {handle.instance} from replica {peer}"))
+            context.fail(Installed(f"got a snapshot of instance {handle.instance} from replica {peer}"))

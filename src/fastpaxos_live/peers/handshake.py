@@ -31,7 +31,7 @@ NONCE_BYTES = 32
 SECRET_BYTES = 32
 COUNTER_SHIFT = 32  # connection numbers count the process's starts above this bit, its connections below
 COUNTER_END = 1 << 63  # no directory is started that often; a larger number would lock out the real replica
-TEXT_BYTES_MAX = 4096  # of a HELLO: its name, settings and past; the longest are the lists of nine members
+TEXT_BYTES_MAX = 4096  # of a HELLO: its name, settings and disk state; the longest are the lists of nine members
 
 _MAC_BYTES = 32
 _SHORT_BYTES = HEADER_BYTES + 32  # a CHALLENGE or a PROOF
@@ -84,7 +84,7 @@ class Hello(NamedTuple):
     cell_id: int
     replica: int
     name: str
-    incarnation: int  # 0 if its disk is new and does not count yet, else 1
+    incarnation: int  # 0 if its disk is new and it does not vote yet, else 1
     settings: Mapping[str, str]
     channel: int = 0  # only the caller sets this field and the next two
     counter: int = 0  # grows with each connection it dials from this disk, also across restarts
@@ -145,7 +145,7 @@ class Handshake:
         if not self._calls:
             return "the connection was closed in the handshake"
         if self._expected[:1] == [CHALLENGE]:
-            return "it closed the connection unasked: it is busy, or an older version of this program"
+            return "it closed the connection without an answer: it is busy, or an older version of this program"
         return "it does not accept this replica's proof (it is of another cell, or has another secret file)"
 
     def _frame_length(self) -> int:
@@ -157,10 +157,10 @@ class Handshake:
         if version != VERSION:
             raise Refused(f"protocol version {version}, this program speaks {VERSION}")
         if kind == HELLO and expected == CHALLENGE:
-            raise Refused("it speaks as an older version of this program does: update it")
+            raise Refused("it runs an older version of this program: update it")
         longest = _SHORT_BYTES + (TEXT_BYTES_MAX if expected == HELLO else 0)
         if kind != expected or not _SHORT_BYTES <= length <= longest:
-            raise Refused(f"it sent something else than a {_NAMES[expected]}")
+            raise Refused(f"it sent something other than a {_NAMES[expected]}")
         return int(length)
 
     def _on_challenge(self, frame: bytes) -> bytes:
@@ -279,7 +279,7 @@ class Greeter:
             return hello
         notes = self._notes
         return hello._replace(
-            incarnation=self._incarnation or int(notes.counts()), disk_id=notes.disk_id, begun=notes.begun(),
+            incarnation=self._incarnation or int(notes.votes()), disk_id=notes.disk_id, begun=notes.begun(),
             past=notes.past())
 
     def accept(self, hello: Hello, dialled: int | None = None) -> None:
@@ -322,7 +322,7 @@ class Greeter:
         for key, want in self._terms.said().items():
             got = hello.settings.get(key)
             if got is None:
-                raise Refused(f"{hello.name} does not say its {key} (here it is {want})")
+                raise Refused(f"{hello.name} does not state its {key} (here it is {want})")
             if got != want:
                 raise Refused(f"{key} mismatch: {hello.name} has {got}, this replica has {want}")
 

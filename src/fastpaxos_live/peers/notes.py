@@ -1,12 +1,12 @@
 """What replicas remember of each other's disks (PML 5.1).
 
-A disk that is put back to an earlier state, as by a backup or an image of the machine, looks sound: only others know
-that something is missing. So each replica notes how much every peer's disk had, and in which life. A *life* is one
-process on one disk; lives are numbered. Each replica also keeps with which instance its own last lives began. If a life
-began below an instance that an earlier one had, something is lost.
+A disk that is rolled back, as by a backup or an image of the machine, looks sound: only its peers know that something
+is missing. So each replica notes how much every peer's disk had, and in which process run. The runs on a disk are
+numbered, and each replica keeps with which instance its own last runs began. If a run began below an instance that an
+earlier one had, something is lost. HELLO and meta.json call the runs "lives".
 
 Replicas exchange all this when they connect, before anything else. The one that lost something finds out itself, and
-begins anew. Others refuse it, and so they refuse a second process on a copy of a directory.
+rebuilds. Its peers refuse it until then, as they refuse a second process on a copy of a directory.
 
 They also exchange the *generation* of the cell. That of a recovery outranks all earlier ones, since an operator has
 decided so. That of a restore has no rank: a replica gives up its log only for a majority of the cell.
@@ -20,14 +20,14 @@ _U64_END = 1 << 64
 RANDOM_BITS = 16  # of a generation, after its time. In that of a restore they are zero, in that of a recovery never.
 
 Lives = tuple[tuple[int, int], ...]
-"""Number of a life, and the last instance on the disk when it began; the newest life comes last."""
+"""Number of a process run, and the last instance on the disk when it began; the newest run comes last."""
 
 
 class Note(NamedTuple):
-    """In that life, this disk had everything up to this instance."""
+    """In that process run, this disk had everything up to this instance."""
 
     disk_id: int
-    life: int
+    run: int
     process: int  # random
     instance: int
 
@@ -37,12 +37,12 @@ class Past(NamedTuple):
 
     generation: int = 0  # of the cell to which the disk belongs, 0: that of the first peer it meets
     lives: Lives = ()
-    process: int = 0  # of the newest life
+    process: int = 0  # random, of the newest run
     notes: tuple[tuple[int, Note], ...] = ()  # by replica
 
 
 class Knows(Protocol):
-    """The part of `_api.Face` that this module needs."""
+    """The part of `_api.LogInterface` that this module needs."""
 
     def highest(self) -> int: ...
     def is_back(self) -> bool: ...
@@ -60,19 +60,19 @@ def is_restored(generation: int) -> bool:
 
 
 def past_lines(past: Past) -> dict[str, str]:
-    """Return the lines of a HELLO that state the past."""
+    """Return the lines of a HELLO that state this."""
     if not past.lives:
         return {}
     return {
         "generation": str(past.generation),
         "process": str(past.process),
-        "lives": ",".join(f"{life}:{instance}" for life, instance in past.lives),
+        "lives": ",".join(f"{run}:{instance}" for run, instance in past.lives),
         "notes": ",".join(":".join(map(str, (replica, *note))) for replica, note in past.notes),
     }
 
 
 def past_of(lines: dict[str, str]) -> Past:
-    """Take the past out of the lines of a HELLO; an older version states none. Raises ValueError."""
+    """Take the disk's state out of the lines of a HELLO; an older version states none. Raises ValueError."""
 
     def rows(name: str, width: int) -> list[list[int]]:
         found = [[int(word) for word in row.split(":")] for row in lines.pop(name, "").split(",") if row]
@@ -81,7 +81,7 @@ def past_of(lines: dict[str, str]) -> Past:
         return found
 
     generation, process = int(lines.pop("generation", "0")), int(lines.pop("process", "0"))
-    lives = tuple((life, instance) for life, instance in rows("lives", 2))
+    lives = tuple((run, instance) for run, instance in rows("lives", 2))
     return Past(generation, lives, process, tuple((replica, Note(*note)) for replica, *note in rows("notes", 5)))
 
 
@@ -93,27 +93,27 @@ def what_is_lost(note: Note | None, disk_id: int, lives: Lives, process: int, hi
     if note is None or note.disk_id != disk_id or not lives:
         return ""
     newest = lives[-1][0]
-    if note.life > newest:
-        return f"it was started {note.life} times, and knows of {newest}"
-    if note.life == newest and note.process != process:
+    if note.run > newest:
+        return f"it was started {note.run} times, and knows of {newest}"
+    if note.run == newest and note.process != process:
         return "another process runs, or ran, on a copy of it"
-    began = next((instance for life, instance in lives if life > note.life), highest)
+    began = next((instance for run, instance in lives if run > note.run), highest)
     if began is None:
         return ""
     return f"it had instance {note.instance}, and went on from {began}" if began < note.instance else ""
 
 
 class Notes:
-    """The notes of one replica, and its own past."""
+    """The notes of one replica, and the state of its own disk."""
 
     def __init__(self, disk_id: int, past: Past, log: Knows, adopt: Callable[[int], None]) -> None:
-        """Begin the last life of `past`, with the notes of earlier ones. `adopt` makes a generation durable."""
+        """Begin the last process run of `past`, with the notes of earlier ones. `adopt` makes a generation durable."""
         self.disk_id = disk_id
         self._generation = past.generation
         self._lives = past.lives
         self._process = past.process
         self._known = dict(past.notes)
-        self._generations: dict[int, int] = {}  # of the peers that counted when they last connected
+        self._generations: dict[int, int] = {}  # of the peers that voted when they last connected
         self._log = log
         self._adopt = adopt
 
@@ -136,16 +136,16 @@ class Notes:
         """
         return self._log.highest() > 0
 
-    def counts(self) -> bool:
-        """Return whether this disk counts by now, also if it was new at the start."""
+    def votes(self) -> bool:
+        """Return whether this replica votes by now, also if its disk was new at the start."""
         return self._log.is_back()
 
-    def check_majority(self, replica: int, counts: bool, past: Past, replicas: int) -> None:
+    def check_majority(self, replica: int, votes: bool, past: Past, replicas: int) -> None:
         """Note the generation of a peer. Raises Forgotten if it is another one, and a majority of `replicas` has it.
 
         This is the only way to lose against a restored generation, or with one against an earlier one.
         """
-        self._generations[replica] = past.generation if counts else 0
+        self._generations[replica] = past.generation if votes else 0
         if not self._is_undecided(past) or [*self._generations.values()].count(past.generation) <= replicas // 2:
             return
         if past.generation > self._generation:
@@ -168,17 +168,17 @@ class Notes:
             raise Forgotten(f"lost state: the others know more of this disk: {lost}")
 
     def problem(self, replica: int, disk_id: int, past: Past) -> str:
-        """Return why a process with this disk and past can't be that replica, or ""."""
+        """Return why a process with this disk can't be that replica, or ""."""
         if self._is_undecided(past):
             which = "its" if past.generation > self._generation else "this replica's"
             return (
                 f"{which} disk was restored from a backup without the other one: the disks that a majority of the cell "
-                "shares will count; restore all replicas with the same --generation, or empty the odd directory")
+                "shares will be used; restore all replicas with the same --generation, or empty the odd directory")
         if 0 < past.generation < self._generation:
             return "the cell went on without its disk"
         note = self.known().get(replica) if past.generation == self._generation else None
         if lost := what_is_lost(note, disk_id, past.lives, past.process):
-            return f"its disk is not as it was: {lost}"
+            return f"its disk was rolled back or copied: {lost}"
         if self._log.is_taken(replica, disk_id):
             return "it is connected already, with another disk: two processes run under this name"
         return ""
@@ -191,7 +191,7 @@ class Notes:
             self._adopt(past.generation)
             self._generation = past.generation
             self._known.clear()
-        life = past.lives[-1][0]
+        run = past.lives[-1][0]
         note = self.known().get(replica)
         instance = note.instance if note is not None and note.disk_id == disk_id else 0
-        self._known[replica] = Note(disk_id, life, past.process, instance)
+        self._known[replica] = Note(disk_id, run, past.process, instance)

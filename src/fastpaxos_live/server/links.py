@@ -29,10 +29,10 @@ log = structlog.get_logger()
 HANDSHAKE_S = 2.0  # at one address, with the connection; the look-up of a name is not part of it
 GREETINGS_MAX = 64  # incoming connections that may be in a handshake at a time
 ACCEPTS_MAX = 8  # in one go, so that a flood doesn't replace connections that had no time to send anything
-COMPLAINTS_MAX = 256  # remembered, so that each is logged once
+WARNINGS_MAX = 256  # remembered, so that each is logged once
 REDIAL_MIN_S = 0.02
 REDIAL_MAX_S = 0.1  # a replica that restarts can't serve before its peers have called it
-SPOILED = "it sent damaged bytes, or frames that no replica of this version sends"
+BAD_FRAMES = "it sent damaged bytes, or frames that no replica of this version sends"
 STEADY_S = 1.0  # after a connection that lived this long, dial again at once
 USER_TIMEOUT_MS = 3000  # a connection with unacknowledged bytes this old is dead
 KEEPALIVE_S = 1  # an idle channel is probed this often, and dead after the same timeout
@@ -62,8 +62,8 @@ class Links:
         """Bind the peer address. Raises OSError.
 
         `addresses` has the index id - 1. Dialled connections are numbered from `counter` + 1. `meet` is called before
-        `adopt` of channel 0, with the arguments of `_api.Face.meet_peer`. `forgotten` is called if a peer knows that
-        this replica's disk has lost something, and says what.
+        `adopt` of channel 0, with the arguments of the replica's `meet_peer`. `forgotten` is called if a peer knows
+        that this replica's disk has lost something, and says what.
         """
         self._loop = loop
         self._greeter = greeter
@@ -77,7 +77,7 @@ class Links:
         self._lost: dict[tuple[int, int], asyncio.Event] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._greetings: list[Greeting] = []  # the oldest first
-        self._complaints: set[tuple[str, str]] = set()
+        self._warned: set[tuple[str, str]] = set()
         self._since: dict[tuple[int, int], float] = {}  # when the last connection of a channel began
         self._listener = Listener(loop, addresses[own - 1], self._on_socket, ACCEPTS_MAX)
 
@@ -86,26 +86,26 @@ class Links:
         self._listener.start()
         for peer in range(self._own + 1, len(self._addresses) + 1):
             for channel in range(CHANNELS):
-                self._spawn(self._keep(peer, channel))
+                self._spawn(self._stay_connected(peer, channel))
 
     def lost(self, peer: int, channel: int, refused: bool) -> None:
         """Note that the edge lost this connection; `refused`: it ended it because of invalid data from the peer."""
-        place = self._place(peer)
+        place = self._address_of(peer)
         if self._loop.time() - self._since.get((peer, channel), 0) > STEADY_S:
-            self._complaints.discard((place, SPOILED))  # it worked for a while: log the next failure, but not each one
+            self._warned.discard((place, BAD_FRAMES))  # it worked for a while: log the next failure, but not each one
         if refused:
-            self._complain(place, SPOILED)
+            self._warn_once(place, BAD_FRAMES)
         if (event := self._lost.get((peer, channel))) is not None:
             event.set()
 
-    def _place(self, peer: int) -> str:
+    def _address_of(self, peer: int) -> str:
         return address_text(self._addresses[peer - 1])
 
     def _connected(self, peer: int, channel: int) -> None:
         # Problems from now on are logged again.
         self._since[peer, channel] = self._loop.time()
-        place = self._place(peer)
-        self._complaints = {each for each in self._complaints if each[0] != place or each[1] == SPOILED}
+        place = self._address_of(peer)
+        self._warned = {each for each in self._warned if each[0] != place or each[1] == BAD_FRAMES}
 
     async def close(self) -> None:
         """Stop accepting and dialling. Connections that the edge owns stay open."""
@@ -121,21 +121,21 @@ class Links:
         task.add_done_callback(self._tasks.discard)
         return task
 
-    async def _keep(self, peer: int, channel: int) -> None:
+    async def _stay_connected(self, peer: int, channel: int) -> None:
         # Dials until there is a connection, waits until it is lost, and starts over.
         delay = REDIAL_MIN_S
         while True:
             began = self._loop.time()
-            place = self._place(peer)
+            place = self._address_of(peer)
             try:
                 sock = await self._dial(peer, channel)
             except OSError as error:
-                self._complain(place, error_text(error))
+                self._warn_once(place, error_text(error))
             except Forgotten as error:
                 self._forgotten(str(error))
                 return
             except Exception as error:  # such as a lack of threads or memory: keep trying
-                self._complain(place, repr(error))
+                self._warn_once(place, repr(error))
             else:
                 self._connected(peer, channel)
                 event = self._lost[peer, channel] = asyncio.Event()
@@ -172,7 +172,7 @@ class Links:
             self._counter += 1
             handshake = self._greeter.call(peer, channel, self._counter, token_bytes(NONCE_BYTES))
             await self._loop.sock_sendall(sock, handshake.begin())
-            hello = await self._shake(sock, handshake)
+            hello = await self._handshake(sock, handshake)
             self._greeter.accept(hello, dialled=peer)
             if channel == 0:
                 self._meet(peer, hello.disk_id, hello.begun)
@@ -183,20 +183,20 @@ class Links:
 
     def _on_socket(self, sock: socket.socket, address: tuple) -> None:
         if len(self._greetings) >= GREETINGS_MAX:
-            self._make_place()
+            self._evict_one()
         host = address_text(address).rpartition(":")[0]
         greeting = Greeting(sock, host, self._greeter.answer(token_bytes(NONCE_BYTES)))
         self._greetings.append(greeting)
         greeting.task = self._spawn(self._greet(sock, greeting))
         greeting.task.add_done_callback(lambda _: self._greeted(greeting))
 
-    def _make_place(self) -> None:
+    def _evict_one(self) -> None:
         # Ends one greeting: the oldest from the address with the most of them. If any are unproved, only those count.
         unproved = [greeting for greeting in self._greetings if not greeting.handshake.proved] or self._greetings
         counts = Counter(greeting.host for greeting in unproved)
         most = max(counts.values())
         oldest = next(greeting for greeting in unproved if counts[greeting.host] == most)
-        self._complain(oldest.host, "it opens many connections and proves nothing on them")
+        self._warn_once(oldest.host, "it opens many connections and proves nothing on them")
         self._greetings.remove(oldest)
         assert oldest.task is not None
         oldest.task.cancel()
@@ -205,12 +205,12 @@ class Links:
         try:
             async with asyncio.timeout(HANDSHAKE_S):
                 _tune_peer(sock)
-                hello = await self._shake(sock, greeting.handshake)
+                hello = await self._handshake(sock, greeting.handshake)
             self._greeter.accept(hello)
         except OSError:
             return
         except Refused as error:
-            self._complain(greeting.host, str(error))
+            self._warn_once(greeting.host, str(error))
             return
         except Forgotten as error:
             self._forgotten(str(error))
@@ -228,7 +228,7 @@ class Links:
         if greeting.sock is not None:
             greeting.sock.close()
 
-    async def _shake(self, sock: socket.socket, handshake: Handshake) -> Hello:
+    async def _handshake(self, sock: socket.socket, handshake: Handshake) -> Hello:
         while handshake.wanted:
             try:
                 data = await self._loop.sock_recv(sock, handshake.wanted)
@@ -241,14 +241,14 @@ class Links:
         assert handshake.peer is not None
         return handshake.peer
 
-    def _complain(self, place: str, reason: str) -> None:
+    def _warn_once(self, place: str, reason: str) -> None:
         # Logs each reason once until there is a connection, whatever numbers it contains: a peer that is down for an
         # hour causes one line, not thousands.
-        complaint = place, re.sub(r"\b\d+\b", "#", reason)
-        if complaint not in self._complaints:
-            if len(self._complaints) >= COMPLAINTS_MAX:
-                self._complaints.clear()
-            self._complaints.add(complaint)
+        warning = place, re.sub(r"\b\d+\b", "#", reason)
+        if warning not in self._warned:
+            if len(self._warned) >= WARNINGS_MAX:
+                self._warned.clear()
+            self._warned.add(warning)
             log.warning("no connection to a peer", address=place, reason=reason)
 
 

@@ -56,7 +56,7 @@ class FullMemory:
             self._full_at = now
         elif self._full_at is not None and now > self._full_at + CALM_S:
             self._full_at = None
-            log.info("there is memory for more data again", used=memory["store"], maxmemory=memory["limit"])
+            log.info("the memory for data is no longer full", used=memory["store"], maxmemory=memory["limit"])
 
 
 class SlowDisk:

@@ -9,7 +9,7 @@ from ..judge.invariants import Violation
 
 
 class Effort:
-    """The work of one life of a replica."""
+    """The work of one process of a replica."""
 
     def __init__(self, replica: int, most: int) -> None:
         """Begin without any work; `most` is the setting work_max."""

@@ -1,6 +1,6 @@
 """The production handshake of the replicas of a cell, and the attempts of processes that don't belong there.
 
-Each life of a replica has its Greeter and numbers its calls. Nonces have their own source of randomness.
+Each process of a replica has its Greeter and numbers its calls. Nonces have their own source of randomness.
 """
 
 from collections.abc import Mapping
@@ -45,15 +45,15 @@ class Handshakes:
         names = tuple(name_of(replica) for replica in range(1, replicas + 1))
         key = handshake_key(cell_id, self._random.randbytes(SECRET_BYTES))
         self.terms = Terms(cell_id, names, key, settings)
-        self.greeters: dict[int, Greeter] = {}  # by replica, of its newest life
+        self.greeters: dict[int, Greeter] = {}  # by replica, of its newest process
         self.counters: dict[int, int] = {}
-        # By replica, of its newest life: incarnation and notes. Before the first life only strangers claim to be it.
-        self.lives: dict[int, tuple[int, Notes]] = {}
+        # By replica, of its newest process: incarnation and notes. Before the first one only strangers claim to be it.
+        self.processes: dict[int, tuple[int, Notes]] = {}
         self.heard: dict[tuple[int, int, int], Heard] = {}  # by caller, called and channel: the newest
 
     def begin(self, replica: int, boots: int, incarnation: int, notes: Notes) -> None:
-        """Begin that life of `replica`: its calls are newer than all before."""
-        self.lives[replica] = incarnation, notes
+        """Begin that process of `replica`: its calls are newer than all before."""
+        self.processes[replica] = incarnation, notes
         self.greeters[replica] = Greeter(self.terms, replica, incarnation, notes)
         self.counters[replica] = boots << COUNTER_SHIFT
 
@@ -69,9 +69,9 @@ class Handshakes:
     def hello_of(self, replica: int) -> Hello:
         """Return the HELLO of a replica."""
         hello = Hello(self.terms.cell_id, replica, name_of(replica), 1, self.terms.said())
-        if replica not in self.lives:
+        if replica not in self.processes:
             return hello
-        incarnation, notes = self.lives[replica]
+        incarnation, notes = self.processes[replica]
         return hello._replace(incarnation=incarnation, disk_id=notes.disk_id, past=notes.past())
 
     def impostor(self, hello: Hello, key: bytes | None = None) -> "Impostor":

@@ -82,7 +82,7 @@ class Link:
     ) -> None:
         self.client = client
         self.node = node
-        self.boots = node.boots if node.replica is not None else 0  # of the life that it belongs to
+        self.boots = node.boots if node.replica is not None else 0  # of the process that it belongs to
         self.id = -1  # at the replica, once it is open there
         self.resp = resp
         self.redirect = redirect

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from copy import deepcopy
 from functools import partial
 from random import Random
-from typing import Any
+from typing import Any, Protocol
 
 from ..._api import COMPLAINTS, Config
 from ...disk.compaction import Beginning
@@ -44,33 +44,39 @@ CLIENT_ITEMS = ("open_client", "feed_client", "close_client", "client_reads")
 SPINS_MAX = 200  # turns that a replica may ask for without any time passing
 
 
+class Nodes(Cell, Protocol):
+    """A run with its nodes."""
+
+    nodes: list["Node"]  # by id, from 1
+
+
 class Node:
     """Replica number `id` of the world's cell, running or not."""
 
-    # Of the newest incarnation.
+    # Of the newest process.
     host: Host
     runtime: VirtualRuntime
     saving: Saving
 
-    def __init__(self, world: Cell, id: int) -> None:
+    def __init__(self, world: Nodes, id: int) -> None:
         random = world.random
         self.world = world
         self.id = id
         self.replica: Any = None  # a Replica while it runs
-        self.boots = 0  # lives so far: events of an earlier life are void
-        self.starts = 0  # lives so far that its disk knows of
+        self.boots = 0  # process runs so far: events of an earlier process are void
+        self.starts = 0  # process runs so far that its disk knows of
         self.kernel = 0  # starts of the machine so far
         self.disk = Disk(f"disk{id}", world.plan.block_bytes, world.plan.disk_bytes)
         self.disk_slow_until = 0
         self.disk_hung_at = self.disk_hangs_until = 0  # no operation ends between these times
-        self.started = 0  # by this replica's clock: when this life began
+        self.started = 0  # by this replica's clock: when this process began
         self.storage: Any = None  # a Storage while it runs
-        self.data_dir: Any = None  # the newest life's DataDir
-        self.notes: Any = None  # the newest life's Notes
+        self.data_dir: Any = None  # the newest process's DataDir
+        self.notes: Any = None  # the newest process's Notes
         self.damage = ""  # the fault that damaged its disk: it must not start any more ...
         self.sure = True  # ... or perhaps, if this is False
         self.refused = False  # it refused to start
-        self.mute = False  # it did not count when it was seen last
+        self.non_voting = False  # it was non-voting when it was seen last
         self.rate = PPM + world.plan.drift_ppm[id - 1]  # ticks of its clock in a true second
         self.boot_offset = random.randrange(1, 1 << 40)
         self.wall_offset_ms = world.plan.wall_offset_ms[id - 1]
@@ -100,8 +106,8 @@ class Node:
         self.peers: dict[tuple[int, int], Connection] = {}
         self.links: dict[int, Link] = {}
         self.stopped: dict[int, list[bytes]] = {}  # client id -> data that arrives while the replica refuses it
-        self.undrained: dict[int, Link] = {}  # have output, or are to be closed, and no room
-        self.roomy: list[int] = []  # have room again
+        self.undrained: dict[int, Link] = {}  # have output, or are to be closed, and a full window
+        self.drainable: list[int] = []  # their windows have opened again
         self.outbound = Outbound(self.world, self)
         self.halted = False  # it takes no more turns, since its process is about to end
         self.when_ended: list[Callable[[], None]] = []
@@ -168,7 +174,7 @@ class Node:
             self.wall_behind_ms += lost_us // 1000 + 1  # its time, which goes on from there
             self.clock_stopped = 0
 
-    # --- life
+    # --- life cycle
     def format(self) -> None:
         """Make its directory that of a new replica."""
         self._open_data_dir(self.disk, new=True).close()
@@ -196,7 +202,7 @@ class Node:
         return f"kernel {self.kernel}"
 
     def start(self) -> None:
-        """Start the process: recovery from the disk, then silence."""
+        """Start the process: recovery from the disk, then one lease without promises."""
         if self.replica is not None or self.refused or self.down_for_good or self.offline:
             return
         world = self.world
@@ -231,13 +237,13 @@ class Node:
         """The lease that this replica relies on as master."""
         return self.world.plan.lease_master_us * self.settings.lease_percent // 100
 
-    def is_of_this_life(self, sent: int) -> bool:
-        """Return whether it runs, and its current life had begun at the time `sent` of its clock."""
+    def is_of_this_run(self, sent: int) -> bool:
+        """Return whether it runs, and its current process had begun at the time `sent` of its clock."""
         return self.replica is not None and self.started <= sent <= self.boot_us()
 
     def relies_us(self, sent: int) -> int:
         """Return how long (true us) it may still rely on an answer to a frame sent at `sent` by its clock."""
-        if self.world.plan.quorum_reads or not self.is_of_this_life(sent):
+        if self.world.plan.quorum_reads or not self.is_of_this_run(sent):
             return 0
         return self.true_us(sent + self.lease_master_us) - self.world.now
 
@@ -264,7 +270,7 @@ class Node:
         if started.unused:
             world.count("snapshot_unused")
         if self.starts and not host.data_dir.meta.boots:
-            self._begin_anew()
+            self._on_rebuild()
         self.notes, self.saving = host.notes, Saving()
         self._first_index: Beginning = host.data_dir.meta.begins  # as the checks know it
         self._received = 0  # bytes of a peer's snapshot, as the checks know them
@@ -328,15 +334,6 @@ class Node:
             self.world.fetched_at = self.world.now
         self.fail(verdict)
 
-    def request_snapshot(self, then: Callable[[str], None]) -> None:
-        """Ask the running replica for a snapshot, as SAVE does. `then` gets "" or why it failed, unless it dies."""
-        saving = self.saving
-        if saving.began is not None:  # that one may lack the latest writes
-            saving.waiting.append(lambda _: self.request_snapshot(then))
-            return
-        saving.waiting.append(lambda _: then(saving.refusal))
-        saving.ask()
-
     def stop(self, then: Callable[[], None]) -> None:
         """Stop the process as SIGTERM does; call `then` when it has ended, in whatever way."""
         if self.replica is None:
@@ -374,9 +371,9 @@ class Node:
         self.world.check.renewed(self.id)
 
     def forget(self, lost: str) -> None:
-        """End the process, which lacks something that others know its disk had; its next life begins anew."""
+        """End the process, which lacks something that others know its disk had; its next start rebuilds it."""
         if not self.damage:
-            raise Violation(f"replica {self.id} hears that its disk lacks something, and it is sound: {lost}")
+            raise Violation(f"replica {self.id} is told that its disk lost data, though it is sound: {lost}")
         try:
             self.host.on_state_lost(lost)
         except Died as error:  # it will hear that again
@@ -387,23 +384,23 @@ class Node:
         if any(file_number(name) is not None for name in files):
             self.disk.lose([name for name in self.disk.names() if file_number(name) is not None and name not in files])
             self.writer.durable = self.writer.vouched = self.writer.vouched_told = 0
-            self.world.check.renewed(self.id)  # its next life reports all that is left
+            self.world.check.renewed(self.id)  # its next process reports all that is left
         for name, data in files.items():
             self.disk.put(name, data)
 
-    def _begin_anew(self) -> None:
-        # Its disk was damaged or empty: nothing of its earlier lives counts.
+    def _on_rebuild(self) -> None:
+        # Its disk was damaged or empty: nothing of its earlier processes counts.
         if not self.damage:
-            raise Violation(f"replica {self.id} begins anew, and its disk is sound: {self.data_dir.lost}")
+            raise Violation(f"replica {self.id} rebuilds, though its disk is sound: {self.data_dir.lost}")
         self.world.count(f"renewed_{self.damage.partition('#')[0]}")
-        self.mute = True
+        self.non_voting = True
         self.files_replaced()
 
     def is_mute(self) -> bool:
-        """Return whether it does not count yet, or may find so when it meets others, because its log is empty."""
+        """Return whether it does not vote yet, or may find so when it meets its peers, because its log is empty."""
         if self.replica is not None:
-            self.mute = not self.replica.life()
-        return self.mute or not self.writer.durable
+            self.non_voting = not self.replica.incarnation()
+        return self.non_voting or not self.writer.durable
 
     def _new_replica(self, own: Config) -> Replay:
         self.world.check.ended(self.id)  # a replica that was given a damaged log before
@@ -530,7 +527,7 @@ class Node:
         self.dying = outputs, then
 
     def count_rows(self) -> None:
-        """Add the rows of this life to the outcome."""
+        """Add the rows of this process to the outcome."""
         if self.replica is not None:
             self._show_rows()
             self.world.outcome.rows.update(self.replica.rows())
@@ -662,9 +659,9 @@ class Node:
             world.check.applied(self.id, entries, world.now)
         if world.trace.with_rows:
             self._show_rows()
-        master, instance = replica.other_history()
+        master, instance = replica.log_divergence()
         if master:
-            raise Violation(f"two histories: replicas {self.id} and {master} differ up to instance {instance}")
+            raise Violation(f"log divergence: replicas {self.id} and {master} differ up to instance {instance}")
         world.check.worked(self.id, replica.work())
         seen = replica.glance()
         serving = seen[5]
@@ -750,7 +747,7 @@ class Node:
     def _on_client_reads(self, link: Link) -> None:
         if self.undrained.get(link.id) is link:
             del self.undrained[link.id]
-            self.roomy.append(link.id)
+            self.drainable.append(link.id)
 
     def _on_durable(self, position: int) -> None:
         self.note(self.world.now, self.id, t.DURABLE, position)
@@ -761,9 +758,9 @@ class Node:
         self._event(t.LIMIT_LOG, position)
         self.replica.limit_log(position, self.storage.end)
 
-    def _on_span_kept(self, span: int) -> None:
-        self._event(t.SPAN_KEPT, span)
-        self.replica.span_kept(span)
+    def _on_lease_duration_stored(self, duration_us: int) -> None:
+        self._event(t.SPAN_KEPT, duration_us)
+        self.replica.lease_duration_stored(duration_us)
 
     def _on_read_done(self, position: int, data: bytes) -> None:
         self._event(t.READ_DONE, position, len(data))
@@ -783,18 +780,18 @@ class Node:
             self.note(world.now, self.id, t.TO_DISK, group[0], group[2], group[1])
             outputs.append((self.writer.write, *group))
             world.written[self.id].append(group[1])
-        if not self.writer.keeping and (span := replica.span_wanted()):
-            self._event(t.WANT_SPAN, span)
-            outputs.append((self.writer.write_span, span))
+        if not self.writer.keeping and (duration_us := replica.lease_duration_wanted()):
+            self._event(t.WANT_SPAN, duration_us)
+            outputs.append((self.writer.write_lease_duration, duration_us))
         if parts := replica.drain_parts():
             outputs.append((self.host.on_parts, parts))
         reads = replica.drain_reads()
         if reads:
             outputs.append((self.writer.read, reads))
         clients: Iterable[int] = replica.drain_clients()
-        if self.roomy:
-            roomy, self.roomy = self.roomy, []
-            clients = dict.fromkeys([*roomy, *clients])
+        if self.drainable:
+            drainable, self.drainable = self.drainable, []
+            clients = dict.fromkeys([*drainable, *clients])
         for id in clients:
             self._drain_client(id, outputs)
         if replica.drain_calls():
@@ -842,5 +839,6 @@ HANDLERS: dict[str, Callable[..., None]] = {
     "open_peer": Node._on_open_peer, "feed_peer": Node._on_feed_peer, "feed_frame": Node._on_feed_frame,
     "close_peer": Node._on_close_peer, "open_client": Node._on_open_client, "feed_client": Node._on_feed_client,
     "close_client": Node._on_close_client, "client_reads": Node._on_client_reads, "durable": Node._on_durable,
-    "read_done": Node._on_read_done, "limit_log": Node._on_limit_log, "span_kept": Node._on_span_kept,
+    "read_done": Node._on_read_done, "limit_log": Node._on_limit_log,
+    "lease_duration_stored": Node._on_lease_duration_stored,
 }  # fmt: skip

@@ -17,7 +17,7 @@ class Cell(Networked, Protocol):
 
 
 class Outbound:
-    """The output of one life of a node."""
+    """The output of one process of a node."""
 
     def __init__(self, world: Cell, node: Process) -> None:
         self._world = world

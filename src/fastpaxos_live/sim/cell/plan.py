@@ -75,7 +75,7 @@ class Plan:
     snapshot_us: int = 0  # between two snapshots of a replica whose data changes; 0: time does not count
     snapshot_log_bytes: int = 0  # of log between two snapshots; 0: its size does not count
     snapshot_step_us: int = 100  # for which one step of a snapshot blocks the loop
-    snapshots_kept: int = KEPT  # the log begins after the oldest of them; 1: as if there were no room for another one
+    snapshots_kept: int = KEPT  # the log is compacted up to the oldest of them; 1: as on a full disk
     disk_bytes: int = 0  # capacity of each disk; 0: no limit
     fetch_bytes: int = 0  # of one read for catch-up; 0: as much as `work_max` allows
     limits: dict[str, Any] = field(default_factory=dict)  # fields of `HostLimits` that differ from `small_limits`

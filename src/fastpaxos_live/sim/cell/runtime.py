@@ -72,7 +72,7 @@ class _Timer:
 
 
 class VirtualRuntime:
-    """Implements `host.runtime.Runtime` for one incarnation. It has its own source of randomness."""
+    """Implements `host.runtime.Runtime` for one process run. It has its own source of randomness."""
 
     new_lock = nullcontext
 

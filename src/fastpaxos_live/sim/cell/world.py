@@ -6,8 +6,7 @@ from typing import NamedTuple, Protocol
 from ..judge.outcome import Happened
 from ..judge.requests import Request
 from .disk import Disk, SimFile
-from .node import Node
-from .outbound import Cell
+from .node import Nodes
 
 
 class Restart(NamedTuple):
@@ -30,10 +29,9 @@ class Backup(NamedTuple):
     file: SimFile
 
 
-class World(Cell, Protocol):
+class World(Nodes, Protocol):
     """A part of `sim.runs.simulation.Simulation`. Times are true times in microseconds."""
 
-    nodes: list[Node]  # by id, from 1
     heal_at: int  # when the faults end
     load_until: int  # when clients stop sending new requests
     count_reply: Callable[[str], None]  # counts an error or a time-out

@@ -22,7 +22,7 @@ class Writer:
         self.writing: tuple[int, bytes, bool] | None = None  # the current group: position, bytes, must be synced
         self.writing_since = 0  # true time
         self.writes = 0  # groups begun so far
-        self.keeping = False  # the longest time of a grant is being written
+        self.keeping = False  # the lease duration is being written
         self.syncing = False  # the end of an interval is scheduled
         self.lacking = False  # the next log file can't be made for now
         self.durable = 0  # everything below was reported durable, or recovered
@@ -98,7 +98,7 @@ class Writer:
             self.world.after(self.world.plan.sync_us, self._sync, boots)
 
     def _prepare(self, number: int) -> bool:
-        # Makes the log's files up to that number. False: there is no room for now, or it failed.
+        # Makes the log's files up to that number. False: the disk is full for now, or it failed.
         host, files = self.node.host, self.node.storage.files
         try:
             self.node.storage.prepare(number)
@@ -126,23 +126,23 @@ class Writer:
             if not self._prepare(self.node.storage.files) and self.node.replica is not None:
                 self.world.after(RETRY_US, self._prepare_again, boots)
 
-    def write_span(self, span: int) -> None:
+    def write_lease_duration(self, duration_us: int) -> None:
         self.keeping = True
-        self.world.after(self._disk_takes(), self._keep_span, self.node.boots, span)
+        self.world.after(self._disk_takes(), self._store_lease_duration, self.node.boots, duration_us)
 
-    def _keep_span(self, boots: int, span: int) -> None:
+    def _store_lease_duration(self, boots: int, duration_us: int) -> None:
         if boots != self.node.boots or self.node.replica is None:
             return
         if self.world.now < self.node.disk_hangs_until:
-            self.world.at(self.node.disk_hangs_until, self._keep_span, boots, span)
+            self.world.at(self.node.disk_hangs_until, self._store_lease_duration, boots, duration_us)
             return
         try:
-            self.node.data_dir.keep_span(span)
+            self.node.data_dir.keep_span(duration_us)
         except (OSError, Died) as error:
             self.node.fail(error)
             return
         self.keeping = False
-        self.node.post(("span_kept", span))
+        self.node.post(("lease_duration_stored", duration_us))
 
     def _sync(self, boots: int) -> None:
         if boots != self.node.boots or self.node.replica is None:

@@ -1,0 +1,83 @@
+"""What the parts of a simulated replica use of the run and of their node. Times are true times in microseconds."""
+
+from collections.abc import Callable, Sequence
+from random import Random
+from typing import Any, Protocol
+
+from ..._api import Config, Replica
+from ...host.host import Host
+from ..judge.invariants import CellCheck
+from ..judge.outcome import Outcome
+from ..judge.trace import Trace
+from .disk import Disk
+from .plan import Plan, Settings
+
+
+class Process(Protocol):
+    """A part of `node.Node`, which explains the fields."""
+
+    id: int
+    boots: int
+    starts: int
+    replica: Any
+    storage: Any
+    data_dir: Any
+    notes: Any
+    host: Host
+    settings: Settings
+    disk: Disk
+    damage: str
+    slow: int
+    serving: bool
+    halted: bool
+    served_at: int
+    paused_until: int
+    stalled_until: int
+    disk_slow_until: int
+    disk_hangs_until: int
+    links: dict[int, Any]
+    peers: dict[tuple[int, int], Any]
+
+    def boot_us(self) -> int: ...
+    def wall_ms(self) -> int: ...
+    def boot_id(self) -> str: ...
+    def is_mute(self) -> bool: ...
+    def post(self, item: tuple) -> None: ...
+    def has_room(self) -> None: ...
+    def observe_host(self) -> None: ...
+    def forget(self, lost: str) -> None: ...
+    def fail(self, error: Exception) -> None: ...
+
+
+class Environment(Protocol):
+    """A part of `sim.runs.simulation.Simulation`: time, randomness, and the checks."""
+
+    seed: int
+    plan: Plan
+    random: Random
+    now: int
+    faulty: bool  # faults may still happen
+    fetched_at: int  # when a replica last got a part of a peer's snapshot; a master may need that replica
+    cell_id: int
+    hash_seed: int
+    drift_ppm_max: int
+    new_replica: Callable[[Config], Replica]
+    check: CellCheck
+    trace: Trace
+    outcome: Outcome
+    count: Callable[[str], None]  # counts a fault by its kind
+    elected: list[tuple[int, int]]  # when a replica began to serve, and which one
+    written: list[list[bytes]]  # by id: groups for the disk
+
+    @property
+    def nodes(self) -> Sequence[Process]:
+        """The replicas by id, from 1."""
+
+    def at(self, time: int, call: Callable, *arguments: object) -> None:
+        """Schedule a call at that time, or now if it has passed."""
+
+    def after(self, delay: int, call: Callable, *arguments: object) -> None:
+        """Schedule a call after that many microseconds."""
+
+    def count_election(self, replica: int) -> None:
+        """Record that a replica began to serve."""
