@@ -168,7 +168,7 @@ def test_a_log_that_can_not_be_shortened_is_kept(cell: Cell, disks: Disks) -> No
     save_after_writes()
     disks.strike(Fault(META, Call.SYNC, errno.EIO), i)
     begins = save_after_writes()
-    wait_until(lambda: "the log was not shortened" in cell.log(i).read_text(), "an attempt to shorten the log")
+    wait_until(lambda: "the log was not compacted" in cell.log(i).read_text(), "an attempt to shorten the log")
     assert cell.info(i)["log_begins"] == begins
     disks.release()
     wait_until(lambda: save_after_writes() > begins, "a log that begins later")

@@ -48,7 +48,7 @@ def test_a_majority_that_forgot_acknowledged_writes(tmp_path: Path, core: str) -
             cell.start(odd)
             assert cell.wait_end(odd) == STAY_DOWN
             line = cell.log(odd).read_text().splitlines()[-1]
-            assert f"two histories: r{odd} and the master r" in line and str(cell.data(odd)) in line
+            assert f"log divergence: r{odd} and the master r" in line and str(cell.data(odd)) in line
             assert incarnation(cell.data(odd)) == 1 and not list(cell.data(odd).glob("lost.*"))
         shutil.rmtree(cell.data(odd))  # what the line suggests
         cell.data(odd).mkdir()

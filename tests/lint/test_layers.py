@@ -212,21 +212,9 @@ def circles(graph: dict[str, set[str]]) -> set[str]:
 
 
 def test_no_imports_go_in_circles() -> None:
-    """None at run time. For a type checker the parts of a whole may name the whole, within one layer."""
+    """Also none that only a type checker sees."""
     trees = modules()
-    at_import = {name: imported(name, tree.body, trees) for name, tree in trees.items()}
-    assert circles(at_import) == set()
-    layers: dict[str, set[str]] = {}
-    for name, tree in trees.items():
-        others = {layer_of(other) for other in imported(name, ast.walk(tree), trees)}
-        layers.setdefault(layer_of(name), set()).update(others - {layer_of(name)})
-    assert circles(layers) == set()
-
-
-def layer_of(module: str) -> str:
-    """Return the layer of a module if the modules of that layer may name each other, else the module."""
-    found = re.match(r"fastpaxos_live\.sim\.cell(?=\.|_|$)", module)
-    return found[0] if found else module
+    assert circles({name: imported(name, ast.walk(tree), trees) - {name} for name, tree in trees.items()}) == set()
 
 
 def test_what_wheels_are_without_is_imported_when_it_is_asked_for() -> None:

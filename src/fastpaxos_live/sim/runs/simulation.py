@@ -148,7 +148,7 @@ class Simulation:
         node, other = self.nodes[master], self.nodes[replica]
         # Where a fault damaged the files, they differ from the state that the process wrote.
         kept = other.data_dir.meta.lease_us if other.damage else kept_lease_us(other.disk)
-        return node.is_of_this_life(sent) and node.lease_us > kept
+        return node.is_of_this_run(sent) and node.lease_us > kept
 
     def _settled_at(self) -> int:
         # A disk that was full counts as full until its replica tries again. A master may need the replica that ends.
