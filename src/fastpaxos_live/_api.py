@@ -8,7 +8,7 @@ from typing import NamedTuple, Protocol, TypedDict
 
 # Why a connection was ended; `drain_complaints` returns indexes of this tuple.
 COMPLAINTS = (
-    "it does not take its replies, and its requests exceed client_bytes_max",
+    "it does not read its replies, and its requests exceed client_bytes_max",
     "all clients together exceed clients_bytes_max, and this one holds most",
     "it speaks HTTP",
     "it speaks TLS",
@@ -24,7 +24,7 @@ class Config(TypedDict, total=False):
     hash_seed: int  # u64, seeds the hash of the table, equal on all replicas; absent: the cell id
     replica: int  # id of this replica, 1..replicas
     replicas: int  # members are 1..replicas
-    incarnation: int  # until a value in the log names the members: 1, or 0 if this replica had another disk before
+    incarnation: int  # until a log entry names the members: 1, or 0 if this replica had another disk before
     disk_id: int  # u64, of its data directory (absent: the members are never named)
     seed: int  # u64, the source of all randomness of the replica
     clients: list[str]  # "host:port" where each replica listens for clients, by id - 1 (for MOVED)
@@ -32,10 +32,10 @@ class Config(TypedDict, total=False):
     align: int  # write groups begin at multiples of this: a power of two up to GROUP_ALIGN_MAX (absent: GROUP_ALIGN)
     segment_bytes: int  # of the log in each of its files (absent: SEGMENT_BYTES)
     lease_us: int  # how long a grant binds a replica
-    silence_us: int  # how long grants of an earlier life may last, if that is longer than lease_us (absent: 0)
+    silence_us: int  # how long grants of an earlier process may last, if that is longer than lease_us (absent: 0)
     lease_master_us: int  # how long the master relies on a grant: shorter by the drift bound
     beat_us: int  # heartbeat period
-    boost_us: int  # how long a master keeps one number
+    boost_us: int  # how long a master keeps one sequence number
     patience_us: int  # silence of the master after which a replica runs for election (absent: lease_us)
     election_us: int  # upper end of the random wait on top of that
     window: int  # instances in flight, 1..WINDOW_MAX
@@ -46,11 +46,11 @@ class Config(TypedDict, total=False):
     redirect: int  # 0 auto, 1 always MOVED, 2 always forward
     quorum_reads: bool  # each read waits until a majority has answered, whatever the lease says (absent: False)
     request_bytes_max: int  # largest request as it arrives (absent: REQUEST_SLACK above value_bytes_max)
-    client_bytes_max: int  # requests kept for a client that does not take its replies (absent: CLIENT_BYTES_MAX)
-    clients_bytes_max: int  # requests and replies kept here for all clients together (absent: no limit)
+    client_bytes_max: int  # requests buffered for a client that does not read its replies (absent: CLIENT_BYTES_MAX)
+    clients_bytes_max: int  # requests and replies buffered here for all clients together (absent: no limit)
     memory_bytes_max: int  # memory for the store (absent or 0: no limit)
     work_max: int  # work for clients' requests in the feeds of a turn, and again in `turn` (absent: WORK_MAX)
-    apply_work_max: int  # `apply_work` in a turn after which values of peers wait (absent: APPLY_WORK_MAX)
+    apply_work_max: int  # `apply_work` in a turn after which peers' entries wait (absent: APPLY_WORK_MAX)
     replay_work_max: int  # `apply_work` after which `feed_log` returns, though more groups follow (absent or 0: never)
     fetch_bytes: int  # of the log in one read for catch-up (absent: FETCH_BYTES)
 
@@ -81,12 +81,12 @@ class Status(TypedDict):
     instance_committed: int
     instance_applied: int
     lease_us_left: int  # of the master's lease; 0 on other replicas
-    granted_us: int  # when this replica's last grant to a master ends (boot_us): each sign of the master moves it
+    granted_us: int  # when this replica's last grant to a master ends (boot_us): each heartbeat extends it
     voting: bool
-    incarnation: int  # of the disk with which this replica counts; 0: it has a new one, and does not count yet
+    incarnation: int  # of the disk with which this replica votes; 0: it has a new one, and does not vote yet
     quorum: int  # replicas that decide; fewer than a majority of the cell only after a recovery
     heard: list[int]  # replicas that acknowledged within one lease, this one included; empty except for a master
-    lagging: list[int]  # those of them that lack values which were chosen seconds ago
+    lagging: list[int]  # those of them that lack entries which were chosen seconds ago
     followers: dict[int, Follower]  # by id, at a master
     linked: list[int]  # replicas with both channels open, this one included; a stopped process has them, too
     databases: dict[int, DatabaseSize]  # by number; without empty ones
@@ -101,13 +101,13 @@ class Status(TypedDict):
     reads: int  # reads answered
     clients: int
     log_position: int
-    log_begins: int  # the values up to this instance are only in snapshots
+    log_begins: int  # the log is compacted up to this instance
     snapshot_kept_percent: int  # of the memory that the snapshot under way should hold at most; the driver sees to that
     disk_full: bool  # writes are refused, or will be soon
-    time_ms: int  # the time in force
+    time_ms: int  # log time
     promised: int
     elections: int  # how often this replica became serving master
-    clock_refused_ms: int  # by how much a clock was ahead, and not believed, when this replica last became master
+    clock_refused_ms: int  # how far ahead a clock was that this replica did not trust when it last became master
     disk_stalled_ms: int  # how long the disk has not answered, if that is too long; else 0
     disk_sync_us: int  # how long a write takes until it is durable, smoothed
 
@@ -127,7 +127,7 @@ class Counts(TypedDict):
     errors: dict[str, int]  # by code; without those that never occurred
     hits: int
     misses: int
-    changes: int  # of the data, by all values applied since the snapshot from which the replica started
+    changes: int  # of the data, by all entries applied since the snapshot from which the replica started
     expired: int
     bytes_in: int  # from clients
     bytes_out: int
@@ -144,7 +144,7 @@ class Memory(TypedDict):
     peak: int  # the most since the start
     store: int  # entries, tables and deadlines of all databases, sessions included: what the limit is for
     entries: int  # of these, keys and values
-    log: int  # its newest values, and the places of the others
+    log: int  # its newest entries, and the positions of the others
     clients: int  # requests and replies
     limit: int  # for the store; 0: no limit
     refused: int  # requests since the start, because there was no memory for them
@@ -153,10 +153,10 @@ class Memory(TypedDict):
 class Checks(TypedDict):
     """The checks of a replica's memory since its start (PML 6.2)."""
 
-    sweeps: int  # how often all entries were checked
+    sweeps: int  # complete passes of the scrubber
     entries: int  # checked so far
     compared: int  # heartbeats of a master that had the same state
-    doubted: int  # another replica has another state after this instance, and no majority has decided; 0: no such
+    doubted: int  # the states diverge after this instance, and no majority has decided; 0: they don't
     same_us: int  # when another replica last had the same state as this one, by the clock of `turn`; 0: none had yet
 
 
@@ -327,20 +327,17 @@ class LogInterface(Protocol):
         """
 
     def begin_log(self, position: int, instance: int, history: int, members: bytes) -> None:
-        """Note, before `feed_log`, that the log begins at this position: a snapshot has all values up to `instance`.
+        """Note, before `feed_log`, that the log begins at this position: a snapshot has everything up to `instance`.
 
-        `history` is the hash over those values, and `members` a value of kind 3 that names the members in force then.
-        Raises ValueError for another kind of value.
+        `history` is the log hash up to there, and `members` a log entry of the kind MEMBERS with the members then.
+        Raises ValueError for another kind of entry.
         """
 
     def fits_snapshot(self, instance: int, history: int) -> bool:
-        """Return, after the replay, whether the log reaches the snapshot with that handle and led to it.
-
-        Otherwise the state after the replay is wrong.
-        """
+        """Return, after the replay, whether the log reaches that snapshot and has its hash; else the state is wrong."""
 
     def start(self, boot_us: int, wall_ms: int) -> None:
-        """End the replay, and begin the silence of one lease or `silence_us`."""
+        """End the replay, and stay silent for one lease or `silence_us`, while earlier grants may last."""
 
     # --- feeds
     def clock(self, boot_us: int, wall_ms: int) -> None:
@@ -353,22 +350,22 @@ class LogInterface(Protocol):
     def beyond(self) -> int:
         """Return how many members the log names that this replica's configuration lacks.
 
-        Without them a majority of the others may lack chosen values, so such a replica must not start.
+        Without them a majority of the others may lack chosen entries, so such a replica must not start.
         """
 
     def incarnation(self) -> int:
-        """Return the incarnation of the disk with which this replica counts, or 0 if it does not count yet."""
+        """Return the incarnation of the disk with which this replica votes, or 0 if it does not vote yet."""
 
     def is_back(self) -> bool:
-        """Return whether this replica counts, and its log on the disk says so."""
+        """Return whether this replica votes, and that is durable in its log."""
 
     def highest(self) -> int:
         """Return the last instance that this replica has accepted or learned; 0: the log is empty."""
 
     def newest(self) -> int:
-        """Return the number at which the entry of `highest` was proposed, 0: the log is empty.
+        """Return the sequence number at which the entry of `highest` was proposed; 0: the log is empty.
 
-        If only a snapshot has that entry, return the number at which the last mastership in it began.
+        If only a snapshot has that entry, return the number at which its last epoch began.
         """
 
     def stored(self) -> list[PeerDisk]:
@@ -382,7 +379,7 @@ class LogInterface(Protocol):
         """
 
     def is_taken(self, peer: int, disk_id: int) -> bool:
-        """Return whether that replica is connected with the disk that counts, and this is another one."""
+        """Return whether that replica is connected with its voting disk, and `disk_id` is another one."""
 
     def meet_peer(self, peer: int, disk_id: int, begun: bool) -> None:
         """Note which disk a peer has, and whether its `highest` was above 0 when it said so.
@@ -394,10 +391,7 @@ class LogInterface(Protocol):
         """Open a channel after a successful handshake; data queued for an older connection is dropped."""
 
     def feed_peer(self, peer: int, channel: int, data: bytes) -> bool:
-        """Feed bytes received after the handshake; return False for a bad frame.
-
-        The driver then closes the connection.
-        """
+        """Feed bytes received after the handshake; False means a bad frame, and the driver closes the connection."""
 
     def close_peer(self, peer: int, channel: int) -> None: ...
 
@@ -405,7 +399,7 @@ class LogInterface(Protocol):
         """Note that everything below this log position is as durable as the policy asks."""
 
     def limit_log(self, position: int, end: int = 0) -> None:
-        """Limit the log's growth for lack of room; `position` 0 means that there is room.
+        """Limit the log's growth because the disk is full; `position` 0 lifts the limit.
 
         The log should not grow beyond `position`: the replica refuses writes before that, if they can be refused. Other
         writes may go on a little, up to `end` if that is given.
@@ -414,40 +408,37 @@ class LogInterface(Protocol):
     def read_done(self, position: int, data: bytes) -> int:
         """Feed the answer to one of `drain_reads`, in order; `data` is empty if the read failed.
 
-        Return an instance that is not there as it was written, or 0. Such an instance means that the replica has lost
-        data that it promised to keep (PML 5.1), and must end.
+        Return an instance whose record is corrupted, or 0. The replica has then lost data that it promised to keep
+        (PML 5.1), and must stop.
         """
 
-    # --- snapshots, and where the log begins (PML 5.5); disk/snapshots.py has the files
+    # --- snapshots and compaction (PML 5.5); disk/snapshots.py has the files
     def delivered(self) -> int:
         """Return the last instance that the log has handed to the layer above."""
 
     def keeps(self, instance: int) -> bool:
-        """Return whether the disk has all values up to this applied instance, so that a start leads to it.
+        """Return whether the disk has all entries up to this applied instance, so that a start leads to it.
 
         Raises ValueError if the instance was not applied.
         """
 
     def needs_from(self, instance: int) -> int:
-        """Return where the log may begin once a snapshot with all values up to `instance` is durable."""
+        """Return the position up to which the log may be compacted once a snapshot of `instance` is durable."""
 
     def forget_log(self, instance: int, position: int) -> None:
-        """Note that the log begins there now, as `needs_from` has returned for this instance.
+        """Note that the log is compacted up to the position that `needs_from` has returned for this instance.
 
-        Raises ValueError if the log has not applied that much, or begins later.
+        Raises ValueError if the log has not applied that much, or is compacted further.
         """
 
     def lacks(self) -> list[int]:
-        """Return the peers that have what this replica lacks only in a snapshot.
-
-        The list is empty while any peer's log may have it.
-        """
+        """Return the peers that have compacted what this replica lacks; none while any peer's log may have it."""
 
     def reads_ahead(self) -> int:
         """Return how many parts of the log were sent ahead of their requests: it grows while a peer lags far."""
 
     def members(self) -> bytes:
-        """Return a value that names the members in force."""
+        """Return a log entry that names the current members."""
 
     def drain_parts(self) -> list[SnapshotFrame]:
         """Return the frames about snapshots that peers have sent."""
@@ -460,14 +451,14 @@ class LogInterface(Protocol):
 
     # --- leases
     def lease_duration_wanted(self) -> int:
-        """Return how long grants may last (us), which the driver must make durable; 0: there is nothing to do.
+        """Return a lease duration (us) that the driver must make durable; 0: there is nothing to do.
 
-        The value is the `silence_us` of the next start. The replica gives no grant longer than the durable value before
-        `span_kept`.
+        It is the `silence_us` of the next start. Until `lease_duration_stored`, the replica grants no lease that is
+        longer than the previous one.
         """
 
     def lease_duration_stored(self, span_us: int) -> None:
-        """Note that the result of `span_wanted` is durable, and that nothing newer was written."""
+        """Note that the result of `lease_duration_wanted` is durable, and that nothing newer was written."""
 
     def turn(self, boot_us: int, wall_ms: int) -> None:
         """End a turn, with a freshly sampled clock: timers, sealing, then the lease check that releases reads."""
@@ -526,7 +517,7 @@ class LogMember(LogInterface, Protocol):
     def propose(self, value: bytes) -> bool:
         """Propose a value; return False if that is not possible now.
 
-        Only the master proposes, with a limited number of values in flight, and only if the disks have room.
+        Only the master proposes, with a limited number of values in flight, and only if the disks have free space.
 
         Raises ValueError for a value whose header does not fit it, and for one that is too long for a frame.
         """
@@ -561,10 +552,7 @@ class ReplicaDriver(LogInterface, Protocol):
     def open_client(self, conn: int) -> None: ...
     def feed_client(self, conn: int, data: bytes) -> None: ...
     def end_client(self, conn: int) -> None:
-        """Note that no more input will come.
-
-        The replica answers all complete requests; then `is_closing` returns True.
-        """
+        """Note the end of the input: the replica answers all complete requests, then `is_closing` returns True."""
 
     def close_client(self, conn: int) -> None:
         """Forget a connection that is gone; its id may be reused at once."""
@@ -579,8 +567,8 @@ class ReplicaDriver(LogInterface, Protocol):
     def drain_client(self, conn: int, most: int = 0) -> bytes:
         """Return released output, at most `most` bytes of it (0: all).
 
-        This output counts as taken by the client. A driver should keep little of it, because the limits on bytes kept
-        for clients count only the rest.
+        This output counts as read by the client. A driver should buffer little of it, because the limits on buffered
+        bytes count only the rest.
         """
 
     def wants_client(self, conn: int) -> bool:
@@ -593,7 +581,7 @@ class ReplicaDriver(LogInterface, Protocol):
         """Return the connections that were ended through their clients' fault; they are still open."""
 
     def drain_calls(self) -> list[Call]:
-        """Return the next request that Python answers (`server/commands/`); its connection pauses until `answer`.
+        """Return the next request that the driver answers (`server/commands/`); its connection pauses until `answer`.
 
         The list is empty if there is no such request, or if enough were answered until the next turn.
         """
@@ -613,13 +601,13 @@ class ReplicaDriver(LogInterface, Protocol):
         """
 
     def mute_client(self, conn: int, how: int) -> None:
-        """Choose the replies that a connection gets, from that to its present call on (CLIENT REPLY).
+        """Execute CLIENT REPLY for a connection, from the reply to its current call on.
 
-        0: all. 1: none to this call and the next request. 2: none.
+        0: ON. 1: SKIP, no reply to this call and the next request. 2: OFF.
         """
 
     def omitted_bytes(self, conn: int) -> int:
-        """Return the size of all replies so far that a connection did not want."""
+        """Return the size of the replies that CLIENT REPLY has discarded for a connection."""
 
     def select_client(self, conn: int, database: int) -> None:
         """Choose the database of a connection's next requests; SELECT does so, too."""
@@ -627,7 +615,7 @@ class ReplicaDriver(LogInterface, Protocol):
     def client_seen(self, conn: int) -> ClientInfo: ...
 
     def limit_idle(self, us: int) -> None:
-        """Close each client that neither sends nor takes anything for `us`, and waits for nothing; 0: never."""
+        """Close each client that neither sends nor reads anything for `us`, and waits for nothing; 0: never."""
 
     def limit_memory(self, size: int) -> None:
         """Refuse writes that need memory while the store needs more than `size` bytes; 0: never.
@@ -658,7 +646,7 @@ class ReplicaDriver(LogInterface, Protocol):
         """Begin to load a snapshot, before `feed_log`: the replay changes the databases only above that instance."""
 
     def feed_snapshot(self, section: int, version: int, database: int, count: int, chunk: bytes) -> bool:
-        """Load a chunk, the state first; return False if it makes no sense. `version` is that of the section."""
+        """Load a chunk, the state first; return False if it is invalid. `version` is that of the section."""
 
     # --- the memory of the store (PML 6.2)
     def fault(self) -> MemoryFault | None:

@@ -1,4 +1,4 @@
-"""The C interface of the compiled core for server/edge/_edge.pyx: `_api.Replica` without the GIL.
+"""The C interface of the compiled core for server/edge/_edge.pyx: `_api.ReplicaDriver` without the GIL.
 
 No function here raises. Pointers stay valid until the next call for the same object.
 """
@@ -12,7 +12,7 @@ cdef struct Answer:     # a batch of client operations, applied on the replica t
     uint64_t sealed_us  # clock (us) fed before the turn that sealed the batch
     uint64_t chosen_us  # clock (us) fed before the message that completed the majority
     uint64_t operations
-    uint64_t bytes      # of the value
+    uint64_t bytes      # of the log entry
 
 cdef ReplicaState *state_of(object replica) except NULL
 
@@ -20,7 +20,7 @@ cdef void replica_clock(ReplicaState *replica, uint64_t boot_us, uint64_t wall_m
 cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms) noexcept nogil
 cdef uint64_t replica_wakeup(ReplicaState *replica) noexcept nogil
 
-# Clients. `space` returns where to receive to (at least 16 KiB of room); `fed` reports how many bytes arrived.
+# Clients. `space` returns where to receive to (at least 16 KiB); `fed` reports how many bytes arrived.
 cdef void replica_client_open(ReplicaState *replica, uint32_t conn) noexcept nogil
 cdef char *replica_client_space(ReplicaState *replica, uint32_t conn, size_t *room) noexcept nogil
 cdef void replica_client_fed(ReplicaState *replica, uint32_t conn, size_t size) noexcept nogil
@@ -35,8 +35,8 @@ cdef bint replica_is_busy(ReplicaState *replica) noexcept nogil  # it has done e
 cdef bint replica_has_complaints(ReplicaState *replica) noexcept nogil  # drain_complaints returns something
 cdef bint replica_has_calls(ReplicaState *replica) noexcept nogil       # drain_calls returns something
 cdef bint replica_answer_next(ReplicaState *replica, Answer *answer) noexcept nogil  # for profiles; keeps the oldest
-# Also for profiles only: call `applying` before and after chosen values are applied.
-cdef void replica_watch(ReplicaState *replica, void *watcher, Applying applying) noexcept nogil
+# Also for profiles only: call `applying` before and after chosen log entries are applied.
+cdef void replica_observe(ReplicaState *replica, void *watcher, Applying applying) noexcept nogil
 
 # Peers, each with two channels.
 cdef void replica_peer_open(ReplicaState *replica, uint32_t peer, uint32_t channel) noexcept nogil
@@ -47,17 +47,11 @@ cdef size_t replica_peer_output(
 cdef void replica_peer_sent(ReplicaState *replica, uint32_t peer, uint32_t channel, size_t size) noexcept nogil
 cdef void replica_peer_close(ReplicaState *replica, uint32_t peer, uint32_t channel) noexcept nogil
 
-# How long grants may last, to be made durable: see `_api.Face`.
-cdef uint64_t replica_span_wanted(ReplicaState *replica) noexcept nogil
-
-# The master with another history, or 0: see `_api.Face`.
-cdef uint32_t replica_other_history(ReplicaState *replica, uint64_t *instance) noexcept nogil
-
-# The memory is wrong, and nothing may leave any more: see `_api.Replica.fault`.
-cdef bint replica_has_fault(ReplicaState *replica) noexcept nogil
-
-# drain_parts returns something.
-cdef bint replica_has_parts(ReplicaState *replica) noexcept nogil
+# See the methods of `_api.ReplicaDriver` with these names.
+cdef uint64_t replica_lease_duration_wanted(ReplicaState *replica) noexcept nogil
+cdef uint32_t replica_log_divergence(ReplicaState *replica, uint64_t *instance) noexcept nogil
+cdef bint replica_has_fault(ReplicaState *replica) noexcept nogil  # `fault` returns one: nothing may leave any more
+cdef bint replica_has_parts(ReplicaState *replica) noexcept nogil  # drain_parts returns something
 
 # Disk. The bytes of a group do not move until replica_durable reaches position + size.
 cdef size_t replica_disk_output(ReplicaState *replica, uint64_t *position, const char **data, bint *sync) noexcept nogil

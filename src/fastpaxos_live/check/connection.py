@@ -25,7 +25,7 @@ ALWAYS = REQUESTS + 1  # more replies than there are
 # CLIENT REPLY ON, SKIP and OFF: the event of each, and the number of next replies that its client does not want.
 CHOICES = {"unmute": 0, "skip": 2, "mute": ALWAYS}
 LATER = ("lost", "settled", "turn", "close")  # events after the client's end: batches and lists still refer to it
-BUSY, FULL, NO_ROOM = "others have their turn", "it has to take its replies", "there is no room"  # reasons to stop
+BUSY, FULL, NO_ROOM = "other clients run first", "its replies are unread", "the batch is full"  # reasons to stop
 
 FIELDS = (
     "connection", "sending", "receiving", "transaction", "input", "hand", "asked", "answered", "silent", "open",
@@ -51,18 +51,18 @@ class World:
         self.hand = ""  # the current request
         self.asked = self.answered = 0
         self.silent = False  # no reply may follow: the last one was sent, or one is missing
-        self.open: tuple[int, ...] = ()  # requests with a place in the open batch
+        self.open: tuple[int, ...] = ()  # requests with a hook in the open batch
         self.flights: tuple[tuple[int, ...], ...] = ()  # ... in sealed batches
-        self.lost = 0  # ... in batches that were given up
+        self.lost = 0  # ... in batches that timed out
         self.unsent: tuple[int, ...] = ()  # requests for the other replica
         self.sent: tuple[int, ...] = ()
         self.part = False  # the client has a part of the first reply to them
-        self.kept = False  # replies that the client has not taken
+        self.kept = False  # replies that the client has not read
         self.doubtful = False  # ... one of which waits for the lease check
         self.omitted = False  # replies to be discarded, which are still in the buffer
         self.unwanted = 0  # the number of next replies that the client does not want
         self.queued = False
-        self.listed = False  # in the list of clients that wait for room or for a master
+        self.listed = False  # in the list of clients that wait for admission or for a master
         self.meant = False  # the client began a transaction: the next requests belong to it
         self.spoiled = False  # ... and one of them is refused
         self.departing = ""  # a transaction of DEPARTING that has no reply yet
@@ -118,7 +118,7 @@ class World:
         if self.unwanted < ALWAYS:
             self.unwanted = max(self.unwanted - 1, 0)
 
-    def say(self, number: int, done: bool = False) -> None:
+    def reply(self, number: int, done: bool = False) -> None:
         """Write a reply. `done`: the request was executed, and its reply may look like that of a transaction."""
         if not self.hears():
             return
@@ -150,7 +150,7 @@ class World:
         self.queued = self.queued or self.does(what, "QUEUE")
         if self.does(what, "LAST"):
             if self.answered != self.asked:
-                raise Violation("the last word comes before the reply to a request")
+                raise Violation("the final error comes before the reply to a request")
             self.silent = True
             self.write()
 
@@ -205,7 +205,7 @@ class World:
             self.departing = self.hand if self.hand in DEPARTING else ""
             self.step("done")
             self.meant = self.spoiled = False
-        elif self.meant and kind != CALL:  # Python answers at once
+        elif self.meant and kind != CALL:  # the driver answers at once
             if kind == ERROR:
                 self.step("wrong")
                 self.spoiled = True
@@ -228,7 +228,7 @@ class World:
                     return False
                 self.hook(number)
             elif what:
-                self.say(number, self.hand == READ)
+                self.reply(number, self.hand == READ)
                 if self.hand == READ and self.does(self.step("shown"), "HOLD"):
                     self.doubtful = True
             return bool(what)
@@ -295,7 +295,7 @@ class World:
         """Apply the oldest batch, and send its replies."""
         first, *rest = self.flights
         while first:
-            self.say(first[0], True)
+            self.reply(first[0], True)
             first = first[1:]
             self.flights = (first, *rest)
             self.settle()
@@ -317,7 +317,7 @@ class World:
                 if self.flights:
                     self.flights = (*self.flights[:-1], (*self.flights[-1], number))
                 else:
-                    self.say(number)
+                    self.reply(number)
             self.settle()
             if self.sending == self.m["SENDING_HELD"]:
                 self.end(self.step("close"))
@@ -333,7 +333,7 @@ class World:
             self.end(self.step("lost"))
         else:
             for number in unsent:
-                self.say(number)
+                self.reply(number)
             self.settle()
 
     def relay(self) -> None:
@@ -343,7 +343,7 @@ class World:
         self.step("whole")
         self.part = False
         number, self.sent = self.sent[0], self.sent[1:]
-        self.say(number, True)
+        self.reply(number, True)
         self.settle()
 
     def answer(self, last: bool = False, choice: str = "") -> None:
@@ -352,7 +352,7 @@ class World:
             self.omitted = False
             self.step(choice)
             self.unwanted = max(self.unwanted, CHOICES[choice]) if CHOICES[choice] else 0
-        self.say(self.asked - 1)
+        self.reply(self.asked - 1)
         self.step("answered")
         if last:
             self.step("finish")
@@ -375,7 +375,7 @@ class World:
             return
         places = len(self.open) + sum(map(len, self.flights)) + len(self.unsent) + len(self.sent)
         between = self.transaction == self.m["TRANSACTION_OUTSIDE"]
-        waits = self.hand != "" and (between or self.hand not in DEPARTING)  # else it has a place, or its reply
+        waits = self.hand != "" and (between or self.hand not in DEPARTING)  # else it has a hook, or its reply
         if self.asked != self.answered + places + waits + self.at("CALLING"):
             raise Violation("a request will never have a reply, and the connection goes on")
         if self.astray and between:
@@ -404,7 +404,7 @@ def steps(w: World) -> Iterator[tuple[str, Step]]:
         for stop in ("", BUSY, FULL, NO_ROOM):
             yield f"it has a turn{stop and ': ' + stop}", partial(World.turn, stop=stop)
     if w.listed:
-        yield "who waits is tried again", World.retry
+        yield "waiting clients are retried", World.retry
     if w.open and w.master == HERE and len(w.flights) < FLIGHTS:
         yield "the batch is sealed", World.seal
     if w.flights:
@@ -415,7 +415,7 @@ def steps(w: World) -> Iterator[tuple[str, Step]]:
             if master != w.master:
                 yield f"the master is {master}", partial(World.depose, master=master)
     if w.unsent:
-        yield "requests are passed on", World.post
+        yield "requests are forwarded", World.post
     if w.sent:
         yield "a reply comes from the master", World.relay
         if not w.part and w.hears():
@@ -430,9 +430,9 @@ def steps(w: World) -> Iterator[tuple[str, Step]]:
     if w.sending == w.m["SENDING_HELD"] and w.master == HERE:
         yield "the lease is checked", World.cover
     if (w.kept or w.omitted) and w.sending != w.m["SENDING_HELD"]:
-        yield "the client takes its replies", World.take
+        yield "the client reads its replies", World.take
     yield "it is idle too long", partial(World.step, event="finish")
-    yield "it is too greedy", World.evict
+    yield "it is evicted", World.evict
     yield "the client is gone", partial(World.step, event="gone")
 
 
@@ -466,7 +466,7 @@ class Exploration:
                     world.check()
                 except Violation as violation:
                     self.violation = str(violation)
-                    self.chart = self.told(state, text)
+                    self.chart = self.path_to(state, text)
                     break
                 for row in world.rows:
                     self.rows[row] += 1
@@ -476,7 +476,7 @@ class Exploration:
                     queue.append((after, self.depth + 1))
         self.complete = not queue and not self.violation
 
-    def told(self, state: tuple[Any, ...], last: str) -> str:
+    def path_to(self, state: tuple[Any, ...], last: str) -> str:
         """Return the steps that led to a state and one more, each on a line."""
         lines = [last]
         while (came := self.came[state]) is not None:

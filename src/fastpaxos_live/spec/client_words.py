@@ -7,24 +7,24 @@ Reply = event()            # ... has a reply that needs no data
 Read = event()             # ... is a read for this replica
 Write = event()            # ... is a write for this replica's batch
 Pass = event()             # ... belongs to another replica
-Call = event()             # ... is one that Python answers
-Answered = event()         # Python has answered it
+Call = event()             # ... is one that the driver answers
+Answered = event()         # the driver has answered it
 Begun = event()            # ... has its reply, or will get it
-Stuck = event()            # ... must wait for room, for a master, or for earlier requests
+Stuck = event()            # ... must wait for admission, for a master, or for earlier requests
 Multi = event()            # ... opens a transaction
 Wrong = event()            # ... can't be a part of it
 Done = event()             # ... ends it
 Depart = event()           # ... is a transaction that ends in another database
 Executed = event()         # ... was one, and was executed
 Follow = event()           # ... was one, and others are about to follow
-Unmute = event()           # ... asks for all replies again, from its own on
-Skip = event()             # ... asks for no reply to itself and to the next one
-Mute = event()             # ... asks for no more replies
+Unmute = event()           # ... is CLIENT REPLY ON
+Skip = event()             # ... is CLIENT REPLY SKIP
+Mute = event()             # ... is CLIENT REPLY OFF
 
 # The connection ...
 Turn = event()             # ... gets its turn
 Busy = event()             # ... must let others have their turn first
-Untaken = event()          # ... has more replies waiting than allowed
+Untaken = event()          # ... has more unread replies than allowed
 End = event()              # ... will receive nothing more
 Starved = event()          # ... has used all its input
 Garbage = event()          # ... received bytes that are no request
@@ -40,7 +40,7 @@ Gone = event()             # ... has ended
 
 # Effects: what the replica does.
 answer = effect()          # write the reply now
-hook = effect()            # write the reply after those that batches owe
+hook = effect()            # defer the reply behind those that wait for batches
 run = effect()             # execute the request
 go_on = effect()           # let the next request follow
 select = effect()          # change to the database in which the transaction ended
@@ -50,10 +50,10 @@ last = effect()            # write the final error, if there is one
 tell = effect()            # write that an outcome is unknown
 hold = effect()            # keep its replies until the lease check
 drop = effect()            # discard replies that must never leave
-omit = effect()            # discard replies that the client does not want
+omit = effect()            # discard replies that CLIENT REPLY has turned off
 
 # Questions to the replica.
-owed = pure(result=Bool)   # do batches owe it replies?
-away = pure(result=Bool)   # does another replica owe it replies?
-passed = pure(result=Bool) # is this the stream of a client that another replica serves?
+owed = pure(result=Bool)   # does it wait for replies from batches?
+away = pure(result=Bool)   # does it wait for replies from another replica?
+passed = pure(result=Bool) # does another replica forward this connection?
 me: setting[Replica]

@@ -74,8 +74,8 @@ class Transaction:
 
     ignore(Multi, Wrong, Done, Depart, Executed, Follow)
 
-# The replies that the client wants. skipping: all but that to the next request
-# skipped: all but that to the last request, which has not come yet
+# CLIENT REPLY. skipping: the reply to the next request is discarded
+# skipped: the reply to the last request is discarded, and is still outstanding
 @machine("all", "skipping", "skipped", "none")
 class Hearing:
     def done(h): return not owed() and not away() and own.connection.state != "calling"

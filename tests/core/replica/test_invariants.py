@@ -34,12 +34,12 @@ def test_nothing_is_wrong() -> None:
 
 
 @pytest.mark.parametrize("spoilt, said", [
-    ("refs", "a client is not named as often as it has references"),
-    ("calls", "a client stands in other lists"),
-    ("given", "Python answers a request that is not there"),
-    ("pending", "a client waits for replies that have no place in a batch"),
-    ("hooks", "a client has places in batches that it does not wait for"),
-    ("bytes", "what is kept for all clients is not what is kept for each"),
+    ("refs", "a client's reference count must match its references"),
+    ("calls", "a client's list bits must match the lists"),
+    ("given", "a call must have its request"),
+    ("pending", "each pending reply must have a hook"),
+    ("hooks", "each hook must be a pending reply"),
+    ("bytes", "clients_bytes must be the sum over all clients"),
 ])  # fmt: skip
 def test_what_is_wrong_ends_the_process(spoilt: str, said: str) -> None:
     done = turn(spoilt)

@@ -29,11 +29,11 @@ cdef int settings_from_config(LogSettings *s, dict config) except -1:
 
 
 cdef int texts_from_config(Log *log, dict config) except -1:
-    # Give the log, which was made from these settings, the texts in them.
+    # Give the log the name and addresses of each member.
     cdef uint32_t replicas = log_replicas(log), peer = 0
     cdef list texts = [(<str?>text).encode() for text in config.get("texts", [""] * replicas)]
     if <size_t>len(texts) != replicas or <size_t>len(max(texts, key=len)) > MEMBER_TEXT_BYTES_MAX:
-        raise ValueError("each replica has a text, which is not too long for the log")
+        raise ValueError("texts must have one entry for each replica, of at most MEMBER_TEXT_BYTES_MAX bytes")
     for text in texts:
         peer += 1
         log_want_text(log, peer, <bytes>text, len(text))
@@ -72,7 +72,7 @@ cdef class LogInterface:
 
     def begin_log(self, uint64_t position, uint64_t instance, uint64_t history, bytes members):
         if not members_are_sound(members, len(members)):
-            raise ValueError("a value of another kind names no members")
+            raise ValueError("members must be a log entry of the kind MEMBERS")
         log_begin(self.log, position, instance, history, members, len(members))
 
     def fits_snapshot(self, uint64_t instance, uint64_t history) -> bool:
@@ -84,7 +84,7 @@ cdef class LogInterface:
 
     def keeps(self, uint64_t instance) -> bool:
         if instance > log_applied(self.log):
-            raise ValueError("only an applied instance is kept")
+            raise ValueError("the instance must be applied")
         return bool(log_keeps(self.log, instance))
 
     def needs_from(self, uint64_t instance) -> int:
@@ -92,7 +92,7 @@ cdef class LogInterface:
 
     def forget_log(self, uint64_t instance, uint64_t position):
         if not log_begins(self.log) <= instance <= log_applied(self.log):
-            raise ValueError("a log forgets only values that it has, and that were applied")
+            raise ValueError("the instance must be applied, and not compacted yet")
         log_forget(self.log, instance, position)
 
     def lacks(self) -> list:
@@ -114,7 +114,7 @@ cdef class LogInterface:
         cdef Head h = log_head(self.log, <uint8_t>type, 0)
         self.check(peer, 1)
         if not 0 <= type < 256 or not OF_DRIVER[type] or len(part) > SNAPSHOT_PART_BYTES:
-            raise ValueError("that is no frame about a snapshot")
+            raise ValueError("not a snapshot frame: wrong type, or too long")
         h.instance = instance
         h.extra = offset
         h.sent = size

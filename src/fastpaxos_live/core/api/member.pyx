@@ -150,7 +150,7 @@ cdef class LogMember(LogInterface):
     def propose(self, bytes value) -> bool:
         cdef Buf b
         if HEADER_BYTES + len(value) > FRAME_BYTES_MAX or not member_is_sound(&self.member, value, len(value)):
-            raise ValueError("a value has a header that fits it, and fits into a frame")
+            raise ValueError("a value must have a header that fits it, and fit into a frame")
         if not member_may(&self.member, len(value)):
             return False
         memset(&b, 0, sizeof(b))
@@ -166,7 +166,7 @@ cdef class LogMember(LogInterface):
         cdef Head h = log_head(&self.member.log, STREAM_DATA, 0)
         self.check(peer, 1)
         if HEADER_BYTES + len(data) > FRAME_BYTES_MAX:
-            raise ValueError("what a member is sent fits into a frame")
+            raise ValueError("a message must fit into a frame")
         return log_offer(&self.member.log, peer, 1, &h, <const char *>data, len(data))
 
     def drain_heard(self) -> list:

@@ -20,7 +20,7 @@ cdef void replica_client_fed(ReplicaState *replica, uint32_t conn, size_t size) 
 
 
 cdef inline void replica_fed(ReplicaState *replica, Client *c, size_t size) noexcept nogil:
-    expect(c.input.end <= c.input.capacity, b"more arrived than there was room for")
+    expect(c.input.end <= c.input.capacity, b"received bytes must fit the input buffer")
     c.active_at = replica.now
     replica.counts.bytes_in += size
     replica_charge(replica, size)
@@ -40,7 +40,7 @@ cdef void replica_client_end(ReplicaState *replica, uint32_t conn) noexcept nogi
 
 cdef void replica_client_close(ReplicaState *replica, uint32_t conn) noexcept nogil:
     cdef Client *c = replica.clients.items[conn]
-    expect(c != NULL and replica.clients_count > 0, b"a connection ends that was not open")
+    expect(c != NULL and replica.clients_count > 0, b"only an open connection can be closed")
     stream_hang_up(replica, c)
     replica_forget(replica, c)
     clients_set(&replica.clients, conn, NULL)
@@ -55,7 +55,7 @@ cdef bint replica_client_wants(ReplicaState *replica, uint32_t conn) noexcept no
     if c.connection == CONNECTION_OPEN:
         limit += replica.settings.request_bytes_max + INLINE_BYTES_MAX
     elif buf_size(&c.output) and c.sending != SENDING_HELD and c.connection != CONNECTION_CALLING:
-        return True   # it may send everything before it takes a reply; replica_fed limits how much is kept
+        return True   # it may send everything before it reads a reply; replica_fed has the limit
     return buf_size(&c.input) - c.consume < limit
 
 
@@ -71,7 +71,7 @@ cdef bint replica_touched_next(ReplicaState *replica, uint32_t *conn) noexcept n
         c = client_pop(&replica.local_touched)
         if c == NULL:
             return False
-        debug_expect(not c.peer, b"the driver is told of a client of another replica")
+        debug_expect(not c.peer, b"the driver must see only local clients")
         c.lists &= ~IN_TOUCHED
         client_account(replica, c)
         conn[0] = c.id
@@ -94,10 +94,10 @@ cdef size_t replica_client_output(ReplicaState *replica, uint32_t conn, const ch
 
 cdef void replica_client_sent(ReplicaState *replica, uint32_t conn, size_t size) noexcept nogil:
     cdef Client *c = replica.clients.items[conn]
-    expect(size <= buf_size(&c.output), b"more was sent than there was")
+    expect(size <= buf_size(&c.output), b"sent bytes must be within the output")
     buf_take(&c.output, size)
     if c.hearing != HEARING_ALL:
-        expect(size <= c.unmuted, b"a reply was sent that the client does not want")
+        expect(size <= c.unmuted, b"a muted reply must not be sent")
         c.unmuted -= size
     c.active_at = replica.now
     replica.counts.bytes_out += size
@@ -120,7 +120,7 @@ cdef bint replica_answer_next(ReplicaState *replica, Answer *answer) noexcept no
     return True
 
 
-cdef void replica_watch(ReplicaState *replica, void *watcher, Applying applying) noexcept nogil:
+cdef void replica_observe(ReplicaState *replica, void *watcher, Applying applying) noexcept nogil:
     log_watch(&replica.log, watcher, applying)
 
 
@@ -133,7 +133,7 @@ cdef void replica_peer_open(ReplicaState *replica, uint32_t peer, uint32_t chann
 cdef void replica_peer_close(ReplicaState *replica, uint32_t peer, uint32_t channel) noexcept nogil:
     cdef Client *c
     cdef uint32_t i
-    expect(0 < peer <= REPLICAS_MAX, b"a connection ends to no replica")
+    expect(0 < peer <= REPLICAS_MAX, b"the peer of a channel must be a replica")
     log_close(&replica.log, peer, channel)
     if channel != 1:
         return
@@ -168,11 +168,11 @@ cdef void replica_peer_sent(ReplicaState *replica, uint32_t peer, uint32_t chann
 
 
 # Leases.
-cdef uint64_t replica_span_wanted(ReplicaState *replica) noexcept nogil:
+cdef uint64_t replica_lease_duration_wanted(ReplicaState *replica) noexcept nogil:
     return log_span_wanted(&replica.log)
 
 
-cdef uint32_t replica_other_history(ReplicaState *replica, uint64_t *instance) noexcept nogil:
+cdef uint32_t replica_log_divergence(ReplicaState *replica, uint64_t *instance) noexcept nogil:
     return log_other_history(&replica.log, instance)
 
 

@@ -50,7 +50,7 @@ cdef inline bint admit_request(Client *c, bint oversized) noexcept nogil:
 cdef bint admit_queued(ReplicaState *replica, Client *c) noexcept nogil:
     # Return False if the request is rejected: queueing takes memory. A follower learns that only at EXEC.
     debug_expect(c.transaction != TRANSACTION_OUTSIDE, b"only a transaction queues requests")
-    if not replica_is_memory_full(replica) or not replica_serving(replica) or c.kind == RESP_EXEC or c.kind == RESP_DISCARD:
+    if not replica_is_memory_full(replica) or not replica_serving(replica) or c.kind in (RESP_EXEC, RESP_DISCARD):
         return True
     if client_is_reset(c) if c.kind == RESP_CALL else client_is_malformed(c):
         return True
@@ -60,7 +60,7 @@ cdef bint admit_queued(ReplicaState *replica, Client *c) noexcept nogil:
 
 # 3. At a replica that is not the master.
 cdef bint replica_route(ReplicaState *replica, Client *c) noexcept nogil:
-    # Execute a request about data at a replica that is not the master.
+    # Redirect, forward or refuse a request about data.
     cdef char moved[MOVED_BYTES]
     cdef uint32_t master
     if not connection_pass(c):
@@ -103,7 +103,7 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     cdef size_t size = db_op_size(c.data.data)
     cdef uint64_t bound = 0, given = 0
     cdef bint full
-    debug_expect(replica_serving(replica), b"a replica writes that is not the master")
+    debug_expect(replica_serving(replica), b"only the master admits writes")
     if not connection_write(c):
         return False
     if log_full(&replica.log, buf_size(&b.body) + buf_size(&c.data)):
@@ -113,7 +113,7 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     full = buf_size(&b.body) - VALUE_BYTES >= replica.settings.batch_bytes
     full = full or log_is_late(&replica.log) or replica_may_exceed_memory(replica)
     if c.reply_bound and (full or batch_lacks_space(b, c.reply_bound, c.waiting_since)):
-        return replica_wait(replica, c)   # to find the bound again may take long
+        return replica_wait(replica, c)   # to compute the bound again may take long
     if replica_is_too_costly(replica, c):
         return not c.pending and replica_refuse(replica, c, ERR_COST)   # its own writes may make values shorter
     if db_gives_value(c.data.data):
@@ -123,7 +123,7 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
         if db_op_code(c.data.data) == OP_BITFIELD and not db_op_flags(c.data.data) & FIELD_ALONE:
             given = buf_size(&c.data)   # each step is longer than its result
     if given and c.pending and c.hooked_bytes + given > HOOKED_BYTES_MAX:
-        return False   # replies that are made while a batch is applied can't be stopped half-way
+        return False   # applying a batch can't pause for a client that does not read
     if full or not batch_reserve(b, bound, c.waiting_since):
         c.reply_bound = bound
         return replica_wait(replica, c)
@@ -140,27 +140,25 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef inline bint replica_is_over_memory(const ReplicaState *replica) noexcept nogil:
-    # Whether the store exceeds the limit.
     return replica.dbs.shared.memory > replica.settings.memory_bytes_max
 
 
 cdef bint replica_is_memory_full(ReplicaState *replica) noexcept nogil:
-    # The same, unless hidden keys are still to be removed: then there is soon more memory.
+    # Expired keys that are not removed yet will free memory soon.
     cdef uint64_t due = db_next_deadline(&replica.dbs)
     return replica_is_over_memory(replica) and (due == 0 or due > replica.dbs.shared.time_ms)
 
 
 cdef inline bint replica_lacks_memory(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Whether there is no memory for a client's write. A repetition needs none, and gets its first reply.
+    # A retry in a session needs none: it gets its first reply.
     return replica_is_over_memory(replica) and db_op_has(c.data.data, NEEDS_MEMORY) and not (
         db_is_settled(&replica.dbs, c.data.data))
 
 
 cdef bint replica_refuse_memory(ReplicaState *replica, Client *c) noexcept nogil:
-    # Refuse a client's write. Return False if that has to wait.
     cdef const char *text = ERR_EXEC_MEMORY if client_is_exec(c) else ERR_MEMORY
     cdef bint done
-    debug_expect(replica_is_over_memory(replica), b"a write is refused for which there is memory")
+    debug_expect(replica_is_over_memory(replica), b"an OOM refusal needs a store above its limit")
     if not replica_is_memory_full(replica):
         return replica_wait_for_expiry(replica, c)   # each log entry removes some of the expired keys
     done = replica_refuse(replica, c, text)
@@ -169,14 +167,14 @@ cdef bint replica_refuse_memory(ReplicaState *replica, Client *c) noexcept nogil
 
 
 cdef inline bint replica_may_exceed_memory(const ReplicaState *replica) noexcept nogil:
-    # Whether the store does not exceed the limit, but may do so by far with the writes under way. They often need much
-    # less: if they replace values, or do nothing. So further writes wait for their outcome.
+    # Whether the writes under way may take the store far beyond the limit. They often need much less, if they replace
+    # values or do nothing. So further writes wait for their outcome, and are not refused.
     cdef uint64_t more = replica.flight_memory + replica.open.growth.memory, most = replica.settings.memory_bytes_max
     return not replica_is_over_memory(replica) and replica.dbs.shared.memory + more > most + most // GROWN_SHARE
 
 
 cdef inline bint replica_is_too_costly(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Whether the client's read or write would hold up the cell for too long. A repetition gets its first reply.
+    # Whether the request would block the cell for too long. A retry in a session gets its first reply.
     return not db_is_cheap(c.data.data) and db_cost(&replica.dbs, c.data.data) > COST_MAX and not (
         db_is_settled(&replica.dbs, c.data.data))
 
@@ -189,8 +187,8 @@ cdef uint64_t replica_reply_bound(ReplicaState *replica, const Client *c) noexce
 
 
 cdef inline bint batch_lacks_space(const Batch *b, uint64_t bytes, uint64_t since) noexcept nogil:
-    # Whether there is no room for a reply of this many bytes. `since`: when its request began to wait for room, or 0.
-    # If it has waited longer than this batch, it may exceed the limit. Otherwise it could wait forever, while others
+    # Whether this reply would exceed the limit for the replies of one batch. `since`: when its request began to wait,
+    # or 0. If it has waited longer than this batch, it may exceed the limit. Otherwise it could starve, while others
     # with shorter replies always come first.
     if not b.reply_bytes or not bytes or b.reply_bytes + bytes <= BATCH_REPLIES_MAX:
         return False
@@ -198,8 +196,8 @@ cdef inline bint batch_lacks_space(const Batch *b, uint64_t bytes, uint64_t sinc
 
 
 cdef inline bint batch_reserve(Batch *b, uint64_t bytes, uint64_t since) noexcept nogil:
-    # Account for a reply, as batch_lacks_space describes. Return False if there is no room.
-    debug_expect(bytes < INSTANCE_MAX, b"a reply has no bound")
+    # Reserve space for a reply. Return False if batch_lacks_space.
+    debug_expect(bytes < INSTANCE_MAX, b"the bound of a reply must be finite")
     if batch_lacks_space(b, bytes, since):
         return False
     b.reply_bytes += bytes
@@ -213,13 +211,13 @@ cdef inline const char *admit_read(ReplicaState *replica, const Client *c) noexc
 
 
 cdef bint admit_deferred_read(ReplicaState *replica, Client *c, Batch *b, int kind) noexcept nogil:
-    # Hook the client's read into this batch, if both have room for it and its reply.
+    # Defer a read until this batch is applied, if the limits of both the client and the batch allow for its reply.
     cdef uint64_t bound
-    debug_expect(buf_size(&c.data) > 0, b"a read asks for nothing")
+    debug_expect(buf_size(&c.data) > 0, b"a read must have an operation")
     if c.hooked_reads == HOOKED_READS_MAX:
         return False
     if c.reply_bound and batch_lacks_space(b, c.reply_bound, c.waiting_since):
-        return False   # to find the bound again may take long
+        return False   # to compute the bound again may take long
     bound = replica_reply_bound(replica, c) + buf_size(&c.data)
     if c.pending and c.hooked_bytes + bound > HOOKED_BYTES_MAX:
         return False
@@ -238,7 +236,7 @@ cdef bint admit_deferred_read(ReplicaState *replica, Client *c, Batch *b, int ki
 
 # Refusing and waiting.
 cdef bint replica_refuse(ReplicaState *replica, Client *c, const char *error) noexcept nogil:
-    # Reply that the request is not executed. Return False if that has to wait.
+    # Reply that the request is not executed.
     cdef bint done = replica_reply(replica, c, error, strlen(error))
     if done and not c.peer:
         count_refused(&replica.counts, c.command)
@@ -246,9 +244,9 @@ cdef bint replica_refuse(ReplicaState *replica, Client *c, const char *error) no
 
 
 cdef bint replica_wait(ReplicaState *replica, Client *c) noexcept nogil:
-    # A client waits no longer than write_timeout, whatever the disk or a majority does. Its later requests do not wait
-    # again unless some request has found room since.
-    debug_expect(replica.now >= c.waiting_since, b"a client waits since later than now")
+    # Retry the request in the next turn, or refuse it after write_timeout, whatever the disk or a majority does. After
+    # such a timeout the client's next requests fail at once, until any request is admitted again.
+    debug_expect(replica.now >= c.waiting_since, b"a wait can't begin in the future")
     if c.waiting_since and replica.now - c.waiting_since > replica.settings.write_timeout_us:
         c.timed_out_at = replica.now
     if c.timed_out_at and replica.admitted_at <= c.timed_out_at:
@@ -270,7 +268,7 @@ cdef bint replica_wait_for_expiry(ReplicaState *replica, Client *c) noexcept nog
 # wait forever if the replica stopped reading. So it buffers their requests, up to client_bytes_max, but stops executing
 # them once their replies exceed OUTPUT_BYTES_MAX.
 cdef void replica_end_unread(ReplicaState *replica, Client *c) noexcept nogil:
-    # The client neither takes its replies nor stops sending requests.
+    # End the connection of a client that neither reads its replies nor stops sending requests.
     if not connection_hears(c):
         return
     replica_complain(replica, c, COMPLAINT_UNTAKEN)
@@ -285,7 +283,7 @@ cdef void replica_end_unread(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef void replica_evict(ReplicaState *replica) noexcept nogil:
-    # End the connections that use most memory, until there is room.
+    # End the connections that buffer most, until all together are within clients_bytes_max.
     cdef uint32_t left = EVICTIONS_MAX
     cdef uint32_t peer
     cdef Client *c
@@ -322,7 +320,7 @@ cdef void replica_cut(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef void replica_drop_input(ReplicaState *replica, Client *c) noexcept nogil:
     # Drop the input of a connection that ends.
-    debug_expect(not connection_hears(c), b"requests are dropped that wait for an answer")
+    debug_expect(not connection_hears(c), b"only a closing connection drops its requests")
     buf_leave(&c.input)
     buf_leave(&c.stream.outbox)
     buf_leave(&c.data)
@@ -335,7 +333,7 @@ cdef void replica_drop_input(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef void replica_end_idle(ReplicaState *replica) noexcept nogil:
-    # Like Redis's `timeout`: end clients that neither send nor take anything, and wait for nothing.
+    # Like Redis's `timeout`: end clients that neither send nor read anything, and wait for nothing.
     cdef Client *c
     cdef uint32_t i
     if not replica.idle_us or replica.now < replica.idle_at:
@@ -343,6 +341,6 @@ cdef void replica_end_idle(ReplicaState *replica) noexcept nogil:
     replica.idle_at = replica.now + IDLE_US
     for i in range(replica.clients.capacity):
         c = replica.clients.items[i]
-        debug_expect(c == NULL or replica.now >= c.active_at, b"a client was active later than now")
+        debug_expect(c == NULL or replica.now >= c.active_at, b"activity can't be in the future")
         if c != NULL and replica.now - c.active_at > replica.idle_us and connection_finish(c):
             client_touch(replica, c)

@@ -30,7 +30,7 @@ cdef void batch_free(Batch *b) noexcept nogil:
 
 
 cdef inline void batch_add(Batch *b, const Buf *operation) noexcept nogil:
-    debug_expect(not b.sealed_us, b"an operation comes after its value was sealed")
+    debug_expect(not b.sealed_us, b"a sealed batch takes no operations")
     buf_add(&b.body, operation.data + operation.start, db_op_size(operation.data + operation.start))
     b.count += 1
 
@@ -38,9 +38,9 @@ cdef inline void batch_add(Batch *b, const Buf *operation) noexcept nogil:
 cdef inline void batch_hook(
     Batch *b, int kind, Client *c, uint16_t command, const char *data, size_t size
 ) noexcept nogil:
-    # Queue a reply of the client after everything in this batch.
+    # Defer a reply of the client until everything that is in this batch now is applied.
     cdef Hook hook
-    debug_expect(c.refs > 0, b"a client has a place in a batch that was freed")
+    debug_expect(c.refs > 0, b"a hook's client must be alive")
     hook.kind = kind
     hook.command = command
     hook.client = c
@@ -67,7 +67,7 @@ cdef inline void batch_answered(Batch *b, Answers *answers, uint64_t now, size_t
 
 # Writes under way.
 cdef void replica_growths(ReplicaState *replica, Growths *growths) noexcept nogil:
-    # Find what may be applied before the next operation.
+    # Collect the growth of each batch that may be applied before the next operation; the open one is last.
     cdef uint64_t instance
     cdef Batch *b
     growths.count = 0
@@ -81,17 +81,17 @@ cdef void replica_growths(ReplicaState *replica, Growths *growths) noexcept nogi
 
 
 cdef void replica_note_growth(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Note what the client's write may do, which was added to the open batch.
+    # Note how the client's write, which was added to the open batch, may enlarge the store.
     cdef Growths growths
     growths.count = 0
-    if db_op_has(c.data.data, LENGTHENS):   # of these, some depend on what others do
+    if db_op_has(c.data.data, LENGTHENS):   # their growth may depend on that of earlier writes
         replica_growths(replica, &growths)
     db_growth_note(&replica.dbs, c.data.data, &replica.open.growth, &growths)
 
 
 cdef void replica_keep_growth(ReplicaState *replica, const Batch *b) noexcept nogil:
-    # No client waits for this batch any more, but its value can still be chosen.
-    expect(b.sealed_us > 0, b"a batch that was not proposed can be chosen")
+    # No client waits for this batch any more, but it can still be chosen.
+    expect(b.sealed_us > 0, b"a batch in flight must be sealed")
     if log_applied(&replica.log) >= replica.timed_out_until:
         db_growth_free(&replica.timed_out)
     replica.timed_out_until = u64_max(replica.timed_out_until, b.instance)
@@ -99,11 +99,11 @@ cdef void replica_keep_growth(ReplicaState *replica, const Batch *b) noexcept no
 
 
 cdef void replica_account_flights(ReplicaState *replica) noexcept nogil:
-    # Account for the values in flight, which have changed.
+    # Update flight_memory after the batches in flight have changed.
     cdef Growths growths
     cdef uint32_t i
     replica_growths(replica, &growths)
-    expect(growths.count > 0, b"there is no open batch")
+    expect(growths.count > 0, b"there must be an open batch")
     replica.flight_memory = 0
     for i in range(growths.count - 1):
         replica.flight_memory += growths.items[i].memory
@@ -111,7 +111,7 @@ cdef void replica_account_flights(ReplicaState *replica) noexcept nogil:
 
 # Proposing.
 cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
-    # Propose the open batch, if it is not empty and the window has room.
+    # Propose the open batch, if it is not empty and the window is not full.
     cdef Batch *b = replica.open
     cdef ValueHead v
     cdef uint64_t size
@@ -122,7 +122,7 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     flying = log_in_flight(&replica.log, &size)
     if flying >= replica.settings.window or (flying and size + buf_size(&b.body) > FLIGHT_BYTES_MAX):
         return False
-    if (b.count or b.force) and log_full(&replica.log, buf_size(&b.body)):   # there was room when the operations came
+    if (b.count or b.force) and log_full(&replica.log, buf_size(&b.body)):   # it has filled up since then
         replica_fail_open(replica, DISK_FULL)
         return False
     replica.sealed_ms = replica_master_ms(replica)
@@ -138,7 +138,7 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
     instance = log_proposed(&replica.log) + 1
     log_propose(&replica.log, &b.body)
     if buf_size(&b.hooks):
-        expect(replica.in_flight[instance % SLOTS] == NULL, b"two values in flight have the same place")
+        expect(replica.in_flight[instance % SLOTS] == NULL, b"the slot of a new batch in flight must be free")
         b.instance = instance
         replica.in_flight[instance % SLOTS] = b
         replica.flight_memory += b.growth.memory
@@ -148,12 +148,12 @@ cdef bint replica_seal(ReplicaState *replica) noexcept nogil:
 
 
 cdef void replica_force_expiry(ReplicaState *replica) noexcept nogil:
-    # An idle master seals a value for its time, so that keys due vanish on every replica.
+    # Let an idle master advance the log time, so that expired keys disappear on every replica.
     cdef uint64_t due = db_next_deadline(&replica.dbs)
     if log_full(&replica.log, VALUE_BYTES):
         return
     if replica_serving(replica) and replica.now >= replica.expire_at and 0 < due and due <= replica_master_ms(replica):
-        debug_expect(replica.dbs.shared.epoch > 0, b"a master seals a value before any epoch began")
+        debug_expect(replica.dbs.shared.epoch > 0, b"a serving master must have an epoch")
         replica.expire_at = replica.now + replica.settings.log.beat_us
         replica.open.force = True
 
@@ -186,14 +186,14 @@ cdef void replica_epoch_value(void *self, uint64_t number, Buf *value) noexcept 
 
 # Applying.
 cdef void replica_deliver(void *self, uint64_t instance, const char *value, size_t size) noexcept nogil:
-    # Apply a chosen value. A batch of another epoch has no effect.
+    # Apply a chosen log entry. A batch of another epoch has no effect.
     cdef ReplicaState *replica = <ReplicaState *>self
     cdef ValueHead v
     cdef Batch *b = replica.in_flight[instance % SLOTS]
     cdef size_t at = VALUE_BYTES
     cdef DbPrefetch ahead
     cdef bint done = False
-    expect(instance == log_applied(&replica.log), b"a value is applied out of turn")
+    expect(instance == log_applied(&replica.log), b"only the log's current instance is applied")
     memcpy(&v, value, VALUE_BYTES)
     if instance <= replica.loaded:   # the snapshot has its effects
         replica_note_applied(replica, instance, v.checksum)
@@ -236,7 +236,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
 
 cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t size) noexcept nogil:
     cdef uint64_t features = 0
-    expect(size >= VALUE_BYTES + EPOCH_BYTES, b"an epoch has no number")
+    expect(size >= VALUE_BYTES + EPOCH_BYTES, b"an epoch entry must have a sequence number")
     replica.dbs.shared.epoch += 1
     memcpy(&replica.opened, value + VALUE_BYTES, EPOCH_BYTES)
     if size == VALUE_BYTES + EPOCH_BYTES_MAX:
@@ -250,7 +250,7 @@ cdef void replica_note_applied(ReplicaState *replica, uint64_t instance, uint64_
     cdef Applied *applied
     if replica.applied_count:
         applied = &replica.applied_log[(replica.applied_count - 1) % APPLIED_MAX]
-        expect(applied.instance + 1 == instance, b"values are applied out of order")
+        expect(applied.instance + 1 == instance, b"instances must be applied in order")
     applied = &replica.applied_log[replica.applied_count % APPLIED_MAX]
     applied.instance = instance
     applied.checksum = checksum
@@ -284,8 +284,8 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
         elif hook.kind == LITERAL_HOOK:
             client_write(c, b.extra.data + hook.offset, hook.size)
         elif hook.kind == LATE_READ_HOOK and not replica_serving(replica):
-            client_write_text(c, ERR_NOT_DONE[MASTER_CHANGED])   # it may have come after another master served newer values
-        else:   # the same may hold for a late read if the lease has ended
+            client_write_text(c, ERR_NOT_DONE[MASTER_CHANGED])   # another master may have newer values
+        else:   # the same may hold for a late read, if the lease has ended
             replica_answer_read(
                 replica, c, hook.command, b.extra.data + hook.offset, hook.size, replica.time_ms,
                 hook.kind == LATE_READ_HOOK)
@@ -294,7 +294,7 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
 
 
 cdef inline void client_reply_done(ReplicaState *replica, Client *c) noexcept nogil:
-    expect(c.pending > 0, b"a client gets more replies than it waits for")
+    expect(c.pending > 0, b"a hook's client must have a pending reply")
     c.pending -= 1
     client_touch(replica, c)
     client_resume(replica, c)
@@ -313,7 +313,7 @@ cdef inline const char *hook_error(const Batch *b, const Hook *hook, int reason,
 
 
 cdef void replica_fail(ReplicaState *replica, Batch *b) noexcept nogil:
-    # Another value was chosen in its place, so these operations were definitely not applied.
+    # Another entry was chosen for its instance, so these operations were definitely not applied.
     cdef size_t next = b.hooks.start, size
     cdef Hook *hook
     cdef const char *reply
@@ -326,7 +326,7 @@ cdef void replica_fail(ReplicaState *replica, Batch *b) noexcept nogil:
 
 
 cdef void replica_fail_open(ReplicaState *replica, int reason) noexcept nogil:
-    # Fail the open batch, which will not be proposed. A client that still waits for values in flight gets its reply
+    # Fail the open batch, which will not be proposed. A client that still waits for batches in flight gets its reply
     # after them.
     cdef Batch *b = replica.open
     cdef Batch *last = NULL
@@ -340,7 +340,7 @@ cdef void replica_fail_open(ReplicaState *replica, int reason) noexcept nogil:
         if replica.in_flight[i] != NULL and (last == NULL or last.instance < replica.in_flight[i].instance):
             last = replica.in_flight[i]
     while next < b.hooks.end:
-        expect((<Hook *>(b.hooks.data + next)).client.pending > 0, b"a client does not wait for its place")
+        expect((<Hook *>(b.hooks.data + next)).client.pending > 0, b"a hook's client must have a pending reply")
         (<Hook *>(b.hooks.data + next)).client.pending -= 1
         next += sizeof(Hook)
     next = b.hooks.start
@@ -367,9 +367,9 @@ cdef void replica_fail_open(ReplicaState *replica, int reason) noexcept nogil:
 cdef void replica_read_despite_full_disk(
     ReplicaState *replica, const Hook *hook, Batch *last, const char *op
 ) noexcept nogil:
-    # Answer a read that was queued after writes for which the disk has no room.
+    # Answer a read that was queued after writes for which the disk has no space.
     cdef Client *c = hook.client
-    expect(replica_serving(replica), b"a read is answered by a replica that is not the master")
+    expect(replica_serving(replica), b"only the master answers reads")
     if c.pending and last != NULL:
         batch_hook(last, LATE_READ_HOOK, c, hook.command, op, hook.size)
     elif db_is_due(&replica.dbs, op, replica_master_ms(replica)):
@@ -379,7 +379,7 @@ cdef void replica_read_despite_full_disk(
 
 
 cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
-    # No client waits much longer than write_timeout. A proposed value may still be chosen; the open batch is dropped.
+    # No client waits much longer than write_timeout. A batch in flight can still be chosen; the open one is dropped.
     cdef uint64_t limit = replica.settings.write_timeout_us, instance
     cdef Batch *b
     cdef size_t at
@@ -390,7 +390,7 @@ cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
         b = replica.in_flight[instance % SLOTS]
         if b == NULL or replica.now - b.sealed_us <= limit:
             continue
-        debug_expect(b.instance == instance, b"a batch has the place of another one")
+        debug_expect(b.instance == instance, b"a batch in flight must be in the slot of its instance")
         replica.in_flight[instance % SLOTS] = NULL
         replica_keep_growth(replica, b)
         at = b.hooks.start

@@ -120,7 +120,7 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint32_t places         # its entries in lists
     uint32_t listed         # the lists it was found in
 
-cdef struct Hook:   # a place in the order of a connection's replies
+cdef struct Hook:   # a deferred reply: it is written, in order, when its batch is applied
     int kind          # a value of HookKind
     uint16_t command  # of the request, as numbered by resp_encode
     Client *client    # that gets the reply
@@ -159,24 +159,24 @@ cdef bint client_is_reset(const Client *c) noexcept nogil:
 
 
 cdef inline bint client_has_arity(const Client *c) noexcept nogil:
-    # Whether there is a command with the client's last name, and with that many arguments.
+    # Whether the request names a command, and has a valid number of arguments for it.
     return c.command and resp_arity_fits(resp_commands[c.command - 1].arity, c.parser.argc)
 
 
 cdef bint client_is_malformed(const Client *c) noexcept nogil:
-    # Whether there is no such command, or not with that many arguments. Other errors do not end a transaction.
+    # Whether the request has an error for its name or arity. Other errors do not abort a transaction.
     return c.kind == RESP_REPLY and c.data.data[c.data.start] == c'-' and not client_has_arity(c)
 
 
 cdef void client_answer(Client *c, int kind, const char *text) noexcept nogil:
-    # The reply to the request just parsed is known. After one to RESP_UNWATCH nothing is watched any more.
+    # Replace the request by its reply. With the kind RESP_UNWATCH, nothing is watched afterwards.
     c.kind = kind
     buf_clear(&c.data)
     buf_add(&c.data, text, strlen(text))
 
 
 cdef void transaction_abort(Client *c) noexcept nogil:
-    # Execute nothing of this transaction.
+    # Make the next EXEC fail, if a transaction is open.
     connection_wrong(c)
     queue_drop(&c.queue)
 
@@ -231,7 +231,7 @@ cdef Client *client_new(ReplicaState *replica, uint32_t id, uint32_t peer, uint6
 
 
 cdef inline uint64_t client_bytes(const Client *c) noexcept nogil:
-    # Return the bytes kept for the client. Both cores compute the same number.
+    # Return the bytes buffered for the client. Both cores compute the same number.
     cdef uint64_t bytes = buf_size(&c.input) + buf_size(&c.output) + buf_size(&c.stream.outbox)
     bytes += buf_size(&c.queue.op) + buf_size(&c.queue.commands) + buf_size(&c.queue.watched)
     if c.parser.left or c.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING:
@@ -242,7 +242,7 @@ cdef inline uint64_t client_bytes(const Client *c) noexcept nogil:
 
 
 cdef inline uint64_t client_unread_bytes(Client *c) noexcept nogil:
-    # Return the bytes of replies that the client has not taken, here and on their way.
+    # Return the bytes of replies that the client has not read, here and on their way.
     return buf_size(&c.output) + c.stream.sent_bytes - c.stream.read_bytes
 
 
@@ -272,7 +272,7 @@ cdef inline void queue_empty(Queue *q) noexcept nogil:
 
 cdef void client_empty(Client *c) noexcept nogil:
     # Free everything of a client that is gone. Hooks may still refer to it.
-    expect(c.connection == CONNECTION_GONE or not c.refs, b"a client is emptied that is still served")
+    expect(c.connection == CONNECTION_GONE or not c.refs, b"only a client that is gone frees its buffers")
     resp_free(&c.parser)
     buf_leave(&c.data)
     buf_leave(&c.input)
@@ -284,7 +284,7 @@ cdef void client_empty(Client *c) noexcept nogil:
 
 
 cdef void client_unref(Client *c) noexcept nogil:
-    expect(c.refs > 0, b"a client is given back more often than it was taken")
+    expect(c.refs > 0, b"a client's reference count must be positive")
     c.refs -= 1
     if c.refs:
         return
@@ -293,7 +293,7 @@ cdef void client_unref(Client *c) noexcept nogil:
 
 
 cdef inline void client_account(ReplicaState *replica, Client *c) noexcept nogil:
-    # Count the bytes kept for this client again.
+    # Update the client's share of clients_bytes.
     cdef uint64_t bytes = client_bytes(c) if c.connection != CONNECTION_GONE else 0
     replica.clients_bytes += bytes - c.accounted
     c.accounted = bytes
@@ -348,7 +348,7 @@ cdef inline Client *clients_get(Clients *clients, uint32_t id) noexcept nogil:
 cdef void clients_set(Clients *clients, uint32_t id, Client *c) noexcept nogil:
     # Take over the reference, and drop that of a client in the same place.
     cdef uint32_t capacity = clients.capacity if clients.capacity else 64
-    debug_expect(c == NULL or c.id == id, b"a client is put in another's place")
+    debug_expect(c == NULL or c.id == id, b"a client's slot must match its id")
     if id >= clients.capacity:
         while capacity <= id:
             capacity *= 2
@@ -362,7 +362,7 @@ cdef void clients_set(Clients *clients, uint32_t id, Client *c) noexcept nogil:
 
 cdef void clients_drop(Clients *clients) noexcept nogil:
     cdef uint32_t i
-    expect((clients.items == NULL) == (clients.capacity == 0), b"a list of clients is not as long as it says")
+    expect((clients.items == NULL) == (clients.capacity == 0), b"a table of clients must match its capacity")
     for i in range(clients.capacity):
         if clients.items[i] != NULL:
             client_unref(clients.items[i])
@@ -396,7 +396,7 @@ cdef void replica_queue(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef void replica_retry_waiting(ReplicaState *replica) noexcept nogil:
     cdef Client *c = client_pop(&replica.waiting)
-    debug_expect(not replica.ahead, b"who waits overtakes who was ready before")
+    debug_expect(not replica.ahead, b"waiting clients must not overtake ready ones")
     while c != NULL:
         replica_queue(replica, c)
         client_unref(c)

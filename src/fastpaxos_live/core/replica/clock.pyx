@@ -1,5 +1,5 @@
 # The master's clock. It starts from the clocks of the replicas that promised, and advances with boot time. See "Time"
-# in docs/protocol.md.
+# in docs/internals/protocol.md.
 
 cdef enum:
     CLOCK_BOUND_MS = 1000
@@ -7,7 +7,7 @@ cdef enum:
 cdef struct MasterClock:
     uint64_t base_ms     # the clock's reading ...
     uint64_t base_us     # ... at this time since boot
-    uint64_t refused_ms  # how far ahead a clock was that was not believed
+    uint64_t refused_ms  # how far ahead the wall clock of a replica was that the new master did not trust
 
 
 cdef void mclock_begin(
@@ -17,7 +17,7 @@ cdef void mclock_begin(
     cdef uint64_t sorted[REPLICAS_MAX]   # the highest first
     cdef uint64_t agreed
     cdef uint32_t i, j
-    expect(quorum <= count <= REPLICAS_MAX, b"a mastership begins without a majority's clocks")
+    expect(quorum <= count <= REPLICAS_MAX, b"a new master needs the clocks of a quorum")
     for i in range(count):
         j = i
         while j > 0 and sorted[j - 1] < walls[i]:
@@ -42,11 +42,10 @@ cdef void replica_clock(ReplicaState *replica, uint64_t boot_us, uint64_t wall_m
 
 
 cdef uint64_t replica_master_ms(ReplicaState *replica) noexcept nogil:
-    # Return the master's log time. It is never earlier than a value, and advances with boot time.
+    # Return the time for a batch that is sealed now. It is never earlier than that of a log entry.
     return u64_max(u64_max(replica.sealed_ms, replica.time_ms), mclock_at(&replica.clock, replica.now))
 
 
 cdef inline uint64_t replica_shown_ms(ReplicaState *replica) noexcept nogil:
-    # Return the time that decides how long a key has left, for a read that is answered at once. This is the clock, but
-    # no later than a new master assumes that it may have been shown.
+    # Return the time for TTLs in an immediate read: no later than a new master assumes that reads have shown.
     return u64_min(replica_master_ms(replica), replica.time_ms + SHOWN_AHEAD_MS)

@@ -27,7 +27,7 @@ cdef struct Comparing:
 
 
 cdef uint32_t compare_state(ReplicaState *replica) noexcept nogil:
-    # Return the hash over the present state, and note it.
+    # Return the hash of the current state, and record it.
     cdef uint64_t instance = log_applied(&replica.log)
     cdef KnownState *known = &replica.comparing.known[instance % STATES_COMPARED]
     cdef uint64_t fields[4]
@@ -54,7 +54,7 @@ cdef bint replica_hear_state(void *self, uint32_t master, uint32_t hash) noexcep
     # Compare with the master's state, which belongs to the last instance applied here. Return whether it is the same.
     cdef ReplicaState *replica = <ReplicaState *>self
     cdef uint32_t own = compare_state(replica)
-    debug_expect(hash != 0, b"a master that says nothing of its state is compared")
+    debug_expect(hash != 0, b"a state hash must not be 0")
     if hash != own:
         compare_diverge(replica, master, hash, log_applied(&replica.log), own)
         return False
@@ -64,28 +64,28 @@ cdef bint replica_hear_state(void *self, uint32_t master, uint32_t hash) noexcep
 
 
 cdef void replica_confirm_state(void *self, uint64_t shown_at) noexcept nogil:
-    # A follower had the same state as this replica when this sent a heartbeat at that time.
+    # A follower has confirmed the hash in the heartbeat that was sent at `shown_at`.
     cdef Comparing *c = &(<ReplicaState *>self).comparing
-    if c.shown_at and c.shown_at <= shown_at:   # in this life
+    if c.shown_at and c.shown_at <= shown_at:   # this process sent it
         c.same_at = u64_max(c.same_at, shown_at)
 
 
 cdef void compare_on_frame(ReplicaState *replica, uint32_t peer, const Head *h) noexcept nogil:
-    # Take the hash over another replica's state, and answer with that over this one's if it is asked for. If this
+    # Take the hash of another replica's state, and answer with this replica's if the peer asks for it. If this
     # replica has not applied that instance yet, it answers when it has.
     cdef Comparing *c = &replica.comparing
     cdef const KnownState *known = &c.known[h.instance % STATES_COMPARED]
-    cdef uint32_t hash = <uint32_t>h.extra, counted = peer if h.incarnation else 0
+    cdef uint32_t hash = <uint32_t>h.extra, voter = peer if h.incarnation else 0
     if not h.instance or not hash:
         return
     if h.instance == c.diverged:
-        compare_count(replica, counted, hash)
+        compare_count(replica, voter, hash)
     if not h.flags:
         return
     if known.instance == h.instance:
         compare_send(replica, peer, h.instance, known.hash, 0)
         if hash != known.hash:
-            compare_diverge(replica, counted, hash, h.instance, known.hash)
+            compare_diverge(replica, voter, hash, h.instance, known.hash)
     elif h.instance > log_applied(&replica.log):
         c.questions += not c.asked[peer]
         c.asked[peer] = h.instance
@@ -113,7 +113,7 @@ cdef void compare_send(ReplicaState *replica, uint32_t peer, uint64_t instance, 
 cdef void compare_diverge(
     ReplicaState *replica, uint32_t peer, uint32_t hash, uint64_t instance, uint32_t own
 ) noexcept nogil:
-    # One of the two is wrong. Once a lease the others are asked which one.
+    # One of the two is wrong. Ask the others which one, at most once a lease.
     cdef Comparing *c = &replica.comparing
     cdef uint32_t other
     c.differed_at = replica.now
@@ -140,7 +140,7 @@ cdef uint32_t compare_same(const Comparing *c, uint32_t hash) noexcept nogil:
 
 
 cdef void compare_count(ReplicaState *replica, uint32_t peer, uint32_t hash) noexcept nogil:
-    # Note the state of a replica (0: one that does not count), and decide if a majority has the same.
+    # Note the state of a replica (0: a non-voting one), and decide if a majority has the same.
     cdef Comparing *c = &replica.comparing
     cdef uint32_t majority = log_quorum(&replica.log), i
     if peer:
@@ -155,11 +155,11 @@ cdef void compare_count(ReplicaState *replica, uint32_t peer, uint32_t hash) noe
 
 
 cdef void replica_scrub(ReplicaState *replica) noexcept nogil:
-    # Check some entries, now and then; more often while another replica has another state.
+    # Check some entries, now and then; more often during a state divergence.
     cdef Comparing *c = &replica.comparing
-    cdef uint64_t rests
+    cdef uint64_t steps
     if c.diverged and replica.now > c.differed_at + 2 * replica.settings.log.lease_us:
         c.diverged = 0   # nothing differs any more
     if replica.now >= c.scrub_at:
-        rests = u64_max(1, db_scrub(&replica.dbs, &c.scrubber) // SCRUB_BYTES)
-        c.scrub_at = replica.now + rests * (SCRUB_HASTE_US if c.diverged else SCRUB_US)
+        steps = u64_max(1, db_scrub(&replica.dbs, &c.scrubber) // SCRUB_BYTES)
+        c.scrub_at = replica.now + steps * (SCRUB_HASTE_US if c.diverged else SCRUB_US)

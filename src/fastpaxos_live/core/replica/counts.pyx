@@ -17,7 +17,7 @@ cdef struct Counts:
     uint64_t requests              # of clients connected here
     # Requests by command, as numbered by resp_encode:
     uint64_t calls[RESP_ROWS + 1]     # all others than ...
-    uint64_t rejected[RESP_ROWS + 1]  # ... those not executed, as for their arguments or a lack of memory
+    uint64_t rejected[RESP_ROWS + 1]  # ... those not executed, for example for their arity or a lack of memory
     uint64_t failed[RESP_ROWS + 1]    # calls with an error as their reply
     uint64_t errors[ERROR_CODES]      # error replies by code, as in COUNTED_ERRORS
     uint64_t expired                  # keys removed
@@ -29,7 +29,7 @@ cdef struct Counts:
 
 
 cdef inline void count_request(Counts *n, uint16_t command, bint error, bint rejected) noexcept nogil:
-    # `error`: the request makes no sense, so the reply is known. `rejected`: as in Redis, that is no call.
+    # `error`: the request is invalid. `rejected`: it is not executed, so as in Redis it does not count as a call.
     n.requests += 1
     if rejected:
         n.rejected[command] += 1
@@ -39,8 +39,8 @@ cdef inline void count_request(Counts *n, uint16_t command, bint error, bint rej
 
 
 cdef inline void count_refused(Counts *n, uint16_t command) noexcept nogil:
-    # A request is not executed that was counted as a call.
-    debug_expect(n.calls[command] > 0, b"a request is refused that was not counted")
+    # Count a request as rejected that was counted as a call.
+    debug_expect(n.calls[command] > 0, b"a refused request must have been counted as a call")
     n.calls[command] -= 1
     n.rejected[command] += 1
 

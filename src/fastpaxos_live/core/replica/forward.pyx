@@ -8,7 +8,7 @@ cdef const char *FORWARDED_EXEC = b"FPL.EXEC"   # the name of a forwarded transa
 cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char *payload, size_t size) noexcept nogil:
     cdef ReplicaState *replica = <ReplicaState *>self
     cdef Client *c
-    expect(0 < peer <= REPLICAS_MAX, b"a frame comes from no replica")
+    expect(0 < peer <= REPLICAS_MAX, b"the sender of a frame must be a replica")
     c = clients_get(&replica.forwarded[peer], <uint32_t>h.extra)
     if h.type == STREAM_DATA:
         # A request has more than one byte.
@@ -30,10 +30,10 @@ cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char 
 
 
 cdef void replica_send_streams(ReplicaState *replica) noexcept nogil:
-    # Once a turn, retry frames that wait for room in a channel: first reports and requests to the master, then replies.
+    # Once a turn, retry frames that found a channel full: first reports and requests to the master, then replies.
     cdef size_t count = buf_size(&replica.blocked) // sizeof(Client *)
     cdef Buf served   # these come last in the next turn, so that long replies share a channel
-    cdef uint64_t shipped
+    cdef uint64_t before
     cdef Client *c
     memset(&served, 0, sizeof(served))
     while count:
@@ -50,10 +50,10 @@ cdef void replica_send_streams(ReplicaState *replica) noexcept nogil:
         count -= 1
         c = client_pop(&replica.forwarded_touched)
         c.lists &= ~IN_TOUCHED
-        debug_expect(c.peer > 0, b"replies to a client of its own go to another replica")
-        shipped = c.stream.sent_bytes
+        debug_expect(c.peer > 0, b"only forwarded clients get replies through a peer")
+        before = c.stream.sent_bytes
         if c.sending != SENDING_HELD and not stream_send_replies(replica, c):
-            if c.stream.sent_bytes == shipped:
+            if c.stream.sent_bytes == before:
                 client_touch(replica, c)
             else:
                 client_push(&served, c)
@@ -72,7 +72,7 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
     cdef const char *data
     cdef size_t before
     cdef uint32_t i
-    debug_expect(master != replica.settings.log.replica, b"requests are forwarded to the replica itself")
+    debug_expect(master != replica.settings.log.replica, b"a replica must not forward to itself")
     if c.stream.master != master:
         if busy:
             return False
@@ -103,7 +103,7 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
 cdef void transaction_pack(Client *c) noexcept nogil:
     # Add the transaction to the requests for another replica. No argument is too long for a request.
     cdef size_t at = 0, size = buf_size(&c.data), most = c.parser.value_bytes_max, part
-    debug_expect(client_is_exec(c), b"another request is forwarded as a transaction")
+    debug_expect(client_is_exec(c), b"only EXEC is forwarded as a transaction")
     reply_number(&c.stream.outbox, b'*', <int64_t>(1 + (size + most - 1) // most))
     reply_bulk(&c.stream.outbox, FORWARDED_EXEC, strlen(FORWARDED_EXEC))
     while at < size:
@@ -113,7 +113,7 @@ cdef void transaction_pack(Client *c) noexcept nogil:
 
 
 cdef void stream_flush(ReplicaState *replica, Client *c) noexcept nogil:
-    # Send the requests that replica_forward collected, as soon as the channel has room.
+    # Send the requests that replica_forward collected, as soon as the channel takes more.
     if c.stream.unsent and not c.lists & IN_BLOCKED and connection_hears(c):
         stream_send_outbox(replica, c)
 
@@ -121,7 +121,7 @@ cdef void stream_flush(ReplicaState *replica, Client *c) noexcept nogil:
 cdef void stream_send_outbox(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Head h = log_head(&replica.log, STREAM_DATA, c.stream.sent)
     cdef Buf *outbox = &c.stream.outbox
-    debug_expect(c.stream.unsent > 0, b"nothing is forwarded")
+    debug_expect(c.stream.unsent > 0, b"a stream's data frame must have a request")
     h.instance = c.stream.unsent
     h.flags = <uint8_t>(<uint32_t>c.resp | c.database << 4)
     h.extra = c.stream.id
@@ -143,15 +143,15 @@ cdef inline void stream_block(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef inline bint stream_must_report(Client *c) noexcept nogil:
-    # The master sends at most OUTPUT_BYTES_MAX of replies ahead of those that the client has taken.
+    # The master sends at most OUTPUT_BYTES_MAX of replies ahead of those that the client has read.
     cdef uint64_t unreported = c.stream.received_bytes - c.stream.reported_bytes
     return c.stream.master and not buf_size(&c.output) and unreported >= OUTPUT_BYTES_MAX // 4
 
 
 cdef void stream_report(ReplicaState *replica, Client *c) noexcept nogil:
-    # Report to the master now and then how much the client has taken, as soon as the channel has room.
+    # Report to the master now and then how much the client has read, as soon as the channel takes more.
     cdef Head h
-    debug_expect(c.stream.received_bytes >= c.stream.reported_bytes, b"more was told as taken than came")
+    debug_expect(c.stream.received_bytes >= c.stream.reported_bytes, b"reported bytes must not exceed received bytes")
     if not stream_must_report(c):
         return
     h = log_head(&replica.log, STREAM_WINDOW, 0)
@@ -170,7 +170,7 @@ cdef void stream_on_replies(
     cdef bint asked
     if c == NULL or c.stream.id != h.extra or c.stream.master != peer or not connection_hears(c):
         return
-    debug_expect(not c.peer, b"another replica answers what it forwarded itself")
+    debug_expect(not c.peer, b"only local clients get replies from a peer")
     if h.number < c.stream.answered:
         return
     asked = h.instance <= c.stream.unanswered and (c.stream.unanswered or not size)
@@ -191,7 +191,7 @@ cdef void stream_on_replies(
 
 cdef inline void stream_relay(Client *c, const char *payload, size_t size, uint32_t count) noexcept nogil:
     # Add replies that another replica wrote: the last bytes of `count` replies, and perhaps the beginning of another.
-    debug_expect(count <= c.stream.unanswered, b"more replies come than requests were forwarded")
+    debug_expect(count <= c.stream.unanswered, b"replies must not outnumber unanswered requests")
     client_note_exec_reply(c, payload, size)
     buf_add(&c.output, payload, size)
     c.replies += count
@@ -206,7 +206,7 @@ cdef void replica_follow(ReplicaState *replica) noexcept nogil:
     cdef uint32_t leader = log_leader(&replica.log)
     cdef Client *c
     cdef uint32_t i
-    expect(leader <= replica.settings.log.replicas, b"the leader is no replica of the cell")
+    expect(leader <= replica.settings.log.replicas, b"the leader must be a member")
     if leader == replica.leader:
         return
     replica.leader = leader
@@ -228,7 +228,7 @@ cdef void replica_time_out_streams(ReplicaState *replica, uint64_t limit) noexce
 cdef void stream_end(ReplicaState *replica, Client *c, int reason) noexcept nogil:
     # The outcome of requests that were sent is unknown. The others were not executed.
     cdef uint32_t unsent = c.stream.unsent, _
-    expect(reason < DISK_FULL, b"a stream ends for a reason that nothing can be said of")
+    expect(reason < DISK_FULL, b"a stream's end reason must have an error text")
     stream_hang_up(replica, c)
     c.stream.unsent = 0
     buf_leave(&c.stream.outbox)
@@ -243,7 +243,7 @@ cdef void stream_end(ReplicaState *replica, Client *c, int reason) noexcept nogi
 
 cdef void stream_hang_up(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Head h
-    debug_expect(not c.peer or not c.stream.master, b"what another replica forwards is forwarded again")
+    debug_expect(not c.peer or not c.stream.master, b"a forwarded connection must not be forwarded again")
     if c.stream.master:
         h = log_head(&replica.log, STREAM_RESET, 0)
         h.extra = c.stream.id
@@ -255,14 +255,14 @@ cdef void stream_hang_up(ReplicaState *replica, Client *c) noexcept nogil:
 cdef void stream_on_requests(
     ReplicaState *replica, uint32_t peer, const Head *h, const char *payload, size_t size
 ) noexcept nogil:
-    # A stream begins with request 0 and has no gaps. Repeated requests are ignored.
+    # A stream begins with request 0 and has no gaps. Duplicates are ignored.
     cdef uint32_t id = <uint32_t>h.extra
     cdef Client *c = clients_get(&replica.forwarded[peer], id)
     if c == NULL or c.stream.id < h.extra:
         if c != NULL:
             replica_forget(replica, c)
         c = client_new(replica, id, peer, h.extra)
-    debug_expect(c.id == id and c.peer == peer, b"a stream has the place of another one")
+    debug_expect(c.id == id and c.peer == peer, b"a stream's slot must match its origin and id")
     if c.stream.id != h.extra or not connection_hears(c) or h.number < c.stream.expected:
         return
     if h.number > c.stream.expected:
@@ -274,7 +274,7 @@ cdef void stream_on_requests(
     buf_add(&c.input, payload, size)
     client_account(replica, c)
     if not connection_waits(c):
-        replica_queue(replica, c)   # never at once: clients of a peer must not use up the turn of those connected here
+        replica_queue(replica, c)   # never at once: a peer's clients must not starve those connected here
 
 
 cdef bint stream_send_replies(ReplicaState *replica, Client *c) noexcept nogil:
@@ -283,7 +283,7 @@ cdef bint stream_send_replies(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Head h
     cdef size_t size
     cdef bint last, is_bulk
-    expect(c.sending != SENDING_HELD, b"a reply leaves before its lease check")
+    expect(c.sending != SENDING_HELD, b"a held reply must not leave before its lease check")
     while c.connection != CONNECTION_GONE and (buf_size(&c.output) or c.connection == CONNECTION_CLOSING):
         size = buf_size(&c.output)
         is_bulk = size > REPLIES_BULK_BYTES
@@ -308,12 +308,12 @@ cdef bint stream_send_replies(ReplicaState *replica, Client *c) noexcept nogil:
             c.replies = 0
             buf_trim(&c.output, IDLE_BYTES)
             if c.connection == CONNECTION_CLOSING:
-                replica_forget(replica, c)   # keep its place
+                replica_forget(replica, c)   # its entry stays
     return True
 
 
 cdef bint stream_keep_alive(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Send a frame without replies, or the replica that forwards the request would give up after write_timeout.
+    # Send a frame without replies, so that the origin does not time out a long request.
     cdef Head h = log_head(&replica.log, STREAM_REPLIES, c.stream.answered)
     h.sent = c.stream.sent_bytes
     h.extra = c.stream.id

@@ -17,12 +17,12 @@ cdef void check_list(const Buf *list, uint32_t bit) noexcept nogil:
     cdef Client **items = <Client **>(list.data + list.start)
     cdef size_t i
     for i in range(buf_size(list) // sizeof(Client *)):
-        expect(items[i].refs > 0, b"a list names a client that was freed")
+        expect(items[i].refs > 0, b"a listed client must be alive")
         items[i].places += 1
         if items[i].connection == CONNECTION_GONE:
-            continue   # it may have lost its place, so check_begin did not reset it
+            continue   # it may have left its table, so check_begin did not reset it
         # A client whose wait was cut short may be in `waiting` twice; for all other lists a flag prevents that.
-        expect(not items[i].listed & bit or bit == IN_WAITING, b"a client stands in a list twice")
+        expect(not items[i].listed & bit or bit == IN_WAITING, b"a client must be in a list at most once")
         items[i].listed |= bit
 
 
@@ -30,12 +30,12 @@ cdef void check_batch(const Batch *b) noexcept nogil:
     cdef Hook *hooks = <Hook *>(b.hooks.data + b.hooks.start)
     cdef size_t i, used = 0
     for i in range(buf_size(&b.hooks) // sizeof(Hook)):
-        expect(hooks[i].client.refs > 0, b"a hook names a client that was freed")
+        expect(hooks[i].client.refs > 0, b"a hook's client must be alive")
         if hooks[i].size:
-            expect(hooks[i].offset == used, b"two hooks have the same bytes, or bytes belong to none")
+            expect(hooks[i].offset == used, b"the bytes of hooks must be contiguous")
             used += hooks[i].size
         hooks[i].client.hooked += 1
-    expect(used == buf_size(&b.extra), b"a batch keeps bytes that belong to no hook")
+    expect(used == buf_size(&b.extra), b"all extra bytes of a batch must belong to hooks")
 
 
 cdef uint64_t check_clients(Clients *clients, uint32_t peer) noexcept nogil:
@@ -47,12 +47,12 @@ cdef uint64_t check_clients(Clients *clients, uint32_t peer) noexcept nogil:
         c = clients.items[i]
         if c == NULL:
             continue
-        expect(c.id == i and c.peer == peer, b"a client stands in another's place")
-        # Between two turns only places, lists and hooks hold references. The driver uses numbers.
-        expect(c.refs == 1 + c.places + c.hooked, b"a client is not named as often as it has references")
+        expect(c.id == i and c.peer == peer, b"a client's slot must match its origin and id")
+        # Between two turns only tables, lists and hooks hold references. The driver uses numbers.
+        expect(c.refs == 1 + c.places + c.hooked, b"a client's reference count must match its references")
         sum += c.accounted
         if c.connection == CONNECTION_GONE:
-            expect(c.accounted == 0, b"something is counted for a client that is gone")
+            expect(c.accounted == 0, b"a client that is gone must account for no bytes")
             continue
         check_client(c)
     return sum
@@ -63,26 +63,26 @@ cdef void check_client(Client *c) noexcept nogil:
     cdef bint closing = at == CONNECTION_CLOSING
     cdef bint calling = at == CONNECTION_CALLING
     # Requests that were lost with a mastership never get replies, so their connections end.
-    expect(c.pending >= c.hooked, b"a client has places in batches that it does not wait for")
-    expect(c.pending == c.hooked or closing, b"a client waits for replies that have no place in a batch")
-    expect(not host_owed(c) or not host_away(c), b"a client is owed replies here and elsewhere")
-    expect(c.lists == (c.listed & (IN_READY | IN_TOUCHED | IN_BLOCKED | IN_CALLS)), b"a client stands in other lists")
+    expect(c.pending >= c.hooked, b"each hook must be a pending reply")
+    expect(c.pending == c.hooked or closing, b"each pending reply must have a hook")
+    expect(not host_owed(c) or not host_away(c), b"a client must not wait for both local and forwarded replies")
+    expect(c.lists == (c.listed & ~(IN_WAITING | IN_HELD)), b"a client's list bits must match the lists")
     # A call that was dropped with the input of an ending client stays in the list until it is drained.
-    expect(calling or closing or not c.listed & IN_CALLS, b"Python is to answer a client that asks nothing")
-    expect(not calling or (c.consume > 0 and c.kind == RESP_NOTHING), b"Python answers a request that is not there")
-    expect(not calling or connection_quiet(c), b"Python answers a client that waits for something else")
-    expect(c.sending != SENDING_HELD or c.listed & IN_HELD, b"a reply is held that nobody releases")
-    expect(at != CONNECTION_DELAYED or c.lists & IN_READY, b"a client whose turn was put off is not in line")
-    expect(not c.stream.unsent or c.lists & IN_BLOCKED or closing, b"requests are kept to be sent, and nobody sends them")
+    expect(calling or closing or not c.listed & IN_CALLS, b"a client in the list of calls must have a call")
+    expect(not calling or (c.consume > 0 and c.kind == RESP_NOTHING), b"a call must have its request")
+    expect(not calling or connection_quiet(c), b"a call must have no outstanding requests before it")
+    expect(c.sending != SENDING_HELD or c.listed & IN_HELD, b"a client with held replies must be in `held`")
+    expect(at != CONNECTION_DELAYED or c.lists & IN_READY, b"a delayed client must be in `ready`")
+    expect(not c.stream.unsent or c.lists & IN_BLOCKED or closing, b"unsent requests must be in `blocked`")
     expect(at != CONNECTION_WAITING or c.listed & (IN_READY | IN_WAITING) or not connection_quiet(c),
-           b"a client waits for nothing")
+           b"a waiting client must be queued, or have outstanding requests")
     expect(at != CONNECTION_FULL or c.lists & IN_READY or client_unread_bytes(c) > 0,
-           b"a client waits until replies are taken that nobody has")
-    expect(at != CONNECTION_ENDING or not connection_quiet(c), b"a client waits for its end, and nothing brings it")
+           b"a full connection must have unread replies")
+    expect(at != CONNECTION_ENDING or not connection_quiet(c), b"an ending connection must have outstanding requests")
     expect(c.hearing != HEARING_SKIPPED or calling or closing or not connection_quiet(c),
-           b"a client waits for a reply to be skipped, and none comes")
-    expect(c.hearing == HEARING_ALL or c.unmuted <= buf_size(&c.output), b"a client wants more replies than there are")
-    expect(c.consume <= buf_size(&c.input), b"a request takes more than came")
+           b"a skipped reply must be outstanding")
+    expect(c.hearing == HEARING_ALL or c.unmuted <= buf_size(&c.output), b"unmuted bytes must be within the output")
+    expect(c.consume <= buf_size(&c.input), b"a parsed request must be within the input")
 
 
 cdef void replica_spoil(ReplicaState *replica) noexcept nogil:
@@ -117,7 +117,7 @@ cdef void replica_check(ReplicaState *replica) noexcept nogil:
     cdef uint32_t i
     cdef uint64_t sum
     replica_spoil(replica)
-    expect(log_settled(&replica.log), b"the log has changed, and its replica was not told")
+    expect(log_settled(&replica.log), b"the log must have reported all changes by the end of a turn")
     check_begin(&replica.clients)
     for i in range(REPLICAS_MAX + 1):
         check_begin(&replica.forwarded[i])
@@ -135,4 +135,4 @@ cdef void replica_check(ReplicaState *replica) noexcept nogil:
     sum = check_clients(&replica.clients, 0)
     for i in range(1, REPLICAS_MAX + 1):
         sum += check_clients(&replica.forwarded[i], i)
-    expect(sum == replica.clients_bytes, b"what is kept for all clients is not what is kept for each")
+    expect(sum == replica.clients_bytes, b"clients_bytes must be the sum over all clients")

@@ -3,9 +3,9 @@
 # A KEYS that has begun. This follows its operation in Client.data, and the keys that were found follow this.
 cdef struct Listing:
     uint64_t epoch     # in which it began
-    uint64_t clock_ms  # when it began: keys that were due by then are not listed
-    uint64_t keepalive_at   # when the replica that forwards it last heard of it
-    uint64_t next      # the place in the order of SCAN where it goes on
+    uint64_t clock_ms  # when it began: keys that had expired by then are not listed
+    uint64_t keepalive_at   # when the origin of a forwarded request last heard of it
+    uint64_t next      # the SCAN cursor at which it goes on
     uint64_t count     # keys found so far
 
 
@@ -13,7 +13,7 @@ cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
     cdef const char *error
     cdef int what
     if c.sending == SENDING_HELD and c.held_since:
-        # Replies of earlier reads wait for a heartbeat. This one would need a later heartbeat, and keep them back, too.
+        # Replies of earlier reads wait for a heartbeat. This one would need a later heartbeat, and delay them, too.
         client_push(&replica.waiting, c)
         return False
     what = connection_read(c)
@@ -50,8 +50,8 @@ cdef bint replica_is_ahead(ReplicaState *replica, const char *read) noexcept nog
 
 
 cdef bint replica_read_through_log(ReplicaState *replica, Client *c) noexcept nogil:
-    # Answer the read after a value that carries the time.
-    debug_expect(replica_serving(replica), b"a read asks for the time of a replica that is not the master")
+    # Answer the read after a log entry that advances the log time.
+    debug_expect(replica_serving(replica), b"only the master advances the log time")
     if log_full(&replica.log, buf_size(&replica.open.body)):
         return replica_refuse(replica, c, ERR_DISK_FULL)
     if not admit_deferred_read(replica, c, replica.open, READ_HOOK):
@@ -72,7 +72,7 @@ cdef bint replica_keys(ReplicaState *replica, Client *c) noexcept nogil:
     cdef const char *error
     cdef uint64_t work = 0
     cdef Listing listing
-    debug_expect(replica_serving(replica) and not c.data.start, b"keys are listed by a replica that is not the master")
+    debug_expect(replica_serving(replica) and not c.data.start, b"only the master executes KEYS")
     keys_resume(replica, c, &listing)
     if db_is_due(&replica.dbs, c.data.data, listing.clock_ms):
         if log_full(&replica.log, buf_size(&replica.open.body)):
@@ -94,9 +94,9 @@ cdef bint replica_keys(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef void keys_resume(ReplicaState *replica, Client *c, Listing *listing) noexcept nogil:
-    # Read how far the client's KEYS has come. It begins anew in another mastership: earlier steps may have been stale.
+    # Read how far the client's KEYS has come. It restarts in another epoch: earlier steps may have been stale.
     cdef size_t size = db_op_size(c.data.data)
-    expect(buf_size(&c.data) == size or buf_size(&c.data) >= size + sizeof(Listing), b"a listing is cut off")
+    expect(buf_size(&c.data) == size or buf_size(&c.data) >= size + sizeof(Listing), b"a listing must be complete")
     if buf_size(&c.data) > size:
         memcpy(listing, c.data.data + size, sizeof(Listing))
         if listing.epoch == replica.dbs.shared.epoch:
@@ -114,7 +114,7 @@ cdef void keys_reply(ReplicaState *replica, Client *c, uint64_t count, const cha
     cdef Buf *output = client_begin_reply(c)
     cdef size_t size = db_op_size(c.data.data), first = size + sizeof(Listing), before
     cdef Buf head
-    expect(output != NULL, b"keys are listed for a client that takes nothing more")
+    expect(output != NULL, b"KEYS needs an open connection")
     before = buf_size(output)
     if error != NULL:
         reply_text(output, error)
@@ -143,7 +143,7 @@ cdef void replica_release_reads(ReplicaState *replica) noexcept nogil:
     cdef Client *c
     if not count:
         return
-    debug_expect(replica_serving(replica), b"replies wait for a lease that is no more")
+    debug_expect(replica_serving(replica), b"only the master holds replies")
     covered = not replica.settings.quorum_reads and log_may_read(&replica.log)
     while count:
         count -= 1
@@ -161,7 +161,7 @@ cdef void replica_release_reads(ReplicaState *replica) noexcept nogil:
         client_unref(c)
     if buf_size(&replica.held) and (
         replica.now >= replica.early_beat_at + replica.settings.log.beat_us // 4
-        or log_confirmed(&replica.log, replica.early_beat_at)  # what waits came after the last heartbeat sent for others
+        or log_confirmed(&replica.log, replica.early_beat_at)  # so those that still wait came after it
     ):
         replica.early_beat_at = replica.now
         log_tick(&replica.log, True)

@@ -6,8 +6,8 @@ cdef enum:     # why a request has no result
     MASTER_CHANGED
     TIMED_OUT
     CUT_OFF
-    NOT_READ  # not reported to a forwarding replica
-    DISK_FULL       # the disk is full; the outcome is always known
+    NOT_READ   # the origin of a stream sees this as CUT_OFF
+    DISK_FULL  # the outcome is always known
 
 cdef extern from *:
     """
@@ -31,14 +31,14 @@ cdef inline Buf *client_begin_reply(Client *c) noexcept nogil:
     # takes no more.
     if not connection_hears(c):
         return NULL
-    debug_expect(not host_away(c), b"a reply overtakes those of another replica")
+    debug_expect(not host_away(c), b"a local reply must not overtake forwarded ones")
     c.replies += 1
     return &c.output
 
 
 cdef inline void client_write_last(Client *c, const char *reply, size_t size) noexcept nogil:
     # Write the last reply. The client's machine has just ended the connection, and asks for it.
-    debug_expect(size > 0 and c.connection != CONNECTION_GONE, b"nothing is said, or nobody is there to hear it")
+    debug_expect(size > 0 and c.connection != CONNECTION_GONE, b"a reply needs bytes and a connection")
     c.replies += 1
     buf_add(&c.output, reply, size)
     if reply[0] == c'-':
@@ -69,11 +69,12 @@ cdef inline void client_drop_replies(Client *c) noexcept nogil:
 
 cdef bint replica_reply(ReplicaState *replica, Client *c, const char *reply, size_t size) noexcept nogil:
     cdef int what = connection_reply(c)
+    cdef size_t bytes = size + sizeof(Hook)
     if what == DO_HOOK:
-        expect(c.batch != NULL, b"a reply waits behind no batch")
-        if c.hooked_bytes + size + sizeof(Hook) > HOOKED_BYTES_MAX or not batch_reserve(c.batch, size + sizeof(Hook), 0):
+        expect(c.batch != NULL, b"a deferred reply needs a batch")
+        if c.hooked_bytes + bytes > HOOKED_BYTES_MAX or not batch_reserve(c.batch, bytes, 0):
             return False
-        c.hooked_bytes += size + sizeof(Hook)
+        c.hooked_bytes += bytes
         batch_hook(c.batch, LITERAL_HOOK, c, c.command, reply, size)
     elif what:
         client_write(c, reply, size)
@@ -111,7 +112,7 @@ cdef void replica_hold(ReplicaState *replica, Client *c) noexcept nogil:
 cdef void client_resume(ReplicaState *replica, Client *c) noexcept nogil:
     # No earlier request of the client is outstanding any more, so the next one may proceed.
     cdef int what
-    debug_expect(c.hooked_reads <= HOOKED_READS_MAX, b"more reads of a client have places than may")
+    debug_expect(c.hooked_reads <= HOOKED_READS_MAX, b"hooked reads must be within HOOKED_READS_MAX")
     if c.connection == CONNECTION_GONE or not connection_quiet(c):
         return
     c.batch = NULL
@@ -134,7 +135,7 @@ cdef void client_resume(ReplicaState *replica, Client *c) noexcept nogil:
 # Replies that leave the buffer.
 cdef void replica_on_drained(ReplicaState *replica, Client *c) noexcept nogil:
     # Nothing is left to be sent, so the client's requests may go on, and the master may send more replies.
-    debug_expect(not buf_size(&c.output), b"replies are forgotten that were not sent")
+    debug_expect(not buf_size(&c.output), b"a drained client must have no output")
     buf_rest(&c.output, IDLE_BYTES)
     c.replies = 0
     if c.connection == CONNECTION_FULL or stream_must_report(c):
@@ -142,8 +143,8 @@ cdef void replica_on_drained(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef void replica_omit(ReplicaState *replica, Client *c) noexcept nogil:
-    # Discard the replies that the client does not want.
-    expect(c.unmuted <= buf_size(&c.output), b"a client wants more replies than there are")
+    # Discard the replies that the client has turned off.
+    expect(c.unmuted <= buf_size(&c.output), b"unmuted bytes must be within the output")
     c.omitted += buf_size(&c.output) - c.unmuted
     c.output.end = c.output.start + c.unmuted
     if not c.unmuted:
@@ -151,8 +152,8 @@ cdef void replica_omit(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef void replica_mute(ReplicaState *replica, Client *c, int how) noexcept nogil:
-    # Choose the replies that the client gets from here on: see _api.Replica.mute_client.
-    expect(connection_quiet(c), b"a client chooses its replies before it has the earlier ones")
+    # Execute CLIENT REPLY: see _api.Replica.mute_client.
+    expect(connection_quiet(c), b"CLIENT REPLY must wait for earlier replies")
     if c.hearing != HEARING_ALL:
         replica_omit(replica, c)
     if how == 0:
@@ -179,7 +180,7 @@ cdef void replica_close(ReplicaState *replica, Client *c, int reason) noexcept n
 
 
 cdef inline void replica_ended(ReplicaState *replica, Client *c, int what, int reason) noexcept nogil:
-    expect(reason < DISK_FULL, b"a connection ends for a reason that nothing can be said of")
+    expect(reason < DISK_FULL, b"a connection's end reason must have an error text")
     if what & DO_DROP:
         client_drop_replies(c)
     if what & DO_LOOK:

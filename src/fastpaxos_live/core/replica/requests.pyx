@@ -39,7 +39,7 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
         c.kind = RESP_NOTHING
         c.waiting_since = c.reply_bound = 0
         if c.connection != CONNECTION_CALLING:
-            expect(c.consume <= buf_size(&c.input), b"a request takes more than came")
+            expect(c.consume <= buf_size(&c.input), b"a parsed request must be within the input")
             buf_take(&c.input, c.consume)
             c.consume = 0
         if c.hearing != HEARING_ALL and connection_begun(c):
@@ -65,7 +65,7 @@ cdef inline void replica_charge_request(ReplicaState *replica, Client *c, size_t
 
 cdef inline void replica_end_input(ReplicaState *replica, Client *c) noexcept nogil:
     # Read nothing more. The connection ends when all earlier requests are answered.
-    debug_expect(connection_ends(c), b"the input of a connection is dropped that goes on")
+    debug_expect(connection_ends(c), b"only an ending connection drops its input")
     buf_leave(&c.input)
     resp_forget(&c.parser)
     c.consume = 0
@@ -76,7 +76,7 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
     cdef const char *data = c.input.data + c.input.start
     cdef int status = resp_next(&c.parser, data, buf_size(&c.input))
     cdef bint refused = False
-    debug_expect(c.kind == RESP_NOTHING, b"a request is read before the one before it is done")
+    debug_expect(c.kind == RESP_NOTHING, b"the previous request must be done before the next is parsed")
     if status == RESP_BROKEN:
         if c.parser.error == NULL:
             replica_complain(replica, c, COMPLAINT_TLS)
@@ -120,7 +120,7 @@ cdef inline bint client_is_invalid(const Client *c) noexcept nogil:
 
 cdef bint replica_execute(ReplicaState *replica, Client *c) noexcept nogil:
     # Execute the parsed request. Return False if it has to wait and be tried again.
-    debug_expect(c.kind != RESP_NOTHING, b"a request is executed that was not read")
+    debug_expect(c.kind != RESP_NOTHING, b"a request must be parsed before it is executed")
     if c.kind > RESP_WRITE or c.queue.watch_stream:
         return replica_execute_other(replica, c)
     return replica_execute_data(replica, c)
@@ -134,7 +134,7 @@ cdef inline bint replica_execute_data(ReplicaState *replica, Client *c) noexcept
 
 cdef bint replica_execute_other(ReplicaState *replica, Client *c) noexcept nogil:
     # The same for requests that are not only about data, and of clients that watch keys at another replica.
-    debug_expect(buf_size(&c.data) > 0 or c.kind == RESP_CALL, b"a request has neither an operation nor a reply")
+    debug_expect(buf_size(&c.data) > 0 or c.kind == RESP_CALL, b"a request must have an operation or a reply")
     if c.kind == RESP_DEPART:
         return transaction_exec_with_select(replica, c)
     if c.kind == RESP_REPLY:
@@ -169,16 +169,16 @@ cdef bint transaction_exec_with_select(ReplicaState *replica, Client *c) noexcep
     # next request depends on it.
     cdef bint sent = not connection_depart(c) or transaction_send(replica, c)
     cdef int what = connection_follow(c)
-    debug_expect(c.queue.next != c.database, b"a transaction ends where it began")
+    debug_expect(c.queue.next != c.database, b"this transaction must end in another database")
     if what & DO_SELECT:
         c.database = c.queue.next
     return sent and what != 0
 
 
 cdef bint transaction_send(ReplicaState *replica, Client *c) noexcept nogil:
-    # Return False if the transaction has to wait, so that it departs again.
+    # Return False if the transaction has to wait, to be retried.
     cdef bint sent
-    debug_expect(c.transaction == TRANSACTION_AWAITED, b"nothing notes whether a transaction is executed")
+    debug_expect(c.transaction == TRANSACTION_AWAITED, b"the outcome of this transaction must be awaited")
     c.kind = RESP_WRITE if db_op_code(c.data.data) == OP_MULTIOP else RESP_READ
     sent = replica_execute(replica, c)
     c.kind = RESP_DEPART

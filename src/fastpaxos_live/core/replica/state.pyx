@@ -94,7 +94,7 @@ cdef struct ReplicaState:
 
 cdef void replica_init(ReplicaState *replica) noexcept nogil:
     cdef Host host
-    expect(replica.open == NULL, b"a replica is made a second time")
+    expect(replica.open == NULL, b"a replica must be initialized only once")
     host.self = replica
     host.deliver = replica_deliver
     host.is_sound = replica_is_sound
@@ -183,7 +183,7 @@ cdef inline uint64_t replica_memory_used(const ReplicaState *replica) noexcept n
 
 cdef void replica_track_master(ReplicaState *replica) noexcept nogil:
     cdef uint32_t master = log_master(&replica.log)
-    debug_expect(master <= replica.settings.log.replicas, b"the master is no replica of the cell")
+    debug_expect(master <= replica.settings.log.replicas, b"the master must be a member")
     if master:
         replica.masterless = 0
         replica.last_master = master
@@ -193,7 +193,7 @@ cdef void replica_track_master(ReplicaState *replica) noexcept nogil:
 
 cdef void replica_schedule(ReplicaState *replica) noexcept nogil:
     # Retry the waiting clients once all that were ready have had their turn. Earlier, the two groups would alternate
-    # forever; later, a client that always has more requests would take every turn.
+    # forever; later, a client that always has more requests would starve them.
     cdef Client *c
     replica.work = 0
     if not replica.ahead:
@@ -203,7 +203,7 @@ cdef void replica_schedule(ReplicaState *replica) noexcept nogil:
             c = client_pop(&replica.ready)
             if c == NULL:
                 break
-            debug_expect(c.lists & IN_READY, b"a client has a turn for which it did not stand in line")
+            debug_expect(c.lists & IN_READY, b"a client in `ready` must have IN_READY")
             c.lists &= ~IN_READY
             if replica.ahead:
                 replica.ahead -= 1
@@ -224,7 +224,7 @@ cdef void replica_on_role(void *self) noexcept nogil:
     cdef ReplicaState *replica = <ReplicaState *>self
     cdef Client *c
     if replica_serving(replica):
-        debug_expect(replica.dbs.shared.epoch > 0, b"a mastership begins before its epoch")
+        debug_expect(replica.dbs.shared.epoch > 0, b"a serving master must have an epoch")
         replica.elections += 1
         return
     replica_fail_open(replica, MASTER_CHANGED)

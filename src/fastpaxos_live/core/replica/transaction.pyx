@@ -3,7 +3,7 @@
 # Requests after MULTI are queued where their client is connected, as operations. EXEC makes one MultiOp of them (PML
 # 5.6), with a test for each watched key. So all of them are executed at one moment, or none, whatever happens to the
 # master.
-# After the operation come the numbers of its commands, for those who count errors.
+# After the operation come the numbers of its commands, for the error counters.
 #
 # The master keeps the tests of watched keys. For the client of another replica it keeps them with the stream of its
 # requests. Once that stream has ended, the next EXEC replies as if a key had changed.
@@ -25,7 +25,7 @@ cdef const char *ERR_LONG = (
 cdef bint transaction_take(ReplicaState *replica, Client *c) noexcept nogil:
     # Take a request that is about a transaction, or comes after MULTI. Return False if it is rejected.
     cdef bint inside = c.transaction != TRANSACTION_OUTSIDE
-    debug_expect(inside or c.kind > RESP_ALIEN, b"a request is taken for a part of a transaction that did not begin")
+    debug_expect(inside or c.kind > RESP_ALIEN, b"outside of MULTI only transaction commands come here")
     if inside and not admit_queued(replica, c):
         return False
     if inside and not c.command and transaction_is_barred(c):
@@ -59,7 +59,7 @@ cdef bint transaction_take(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef bint transaction_is_barred(const Client *c) noexcept nogil:
-    # Whether this is a command of Redis that it refuses after MULTI.
+    # Whether this is a command that Redis refuses after MULTI.
     cdef RespName name
     resp_name(resp_arg(&c.parser, c.input.data + c.input.start, 0), c.parser.args[0].size, &name)
     return resp_is(&name, b"SHUTDOWN") or resp_is(&name, b"SYNC") or resp_is(&name, b"PSYNC")
@@ -67,7 +67,7 @@ cdef bint transaction_is_barred(const Client *c) noexcept nogil:
 
 cdef void transaction_leave(Client *c) noexcept nogil:
     # End the transaction, if there is one.
-    debug_expect(c.transaction != TRANSACTION_OUTSIDE or not buf_size(&c.queue.op), b"requests are queued for nothing")
+    debug_expect(c.transaction != TRANSACTION_OUTSIDE or not buf_size(&c.queue.op), b"only MULTI fills the queue")
     if c.transaction != TRANSACTION_OUTSIDE:
         connection_done(c)
         c.database = c.queue.home
@@ -96,7 +96,7 @@ cdef const char *queue_grown(Client *c) noexcept nogil:
     # An operation was added. Return the reply.
     cdef uint8_t number = UNCOUNTED if c.connection == CONNECTION_CALLING else resp_commands[c.command - 1].number
     cdef const char *error
-    debug_expect(c.transaction == TRANSACTION_QUEUEING, b"a request is queued outside of a transaction")
+    debug_expect(c.transaction == TRANSACTION_QUEUEING, b"only an open transaction queues requests")
     buf_add(&c.queue.commands, &number, 1)
     c.queue.counts[1] += 1
     error = transaction_refusal(<uint64_t>c.queue.counts[0] + c.queue.counts[1], buf_size(&c.queue.op), c.queue.keys)
@@ -118,7 +118,7 @@ cdef bint transaction_queue(ReplicaState *replica, Client *c) noexcept nogil:
     # Return False if the request is rejected.
     cdef char moved[MOVED_BYTES]
     cdef const char *said = QUEUED
-    debug_expect(not host_away(c), b"a request is queued while another replica still answers earlier ones")
+    debug_expect(not host_away(c), b"queueing must wait for forwarded replies")
     if c.kind > RESP_WRITE:
         if c.kind == RESP_SELECT:
             c.database = <uint8_t>c.data.data[c.data.start]
@@ -139,7 +139,7 @@ cdef bint transaction_queue(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef void transaction_answered(Client *c, const char *reply, size_t size, bint refused) noexcept nogil:
-    # Queue what Python has replied to a request after MULTI. `refused`: the transaction fails.
+    # Queue what the driver has replied to a request after MULTI. `refused`: the transaction fails.
     if refused:
         transaction_abort(c)
         client_write(c, reply, size)
@@ -151,7 +151,7 @@ cdef void transaction_answered(Client *c, const char *reply, size_t size, bint r
 cdef void transaction_exec(Client *c) noexcept nogil:
     cdef uint8_t at = c.transaction
     cdef uint32_t next = c.database
-    debug_expect(c.kind == RESP_EXEC, b"a transaction ends with another request")
+    debug_expect(c.kind == RESP_EXEC, b"only EXEC executes a transaction")
     if at == TRANSACTION_QUEUEING and c.parser.argc == 1:
         connection_done(c)
         transaction_seal(c)
@@ -173,7 +173,7 @@ cdef void transaction_seal(Client *c) noexcept nogil:
     # The queue becomes the client's request.
     cdef Buf op = c.queue.op
     cdef const Buf *commands = &c.queue.commands
-    expect(op.start == 0 and buf_size(&op) >= OP_BYTES + ITEM_BYTES, b"a transaction is executed that did not begin")
+    expect(op.start == 0 and buf_size(&op) >= OP_BYTES + ITEM_BYTES, b"EXEC needs the queue that MULTI opened")
     db_op_multiop(op.data, <uint32_t>buf_size(&op), c.queue.counts, c.queue.writes, MULTIOP_PLAIN)
     buf_add(&op, commands.data + commands.start, buf_size(commands))
     c.queue.op = c.data
@@ -184,15 +184,15 @@ cdef void transaction_seal(Client *c) noexcept nogil:
 
 cdef bint transaction_unpack(Client *c, const char *data) noexcept nogil:
     # Take a transaction that another replica forwards; return False for any other request.
-    cdef size_t head = OP_BYTES + ITEM_BYTES, size, left
+    cdef size_t head = OP_BYTES + ITEM_BYTES, name_size = strlen(FORWARDED_EXEC), size, left
     cdef RespName name
     cdef Queue *q = &c.queue
     cdef const char *op
     cdef const char *error
     cdef uint32_t i
-    if c.parser.args[0].size != strlen(FORWARDED_EXEC) or memcmp(resp_arg(&c.parser, data, 0), FORWARDED_EXEC, strlen(FORWARDED_EXEC)):
+    if c.parser.args[0].size != name_size or memcmp(resp_arg(&c.parser, data, 0), FORWARDED_EXEC, name_size):
         return False
-    debug_expect(c.peer > 0, b"a client sends operations")
+    debug_expect(c.peer > 0, b"only a peer may send a packed transaction")
     for i in range(1, c.parser.argc):
         buf_add(&c.data, resp_arg(&c.parser, data, i), c.parser.args[i].size)
     op = c.data.data + c.data.start
@@ -235,7 +235,7 @@ cdef bint queue_watches(const Queue *q, size_t end, uint32_t database, const Ite
 
 
 cdef bint watch_has_expired(Databases *all, char *op, uint64_t clock_ms) noexcept nogil:
-    # Whether one of these keys is due, but not hidden yet, in any database: SWAPDB may bring it here.
+    # Whether one of these keys expires by the next log time, in any database: SWAPDB may bring it here.
     cdef char database = op[OPERATION_DATABASE_AT]
     cdef bint due = False
     cdef uint32_t i
@@ -257,7 +257,7 @@ cdef bint transaction_watch(ReplicaState *replica, Client *c) noexcept nogil:
     cdef bint compares = compared <= PARTS_MAX and <uint64_t>before * buf_size(&c.data) <= PARTS_BYTES_MAX
     cdef const char *error
     cdef Item item
-    expect(q.watched.start == 0, b"a part of the tests is gone")
+    expect(q.watched.start == 0, b"the tests of watched keys must start at offset 0")
     if connection_read(c) != DO_RUN:
         return False
     if watch_has_expired(&replica.dbs, c.data.data + c.data.start, replica_master_ms(replica)) and (
@@ -279,7 +279,7 @@ cdef bint transaction_watch(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef void transaction_unwatch(ReplicaState *replica, Client *c) noexcept nogil:
     # Forget all watched keys.
-    expect(not host_away(c), b"keys are forgotten before earlier requests have their replies")
+    expect(not host_away(c), b"UNWATCH must wait for forwarded replies")
     buf_trim(&c.queue.watched, IDLE_BYTES)
     c.queue.watching = 0
     if c.queue.watch_stream:
@@ -291,7 +291,7 @@ cdef bint transaction_exec_remote(ReplicaState *replica, Client *c) noexcept nog
     # Execute a transaction some of whose keys another replica watches. Return False if it has to wait.
     cdef uint32_t master = 0 if replica_serving(replica) else log_master(&replica.log)
     cdef const char *null = b"_\r\n" if c.resp == 3 else b"*-1\r\n"
-    debug_expect(c.queue.watch_stream > 0, b"no other replica watches a key")
+    debug_expect(c.queue.watch_stream > 0, b"a remote EXEC needs keys that a peer watches")
     if master and master == c.stream.master and c.stream.id == c.queue.watch_stream:
         if not connection_pass(c) or not replica_forward(replica, c, master):
             return False

@@ -1,18 +1,18 @@
 # Rewrites the tests of watched keys, so that EXEC does not fail because of other keys.
 #
-# The test of a watched key that did not exist fails if a key with the same place was created after the write that the
-# test names (store/created.pyx). The master knows more: whether this very key was created so far, and which writes are
-# under way before the transaction. So it names a later write in the test, and other keys don't matter.
-# docs/protocol.md, "Transactions", has the argument.
+# The test of a watched key that did not exist fails if a key in the same hash bucket was created after the write that
+# the test names (store/created.pyx). The master knows more: whether this very key was created so far, and which writes
+# are under way before the transaction. So it names a later write in the test, and other keys don't matter.
+# docs/internals/protocol.md, "Transactions", has the argument.
 
 cdef void batch_index(Batch *b, const Buf *value, size_t end, uint64_t seed) noexcept nogil:
-    # Note which keys the writes of a batch name, in the first `end` bytes of its value. Each write is read only once.
+    # Note which keys the writes of a batch name, in the first `end` bytes of its log entry. Each is read only once.
     cdef Parts parts
     cdef Item item
     cdef const char *part
     cdef const char *at
     cdef uint32_t _
-    expect(end <= buf_size(value), b"a batch is longer than its value")
+    expect(end <= buf_size(value), b"indexed bytes must be within the log entry")
     while VALUE_BYTES + b.indexed < end:
         at = value.data + value.start + VALUE_BYTES + b.indexed
         b.indexed += db_op_size(at)
@@ -28,7 +28,7 @@ cdef void batch_index(Batch *b, const Buf *value, size_t end, uint64_t seed) noe
 
 cdef bint watch_index(ReplicaState *replica, size_t end) noexcept nogil:
     # Index all writes under way, up to `end` in the open batch. Return False if they may create keys that they don't
-    # name, or their batch is gone.
+    # name, or their batch has timed out.
     cdef uint64_t seed = replica.settings.hash_seed, instance
     cdef const Buf *value
     cdef ValueHead head
@@ -61,13 +61,13 @@ cdef bint watch_is_written(ReplicaState *replica, const char *test) noexcept nog
 
 
 cdef void watch_renew(ReplicaState *replica, char *transaction, size_t end, bint at_once) noexcept nogil:
-    # Rewrite the tests of a transaction that runs at once, or else has its place in a batch: after no other writes
+    # Rewrite the tests of a transaction that runs at once, or else has just entered a batch: after no other writes
     # than those in flight and those in the first `end` bytes of the open batch. The result is valid nowhere else.
     cdef char *test = transaction + OP_BYTES + ITEM_BYTES
     cdef int64_t since
     cdef bint indexed = False
     cdef uint32_t _
-    debug_expect(replica_serving(replica), b"a replica that is not the master knows the writes under way")
+    debug_expect(replica_serving(replica), b"only the master rewrites the tests of watched keys")
     for _ in range(db_op_counted(db_op_arg(transaction), 0)):
         if db_stayed_missing(&replica.dbs, test):
             since = <int64_t>db_stamp(&replica.dbs.shared)

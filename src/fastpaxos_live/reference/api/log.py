@@ -19,7 +19,7 @@ class LogInterface:
 
     def begin_log(self, position: int, instance: int, history: int, members: bytes) -> None:
         if not members_are_sound(members):
-            raise ValueError("a value of another kind names no members")
+            raise ValueError("members must be a log entry of the kind MEMBERS")
         self.log.begin(position, instance, history, members)
 
     def fits_snapshot(self, instance: int, history: int) -> bool:
@@ -31,7 +31,7 @@ class LogInterface:
 
     def keeps(self, instance: int) -> bool:
         if instance > self.log.applied():
-            raise ValueError("only an applied instance is kept")
+            raise ValueError("the instance must be applied")
         return self.log.keeps(instance)
 
     def needs_from(self, instance: int) -> int:
@@ -39,7 +39,7 @@ class LogInterface:
 
     def forget_log(self, instance: int, position: int) -> None:
         if not self.log.begins() <= instance <= self.log.applied():
-            raise ValueError("a log forgets only values that it has, and that were applied")
+            raise ValueError("the instance must be applied, and not compacted yet")
         self.log.forget(instance, position)
 
     def lacks(self) -> list[int]:
@@ -57,7 +57,7 @@ class LogInterface:
     def send_part(self, peer: int, type: int, instance: int, offset: int, size: int, part: bytes) -> bool:
         self.log.check(peer, 1)
         if type not in OF_DRIVER or len(part) > SNAPSHOT_PART_BYTES:
-            raise ValueError("that is no frame about a snapshot")
+            raise ValueError("not a snapshot frame: wrong type, or too long")
         return self.log.offer(
             peer, 1, self.log.frame(type, instance=instance, extra=offset, sent=size, payload=part))
 

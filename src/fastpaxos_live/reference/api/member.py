@@ -97,7 +97,7 @@ class LogMember(LogInterface):
 
     def propose(self, value: bytes) -> bool:
         if HEADER_BYTES + len(value) > FRAME_BYTES_MAX or not self.host.is_sound(value):
-            raise ValueError("a value has a header that fits it, and fits into a frame")
+            raise ValueError("a value must have a header that fits it, and fit into a frame")
         if not self._may(len(value)):
             return False
         self.log.propose(value)
@@ -110,7 +110,7 @@ class LogMember(LogInterface):
     def send(self, peer: int, data: bytes) -> bool:
         self.log.check(peer, 1)
         if HEADER_BYTES + len(data) > FRAME_BYTES_MAX:
-            raise ValueError("what a member is sent fits into a frame")
+            raise ValueError("a message must fit into a frame")
         return self.log.offer(peer, 1, self.log.frame(STREAM_DATA, payload=data))
 
     def drain_heard(self) -> list[Message]:

@@ -131,7 +131,7 @@ class Batches:
                 client.write(data)
             elif kind == LATE_READ_HOOK and not self.log.serving():
                 client.write(ERR_NOT_DONE[MASTER_CHANGED])  # it may have come after another master served newer values
-            else:  # the same may hold for a late read if the lease has ended
+            else:  # the same may hold for a late read, if the lease has ended
                 replies.read(client, command, data, self.clock.time_ms, hold=kind == LATE_READ_HOOK)
             client.pending -= 1
             replies.wake(client)

@@ -1,4 +1,4 @@
-"""The clocks of a replica: boot time, log time, and the master's clock. docs/protocol.md, "Time", has the argument."""
+"""The clocks of a replica: boot time, log time, and the master's clock (docs/internals/protocol.md, "Time")."""
 
 from ...spec.limits import SHOWN_AHEAD_MS
 

@@ -3,7 +3,7 @@
 The test of a watched key that did not exist fails if a key in the same hash bucket was created after the write that
 the test names (`store/created.py`). The master knows more: whether this very key was created so far, and which writes
 are under way before the transaction. So it names a later write in the test, and other keys don't matter.
-docs/protocol.md, "Transactions", has the argument.
+docs/internals/protocol.md, "Transactions", has the argument.
 """
 
 from itertools import islice

@@ -21,7 +21,7 @@ from libc.string cimport memcpy, memmove, memset
 from ..._core cimport *
 from ...disk.segments import encode_header, reserve_bytes
 from ...disk.storage import StorageError, log_damaged
-from .interface import GONE_S, LINGER_S, EdgeFailed, SpanKeeper, limit_unsent, report
+from .interface import GONE_S, LINGER_S, EdgeFailed, LeaseDurationWriter, limit_unsent, report
 
 include "../../generated/limits.pxi"
 include "../../core/base/xxh64.pyx"
@@ -100,7 +100,7 @@ cdef enum Tag:  # upper half of an epoll tag; the lower half is an index
     TAG_TIMER
 
 cdef enum:
-    FAULT = -1  # in place of an errno: the replica's memory is wrong
+    FAULT = -1  # in place of an errno: the replica's memory is corrupted
 
 cdef uint32_t NOBODY = 0xFFFFFFFF
 cdef uint64_t NEVER = 0xFFFFFFFFFFFFFFFF
@@ -110,18 +110,18 @@ cdef class Edge:
     """One replica's sockets, disk and clock; see `interface.Edge`."""
 
     cdef readonly int clients
-    cdef object loop, replica, storage, hooks, _reads, _spans
+    cdef object loop, replica, storage, hooks, _reads, _leases
     cdef list _free, _gone, _lost
     cdef ReplicaState *state
     cdef Writer *writer
     cdef Socket *conns
     cdef Socket links[PEERS][CHANNELS]
-    cdef uint32_t conns_room, conns_used
-    cdef Queue queues[WISHES]
+    cdef uint32_t conns_capacity, conns_used
+    cdef Queue queues[QUEUES]
     cdef int peers, epoll, timer
     cdef bint started, writing, halted, scheduled
     cdef uint64_t write_end, armed_us
-    cdef int lack
+    cdef int shortage
     cdef epoll_event events[EVENTS_MAX]
     cdef Profile profiled
 
@@ -140,12 +140,12 @@ cdef class Edge:
         self.storage = storage
         self.hooks = hooks
         self.peers = replicas
-        replica_watch(self.state, &self.profiled, profile_applying)
+        replica_observe(self.state, &self.profiled, profile_applying)
         self._free = []
         self._gone = []
         self._lost = []
         self._reads = asyncio.Lock()
-        self._spans = SpanKeeper(loop, replica, hooks, self._schedule, self._fail)
+        self._leases = LeaseDurationWriter(loop, replica, hooks, self.touch, self._fail)
         self.epoll = epoll_create1(EPOLL_CLOEXEC)
         self.timer = edge_timer()
         if self.epoll < 0 or self.timer < 0:
@@ -189,29 +189,26 @@ cdef class Edge:
         return 0
 
     def start(self):
-        """Take the first turn."""
         cdef int error = writer_create_thread(&self.writer.thread, writer_main, self.writer)
         if error:
             raise OSError(error, os.strerror(error))
         self.started = True
         self.loop.add_reader(self.epoll, self._on_ready)
-        self._schedule()
+        self.touch()
 
     def keep_free(self, uint64_t size):
-        """Prepare no file of the log that would leave less free space."""
         pthread_mutex_lock(&self.writer.lock)
         self.writer.headroom = size
         pthread_mutex_unlock(&self.writer.lock)
 
     def adopt_client(self, sock, address):
-        """Serve this connection; the edge owns the socket from now on."""
         cdef uint32_t conn
         cdef Socket *client
         if self._free:
             conn = heappop(self._free)
         else:
             conn = self.conns_used
-            self._make_room(conn)
+            self._grow_table(conn)
             self.conns_used += 1
         client = &self.conns[conn]
         client.file = sock.detach()
@@ -225,10 +222,9 @@ cdef class Edge:
             EPOLLIN | EPOLLOUT | EPOLLRDHUP,
         ):
             edge_close_client(self, conn)
-            self._tell()
+            self._report_closed()
 
     def adopt_peer(self, sock, uint32_t peer, uint32_t channel):
-        """Serve a peer after the handshake; close an older connection of the same channel."""
         cdef Socket *link = &self.links[peer][channel]
         if link.file >= 0:
             replica_peer_close(self.state, peer, channel)
@@ -242,10 +238,9 @@ cdef class Edge:
             EPOLLIN | EPOLLOUT | EPOLLRDHUP,
         ):
             edge_close_peer(self, peer, channel, False)
-        self._schedule()
+        self.touch()
 
     def profile(self):
-        """Return the counters since the start, as GET /profile shows them."""
         cdef Profile *p = &self.profiled
         cdef Writer *w = self.writer
         cdef int i, j
@@ -256,7 +251,7 @@ cdef class Edge:
         pthread_mutex_unlock(&w.lock)
         return {
             "stages_ns": {STAGE_NAMES[i]: p.stage_ns[i] for i in range(STAGES)},
-            # Only in one of CLOSELY rounds.
+            # Only in one of SAMPLE_EVERY rounds.
             "closely_ns": {
                 STAGE_NAMES[i]: {
                     "stage": p.close_ns[i],
@@ -277,15 +272,14 @@ cdef class Edge:
         }
 
     async def stop(self):
-        """Stop feeding, finish and sync the disk writes, close everything. Raises EdgeFailed."""
         self.halted = True
         self.loop.remove_reader(self.epoll)
-        await self._spans.stop()
+        await self._leases.stop()
         reason = await self.loop.run_in_executor(None, self._finish)
         async with self._reads:
             pass  # the last read is done, so its files can be closed
         self._close_sockets()
-        replica_watch(self.state, NULL, NULL)  # the replica may outlive this object
+        replica_observe(self.state, NULL, NULL)  # the replica may outlive this object
         if reason:
             raise EdgeFailed(reason)
 
@@ -330,24 +324,19 @@ cdef class Edge:
     cdef str _reason(self, int error):
         return f"{(<bytes>self.writer.failed).decode()} failed: {os.strerror(error)}"
 
-    cdef int _make_room(self, uint32_t conn) except -1:
-        cdef uint32_t room = 2 * self.conns_room if self.conns_room else 64
+    cdef int _grow_table(self, uint32_t conn) except -1:
+        cdef uint32_t capacity = 2 * self.conns_capacity if self.conns_capacity else 64
         cdef Socket *conns
-        if conn >= self.conns_room:
-            conns = <Socket *>realloc(self.conns, room * sizeof(Socket))
+        if conn >= self.conns_capacity:
+            conns = <Socket *>realloc(self.conns, capacity * sizeof(Socket))
             if conns == NULL:
                 raise MemoryError
-            memset(conns + self.conns_room, 0, (room - self.conns_room) * sizeof(Socket))
+            memset(conns + self.conns_capacity, 0, (capacity - self.conns_capacity) * sizeof(Socket))
             self.conns = conns
-            self.conns_room = room
+            self.conns_capacity = capacity
         return 0
 
     def touch(self):
-        """Take a turn soon: the replica was given something to send."""
-        self._schedule()
-
-    def _schedule(self):
-        # Take a turn soon, even without any event.
         if not self.scheduled and not self.halted:
             self.scheduled = True
             self.loop.call_soon(self._on_schedule)
@@ -376,15 +365,15 @@ cdef class Edge:
             self.hooks.on_fault(self.replica.fault())
         elif error:
             self._fail(self._reason(error))
-        self._tell()
-        self._compare_histories()
+        self._report_closed()
+        self._check_divergence()
         if replica_has_parts(self.state):
             self.hooks.on_parts(self.replica.drain_parts())
         self._start_reads()
-        if replica_span_wanted(self.state):
-            self._spans.look()
+        if replica_lease_duration_wanted(self.state):
+            self._leases.poll()
         if again:
-            self._schedule()
+            self.touch()
         return 0
 
     def _report(self, error):
@@ -401,15 +390,15 @@ cdef class Edge:
         self.loop.remove_reader(self.epoll)
         return 0
 
-    cdef int _compare_histories(self) except -1:
+    cdef int _check_divergence(self) except -1:
         cdef uint64_t instance = 0
-        cdef uint32_t master = replica_other_history(self.state, &instance)
+        cdef uint32_t master = replica_log_divergence(self.state, &instance)
         if master and not self.halted:
             self._halt()
-            self.hooks.on_other_history(master, instance)
+            self.hooks.on_divergence(master, instance)
         return 0
 
-    cdef int _tell(self) except -1:
+    cdef int _report_closed(self) except -1:
         # Report closed connections. From now on their numbers may be used again.
         while self._gone:
             conn = self._gone.pop()
@@ -443,7 +432,7 @@ cdef class Edge:
             if damaged:
                 self._fail(str(log_damaged(damaged)))
             else:
-                self._schedule()
+                self.touch()
 
     cdef void _answer_calls(self) noexcept:
         try:
@@ -468,19 +457,19 @@ cdef class Edge:
         cdef Socket *client = &self.conns[conn]
         if client.file >= 0 and client.generation == generation and not self.halted:
             edge_close_client(self, conn)
-            self._tell()
+            self._report_closed()
 
     cdef void _watch(self, uint32_t conn) noexcept:
-        self.loop.call_later(GONE_S, self._end_watch, conn, self.conns[conn].generation, self._taken(conn))
+        self.loop.call_later(GONE_S, self._end_watch, conn, self.conns[conn].generation, self._read_bytes(conn))
 
-    def _taken(self, uint32_t conn):
+    def _read_bytes(self, uint32_t conn):
         cdef Socket *client = &self.conns[conn]
         return client.sent - edge_unsent(client.file) + self.replica.omitted_bytes(conn)
 
-    def _end_watch(self, uint32_t conn, uint32_t generation, uint64_t taken):
+    def _end_watch(self, uint32_t conn, uint32_t generation, uint64_t before):
         cdef Socket *client = &self.conns[conn]
         cdef bint here = client.file >= 0 and client.generation == generation and not self.halted
-        if here and self._taken(conn) != taken:
+        if here and self._read_bytes(conn) != before:
             self._watch(conn)
         else:
             self._end_linger(conn, generation)
@@ -506,7 +495,7 @@ cdef int edge_rounds(Edge self, bint forced, bint *again) noexcept nogil:
             until = now + SECTION_US
         replica_clock(self.state, now, edge_wall_ms())
         error = edge_round(self, count, again)
-        if error or now >= until or replica_has_parts(self.state):   # the log keeps only a few parts
+        if error or now >= until or replica_has_parts(self.state):   # the log buffers only a few snapshot frames
             break
     profile_stage(&self.profiled, STAGE_OUTSIDE)
     return error
@@ -519,7 +508,7 @@ cdef int edge_round(Edge self, int count, bint *again) noexcept nogil:
     cdef Profile *p = &self.profiled
     profile_stage(p, STAGE_SORT)
     profile_round(p)
-    error = edge_sort(self, count)
+    error = edge_dispatch(self, count)
     if error:
         return error
     profile_stage(p, STAGE_PEERS)
@@ -572,7 +561,7 @@ cdef void edge_count_batches(Edge self) noexcept nogil:
         profile_count(&self.profiled, BYTES_OF_BATCH, answer.bytes)
 
 
-cdef int edge_sort(Edge self, int count) noexcept nogil:
+cdef int edge_dispatch(Edge self, int count) noexcept nogil:
     # Distribute the events to sockets, timer and writer. Return the errno of a failed write.
     cdef int i, error
     cdef uint32_t kind, index, events
@@ -614,14 +603,14 @@ cdef int edge_sort(Edge self, int count) noexcept nogil:
 
 cdef int edge_ask_writer(Edge self, bint *busy) noexcept nogil:
     # Return the errno of a failed write.
-    cdef int lack = 0
+    cdef int shortage = 0
     cdef uint64_t limit = 0, end = 0
-    cdef int error = writer_poll(self.writer, busy, &lack, &limit, &end)
+    cdef int error = writer_poll(self.writer, busy, &shortage, &limit, &end)
     replica_limit_log(self.state, limit, end)
-    if lack != self.lack:
-        self.lack = lack
+    if shortage != self.shortage:
+        self.shortage = shortage
         with gil:
-            self.hooks.on_room(os.strerror(lack) if lack else "")
+            self.hooks.on_disk_full(os.strerror(shortage) if shortage else "")
     return error
 
 

@@ -11,7 +11,7 @@ cdef enum:
 cdef enum:  # the queues
     TO_READ
     TO_SEND
-    WISHES
+    QUEUES
 
 cdef struct Socket:
     int file                # -1: none
@@ -20,8 +20,8 @@ cdef struct Socket:
     uint8_t watched         # hung up, and a Python timer runs
     uint8_t blocked         # the kernel's buffer is full: wait for EPOLLOUT
     uint8_t lingering       # to be closed, and a Python timer runs
-    uint8_t queued[WISHES]  # it is in that queue
-    uint32_t next[WISHES]   # the next one in that queue
+    uint8_t queued[QUEUES]  # it is in that queue
+    uint32_t next[QUEUES]   # the next one in that queue
     uint32_t generation     # distinguishes successive connections with this number
     uint64_t sent           # bytes so far
 

@@ -15,14 +15,11 @@ from ...spec.limits import BULK_WAITING_BYTES
 
 # The module that drives each core. The plain edge can drive both, but that has no advantage.
 EDGES = {"cython": "._edge", "python": ".plain"}
-
-
-RETRY_S = 1.0  # before retrying what failed for lack of room
+RETRY_S = 1.0  # before retrying what failed for lack of disk space
 LINGER_S = 10.0  # how long a closing connection may take to read its last reply
-# A client that sends no more may still read. It must take something within each period of this length. With the time to
-# notice its end, a client that is gone is removed within a second. A client that waits for a reply gets no longer: what
-# it sent looks the same as from one that is gone, and only a reply would show the difference. Redis does not wait for
-# such clients at all. A reply that the client does not want (CLIENT REPLY) counts as taken.
+# A half-closed client must read something within each period of this length, so that a dead one is removed within a
+# second. That also holds while it waits for a reply: only sending one would tell it from a dead client. Redis does not
+# wait for half-closed clients at all. A reply that CLIENT REPLY discards counts as read.
 GONE_S = 0.7
 
 EdgeFailed = Fatal
@@ -42,12 +39,12 @@ class Hooks(NamedTuple):
     on_close: Callable[[int], None]  # the client is gone
     on_peer_lost: Callable[[int, int, bool], None]  # (replica, channel, whether it was closed for an invalid frame)
     on_failed: Callable[[EdgeFailed], None]  # at most once; the edge does nothing afterwards
-    on_other_history: Callable[[int, int], None]  # instead of on_failed: see `_api.Replica.log_divergence`
-    on_fault: Callable[[MemoryFault], None]  # instead of on_failed: see `_api.Replica.fault`
-    on_room: Callable[[str], None]  # why the log can't grow; "": it can again
+    on_divergence: Callable[[int, int], None]  # instead of on_failed: see `_api.ReplicaDriver.log_divergence`
+    on_fault: Callable[[MemoryFault], None]  # instead of on_failed: see `_api.ReplicaDriver.fault`
+    on_disk_full: Callable[[str], None]  # why the log can't grow; "": it can again
     on_complaint: Callable[[int, int], None]  # a client is closed for its own fault: (connection, index in COMPLAINTS)
-    on_parts: Callable[[list[SnapshotFrame]], None]  # see `_api.Replica.drain_parts`
-    keep_span: Callable[[int], None]  # make durable how long grants may last; runs in a thread, one call at a time
+    on_parts: Callable[[list[SnapshotFrame]], None]  # see `_api.ReplicaDriver.drain_parts`
+    store_lease_duration: Callable[[int], None]  # make it durable; runs in a thread, one call at a time
     read_at: Callable[[float, int, int], float]  # see `CatchUpThrottle`; the times are those of `time.monotonic`
 
 
@@ -60,7 +57,7 @@ class Edge(Protocol):
         """Take the first turn. The replica must have been started."""
 
     def keep_free(self, size: int) -> None:
-        """Prepare no file of the log that would leave less free space, in bytes: the disk then counts as full."""
+        """Count the disk as full if the next log file would leave less than `size` bytes free."""
 
     def adopt_client(self, sock: socket, address: str) -> None:
         """Serve this connection; the edge owns the socket from now on."""
@@ -78,8 +75,8 @@ class Edge(Protocol):
         """Stop feeding, finish and sync the disk writes, close everything. Raises EdgeFailed."""
 
 
-class SpanKeeper:
-    """Makes durable how long grants may last when a replica asks for it, without blocking the loop."""
+class LeaseDurationWriter:
+    """Makes the lease duration durable when a replica asks for it, without blocking the loop."""
 
     def __init__(
         self, loop: asyncio.AbstractEventLoop, replica: ReplicaDriver, hooks: Hooks, fed: Callable[[], None],
@@ -91,36 +88,36 @@ class SpanKeeper:
         self._hooks = hooks
         self._fed = fed
         self._failed = failed
-        self._keeping: asyncio.Task[None] | None = None
+        self._writing: asyncio.Task[None] | None = None
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Check after a turn whether the replica asks for anything."""
-        if self._keeping is None and (span := self._replica.lease_duration_wanted()):
-            self._keeping = self._loop.create_task(self._keep(span))
+        if self._writing is None and (duration_us := self._replica.lease_duration_wanted()):
+            self._writing = self._loop.create_task(self._write(duration_us))
 
-    async def _keep(self, span: int) -> None:
+    async def _write(self, duration_us: int) -> None:
         try:
-            await self._loop.run_in_executor(None, self._hooks.keep_span, span)
+            await self._loop.run_in_executor(None, self._hooks.store_lease_duration, duration_us)
         except Exception as error:
-            # Nothing is granted meanwhile. A lack, even of threads, may be temporary.
+            # Nothing is granted meanwhile. A shortage, even of threads, may be temporary.
             if isinstance(error, RuntimeError) or isinstance(error, OSError) and error.errno in LACKS:
-                self._keeping = self._loop.create_task(self._again())
+                self._writing = self._loop.create_task(self._retry())
                 return
-            self._failed(f"how long grants may last can't be written: {getattr(error, 'strerror', None) or error!r}")
+            self._failed(f"the lease duration can't be written: {getattr(error, 'strerror', None) or error!r}")
             return
-        self._keeping = None
+        self._writing = None
         self._fed()
-        self._replica.lease_duration_stored(span)
+        self._replica.lease_duration_stored(duration_us)
 
-    async def _again(self) -> None:
+    async def _retry(self) -> None:
         await asyncio.sleep(RETRY_S)
-        self._keeping = None
+        self._writing = None
         self._fed()
 
     async def stop(self) -> None:
         """Wait for the current write."""
-        while self._keeping is not None and not self._keeping.done():
-            await self._keeping
+        while self._writing is not None and not self._writing.done():
+            await self._writing
 
 
 def limit_unsent(sock: socket, channel: int) -> None:

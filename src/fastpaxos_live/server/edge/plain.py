@@ -25,11 +25,12 @@ from ...peers.handshake import CHANNELS
 from ...spec.limits import BULK_WAITING_BYTES
 from ..config import FsyncPolicy
 from ..sockets import error_text
-from .interface import GONE_S, LINGER_S, RETRY_S, EdgeFailed, Hooks, SpanKeeper, boot_us, limit_unsent, report, wall_ms
+from . import interface
+from .interface import GONE_S, LINGER_S, RETRY_S, EdgeFailed, Hooks, boot_us, limit_unsent, report, wall_ms
 
 CLIENT_BUFFER_BYTES = 1 << 20  # in a transport, not yet sent; above it no more replies are drained
 PEER_BUFFER_BYTES = 4 << 20, BULK_WAITING_BYTES  # the same by channel
-WATCH_S = 0.2  # between two looks at the connections that are not read from
+WATCH_S = 0.2  # between two checks of the connections that are not read from
 
 
 def guarded(work: Callable[..., Any]) -> Callable[..., Any]:
@@ -64,7 +65,7 @@ class Edge:
         self._storage = storage
         self.disk = Disk(self, storage, fsync)
         self.watch = Watch(loop)
-        self.spans = SpanKeeper(loop, replica, hooks, self.touch, self.fail)
+        self.leases = interface.LeaseDurationWriter(loop, replica, hooks, self.touch, self.fail)
         self._connections: dict[int, Client] = {}
         self._free: list[int] = []
         self._links: dict[tuple[int, int], Peer] = {}
@@ -73,15 +74,12 @@ class Edge:
         self._timer_us = 0
 
     def start(self) -> None:
-        """Take the first turn."""
         self.touch()
 
     def keep_free(self, size: int) -> None:
-        """Prepare no file of the log that would leave less free space."""
         self._storage.headroom = size
 
     def adopt_client(self, sock: socket, address: str) -> None:
-        """Serve this connection; the edge owns the socket from now on."""
         conn = heappop(self._free) if self._free else self.clients
         self.clients += 1
         client = self._connections[conn] = Client(self, conn)
@@ -91,7 +89,6 @@ class Edge:
         self._connect(client, sock)
 
     def adopt_peer(self, sock: socket, peer: int, channel: int) -> None:
-        """Serve a peer after the handshake; close an older connection of the same channel."""
         old = self._links.pop((peer, channel), None)
         self.touch()
         if old is not None:
@@ -107,12 +104,11 @@ class Edge:
         return {}
 
     async def stop(self) -> None:
-        """Stop feeding, finish and sync the disk writes, close everything. Raises EdgeFailed."""
         self.halted = True
         if self._timer is not None:
             self._timer.cancel()
         try:
-            await self.spans.stop()
+            await self.leases.stop()
             await self.disk.finish()
         finally:
             for connection in [*self._connections.values(), *self._links.values()]:
@@ -124,15 +120,15 @@ class Edge:
             self.halted = True
             self.hooks.on_failed(EdgeFailed(reason))
 
-    def _may_go_on(self) -> bool:
-        # Whether the replica's memory is sound, and its master has the same history.
+    def _is_healthy(self) -> bool:
+        # Whether the replica's memory is intact, and its log agrees with the master's.
         master, instance = self.replica.log_divergence()
         if (fault := self.replica.fault()) is not None:
             self.halted = True
             self.hooks.on_fault(fault)
         elif master:
             self.halted = True
-            self.hooks.on_other_history(master, instance)
+            self.hooks.on_divergence(master, instance)
         return not self.halted
 
     def touch(self) -> None:
@@ -179,7 +175,7 @@ class Edge:
             return
         self._answer_calls()
         self.replica.turn(boot_us(), wall_ms())
-        if not self._may_go_on():
+        if not self._is_healthy():
             return
         for conn, what in self.replica.drain_complaints():
             self.hooks.on_complaint(conn, what)
@@ -190,7 +186,7 @@ class Edge:
             if (client := self._connections.get(conn)) is not None:
                 client.drain()
         self.disk.start_reads()
-        self.spans.look()
+        self.leases.poll()
         if self._answer_calls():
             self.touch()
         self._arm()
@@ -282,14 +278,14 @@ class Client(Connection):
         if not self.edge.halted and not self.closing:
             self.edge.touch()
             self.edge.replica.feed_client(self.conn, data)
-            self._regulate()
+            self._apply_backpressure()
 
     @guarded
     def eof_received(self) -> bool:
         if not self.edge.halted and not self.closing:
             self.edge.touch()
             self.edge.replica.end_client(self.conn)
-            self._regulate()
+            self._apply_backpressure()
         self.hung_up()
         return True  # replies may follow
 
@@ -300,19 +296,19 @@ class Client(Connection):
             self._keep_watch()
 
     def _keep_watch(self) -> None:
-        self.edge.loop.call_later(GONE_S, self._end_watch, self._taken())
+        self.edge.loop.call_later(GONE_S, self._end_watch, self._read_bytes())
 
-    def _taken(self) -> int:
-        # Bytes in the system's buffer are not taken: these may be megabytes.
+    def _read_bytes(self) -> int:
+        # Bytes in the system's buffer do not count as read: they may be megabytes.
         size = bytearray(4)
         fcntl.ioctl(self.file, termios.TIOCOUTQ, size)
         unsent = int(self.transport.get_write_buffer_size()) + int.from_bytes(size, sys.byteorder)
         return self._written - unsent + self.edge.replica.omitted_bytes(self.conn)
 
-    def _end_watch(self, taken: int) -> None:
+    def _end_watch(self, before: int) -> None:
         if self._lost or self.edge.halted:
             return
-        if taken != self._taken():
+        if before != self._read_bytes():
             self._keep_watch()
         else:
             self.transport.abort()
@@ -337,7 +333,7 @@ class Client(Connection):
         if ends:
             self._close()
         else:
-            self._regulate()
+            self._apply_backpressure()
 
     def _close(self) -> None:
         self.closing = True
@@ -346,8 +342,8 @@ class Client(Connection):
         if self.transport.get_write_buffer_size():
             self.edge.loop.call_later(LINGER_S, self.transport.abort)
 
-    def _regulate(self) -> None:
-        # Read on, or pause until the replica wants more. It does not matter whether the client takes its replies.
+    def _apply_backpressure(self) -> None:
+        # Read on, or pause until the replica wants more. It does not matter whether the client reads its replies.
         wants = self.edge.replica.wants_client(self.conn)
         if wants != self.reading:
             self.reading = wants
@@ -373,14 +369,14 @@ class Watch:
         self._clients[client.file] = client
         self._poll.register(client.file, select.POLLRDHUP)
         if self._timer is None:
-            self._timer = self._loop.call_later(WATCH_S, self._look)
+            self._timer = self._loop.call_later(WATCH_S, self._poll_clients)
 
     def discard(self, client: Client) -> None:
         """Stop watching a client that is read from again, or gone."""
         if self._clients.pop(client.file, None) is not None:
             self._poll.unregister(client.file)
 
-    def _look(self) -> None:
+    def _poll_clients(self) -> None:
         for file, events in self._poll.poll(0):
             client = self._clients[file]
             if events & (select.POLLERR | select.POLLHUP | select.POLLNVAL):  # the connection is gone
@@ -389,7 +385,7 @@ class Watch:
             else:
                 self._poll.modify(file, 0)
                 client.hung_up()
-        self._timer = self._loop.call_later(WATCH_S, self._look) if self._clients else None
+        self._timer = self._loop.call_later(WATCH_S, self._poll_clients) if self._clients else None
 
 
 class Peer(Connection):
@@ -445,24 +441,23 @@ class Disk:
         self._position = 0  # of the last group
         self._prepared = 0
         self._preparing = False
-        self._lacking = False  # the next file can't be prepared for now
+        self._disk_full = False  # the next file can't be prepared for now
         self._retries: set[asyncio.TimerHandle] = set()
 
     def start_write(self) -> None:
         """Hand the next group to the writer, unless it is busy."""
         if self._writing is None and (group := self.edge.replica.drain_disk()) is not None:
-            self._hand_over(group)
+            self._submit(group)
 
-    def _hand_over(self, group: DiskWrite) -> None:
+    def _submit(self, group: DiskWrite) -> None:
         self._position = group.position
-        written = partial(self._written, group.position + len(group.data))
-        self._writing = self._run(
-            self._writer, partial(self._write, group), lambda _: written(), partial(self._hand_over, group))
+        self._writing = self._run(self._writer, partial(self._write, group), self._written, lambda: self._submit(group))
 
-    def _write(self, group: DiskWrite) -> None:
+    def _write(self, group: DiskWrite) -> int:
         self._storage.write(group.position, group.data)
         if group.must_sync or self._fsync.kind == "always":
             self._storage.sync()
+        return group.position + len(group.data)
 
     def _written(self, end: int) -> None:
         self._writing = None
@@ -471,7 +466,7 @@ class Disk:
         if self.edge.halted:
             return
         if not self._preparing:
-            self._told(None)
+            self._report_space(None)
         if self._fsync.kind == "interval" and self._syncing is None:
             self._syncing = self.edge.loop.call_later(self._fsync.interval_ms / 1e3, self._sync)
         number, inside = divmod(end, self._storage.segment_bytes)
@@ -482,23 +477,23 @@ class Disk:
     def _prepare(self, number: int) -> None:
         self._preparing = True
         self._run(
-            self._reader, lambda: self._storage.prepare(number), lambda _: self._did_prepare(),
+            self._reader, lambda: self._storage.prepare(number), lambda _: self._on_prepared(),
             lambda: self._prepare(number),
         )
 
-    def _did_prepare(self) -> None:
+    def _on_prepared(self) -> None:
         self._preparing = False
-        self._told(None)
+        self._report_space(None)
 
-    def _told(self, lack: NoRoom | None) -> None:
+    def _report_space(self, error: NoRoom | None) -> None:
         # Report the result of an attempt to prepare the next file.
-        if self.edge.halted or (lack is None and not self._lacking):
+        if self.edge.halted or (error is None and not self._disk_full):
             return
         self.edge.touch()
-        self.edge.replica.limit_log(0 if lack is None else self._storage.limit, self._storage.end)
-        if self._lacking != (lack is not None):
-            self._lacking = lack is not None
-            self.edge.hooks.on_room("" if lack is None else error_text(lack))
+        self.edge.replica.limit_log(0 if error is None else self._storage.limit, self._storage.end)
+        if self._disk_full != (error is not None):
+            self._disk_full = error is not None
+            self.edge.hooks.on_disk_full("" if error is None else error_text(error))
 
     def _sync(self) -> None:
         self._syncing = None
@@ -528,7 +523,7 @@ class Disk:
         self, executor: ThreadPoolExecutor, work: Callable[[], Any], then: Callable[[Any], None],
         again: Callable[[], None] | None = None,
     ) -> asyncio.Future[Any]:
-        # `again` is called some time after a lack of room.
+        # `again` is called some time after a lack of space.
         future = self.edge.loop.run_in_executor(executor, work)
 
         def done(finished: asyncio.Future[Any]) -> None:
@@ -545,7 +540,7 @@ class Disk:
         if (error := finished.exception()) is None:
             then(finished.result())
         elif isinstance(error, NoRoom) and again is not None:
-            self._told(error)
+            self._report_space(error)
             if not self.edge.halted:
                 self._retries = {retry for retry in self._retries if retry.when() > self.edge.loop.time()}
                 self._retries.add(self.edge.loop.call_later(RETRY_S, again))
@@ -561,7 +556,7 @@ class Disk:
                 later.cancel()
         loop = self.edge.loop
         try:
-            with suppress(NoRoom):  # drop a group without room: no client or peer was notified of it
+            with suppress(NoRoom):  # drop a group without disk space: no client or peer was notified of it
                 if self._writing is not None:
                     await self._writing
                 while (group := self.edge.replica.drain_disk()) is not None:

@@ -1,6 +1,6 @@
 # Measures where the loop's time goes. It is always active, so it must cost almost nothing: one clock read ends a stage
 # and begins the next, once a round and never for an operation. Shorter and more frequent parts of a stage are timed
-# only in one of CLOSELY rounds.
+# only in one of SAMPLE_EVERY rounds.
 
 cdef extern from *:
     """
@@ -33,12 +33,12 @@ cdef enum Stage:
 
 cdef enum Part:
     PART_RECV   # the calls
-    PART_APPLY  # chosen values: the store, and the replies
+    PART_APPLY  # chosen log entries: the store, and the replies
     PARTS
 
 cdef enum:
     BUCKETS = 496  # of profile_bucket, for all 64 bits
-    CLOSELY = 17   # a prime, since rounds of different kinds may alternate
+    SAMPLE_EVERY = 17   # a prime, since rounds of different kinds may alternate
 
 cdef enum Measure:
     HANDED_TO_DURABLE  # us from the handover of a group until the loop knows that it is durable
@@ -56,7 +56,7 @@ cdef struct Profile:
     int stage                        # the current stage
     uint64_t since_ns                # when it began; 0: none did
     uint64_t stage_ns[STAGES]
-    bint closely                     # this round times the parts, too
+    bint sampled                     # this round times the parts, too
     uint64_t part_since_ns
     uint64_t part_ns[STAGES][PARTS]  # in such rounds
     uint64_t close_ns[STAGES]        # complete stages in such rounds
@@ -89,7 +89,7 @@ cdef inline void profile_stage(Profile *p, Stage stage) noexcept nogil:
     cdef uint64_t now = profile_ns()
     if p.since_ns:
         p.stage_ns[p.stage] += now - p.since_ns
-        if p.closely:
+        if p.sampled:
             p.close_ns[p.stage] += now - p.since_ns
     p.since_ns = now
     p.stage = <int>stage
@@ -97,21 +97,21 @@ cdef inline void profile_stage(Profile *p, Stage stage) noexcept nogil:
 
 cdef inline void profile_round(Profile *p) noexcept nogil:
     p.rounds += 1
-    p.closely = p.rounds % CLOSELY == 0
+    p.sampled = p.rounds % SAMPLE_EVERY == 0
 
 
 cdef inline void profile_part_begins(Profile *p) noexcept nogil:
-    if p.closely:
+    if p.sampled:
         p.part_since_ns = profile_ns()
 
 
 cdef inline void profile_part_ends(Profile *p, Part part) noexcept nogil:
-    if p.closely:
+    if p.sampled:
         p.part_ns[p.stage][<int>part] += profile_ns() - p.part_since_ns
 
 
 cdef void profile_applying(void *profile, bint begins) noexcept nogil:
-    # A callback of the core (replica_watch).
+    # A callback of the core (replica_observe).
     if begins:
         profile_part_begins(<Profile *>profile)
     else:

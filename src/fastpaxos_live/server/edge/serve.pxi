@@ -1,25 +1,25 @@
 # Reads from clients and sends to them, one round at a time. clients.pxi has the order and the limits.
 
-cdef inline void edge_push(Edge self, int wish, uint32_t conn) noexcept nogil:
-    cdef Queue *queue = &self.queues[wish]
-    if self.conns[conn].queued[wish]:
+cdef inline void edge_push(Edge self, int which, uint32_t conn) noexcept nogil:
+    cdef Queue *queue = &self.queues[which]
+    if self.conns[conn].queued[which]:
         return
-    self.conns[conn].queued[wish] = 1
-    self.conns[conn].next[wish] = NOBODY
+    self.conns[conn].queued[which] = 1
+    self.conns[conn].next[which] = NOBODY
     if queue.length:
-        self.conns[queue.tail].next[wish] = conn
+        self.conns[queue.tail].next[which] = conn
     else:
         queue.head = conn
     queue.tail = conn
     queue.length += 1
 
 
-cdef inline uint32_t edge_pop(Edge self, int wish) noexcept nogil:
-    cdef Queue *queue = &self.queues[wish]
+cdef inline uint32_t edge_pop(Edge self, int which) noexcept nogil:
+    cdef Queue *queue = &self.queues[which]
     cdef uint32_t conn = queue.head
-    queue.head = self.conns[conn].next[wish]
+    queue.head = self.conns[conn].next[which]
     queue.length -= 1
-    self.conns[conn].queued[wish] = 0
+    self.conns[conn].queued[which] = 0
     return conn
 
 

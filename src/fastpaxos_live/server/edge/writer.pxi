@@ -8,8 +8,8 @@
 #  3. `error` keeps the first error, which ends all work: nothing is ever retried.
 #  4. A sync covers every file written to, older files first: a log must not have holes.
 #  5. Before a group that reaches the end of a file is written, the next file is complete (see disk/storage.py).
-#  6. A lack of room or descriptors while a file is prepared is no error, since nothing of the log is written then. The
-#     writer reports it (`lack`, `limit`) and retries. A group that needs the file waits.
+#  6. A shortage of disk space or descriptors while a file is prepared is no error, since nothing of the log is written
+#     then. The writer reports it (`shortage`, `limit`) and retries. A group that needs the file waits.
 #
 # If each group is synced, writes bypass the page cache (O_DIRECT): copying, dirtying and cleaning pages costs more than
 # all other work on a group. Direct writes need whole blocks. So `stage` holds the block in which the log ends, and a
@@ -154,7 +154,7 @@ cdef struct Writer:
     pthread_cond_t wake    # there is a group, or the writer must stop
     pthread_cond_t idle    # the group is done
     bint busy              # a group waits or is being written
-    bint short             # the group waits for room
+    bint blocked           # the group waits for disk space
     bint stopping
     const char *data       # of the group
     size_t size
@@ -168,8 +168,8 @@ cdef struct Writer:
     uint64_t wait_us       # time that groups waited for the thread
     uint64_t service_us    # time to write and sync them
     uint64_t headroom      # bytes of the disk that a new file must leave free
-    int lack               # errno that prevents the preparation of the next file; 0: none
-    uint64_t limit         # with a lack: where the log should end; else 0
+    int shortage           # errno that prevents the preparation of the next file; 0: none
+    uint64_t limit         # with a shortage: where the log should end; else 0
     # Constants while the thread runs.
     pthread_t thread
     int directory
@@ -201,7 +201,7 @@ cdef int writer_fail(Writer *w, const char *what, int error) noexcept nogil:
     return error
 
 
-cdef inline bint writer_lacks(int error) noexcept nogil:
+cdef inline bint writer_is_shortage(int error) noexcept nogil:
     return error == ENOSPC or error == EDQUOT or error == EMFILE or error == ENFILE
 
 
@@ -216,7 +216,7 @@ cdef int writer_get(Writer *w, const char *name, int flags) noexcept nogil:
 
 
 cdef int writer_prepare_slice(Writer *w, uint64_t headroom) noexcept nogil:
-    # Do one step of preparing file `ready`. Return an errno. After a lack (writer_lacks) the step may be retried.
+    # Do one step of preparing file `ready`. Return an errno. After a shortage the step may be retried.
     cdef char name[24]
     cdef char unfinished[32]
     cdef uint64_t size
@@ -225,7 +225,7 @@ cdef int writer_prepare_slice(Writer *w, uint64_t headroom) noexcept nogil:
     snprintf(unfinished, sizeof(unfinished), b"%s.new", <char *>name)
     if headroom and writer_free_bytes(w.directory) + w.prepared < headroom + w.segment_bytes:
         unlinkat(w.directory, unfinished, 0)
-        return writer_begin_again(w, b"write of a new log file", ENOSPC)
+        return writer_discard_new(w, b"write of a new log file", ENOSPC)
     if w.preparing < 0:
         w.preparing = writer_get(w, unfinished, w.open_flags | O_CREAT | O_TRUNC)
         if w.preparing < 0:
@@ -235,21 +235,21 @@ cdef int writer_prepare_slice(Writer *w, uint64_t headroom) noexcept nogil:
         (<uint64_t *>w.header)[0] = xxh64(w.header + 8, SEGMENT_HEADER - 8, 0)
         error = writer_pwrite(w.preparing, w.header, SEGMENT_HEADER, 0)
         if error:
-            return writer_begin_again(w, b"write of a new log file", error)
+            return writer_discard_new(w, b"write of a new log file", error)
     size = min(<uint64_t>SLICE_BYTES, w.segment_bytes - w.prepared)
     error = writer_pwrite(w.preparing, w.zeros, size, SEGMENT_HEADER + w.prepared)
     if error:
         return writer_fail(w, b"write of a new log file", error)
     if fdatasync(w.preparing):
-        return writer_begin_again(w, b"fdatasync of a new log file", errno)
+        return writer_discard_new(w, b"fdatasync of a new log file", errno)
     w.prepared += size
     w.credit -= min(size, w.credit)
     if w.prepared < w.segment_bytes:
         return 0
     if fsync(w.preparing):
-        return writer_begin_again(w, b"fsync of a new log file", errno)
+        return writer_discard_new(w, b"fsync of a new log file", errno)
     if renameat(w.directory, unfinished, w.directory, name):
-        return writer_begin_again(w, b"rename of a new log file", errno)
+        return writer_discard_new(w, b"rename of a new log file", errno)
     if fsync(w.directory):
         return writer_fail(w, b"fsync of the log's directory", errno)
     if w.made.file >= 0:
@@ -262,7 +262,7 @@ cdef int writer_prepare_slice(Writer *w, uint64_t headroom) noexcept nogil:
     return 0
 
 
-cdef int writer_begin_again(Writer *w, const char *what, int error) noexcept nogil:
+cdef int writer_discard_new(Writer *w, const char *what, int error) noexcept nogil:
     # The content of the new file can't be trusted, so the next step begins with an empty one.
     if w.preparing >= 0:
         close(w.preparing)
@@ -276,7 +276,7 @@ cdef inline bint writer_fits(Writer *w) noexcept nogil:
     return (w.position + w.size) // w.segment_bytes < w.ready
 
 
-cdef bint writer_slice_due(Writer *w) noexcept nogil:
+cdef bint writer_needs_slice(Writer *w) noexcept nogil:
     # The next file grows twice as fast as the current one fills, and equally fast while groups wait.
     cdef uint64_t inside = w.end % w.segment_bytes
     if w.busy and not writer_fits(w):
@@ -285,25 +285,25 @@ cdef bint writer_slice_due(Writer *w) noexcept nogil:
         return False
     if w.busy:
         return w.credit > 0 and w.prepared < inside
-    return w.lack or w.prepared < 2 * inside
+    return w.shortage or w.prepared < 2 * inside
 
 
 cdef int writer_prepare(Writer *w) noexcept nogil:
     # Do a step, or retry one. The caller holds the lock, which is free during the step. Return an errno.
-    cdef int error, lack
+    cdef int error, shortage
     cdef uint64_t limit, ready = w.ready, headroom = w.headroom
     pthread_mutex_unlock(&w.lock)
     error = writer_prepare_slice(w, headroom)
     pthread_mutex_lock(&w.lock)
-    lack = error if writer_lacks(error) else 0
-    w.retry_at_us = writer_clock_us() + RETRY_US if lack else 0
-    if error and not lack:
+    shortage = error if writer_is_shortage(error) else 0
+    w.retry_at_us = writer_clock_us() + RETRY_US if shortage else 0
+    if error and not shortage:
         return error
-    if lack or w.ready > ready:  # after a lack the limit lasts until the file is complete
-        limit = w.ready * w.segment_bytes - w.reserve if lack else 0
+    if shortage or w.ready > ready:  # after a shortage the limit lasts until the file is complete
+        limit = w.ready * w.segment_bytes - w.reserve if shortage else 0
         if limit != w.limit:
             eventfd_write(w.event, 1)
-        w.lack = lack
+        w.shortage = shortage
         w.limit = limit
     return 0
 
@@ -419,9 +419,9 @@ cdef int writer_write(Writer *w) noexcept nogil:
     return 0
 
 
-cdef inline uint64_t writer_wakeup(Writer *w, bint due) noexcept nogil:
+cdef inline uint64_t writer_wakeup(Writer *w, bint needed) noexcept nogil:
     # Return when there is something to do even if nothing happens; 0: never.
-    if not due or (w.sync_at_us and w.sync_at_us < w.retry_at_us):
+    if not needed or (w.sync_at_us and w.sync_at_us < w.retry_at_us):
         return w.sync_at_us
     return w.retry_at_us
 
@@ -429,16 +429,16 @@ cdef inline uint64_t writer_wakeup(Writer *w, bint due) noexcept nogil:
 cdef void *writer_main(void *argument) noexcept nogil:
     cdef Writer *w = <Writer *>argument
     cdef int error = 0
-    cdef bint due
+    cdef bint needed
     cdef uint64_t began
     pthread_mutex_lock(&w.lock)
     while not error and (w.busy or not w.stopping):
-        due = writer_slice_due(w)
+        needed = writer_needs_slice(w)
         if w.sync_at_us and writer_clock_us() >= w.sync_at_us:
             pthread_mutex_unlock(&w.lock)
             error = writer_sync(w)
             pthread_mutex_lock(&w.lock)
-        elif due and (w.retry_at_us == 0 or writer_clock_us() >= w.retry_at_us):
+        elif needed and (w.retry_at_us == 0 or writer_clock_us() >= w.retry_at_us):
             error = writer_prepare(w)
         elif w.busy and writer_fits(w):
             began = writer_clock_us()
@@ -456,11 +456,11 @@ cdef void *writer_main(void *argument) noexcept nogil:
                 eventfd_write(w.event, 1)
                 pthread_mutex_lock(&w.lock)
         else:
-            w.short = w.busy
-            if w.short:
+            w.blocked = w.busy
+            if w.blocked:
                 pthread_cond_signal(&w.idle)
-            writer_wait(&w.wake, &w.lock, writer_wakeup(w, due))
-            w.short = False
+            writer_wait(&w.wake, &w.lock, writer_wakeup(w, needed))
+            w.blocked = False
     if not error:
         error = writer_sync(w)
     w.error = error
@@ -485,12 +485,12 @@ cdef void writer_submit(
     pthread_cond_signal(&w.wake)  # after the unlock, or the thread wakes only to wait for the lock
 
 
-cdef int writer_poll(Writer *w, bint *busy, int *lack, uint64_t *limit, uint64_t *end) noexcept nogil:
+cdef int writer_poll(Writer *w, bint *busy, int *shortage, uint64_t *limit, uint64_t *end) noexcept nogil:
     # Return the errno of a failure. Also report whether the writer is busy, and why it can't prepare the next file.
     cdef int error
     pthread_mutex_lock(&w.lock)
     busy[0] = w.busy
-    lack[0] = w.lack
+    shortage[0] = w.shortage
     limit[0] = w.limit
     end[0] = w.limit + w.reserve if w.limit else 0
     error = w.error
@@ -499,13 +499,13 @@ cdef int writer_poll(Writer *w, bint *busy, int *lack, uint64_t *limit, uint64_t
 
 
 cdef int writer_settle(Writer *w, bint *dropped) noexcept nogil:
-    # Wait until no group is being written, and return the errno of a failure. Drop a group without room: no client or
-    # peer was notified of it.
+    # Wait until no group is being written, and return the errno of a failure. Drop a group without disk space: no
+    # client or peer was notified of it.
     cdef int error
     pthread_mutex_lock(&w.lock)
-    while w.busy and not w.short and not w.error:
+    while w.busy and not w.blocked and not w.error:
         writer_wait(&w.idle, &w.lock, 0)
-    dropped[0] = w.busy and w.short
+    dropped[0] = w.busy and w.blocked
     if dropped[0]:
         w.busy = False
     error = w.error
