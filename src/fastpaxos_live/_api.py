@@ -63,8 +63,6 @@ class Follower(NamedTuple):
 
 
 class DatabaseSize(NamedTuple):
-    """The number of keys in a database."""
-
     keys: int
     expiring: int
 
@@ -161,8 +159,6 @@ class Checks(TypedDict):
 
 
 class Channel(NamedTuple):
-    """A connection to a peer."""
-
     peer: int
     channel: int  # 0: consensus; 1: forwarding, catch-up and snapshots
 
@@ -216,30 +212,22 @@ class Transition(NamedTuple):
     changed: dict[str, tuple[int, int]]  # by variable, except for maps: the values before and after
 
 
-class Chosen(NamedTuple):
-    """A chosen log entry."""
-
+class ChosenEntry(NamedTuple):
     instance: int
     value: bytes
 
 
 class Message(NamedTuple):
-    """Data that another member has sent."""
-
     peer: int
     data: bytes
 
 
 class Complaint(NamedTuple):
-    """A connection that ends through its client's fault."""
-
     conn: int  # or FORWARDED
     reason: int  # index in COMPLAINTS
 
 
 class Call(NamedTuple):
-    """A request that the driver answers."""
-
     conn: int
     arguments: list[bytes]
 
@@ -278,8 +266,6 @@ class SnapshotHandle(NamedTuple):
 
 
 class SnapshotStep(NamedTuple):
-    """The result of one step of a snapshot."""
-
     state: int  # SNAPSHOT_MORE; SNAPSHOT_LAST with the last chunk; SNAPSHOT_GIVEN_UP after a memory fault
     section: int
     database: int
@@ -522,7 +508,7 @@ class LogMember(LogInterface, Protocol):
         Raises ValueError for a value whose header does not fit it, and for one that is too long for a frame.
         """
 
-    def drain_values(self) -> list[Chosen]:
+    def drain_values(self) -> list[ChosenEntry]:
         """Return the entries chosen since the last call; this includes those of a replay."""
 
     def send(self, peer: int, data: bytes) -> bool:

@@ -5,6 +5,7 @@ No function here raises. Pointers stay valid until the next call for the same ob
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 
 cdef struct ReplicaState
+cdef struct Log
 
 ctypedef void (*Applying)(void *watcher, bint begins) noexcept nogil
 
@@ -15,6 +16,7 @@ cdef struct Answer:     # a batch of client operations, applied on the replica t
     uint64_t bytes      # of the log entry
 
 cdef ReplicaState *state_of(object replica) except NULL
+cdef Log *replica_log(ReplicaState *replica) noexcept nogil
 
 cdef void replica_clock(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms) noexcept nogil
 cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms) noexcept nogil
@@ -36,16 +38,15 @@ cdef bint replica_has_complaints(ReplicaState *replica) noexcept nogil  # drain_
 cdef bint replica_has_calls(ReplicaState *replica) noexcept nogil       # drain_calls returns something
 cdef bint replica_answer_next(ReplicaState *replica, Answer *answer) noexcept nogil  # for profiles; keeps the oldest
 # Also for profiles only: call `applying` before and after chosen log entries are applied.
-cdef void replica_observe(ReplicaState *replica, void *watcher, Applying applying) noexcept nogil
+cdef void log_watch(Log *log, void *watcher, Applying applying) noexcept nogil
 
-# Peers, each with two channels.
+# Peers, each with two channels. `space` and `fed` work as for clients; `fed` returns False for a bad frame.
 cdef void replica_peer_open(ReplicaState *replica, uint32_t peer, uint32_t channel) noexcept nogil
-cdef char *replica_peer_space(ReplicaState *replica, uint32_t peer, uint32_t channel, size_t *room) noexcept nogil
-cdef bint replica_peer_fed(ReplicaState *replica, uint32_t peer, uint32_t channel, size_t size) noexcept nogil
-cdef size_t replica_peer_output(
-    ReplicaState *replica, uint32_t peer, uint32_t channel, const char **data) noexcept nogil
-cdef void replica_peer_sent(ReplicaState *replica, uint32_t peer, uint32_t channel, size_t size) noexcept nogil
 cdef void replica_peer_close(ReplicaState *replica, uint32_t peer, uint32_t channel) noexcept nogil
+cdef char *log_space(Log *log, uint32_t peer, uint32_t channel, size_t least, size_t *capacity) noexcept nogil
+cdef bint log_fed(Log *log, uint32_t peer, uint32_t channel, size_t size) noexcept nogil
+cdef size_t log_output(Log *log, uint32_t peer, uint32_t channel, const char **data) noexcept nogil
+cdef void log_sent(Log *log, uint32_t peer, uint32_t channel, size_t size) noexcept nogil
 
 # See the methods of `_api.ReplicaDriver` with these names.
 cdef uint64_t replica_lease_duration_wanted(ReplicaState *replica) noexcept nogil
@@ -53,9 +54,8 @@ cdef uint32_t replica_log_divergence(ReplicaState *replica, uint64_t *instance) 
 cdef bint replica_has_fault(ReplicaState *replica) noexcept nogil  # `fault` returns one: nothing may leave any more
 cdef bint replica_has_parts(ReplicaState *replica) noexcept nogil  # drain_parts returns something
 
-# Disk. The bytes of a group do not move until replica_durable reaches position + size.
-cdef size_t replica_disk_output(ReplicaState *replica, uint64_t *position, const char **data, bint *sync) noexcept nogil
-cdef void replica_durable(ReplicaState *replica, uint64_t position) noexcept nogil
-cdef void replica_limit_log(ReplicaState *replica, uint64_t position, uint64_t end) noexcept nogil
-cdef bint replica_read_next(ReplicaState *replica, uint64_t *position, uint32_t *length) noexcept nogil
-cdef uint64_t replica_read_done(ReplicaState *replica, uint64_t position, const char *data, size_t size) noexcept nogil
+# Disk. The bytes of a group do not move until log_durable reaches position + size.
+cdef size_t log_drain(Log *log, uint64_t *position, const char **data, bint *sync) noexcept nogil
+cdef void log_durable(Log *log, uint64_t position) noexcept nogil
+cdef void log_limit(Log *log, uint64_t position, uint64_t end) noexcept nogil
+cdef bint log_read_next(Log *log, uint64_t *position, uint32_t *length) noexcept nogil

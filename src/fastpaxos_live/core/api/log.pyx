@@ -166,6 +166,14 @@ cdef class LogInterface:
         self.check(peer, 0)
         log_meet(self.log, peer, disk_id, begun)
 
+    def open_peer(self, uint32_t peer, uint32_t channel):
+        self.close_peer(peer, channel)
+        log_open(self.log, peer, channel)
+
+    def close_peer(self, uint32_t peer, uint32_t channel):
+        self.check(peer, channel)
+        log_close(self.log, peer, channel)
+
     def feed_peer(self, uint32_t peer, uint32_t channel, bytes data) -> bool:
         cdef bint good
         cdef size_t room, size = len(data)

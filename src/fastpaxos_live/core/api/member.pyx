@@ -138,15 +138,6 @@ cdef class LogMember(LogInterface):
     def wakeup(self) -> int:
         return u64_max(self.member.now, log_wakeup(&self.member.log))
 
-    def open_peer(self, uint32_t peer, uint32_t channel):
-        self.check(peer, channel)
-        log_close(&self.member.log, peer, channel)
-        log_open(&self.member.log, peer, channel)
-
-    def close_peer(self, uint32_t peer, uint32_t channel):
-        self.check(peer, channel)
-        log_close(&self.member.log, peer, channel)
-
     def propose(self, bytes value) -> bool:
         cdef Buf b
         if HEADER_BYTES + len(value) > FRAME_BYTES_MAX or not member_is_sound(&self.member, value, len(value)):
@@ -160,7 +151,7 @@ cdef class LogMember(LogInterface):
         return True
 
     def drain_values(self) -> list:
-        return parts_take(&self.member.chosen, _api.Chosen)
+        return parts_take(&self.member.chosen, _api.ChosenEntry)
 
     def send(self, uint32_t peer, bytes data) -> bool:
         cdef Head h = log_head(&self.member.log, STREAM_DATA, 0)

@@ -120,10 +120,6 @@ cdef bint replica_answer_next(ReplicaState *replica, Answer *answer) noexcept no
     return True
 
 
-cdef void replica_observe(ReplicaState *replica, void *watcher, Applying applying) noexcept nogil:
-    log_watch(&replica.log, watcher, applying)
-
-
 # Peers.
 cdef void replica_peer_open(ReplicaState *replica, uint32_t peer, uint32_t channel) noexcept nogil:
     replica_peer_close(replica, peer, channel)
@@ -149,25 +145,11 @@ cdef void replica_peer_close(ReplicaState *replica, uint32_t peer, uint32_t chan
             stream_end(replica, c, CUT_OFF)
 
 
-cdef char *replica_peer_space(ReplicaState *replica, uint32_t peer, uint32_t channel, size_t *room) noexcept nogil:
-    return log_space(&replica.log, peer, channel, 256 << 10, room)
+# The log.
+cdef Log *replica_log(ReplicaState *replica) noexcept nogil:
+    return &replica.log
 
 
-cdef bint replica_peer_fed(ReplicaState *replica, uint32_t peer, uint32_t channel, size_t size) noexcept nogil:
-    return log_fed(&replica.log, peer, channel, size)
-
-
-cdef size_t replica_peer_output(
-    ReplicaState *replica, uint32_t peer, uint32_t channel, const char **data
-) noexcept nogil:
-    return log_output(&replica.log, peer, channel, data)
-
-
-cdef void replica_peer_sent(ReplicaState *replica, uint32_t peer, uint32_t channel, size_t size) noexcept nogil:
-    log_sent(&replica.log, peer, channel, size)
-
-
-# Leases.
 cdef uint64_t replica_lease_duration_wanted(ReplicaState *replica) noexcept nogil:
     return log_span_wanted(&replica.log)
 
@@ -182,26 +164,3 @@ cdef bint replica_has_fault(ReplicaState *replica) noexcept nogil:
 
 cdef bint replica_has_parts(ReplicaState *replica) noexcept nogil:
     return buf_size(log_parts(&replica.log)) > 0
-
-
-# Disk.
-cdef size_t replica_disk_output(
-    ReplicaState *replica, uint64_t *position, const char **data, bint *sync
-) noexcept nogil:
-    return log_drain(&replica.log, position, data, sync)
-
-
-cdef void replica_durable(ReplicaState *replica, uint64_t position) noexcept nogil:
-    log_durable(&replica.log, position)
-
-
-cdef void replica_limit_log(ReplicaState *replica, uint64_t position, uint64_t end) noexcept nogil:
-    log_limit(&replica.log, position, end)
-
-
-cdef bint replica_read_next(ReplicaState *replica, uint64_t *position, uint32_t *length) noexcept nogil:
-    return log_read_next(&replica.log, position, length)
-
-
-cdef uint64_t replica_read_done(ReplicaState *replica, uint64_t position, const char *data, size_t size) noexcept nogil:
-    return log_read_done(&replica.log, position, data, size)

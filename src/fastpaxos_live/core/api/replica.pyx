@@ -96,14 +96,12 @@ cdef class Replica(LogInterface):
         return touched
 
     def drain_client(self, uint32_t conn, size_t most=0) -> bytes:
-        cdef Client *c = self.client(conn)
         cdef const char *data = NULL
         cdef size_t size
-        if c.sending == SENDING_HELD or replica_has_fault(&self.state):
+        if self.client(conn).sending == SENDING_HELD or replica_has_fault(&self.state):
             return b""
         size = replica_client_output(&self.state, conn, &data)
-        if most and size > most:
-            size = most
+        size = min(size, most) if most else size
         output = data[:size] if size else b""
         replica_client_sent(&self.state, conn, size)
         return output
@@ -223,10 +221,6 @@ cdef class Replica(LogInterface):
             "bytes_in": n.bytes_in,
             "bytes_out": n.bytes_out,
         }
-
-    def open_peer(self, uint32_t peer, uint32_t channel):
-        self.check(peer, channel)
-        replica_peer_open(&self.state, peer, channel)
 
     def close_peer(self, uint32_t peer, uint32_t channel):
         self.check(peer, channel)

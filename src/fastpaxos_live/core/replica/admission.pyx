@@ -131,7 +131,8 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     if not buf_size(&b.hooks):
         b.opened_us = replica.now
     c.hooked_bytes += given
-    batch_add(b, &c.data)
+    buf_add(&b.body, c.data.data + c.data.start, size)
+    b.count += 1
     if client_is_exec(c):
         watch_renew(replica, b.body.data + b.body.end - size, buf_size(&b.body) - size, False)
     replica_note_growth(replica, c)
@@ -279,7 +280,8 @@ cdef void replica_end_unread(ReplicaState *replica, Client *c) noexcept nogil:
         if c.sending == SENDING_FREE:
             client_write_text(c, ERR_NOT_DONE[NOT_READ])
         replica_close(replica, c, NOT_READ)
-    replica_drop_input(replica, c)
+    client_drop_requests(c)
+    client_account(replica, c)
 
 
 cdef void replica_evict(ReplicaState *replica) noexcept nogil:
@@ -315,20 +317,7 @@ cdef void replica_cut(ReplicaState *replica, Client *c) noexcept nogil:
     stream_hang_up(replica, c)
     client_drop_replies(c)
     replica_close(replica, c, CUT_OFF)
-    replica_drop_input(replica, c)
-
-
-cdef void replica_drop_input(ReplicaState *replica, Client *c) noexcept nogil:
-    # Drop the input of a connection that ends.
-    debug_expect(not connection_hears(c), b"only a closing connection drops its requests")
-    buf_leave(&c.input)
-    buf_leave(&c.stream.outbox)
-    buf_leave(&c.data)
-    resp_forget(&c.parser)
-    queue_empty(&c.queue)
-    c.stream.unsent = 0
-    c.consume = 0
-    c.kind = RESP_NOTHING
+    client_drop_requests(c)
     client_account(replica, c)
 
 

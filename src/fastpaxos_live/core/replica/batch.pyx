@@ -14,25 +14,25 @@ cdef Batch *batch_new() noexcept nogil:
     return b
 
 
+cdef inline Hook *batch_hooks(const Batch *b) noexcept nogil:
+    return <Hook *>(b.hooks.data + b.hooks.start)
+
+
+cdef inline size_t batch_hook_count(const Batch *b) noexcept nogil:
+    return buf_size(&b.hooks) // sizeof(Hook)
+
+
 cdef void batch_free(Batch *b) noexcept nogil:
     # Free a batch without running its hooks.
-    cdef Hook *hook
-    while buf_size(&b.hooks):
-        hook = <Hook *>(b.hooks.data + b.hooks.start)
-        client_unref(hook.client)
-        buf_take(&b.hooks, sizeof(Hook))
+    cdef size_t i
+    for i in range(batch_hook_count(b)):
+        client_unref(batch_hooks(b)[i].client)
     buf_free(&b.body)
     buf_free(&b.hooks)
     buf_free(&b.extra)
     db_growth_free(&b.growth)
     hashes_free(&b.written)
     free(b)
-
-
-cdef inline void batch_add(Batch *b, const Buf *operation) noexcept nogil:
-    debug_expect(not b.sealed_us, b"a sealed batch takes no operations")
-    buf_add(&b.body, operation.data + operation.start, db_op_size(operation.data + operation.start))
-    b.count += 1
 
 
 cdef inline void batch_hook(
@@ -87,15 +87,6 @@ cdef void replica_note_growth(ReplicaState *replica, const Client *c) noexcept n
     if db_op_has(c.data.data, LENGTHENS):   # their growth may depend on that of earlier writes
         replica_growths(replica, &growths)
     db_growth_note(&replica.dbs, c.data.data, &replica.open.growth, &growths)
-
-
-cdef void replica_keep_growth(ReplicaState *replica, const Batch *b) noexcept nogil:
-    # No client waits for this batch any more, but it can still be chosen.
-    expect(b.sealed_us > 0, b"a batch in flight must be sealed")
-    if log_applied(&replica.log) >= replica.timed_out_until:
-        db_growth_free(&replica.timed_out)
-    replica.timed_out_until = u64_max(replica.timed_out_until, b.instance)
-    db_growth_join(&replica.timed_out, &b.growth)
 
 
 cdef void replica_account_flights(ReplicaState *replica) noexcept nogil:
@@ -258,16 +249,14 @@ cdef void replica_note_applied(ReplicaState *replica, uint64_t instance, uint64_
 
 
 cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, size_t size, Batch *b) noexcept nogil:
-    cdef size_t at = VALUE_BYTES
-    cdef size_t next = b.hooks.start
+    cdef size_t at = VALUE_BYTES, before, i
     cdef Hook *hook
     cdef Client *c
     cdef Buf *output
-    cdef size_t before
     cdef DbPrefetch ahead
     db_prefetch_begin(&replica.dbs, &ahead, value + at, value + size)
-    while next < b.hooks.end:
-        hook = <Hook *>(b.hooks.data + next)
+    for i in range(batch_hook_count(b)):
+        hook = &batch_hooks(b)[i]
         c = hook.client
         if hook.kind == WRITE_HOOK:
             expect(at < size, b"each write hook must have an operation")
@@ -290,7 +279,6 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
                 replica, c, hook.command, b.extra.data + hook.offset, hook.size, replica.time_ms,
                 hook.kind == LATE_READ_HOOK)
         client_reply_done(replica, c)
-        next += sizeof(Hook)
 
 
 cdef inline void client_reply_done(ReplicaState *replica, Client *c) noexcept nogil:
@@ -314,15 +302,13 @@ cdef inline const char *hook_error(const Batch *b, const Hook *hook, int reason,
 
 cdef void replica_fail(ReplicaState *replica, Batch *b) noexcept nogil:
     # Another entry was chosen for its instance, so these operations were definitely not applied.
-    cdef size_t next = b.hooks.start, size
-    cdef Hook *hook
+    cdef Hook *hooks = batch_hooks(b)
+    cdef size_t i, size
     cdef const char *reply
-    while next < b.hooks.end:
-        hook = <Hook *>(b.hooks.data + next)
-        reply = hook_error(b, hook, MASTER_CHANGED, &size)
-        client_write(hook.client, reply, size)
-        client_reply_done(replica, hook.client)
-        next += sizeof(Hook)
+    for i in range(batch_hook_count(b)):
+        reply = hook_error(b, &hooks[i], MASTER_CHANGED, &size)
+        client_write(hooks[i].client, reply, size)
+        client_reply_done(replica, hooks[i].client)
 
 
 cdef void replica_fail_open(ReplicaState *replica, int reason) noexcept nogil:
@@ -330,37 +316,27 @@ cdef void replica_fail_open(ReplicaState *replica, int reason) noexcept nogil:
     # after them.
     cdef Batch *b = replica.open
     cdef Batch *last = NULL
-    cdef size_t next = b.hooks.start, size
-    cdef Hook *hook
-    cdef Client *c
-    cdef uint32_t i
+    cdef Hook *hooks = batch_hooks(b)
+    cdef size_t i, size, count = batch_hook_count(b)
     cdef const char *reply
     replica.open = batch_new()
     for i in range(SLOTS):
         if replica.in_flight[i] != NULL and (last == NULL or last.instance < replica.in_flight[i].instance):
             last = replica.in_flight[i]
-    while next < b.hooks.end:
-        expect((<Hook *>(b.hooks.data + next)).client.pending > 0, b"a hook's client must have a pending reply")
-        (<Hook *>(b.hooks.data + next)).client.pending -= 1
-        next += sizeof(Hook)
-    next = b.hooks.start
-    while next < b.hooks.end:
-        hook = <Hook *>(b.hooks.data + next)
-        c = hook.client
-        reply = hook_error(b, hook, reason, &size)
-        if reason == DISK_FULL and hook.kind == READ_HOOK:
-            replica_read_despite_full_disk(replica, hook, last, b.extra.data + hook.offset)
-        elif c.pending and last != NULL:
-            batch_hook(last, LITERAL_HOOK, c, hook.command, reply, size)
+    for i in range(count):
+        expect(hooks[i].client.pending > 0, b"a hook's client must have a pending reply")
+        hooks[i].client.pending -= 1
+    for i in range(count):
+        reply = hook_error(b, &hooks[i], reason, &size)
+        if reason == DISK_FULL and hooks[i].kind == READ_HOOK:
+            replica_read_despite_full_disk(replica, &hooks[i], last, b.extra.data + hooks[i].offset)
+        elif hooks[i].client.pending and last != NULL:
+            batch_hook(last, LITERAL_HOOK, hooks[i].client, hooks[i].command, reply, size)
         else:
-            client_write(c, reply, size)
-        next += sizeof(Hook)
-    next = b.hooks.start
-    while next < b.hooks.end:   # now that all replies are written: the connection may end here
-        c = (<Hook *>(b.hooks.data + next)).client
-        client_touch(replica, c)
-        client_resume(replica, c)
-        next += sizeof(Hook)
+            client_write(hooks[i].client, reply, size)
+    for i in range(count):   # after all replies are written, because a connection may end here
+        client_touch(replica, hooks[i].client)
+        client_resume(replica, hooks[i].client)
     batch_free(b)
 
 
@@ -382,7 +358,7 @@ cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
     # No client waits much longer than write_timeout. A batch in flight can still be chosen; the open one is dropped.
     cdef uint64_t limit = replica.settings.write_timeout_us, instance
     cdef Batch *b
-    cdef size_t at
+    cdef size_t i
     if replica.now < replica.timeouts_at:
         return
     replica.timeouts_at = replica.now + limit // 10
@@ -392,11 +368,12 @@ cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
             continue
         debug_expect(b.instance == instance, b"a batch in flight must be in the slot of its instance")
         replica.in_flight[instance % SLOTS] = NULL
-        replica_keep_growth(replica, b)
-        at = b.hooks.start
-        while at < b.hooks.end:
-            client_fail_unknown(replica, (<Hook *>(b.hooks.data + at)).client, TIMED_OUT)
-            at += sizeof(Hook)
+        if log_applied(&replica.log) >= replica.timed_out_until:
+            db_growth_free(&replica.timed_out)
+        replica.timed_out_until = u64_max(replica.timed_out_until, instance)
+        db_growth_join(&replica.timed_out, &b.growth)
+        for i in range(batch_hook_count(b)):
+            client_fail_unknown(replica, batch_hooks(b)[i].client, TIMED_OUT)
         batch_free(b)
         replica_account_flights(replica)
     if buf_size(&replica.open.hooks) and replica.now - replica.open.opened_us > limit:

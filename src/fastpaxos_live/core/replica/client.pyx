@@ -270,17 +270,24 @@ cdef inline void queue_empty(Queue *q) noexcept nogil:
     q.watching = 0
 
 
-cdef void client_empty(Client *c) noexcept nogil:
-    # Free everything of a client that is gone. Hooks may still refer to it.
-    expect(c.connection == CONNECTION_GONE or not c.refs, b"only a client that is gone frees its buffers")
-    resp_free(&c.parser)
+cdef void client_drop_requests(Client *c) noexcept nogil:
+    # Drop all requests that are not executed or sent yet.
+    debug_expect(not connection_hears(c) or not c.refs, b"only a closing connection drops its requests")
+    resp_forget(&c.parser)
     buf_leave(&c.data)
     buf_leave(&c.input)
-    buf_leave(&c.output)
     buf_leave(&c.stream.outbox)
     queue_empty(&c.queue)
     c.consume = c.stream.unsent = 0
     c.kind = RESP_NOTHING
+
+
+cdef void client_empty(Client *c) noexcept nogil:
+    # Free the buffers of a client that is gone. Hooks may still refer to it.
+    expect(c.connection == CONNECTION_GONE or not c.refs, b"only a client that is gone frees its buffers")
+    client_drop_requests(c)
+    resp_free(&c.parser)
+    buf_leave(&c.output)
 
 
 cdef void client_unref(Client *c) noexcept nogil:

@@ -27,9 +27,9 @@ cdef void check_list(const Buf *list, uint32_t bit) noexcept nogil:
 
 
 cdef void check_batch(const Batch *b) noexcept nogil:
-    cdef Hook *hooks = <Hook *>(b.hooks.data + b.hooks.start)
+    cdef Hook *hooks = batch_hooks(b)
     cdef size_t i, used = 0
-    for i in range(buf_size(&b.hooks) // sizeof(Hook)):
+    for i in range(batch_hook_count(b)):
         expect(hooks[i].client.refs > 0, b"a hook's client must be alive")
         if hooks[i].size:
             expect(hooks[i].offset == used, b"the bytes of hooks must be contiguous")

@@ -167,20 +167,15 @@ cdef bint replica_execute_other(ReplicaState *replica, Client *c) noexcept nogil
 cdef bint transaction_exec_with_select(ReplicaState *replica, Client *c) noexcept nogil:
     # Execute a transaction that ends in another database. Return False until the outcome is known: the database of the
     # next request depends on it.
-    cdef bint sent = not connection_depart(c) or transaction_send(replica, c)
-    cdef int what = connection_follow(c)
+    cdef bint sent = True
+    cdef int what
     debug_expect(c.queue.next != c.database, b"this transaction must end in another database")
+    if connection_depart(c):
+        c.kind = RESP_WRITE if db_op_code(c.data.data) == OP_MULTIOP else RESP_READ
+        sent = replica_execute(replica, c)
+        c.kind = RESP_DEPART
+        replica_charge(replica, buf_size(&c.data) if sent else 0)
+    what = connection_follow(c)
     if what & DO_SELECT:
         c.database = c.queue.next
     return sent and what != 0
-
-
-cdef bint transaction_send(ReplicaState *replica, Client *c) noexcept nogil:
-    # Return False if the transaction has to wait, to be retried.
-    cdef bint sent
-    debug_expect(c.transaction == TRANSACTION_AWAITED, b"the outcome of this transaction must be awaited")
-    c.kind = RESP_WRITE if db_op_code(c.data.data) == OP_MULTIOP else RESP_READ
-    sent = replica_execute(replica, c)
-    c.kind = RESP_DEPART
-    replica_charge(replica, buf_size(&c.data) if sent else 0)
-    return sent

@@ -5,7 +5,7 @@ The log knows no keys and no clients. The application that proposes a value seal
 
 from xxhash import xxh64_intdigest
 
-from ..._api import Chosen, Message
+from ..._api import ChosenEntry, Message
 from ...codec.frames import Frame, members_are_sound, value_encode, value_header
 from ...spec.formats import EPOCH, HEADER_BYTES, MEMBERS, NOOP, STREAM_DATA, VALUE_BYTES
 from ...spec.limits import FLIGHT_BYTES_MAX, FRAME_BYTES_MAX, HEARD_BYTES_MAX
@@ -18,12 +18,12 @@ class Member:
 
     def __init__(self, cell_id: int) -> None:
         self.cell_id = cell_id
-        self.chosen: list[Chosen] = []
+        self.chosen: list[ChosenEntry] = []
         self.heard: list[Message] = []
         self.heard_bytes = 0
 
     def deliver(self, instance: int, value: bytes) -> None:
-        self.chosen.append(Chosen(instance, value))
+        self.chosen.append(ChosenEntry(instance, value))
 
     def is_sound(self, value: bytes) -> bool:
         if len(value) < VALUE_BYTES:
@@ -103,7 +103,7 @@ class LogMember(LogInterface):
         self.log.propose(value)
         return True
 
-    def drain_values(self) -> list[Chosen]:
+    def drain_values(self) -> list[ChosenEntry]:
         chosen, self.host.chosen = self.host.chosen, []
         return chosen
 

@@ -48,6 +48,10 @@ class ReplicaState:
         self.reads = Reads(config, clock, log, dbs, clients, scheduler, replies, batches, forwarding, admission)
         transactions = Transactions(clock, log, dbs, scheduler, replies, batches, forwarding, admission)
         self.requests = Requests(log, dbs, clients, scheduler, replies, forwarding, admission, self.reads, transactions)
+        # Callbacks of the log that concern a single part; the others are methods.
+        self.on_opening, self.gap_value, self.epoch_value = clock.begin, batches.gap_value, batches.epoch_value
+        self.show_state, self.hear_state = self.comparing.heartbeat_hash, self.comparing.on_heartbeat
+        self.confirm_state = self.comparing.on_confirmed
         self.loaded = 0  # the instance of the snapshot that the store was loaded from; 0: none
         self.last_master = 0
         self.elections = 0  # how often this replica became master
@@ -153,21 +157,3 @@ class ReplicaState:
         else:
             self.batches.fail_open(MASTER_CHANGED)
             self.reads.fail_held()
-
-    def on_opening(self, walls: list[int], quorum: int) -> None:
-        self.times.begin(walls, quorum)
-
-    def gap_value(self, before: bytes) -> bytes:
-        return self.batches.gap_value(before)
-
-    def epoch_value(self, number: int) -> bytes:
-        return self.batches.epoch_value(number)
-
-    def show_state(self) -> int:
-        return self.comparing.heartbeat_hash()
-
-    def hear_state(self, master: int, hash: int) -> bool:
-        return self.comparing.on_heartbeat(master, hash)
-
-    def confirm_state(self, shown_at: int) -> None:
-        self.comparing.on_confirmed(shown_at)

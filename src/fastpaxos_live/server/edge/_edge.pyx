@@ -113,6 +113,7 @@ cdef class Edge:
     cdef object loop, replica, storage, hooks, _reads, _leases
     cdef list _free, _gone, _lost
     cdef ReplicaState *state
+    cdef Log *log
     cdef Writer *writer
     cdef Socket *conns
     cdef Socket links[PEERS][CHANNELS]
@@ -137,10 +138,11 @@ cdef class Edge:
         self.loop = loop
         self.replica = replica
         self.state = state_of(replica)
+        self.log = replica_log(self.state)
         self.storage = storage
         self.hooks = hooks
         self.peers = replicas
-        replica_observe(self.state, &self.profiled, profile_applying)
+        log_watch(self.log, &self.profiled, profile_applying)
         self._free = []
         self._gone = []
         self._lost = []
@@ -279,7 +281,7 @@ cdef class Edge:
         async with self._reads:
             pass  # the last read is done, so its files can be closed
         self._close_sockets()
-        replica_observe(self.state, NULL, NULL)  # the replica may outlive this object
+        log_watch(self.log, NULL, NULL)  # the replica may outlive this object
         if reason:
             raise EdgeFailed(reason)
 
@@ -290,7 +292,7 @@ cdef class Edge:
         with nogil:
             error = writer_settle(self.writer, &dropped)
             while not error and self.writing and not dropped:
-                replica_durable(self.state, self.write_end)
+                log_durable(self.log, self.write_end)
                 self.writing = False
                 edge_write(self)
                 error = writer_settle(self.writer, &dropped)
@@ -412,7 +414,7 @@ cdef class Edge:
     cdef int _start_reads(self) except -1:
         cdef uint64_t position = 0
         cdef uint32_t length = 0
-        while not self.halted and replica_read_next(self.state, &position, &length):
+        while not self.halted and log_read_next(self.log, &position, &length):
             begins_at = self.hooks.read_at(time.monotonic(), length, self.writer.position)
             self.loop.create_task(self._read(position, length, begins_at))
         return 0
@@ -428,8 +430,7 @@ cdef class Edge:
             except (OSError, RuntimeError):  # RuntimeError: no thread could be started
                 data = b""
         if not self.halted:
-            damaged = replica_read_done(self.state, position, <const char *><bytes>data, len(data))
-            if damaged:
+            if damaged := self.replica.read_done(position, data):
                 self._fail(str(log_damaged(damaged)))
             else:
                 self.touch()
@@ -597,7 +598,7 @@ cdef int edge_dispatch(Edge self, int count) noexcept nogil:
                 profile_count(
                     &self.profiled, HANDED_TO_DURABLE, (profile_ns() - self.profiled.handed_ns) // 1000
                 )
-                replica_durable(self.state, self.write_end)
+                log_durable(self.log, self.write_end)
     return 0
 
 
@@ -606,7 +607,7 @@ cdef int edge_ask_writer(Edge self, bint *busy) noexcept nogil:
     cdef int shortage = 0
     cdef uint64_t limit = 0, end = 0
     cdef int error = writer_poll(self.writer, busy, &shortage, &limit, &end)
-    replica_limit_log(self.state, limit, end)
+    log_limit(self.log, limit, end)
     if shortage != self.shortage:
         self.shortage = shortage
         with gil:
@@ -641,7 +642,7 @@ cdef void edge_read_peer(Edge self, uint32_t peer, uint32_t channel) noexcept no
     cdef ssize_t size
     cdef char *space
     while link.readable and taken < PEER_READ_BYTES:
-        space = replica_peer_space(self.state, peer, channel, &room)
+        space = log_space(self.log, peer, channel, RECV_BYTES, &room)
         room = min(room, <size_t>RECV_BYTES)
         profile_part_begins(&self.profiled)
         size = recv(link.file, space, room, MSG_DONTWAIT)
@@ -652,7 +653,7 @@ cdef void edge_read_peer(Edge self, uint32_t peer, uint32_t channel) noexcept no
             taken += size
             # Sample the clock after the bytes arrived: a grant must never seem older than its frame.
             replica_clock(self.state, edge_boot_us(), edge_wall_ms())
-            if not replica_peer_fed(self.state, peer, channel, size):
+            if not log_fed(self.log, peer, channel, size):
                 edge_close_peer(self, peer, channel, True)
                 return
             if <size_t>size < room:
@@ -673,7 +674,7 @@ cdef void edge_write(Edge self) noexcept nogil:
     cdef size_t size
     if self.writing:
         return
-    size = replica_disk_output(self.state, &position, &data, &sync)
+    size = log_drain(self.log, &position, &data, &sync)
     if size:
         self.writing = True
         self.write_end = position + size
@@ -692,15 +693,15 @@ cdef void edge_send_peers(Edge self) noexcept nogil:
 cdef void edge_send_peer(Edge self, uint32_t peer, uint32_t channel) noexcept nogil:
     cdef Socket *link = &self.links[peer][channel]
     cdef const char *data = NULL
-    cdef size_t size = replica_peer_output(self.state, peer, channel, &data)
+    cdef size_t size = log_output(self.log, peer, channel, &data)
     cdef ssize_t sent
     while size:
         sent = send(link.file, data, size, MSG_DONTWAIT | MSG_NOSIGNAL)
         self.profiled.send_calls += 1
         if sent >= 0:
             self.profiled.send_bytes += sent
-            replica_peer_sent(self.state, peer, channel, sent)
-            size = replica_peer_output(self.state, peer, channel, &data)
+            log_sent(self.log, peer, channel, sent)
+            size = log_output(self.log, peer, channel, &data)
         elif errno == EAGAIN:
             link.blocked = 1
             return

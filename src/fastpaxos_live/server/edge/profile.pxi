@@ -111,7 +111,7 @@ cdef inline void profile_part_ends(Profile *p, Part part) noexcept nogil:
 
 
 cdef void profile_applying(void *profile, bint begins) noexcept nogil:
-    # A callback of the core (replica_observe).
+    # A callback of the core (log_watch).
     if begins:
         profile_part_begins(<Profile *>profile)
     else:
