@@ -1,18 +1,11 @@
 """A cell of replicas of either core in one process, driven by hand: replicas stop, links are cut, disks hang."""
 
+from tests.kit.hand import WALL_MS, config
+
 from fastpaxos_live._api import Config, Replica
 from fastpaxos_live._select import load_core
 
-WALL_MS = 1_700_000_000_000
-DEFAULTS = Config(
-    cell_id=9, incarnation=1, lease_us=600_000, lease_master_us=500_000, beat_us=50_000, boost_us=10_000_000_000,
-    election_us=200_000, window=1, batch_bytes=1 << 20, value_bytes_max=8 << 20, wait_master_us=5_000_000,
-    write_timeout_us=10_000_000, redirect=0,
-)  # fmt: skip
-
-
-def request(*words: bytes) -> bytes:
-    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words)
+DEFAULTS = config(1, cell_id=9, boost_us=10_000_000_000, window=1)
 
 
 def bulk(value: bytes) -> bytes:
@@ -25,9 +18,9 @@ class Cell:
     def __init__(self, core: str, replicas: int = 3, **settings: int) -> None:
         self.now = 1_000_000
         self.ids = range(1, replicas + 1)
-        config = DEFAULTS | Config(replicas=replicas, clients=["127.0.0.1:1"] * replicas) | Config(**settings)
+        common = DEFAULTS | Config(replicas=replicas, clients=["127.0.0.1:1"] * replicas) | Config(**settings)
         self.replicas: dict[int, Replica] = {
-            id: load_core(core).Replica(Config(**config | Config(replica=id, seed=77 * id))) for id in self.ids
+            id: load_core(core).Replica(Config(**common | Config(replica=id, seed=77 * id))) for id in self.ids
         }
         self.down: set[int] = set()  # these replicas are stopped
         self.cut: set[tuple[int, int, int]] = set()  # (from, to, channel): bytes on these are lost
@@ -67,7 +60,7 @@ class Cell:
         replica.clock(self.now, self._wall(id))
         replica.turn(self.now, self._wall(id))
         if id not in self._writes and (group := replica.drain_disk()) is not None:
-            self._writes[id] = group[0] + len(group[1])
+            self._writes[id] = group.position + len(group.data)
         if id in self._writes and id not in self.hanging:
             replica.durable(self._writes.pop(id))
             replica.turn(self.now, self._wall(id))
@@ -89,12 +82,6 @@ class Cell:
     def run(self, ms: int) -> None:
         for _ in range(ms):
             self.step()
-
-    def isolate(self, id: int) -> None:
-        """Cut all links of a replica, in both directions."""
-        for peer in self.ids:
-            for channel in (0, 1):
-                self.cut |= {(id, peer, channel), (peer, id, channel)}
 
     def master(self, ms: int = 5000) -> int:
         """Return the id of the master as soon as a running replica serves."""

@@ -89,6 +89,12 @@ class Cell:
             self.boot(me)
         return self
 
+    def ready(self) -> "Cell":
+        """Start all replicas, and wait until they have a master and have applied everything."""
+        self.start().master()
+        self.settle()
+        return self
+
     def boot(self, me: int) -> None:
         """Start a replica with the data that its disk had finished when it was stopped."""
         self.unfinished.pop(me, None)
@@ -141,11 +147,11 @@ class Cell:
                     self.hear(me, client, replica.drain_client(client))
             group = replica.drain_disk()
             if group is not None:
-                self.unfinished[me] = group[:2]
+                self.unfinished[me] = group.position, group.data
             self.finish_disk(me)
-            if me not in self.held and (span := replica.span_wanted()):
+            if me not in self.held and (span := replica.lease_duration_wanted()):
                 self.spans[me] = span
-                replica.span_kept(span)
+                replica.lease_duration_stored(span)
             for position, length in replica.drain_reads():
                 damaged = replica.read_done(position, self.log(me)[position : position + length])
                 assert not damaged or me in self.spoiled
@@ -211,6 +217,10 @@ class Cell:
 
     def others(self, me: int) -> list[int]:
         return [other for other in self.ids if other != me]
+
+    def place(self, where: str) -> int:
+        """Return the "master", or a "follower"."""
+        return self.master() if where == "master" else self.others(self.master())[0]
 
     def isolate(self, me: int) -> None:
         self.cut |= {(me, other) for other in self.others(me)} | {(other, me) for other in self.others(me)}

@@ -1,22 +1,19 @@
 """The limit for the memory of the store: when it is full, the master refuses writes that need more."""
 
-import asyncio
+from itertools import count
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any
 
 import pytest
 from structlog.testing import capture_logs
 from tests.kit import CORES
 from tests.kit.hand import Cell
 
-from fastpaxos_live.server import full_memory
+from fastpaxos_live.server import monitors
 from fastpaxos_live.server.config import data_bytes, parse_config, replica_config
-from fastpaxos_live.server.full_memory import FullMemory
 from fastpaxos_live.server.memory import DATA_BYTES_MIN, PROCESS_BYTES, data_limit, memory_bytes
 from fastpaxos_live.spec.limits import REMOVED_KEYS
 
-BOTH = pytest.mark.parametrize("core", ["cython", "python"])
 REFUSED = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
 REFUSED_EXEC = b"-EXECABORT Transaction discarded because of: " + REFUSED[1:]
 LIMIT = 100_000
@@ -31,7 +28,6 @@ def full_cell(core: str, **more: int) -> tuple[Cell, int]:
     return cell, master
 
 
-@BOTH
 def test_writes_are_refused_until_there_is_memory(core: str) -> None:
     cell, master = full_cell(core)
     follower = cell.others(master)[0]
@@ -48,7 +44,6 @@ def test_writes_are_refused_until_there_is_memory(core: str) -> None:
     assert cell.write_until(master, REFUSED, VALUE) > 80
 
 
-@BOTH
 def test_only_the_limit_of_the_master_counts(core: str) -> None:
     cell = Cell(core, redirect=2).start()
     master = cell.master()
@@ -62,7 +57,6 @@ def test_only_the_limit_of_the_master_counts(core: str) -> None:
     assert cell.ask(cell.master(*cell.others(master)), b"SET new 1") == REFUSED
 
 
-@BOTH
 @pytest.mark.parametrize("write", [b"SET %d " + VALUE, b"COPY large %d", b"SETRANGE %d 20000 x", b"MSET a%d 1 b%d 2"])
 def test_writes_under_way_count(core: str, write: bytes) -> None:
     """They all come before any of them is applied."""
@@ -71,15 +65,13 @@ def test_writes_under_way_count(core: str, write: bytes) -> None:
     assert cell.ask(master, b"SET large %b" % (20 * VALUE)) == b"+OK\r\n"
     cell.settle()
     cell.replies[master] = b""
-    count = write.count(b"%d")
-    cell.feed_client(master, *[write % ((i,) * count) for i in range(2000)], b"ECHO end")
+    cell.feed_client(master, *[write % ((i,) * write.count(b"%d")) for i in range(2000)], b"ECHO end")
     cell.until(lambda: cell.replies[master].endswith(b"end\r\n"))
     assert REFUSED in cell.replies[master]
     memory = cell.replicas[master].memory()
     assert LIMIT < memory["store"] and memory["entries"] < LIMIT + 21_000
 
 
-@BOTH
 @pytest.mark.parametrize("write", [b"SET large %b" % (20 * VALUE), b"SETRANGE large 19000 x", b"SETBIT large 150000 1"])
 def test_writes_wait_for_those_that_may_need_no_memory(core: str, write: bytes) -> None:
     cell = Cell(core, memory_bytes_max=LIMIT).start()
@@ -92,7 +84,6 @@ def test_writes_wait_for_those_that_may_need_no_memory(core: str, write: bytes) 
     assert b"-" not in cell.replies[master]
 
 
-@BOTH
 def test_an_almost_full_store_is_not_slow(core: str) -> None:
     """Its values are replaced all the time, and need no more memory."""
     cell, value = Cell(core, memory_bytes_max=LIMIT).start(), VALUE[:100]
@@ -107,9 +98,8 @@ def test_an_almost_full_store_is_not_slow(core: str) -> None:
     assert cell.replicas[master].status()["instance_applied"] < before + 30
 
 
-@BOTH
 def test_writes_wait_for_the_memory_of_expired_keys(core: str) -> None:
-    """More keys expire than one value removes."""
+    """More keys expire than one log entry removes."""
     cell = Cell(core, memory_bytes_max=3 * LIMIT).start()
     master = cell.master()
     at = cell.wall_ms(master) + 300
@@ -187,7 +177,7 @@ def test_both_cores_count_the_same() -> None:
     assert seen[0] == seen[1]
 
 
-def test_old_values_in_the_log_do_not_count_for_long() -> None:
+def test_old_entries_in_the_log_do_not_count_for_long() -> None:
     seen = []
     for core in ("cython", "python"):
         cell = Cell(core).start()
@@ -229,26 +219,10 @@ def test_memory_of_this_process(tmp_path: Path, own: str, files: dict[str, str],
 
 
 @pytest.mark.parametrize("mib", [0, 64, 128, 256, 512, 1024, 2048, 1 << 20])
-def test_the_default_leaves_room_for_the_process_and_a_snapshot(mib: int) -> None:
+def test_the_default_leaves_memory_for_the_process_and_a_snapshot(mib: int) -> None:
     limit = data_limit(mib << 20)
     assert limit + min(limit, 256 << 20) + PROCESS_BYTES <= mib << 20 or limit == DATA_BYTES_MIN
     assert limit == (mib << 20) * 3 // 4 or mib < 2048
-
-
-def test_a_limit_that_does_not_fit_is_worth_a_line(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(full_memory, "memory_bytes", lambda: 128 << 20)
-
-    async def main() -> None:
-        shown = {"refused": 0, "store": 0}
-        watch = FullMemory(asyncio.get_running_loop(), SimpleNamespace(memory=lambda: shown))
-        for limit in (data_limit(128 << 20), 100 << 20, 100 << 20, 0):
-            shown["limit"] = limit
-            watch.start()
-            watch.stop()
-
-    with capture_logs() as lines:
-        asyncio.run(main())
-    assert [line["maxmemory"] for line in lines] == [100 << 20]
 
 
 HOSTS = {  # where the replicas are, and how many of them share the memory of the first
@@ -271,45 +245,25 @@ def test_replicas_on_one_machine_share_its_memory(hosts: tuple[str, ...]) -> Non
 
 
 # --- the log of the process
-class Replica:
-    """Memory at each check: bytes of the store, and refused requests."""
-
-    def __init__(self, *seen: tuple[int, int]) -> None:
-        self.seen = iter(seen)
-        self.last = seen[0]
-
-    def memory(self) -> dict[str, int]:
-        self.last = next(self.seen, self.last)
-        return {"store": self.last[0], "refused": self.last[1], "limit": 10}
-
-
-@pytest.mark.parametrize(
-    ("seen", "said"),
-    [
-        ([(5, 0)], []),
-        ([(5, 0), (11, 0), (11, 3), (10, 3), (11, 5)], ["warning"]),
-        ([(5, 0), (10, 1), (10, 1)], ["warning", "info"]),
-    ],
-)
+@pytest.mark.parametrize(("limits", "used", "refused", "levels"), [
+    ([10], [5], [0], []),
+    ([10] * 5, [5, 11, 11, 10, 11], [0, 0, 3, 3, 5], ["warning"]),
+    ([10] * 4, [5, 10, 10, 10], [0, 1, 1, 1], ["warning", "info"]),
+    ([data_limit(128 << 20), 100 << 20, 100 << 20, 0], [0] * 4, [0] * 4, ["warning"]),  # the second one does not fit
+])  # fmt: skip
 def test_the_log_says_when_the_memory_is_full(
-    monkeypatch: pytest.MonkeyPatch, seen: list[tuple[int, int]], said: list[str]
+    monkeypatch: pytest.MonkeyPatch, limits: list[int], used: list[int], refused: list[int], levels: list[str]
 ) -> None:
-    monkeypatch.setattr(full_memory, "CHECK_S", 0.001)
-    monkeypatch.setattr(full_memory, "CALM_S", 0.02)
-
-    async def run() -> None:
-        replica: Any = Replica(*seen)
-        watch = FullMemory(asyncio.get_running_loop(), replica)
-        watch.start()
-        await asyncio.sleep(0.1)
-        watch.stop()
-
+    monkeypatch.setattr(monitors, "memory_bytes", lambda: 128 << 20)
+    memory = ({"limit": a, "store": b, "refused": c} for a, b, c in zip(limits, used, refused, strict=True))
+    loop = SimpleNamespace(call_later=lambda *_: None, time=count(0, 0.6 * monitors.CALM_S).__next__)
+    monitor = monitors.FullMemory(loop, SimpleNamespace(memory=memory.__next__))
     with capture_logs() as logs:
-        asyncio.run(run())
-    assert [line["log_level"] for line in logs] == said
+        for _ in limits:
+            monitor.start()  # checks once
+    assert [line["log_level"] for line in logs] == levels
 
 
-@BOTH
 def test_the_limit_ends_with_the_setting(core: str) -> None:
     cell, master = full_cell(core)
     cell.replicas[master].limit_memory(0)

@@ -1,14 +1,11 @@
 """Each request gets its reply, or its connection ends; no client waits for a reply that can't come."""
 
 import pytest
-from tests.kit.cells import Cell, bulk, request
+from tests.kit.cells import Cell, bulk
+
+from fastpaxos_live.testing import request
 
 MIB = 1 << 20
-
-
-@pytest.fixture(params=["cython", "python"])
-def core(request: pytest.FixtureRequest) -> str:
-    return request.param
 
 
 def started(core: str, **settings: int) -> tuple[Cell, int, int, int]:
@@ -30,8 +27,7 @@ def test_a_reply_that_is_lost_with_the_lease_is_not_replaced_by_the_next_one(cor
     cell[first].feed_client(0, request(b"GET", b"a"))
     cell.step()  # the request is on its way; the master stops
     cell.down.add(master)
-    while not any(cell[id].status()["serving"] for id in (first, second)):
-        cell.step()
+    cell.master()
     before = cell[first].drain_client(0)
     # The old master resumes: it reads, finds its lease gone, and hears that another one serves.
     cell.down.clear()
@@ -75,7 +71,7 @@ def test_a_request_for_an_old_master_is_ended_by_the_new_one(core: str) -> None:
         assert cell[id].is_closing(0)
 
 
-def test_a_read_behind_a_write_in_flight_is_not_answered_from_the_past(core: str) -> None:
+def test_a_read_behind_a_write_in_flight_is_not_answered_from_a_stale_state(core: str) -> None:
     """A master that gets no answers is asked for a key that a new master has changed."""
     cell, master, first, second = started(core)
     cell.cut.update((peer, master, channel) for peer in (first, second) for channel in (0, 1))
@@ -95,7 +91,7 @@ def test_a_read_behind_a_write_in_flight_is_not_answered_from_the_past(core: str
     assert told.removeprefix(b"+OK\r\n") in (bulk(b"new"), b"-TRYAGAIN the master changed, nothing was done\r\n")
 
 
-def test_an_idle_stream_to_an_old_master_begins_anew(core: str) -> None:
+def test_an_idle_stream_to_an_old_master_restarts(core: str) -> None:
     cell, master, first, second = started(core)
     cell[first].feed_client(0, request(b"GET", b"a"))
     assert cell.reply(first, 0) == bulk(b"value-a")
@@ -108,7 +104,7 @@ def test_an_idle_stream_to_an_old_master_begins_anew(core: str) -> None:
 
 
 @pytest.mark.sample(1)
-def test_requests_wait_for_room_in_the_channel_to_the_master(core: str) -> None:
+def test_requests_wait_for_a_full_channel_to_the_master(core: str) -> None:
     cell, master, first, _ = started(core, value_bytes_max=4 * MIB)
     clients = range(1, 25)
     for conn in clients:
@@ -123,7 +119,7 @@ def test_requests_wait_for_room_in_the_channel_to_the_master(core: str) -> None:
     assert set(replies.values()) == {b"+OK\r\n"}
 
 
-def test_what_found_no_room_in_the_channel_was_not_done(core: str) -> None:
+def test_what_found_the_channel_full_was_not_done(core: str) -> None:
     cell, master, first, _ = started(core)
     clients = range(1, 7)
     for conn in clients:
@@ -190,8 +186,8 @@ def test_a_write_that_was_never_proposed_is_answered_in_time(core: str) -> None:
     assert cell.reply(master, 1) == bulk(b"value-b")
 
 
-def test_a_write_that_finds_no_room_is_answered_in_time(core: str) -> None:
-    """The log has no room, since all disks hang; consecutive writes of a client wait once together, not one by one."""
+def test_a_write_that_is_not_admitted_is_answered_in_time(core: str) -> None:
+    """All disks hang, so the log backs up; consecutive writes of a client wait once together, not one by one."""
     cell, master, _, _ = started(core, write_timeout_us=1_000_000, window=64)
     cell[master].open_client(1)
     cell.hanging.update(cell.ids)
@@ -204,8 +200,8 @@ def test_a_write_that_finds_no_room_is_answered_in_time(core: str) -> None:
     assert not cell[master].is_closing(1)
 
 
-def test_a_write_after_one_that_was_late_waits_for_room_again(core: str) -> None:
-    """The write succeeds once the disks continue, however short of room the log is at that moment."""
+def test_a_write_after_one_that_timed_out_waits_again(core: str) -> None:
+    """The write succeeds once the disks continue, however backlogged the log is at that moment."""
     cell, master, _, _ = started(core, write_timeout_us=1_000_000, window=64)
     cell[master].open_client(1)
     cell[master].open_client(2)
@@ -244,7 +240,7 @@ def test_the_end_waits_for_every_reply_of_the_open_batch(core: str) -> None:
 
 
 @pytest.mark.sample(1)
-def test_what_a_client_took_is_told_once_the_channel_has_room(core: str) -> None:
+def test_what_a_client_has_read_is_reported_after_a_full_channel(core: str) -> None:
     """Otherwise the master, which sends only a limited amount ahead, and the client would wait for each other."""
     cell, master, first, _ = started(core)
     cell[first].feed_client(0, request(b"SET", b"k", b"v" * MIB))
@@ -253,7 +249,7 @@ def test_what_a_client_took_is_told_once_the_channel_has_room(core: str) -> None
     cell.step()
     cell.stuck.add((first, master, 1))
     sizes = [8 * MIB - 100] * 3 + [1 << bits for bits in range(23, 7, -1)] + [*range(400, 0, -1)]
-    for conn, size in enumerate(sizes, 1):  # each that fits; in the end there is no room even for an empty frame
+    for conn, size in enumerate(sizes, 1):  # each that fits; in the end not even an empty frame does
         cell[first].open_client(conn)
         cell[first].feed_client(conn, request(b"SET", b"b", b"v" * size))
     data = b""

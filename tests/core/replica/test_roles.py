@@ -5,10 +5,11 @@ import re
 import pytest
 from structlog.testing import capture_logs
 from tests.compat.redis_server.served import Served
-from tests.kit.cells import DEFAULTS, request
+from tests.kit.cells import DEFAULTS
 
 from fastpaxos_live.codec.reply import unknown
 from fastpaxos_live.server.commands.dispatch import HINTED_MAX, Hints, hint_of
+from fastpaxos_live.testing import request
 
 LEASE_MS = DEFAULTS["lease_us"] // 1000
 
@@ -28,9 +29,9 @@ class Client:
         return dict(re.findall(r"^(\w+):(.*)\r$", self.ask(line), re.M))
 
 
-@pytest.fixture(params=["cython", "python"])
-def served(request: pytest.FixtureRequest) -> Served:
-    return Served(request.param)
+@pytest.fixture
+def served(core: str) -> Served:
+    return Served(core)
 
 
 def follower(served: Served) -> int:
@@ -168,11 +169,10 @@ FAILURES = {  # requests, and what all replicas together count of their errors: 
 }
 
 
-@pytest.mark.parametrize("place", ["master", "follower"])
 @pytest.mark.parametrize("asked", FAILURES)
-def test_each_error_is_counted_once(served: Served, asked: str, place: str) -> None:
+def test_each_error_is_counted_once(served: Served, asked: str, where: str) -> None:
     """tests/compat/redis_server/test_stats.py compares the counts with those of a redis-server."""
-    client = Client(served, served.serving if place == "master" else follower(served))
+    client = Client(served, served.serving if where == "master" else follower(served))
     for line in ("SET k v", *asked.split("; ")):
         client.ask(line)
     found: dict[str, int] = {}

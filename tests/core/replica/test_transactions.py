@@ -20,28 +20,9 @@ MIB = 1 << 20
 FORWARD = 2  # `redirect`
 
 
-@pytest.fixture(params=["cython", "python"])
-def core(request: pytest.FixtureRequest) -> str:
-    return request.param
-
-
 @pytest.fixture
 def cell(core: str) -> Cell:
-    cell = Cell(core, redirect=FORWARD).start()
-    cell.master()
-    cell.settle()
-    return cell
-
-
-@pytest.fixture(params=["master", "follower"])
-def where(request: pytest.FixtureRequest) -> str:
-    return request.param
-
-
-@pytest.fixture
-def me(where: str, cell: Cell) -> int:
-    master = cell.master()
-    return master if where == "master" else cell.others(master)[0]
+    return Cell(core, redirect=FORWARD).ready()
 
 
 def talk(cell: Cell, me: int, *lines: str) -> list[str]:
@@ -98,7 +79,7 @@ def test_requests_after_it_wait_for_a_watch(cell: Cell, me: int) -> None:
 
 
 def test_a_watched_key_that_did_not_exist(cell: Cell, me: int) -> None:
-    """It may have existed meanwhile, although it is gone again: deleted, due, or with all others."""
+    """It may have existed meanwhile, although it is gone again: deleted, expired, or with all others."""
     other = cell.others(me)[1]
     for undo in ("DEL k", "PEXPIRE k 0", "FLUSHDB", "RENAME k l"):
         assert talk(cell, me, "WATCH k") == ["OK"]
@@ -108,14 +89,14 @@ def test_a_watched_key_that_did_not_exist(cell: Cell, me: int) -> None:
     agree(cell)
 
 
-def test_a_key_that_is_due_is_watched_as_missing(cell: Cell, me: int) -> None:
+def test_an_expired_key_is_watched_as_missing(cell: Cell, me: int) -> None:
     talk(cell, me, "SET k v PX 200")
     cell.run(250_000)
     assert talk(cell, me, "WATCH k", "MULTI", "PING", "EXEC") == ["OK", "OK", "QUEUED", "[PONG]"]
 
 
-def test_a_write_under_way_may_still_find_a_key_that_is_due(cell: Cell) -> None:
-    """Its value carries an earlier time. So WATCH waits until that is applied."""
+def test_a_write_under_way_may_still_find_an_expired_key(cell: Cell) -> None:
+    """Its batch carries an earlier time. So WATCH waits until that is applied."""
     master = cell.master()
     other = cell.others(master)[0]
     talk(cell, master, "SET k old PX 200")
@@ -134,12 +115,10 @@ def test_a_write_under_way_may_still_find_a_key_that_is_due(cell: Cell) -> None:
     assert talk(cell, master, "MULTI", "SET k mine", "EXEC") == ["OK", "QUEUED", "-"]
 
 
-def test_nothing_stays_watched_after_a_transaction(core: str) -> None:
+def test_nothing_stays_watched_after_a_transaction(cell: Cell) -> None:
     """Not even at a new master, if the old one watched other keys."""
-    cell = Cell(core, redirect=FORWARD).start()
     master = cell.master()
     me, other = cell.others(master)
-    cell.settle()
     assert talk(cell, me, "WATCH a") == ["OK"]
     cell.stop(master)
     cell.master(me, other)
@@ -156,11 +135,9 @@ def test_tests_of_long_values_count_as_reads(cell: Cell) -> None:
         assert talk(cell, master, f"FPL.MULTIOP {f'IF {test} ' * 1100}THEN 3 SET x y", "EXISTS x") == ["-ERR", "0"]
 
 
-def test_a_new_master_executes_no_transaction_of_keys_that_the_old_one_watched(core: str) -> None:
-    cell = Cell(core, redirect=FORWARD).start()
+def test_a_new_master_executes_no_transaction_of_keys_that_the_old_one_watched(cell: Cell) -> None:
     master = cell.master()
     me, other = cell.others(master)
-    cell.settle()
     assert talk(cell, me, "SET k v", "WATCH k", "MULTI", "SET k mine") == ["OK", "OK", "OK", "QUEUED"]
     cell.stop(master)
     cell.master(me, other)
@@ -169,8 +146,7 @@ def test_a_new_master_executes_no_transaction_of_keys_that_the_old_one_watched(c
     assert talk(cell, me, "WATCH k", "MULTI", "SET k mine", "EXEC", "GET k") == ["OK", "OK", "QUEUED", "[OK]", "mine"]
 
 
-def test_a_new_master_counts_no_errors_of_the_old_one(core: str) -> None:
-    cell = Cell(core, redirect=FORWARD).start()
+def test_a_new_master_counts_no_errors_of_the_old_one(cell: Cell) -> None:
     master = cell.master()
     assert talk(cell, master, "SET k v", "MULTI", "INCR k", "EXEC", "GET k")[-1] == "v"
     cell.settle()
@@ -181,10 +157,8 @@ def test_a_new_master_counts_no_errors_of_the_old_one(core: str) -> None:
     assert cell.replicas[new].counts()["errors"] == {}
 
 
-def test_a_master_that_lost_its_place_passes_on_what_it_watched(core: str) -> None:
-    cell = Cell(core, redirect=FORWARD).start()
+def test_a_master_that_was_deposed_passes_on_what_it_watched(cell: Cell) -> None:
     old = cell.master()
-    cell.settle()
     assert talk(cell, old, "SET k v", "SET l v", "WATCH k none", "MULTI", "GET k") == ["OK", "OK", "OK", "OK", "QUEUED"]
     cell.isolate(old)
     new = cell.master(*cell.others(old))
@@ -281,7 +255,7 @@ def test_the_slot_is_that_of_the_first_key(core: str) -> None:
     assert cell.ask(me, request(b"GET", b"")).startswith(b"-MOVED 0 ")
 
 
-def test_what_python_answers_is_queued_with_its_reply(cell: Cell, me: int) -> None:
+def test_what_the_driver_answers_is_queued_with_its_reply(cell: Cell, me: int) -> None:
     replica = cell.replicas[me]
 
     def called(line: bytes, reply: bytes, refused: bool = False) -> bytes:
@@ -360,7 +334,7 @@ def test_long_transactions(cell: Cell, me: int) -> None:
 def test_many_commands(more: int, where: str) -> None:
     """The watched keys count, also if another replica watches them."""
     cell = Cell("cython", redirect=FORWARD).start()
-    me = cell.master() if where == "master" else cell.others(cell.master())[0]
+    me = cell.place(where)
     asked = request(b"WATCH", b"k") + request(b"MULTI") + request(b"PING") * (PARTS_MAX - 1 + more) + request(b"EXEC")
     cell.replicas[me].feed_client(CLIENT, asked)
     last = b"-ERR a transaction has at most" if more else b"*%d\r\n" % (PARTS_MAX - 1)
@@ -423,16 +397,15 @@ def test_watching_a_key_again_costs_nothing(cell: Cell, me: int) -> None:
     assert sum(len(sent.frame.payload) for sent in cell.sent(STREAM_DATA)) < 200
 
 
-def test_a_snapshot_knows_which_keys_existed(core: str) -> None:
+def test_a_snapshot_knows_which_keys_existed(cell: Cell) -> None:
     """A replica that begins with one comes to the same outcome of a transaction as all others."""
-    cell = Cell(core, redirect=FORWARD).start()
     master = cell.master()
     for number in range(20):
         talk(cell, master, f"SET {number} v", f"DEL {number}")
     old, copy = cell.replicas[master], cell.make(config(master))
     assert old.begin_snapshot() is not None
-    chunk = old.step_snapshot()[4]
+    chunk = old.step_snapshot().chunk
     assert copy.feed_snapshot(SECTION_STATE, 2, 0, 0, chunk)
     assert copy.begin_snapshot() is not None
-    assert copy.step_snapshot()[4] == chunk
+    assert copy.step_snapshot().chunk == chunk
     assert len(chunk) == len(state_encode(0, [])) + 21 * CREATED_BYTES

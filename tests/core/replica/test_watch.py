@@ -12,9 +12,8 @@ from fastpaxos_live.spec.limits import CREATED_PLACES
 from fastpaxos_live.spec.operations import WATCHED_KEYS
 from fastpaxos_live.testing import request
 
-CORES = pytest.mark.parametrize("core", ["cython", "python"])
 WRITER = CLIENT + 1
-TWIN = next(  # has the same place as the key k
+TWIN = next(  # has the same hash bucket as the key k
     key for key in map(str, count()) if (created_hash(key.encode(), 0) - created_hash(b"k", 0)) % CREATED_PLACES == 0)
 
 OTHERS = [f"SET {TWIN} v", f"DEL {TWIN}", f"MSET a 1 {TWIN} 2", f"MULTI; DEL {TWIN}; INCR {TWIN}; GET k; EXEC"]
@@ -62,12 +61,10 @@ class Watched(Cell):
         return self.replies[me] != b"*-1\r\n"
 
 
-@CORES
 @pytest.mark.parametrize("applied", [True, False], ids=["applied", "under way"])
-@pytest.mark.parametrize("where", ["master", "follower"])
 def test_other_keys_do_not_matter(core: str, where: str, applied: bool) -> None:
     cell = Watched(core)
-    me = cell.at if where == "master" else cell.others(cell.at)[0]
+    me = cell.place(where)
     assert talk(cell, me, "WATCH " + " ".join(f"missing:{n}" for n in range(100)) + " k") == ["OK"]
     cell.held |= set(() if applied else cell.ids)
     cell.write("MSET " + " ".join(f"other:{n} v" for n in range(2000)), f"SET {TWIN} v")
@@ -76,7 +73,6 @@ def test_other_keys_do_not_matter(core: str, where: str, applied: bool) -> None:
     agree(cell)
 
 
-@CORES
 @pytest.mark.parametrize("window", [1, 4])
 def test_each_creation_is_noticed_wherever_it_is(core: str, window: int) -> None:
     """It may be applied, in flight or in the open batch, at WATCH and at EXEC."""
@@ -101,7 +97,6 @@ def test_each_creation_is_noticed_wherever_it_is(core: str, window: int) -> None
     agree(cell)
 
 
-@CORES
 @pytest.mark.parametrize(("line", "executed"), [(f"SET {TWIN} v", True), ("SET k v; DEL k", False)])
 @pytest.mark.parametrize("sealed", [False, True])
 def test_reads_after_a_write_of_their_client(core: str, line: str, executed: bool, sealed: bool) -> None:
@@ -119,7 +114,6 @@ def test_reads_after_a_write_of_their_client(core: str, line: str, executed: boo
     assert cell.replies[cell.at].endswith(b"*1\r\n$1\r\n1\r\n" if executed else b"*-1\r\n")
 
 
-@CORES
 def test_a_write_that_no_client_waits_for_any_more_still_counts(core: str) -> None:
     cell = Watched(core, write_timeout_us=50_000)
     talk(cell, cell.at, "WATCH k")
@@ -129,7 +123,6 @@ def test_a_write_that_no_client_waits_for_any_more_still_counts(core: str) -> No
     assert not cell.is_executed(cell.at, "SET done 1")
 
 
-@CORES
 def test_a_later_watch_hides_no_creation_from_an_earlier_one(core: str) -> None:
     cell = Watched(core)
     talk(cell, cell.at, "WATCH k")

@@ -1,19 +1,15 @@
-"""The remaining life of a key: it follows the master's clock, and never exceeds an earlier reply."""
+"""Reads: a TTL follows the master's clock and never exceeds an earlier reply; quorum reads ignore the lease."""
 
 from random import Random
 
 import pytest
-from tests.kit.hand import Cell
+from tests.kit.hand import LEASE_US, Cell
 
 from fastpaxos_live.mutants.core_mutant import load_mutant
+from fastpaxos_live.spec.formats import HEARTBEAT
 from fastpaxos_live.spec.limits import SHOWN_AHEAD_MS
 
-LIFE_MS = 100_000
-
-
-@pytest.fixture(params=["cython", "python"])
-def core(request: pytest.FixtureRequest) -> str:
-    return request.param
+TTL_MS = 100_000
 
 
 def left(cell: Cell, me: int, key: bytes = b"key") -> int:
@@ -23,14 +19,14 @@ def left(cell: Cell, me: int, key: bytes = b"key") -> int:
 
 
 def elected(core: str, **more: int) -> Cell:
-    """Return a cell with master 1, which has a key that lives."""
+    """Return a cell with master 1, which has a key with a TTL."""
     cell = Cell(core, **more)
     for me in cell.ids:
         cell.own[me] = {"election_us": 1 if me == 1 else 3_000_000}
     cell.start()
     assert cell.master() == 1
     cell.settle()
-    assert cell.ask(1, b"SET key value PX %d" % LIFE_MS) == b"+OK\r\n"
+    assert cell.ask(1, b"SET key value PX %d" % TTL_MS) == b"+OK\r\n"
     return cell
 
 
@@ -42,12 +38,12 @@ def test_time_goes_on_while_nobody_writes(core: str) -> None:
     cell = elected(core)
     since = cell.now_us
     cell.run(3_200_000)
-    assert left(cell, 1) == pytest.approx(LIFE_MS - (cell.now_us - since) / 1000, abs=5)
+    assert left(cell, 1) == pytest.approx(TTL_MS - (cell.now_us - since) / 1000, abs=5)
     assert cell.ask(1, b"TTL key") == b":97\r\n"
     assert cell.ask(1, b"PTTL none") == b":-2\r\n"
 
 
-def test_only_a_time_that_is_far_from_the_logs_needs_a_value(core: str) -> None:
+def test_only_a_time_that_is_far_from_the_logs_needs_a_log_entry(core: str) -> None:
     cell = elected(core)
     before = values(cell)
     for _ in range(4):
@@ -88,16 +84,16 @@ def test_not_more_is_left_than_to_a_deadline_by_the_same_clock(core: str) -> Non
 
 
 def told_by_two_masters(cell: Cell, random: Random) -> list[int]:
-    """Return the remaining life that two masters report, one after the other.
+    """Return the TTLs that two masters report, one after the other.
 
-    The clock of the second lags, and the first reported times that are in no value.
+    The clock of the second lags, and the first reported times that are in no log entry.
     """
     for me in cell.ids:
         cell.own[me] = {"election_us": 1 if me == 1 else random.choice([200_000, 400_000])}
     cell.ahead_ms |= {2: -5000, 3: -5000}
     cell.start()
     assert cell.master() == 1
-    cell.ask(1, b"SET key value PX %d" % LIFE_MS)
+    cell.ask(1, b"SET key value PX %d" % TTL_MS)
     cell.run(random.randrange(3_000_000))
     told = [left(cell, 1)]
     for _ in range(3):
@@ -129,7 +125,7 @@ PLANTED = {
         "dbs.shared.least_ms = clock.time_ms + SHOWN_AHEAD_MS\n",
         "dbs.shared.least_ms = clock.time_ms\n", "reference/replica/batch"),
     "count by the log alone behind writes": (
-        "max(call.time_ms, call.all.shared.least_ms)", "call.time_ms", "db_keys"),
+        "max(call.time_ms, call.all.shared.least_ms)", "call.time_ms", "reference/commands/keys"),
 }  # fmt: skip
 
 
@@ -146,7 +142,7 @@ def test_a_planted_bug_is_found(name: str) -> None:
 
 
 def test_reads_behind_writes_under_way(core: str) -> None:
-    """Such reads use the time of a value that was sealed after they arrived."""
+    """Such reads use the time of a batch that was sealed after they arrived."""
     cell = elected(core)
     since = cell.now_us
     cell.run(1_000_000)
@@ -157,10 +153,42 @@ def test_reads_behind_writes_under_way(core: str) -> None:
         cell.feed_client(1, b"SET other %d" % number)
         cell.run(30_000)
         cell.feed_client(1, b"PTTL key", b"GET other")
-        expected.append(LIFE_MS - (cell.now_us - since) / 1000)
+        expected.append(TTL_MS - (cell.now_us - since) / 1000)
         cell.run(150_000)
     cell.held = set()
     cell.until(lambda: cell.replies[1].count(b"$1\r\n") == 2)
     lines = cell.replies[1].split(b"\r\n")
     assert [int(line[1:]) for line in lines if line.startswith(b":")] == pytest.approx(expected, abs=5)
     assert lines[0] == lines[4] == b"+OK"
+
+
+# --- quorum reads
+def test_a_read_waits_for_a_majority(core: str) -> None:
+    cell = Cell(core, quorum_reads=1).start()
+    master = cell.master()
+    assert cell.ask(master, b"SET key value") == b"+OK\r\n"
+    before = len(cell.sent(HEARTBEAT))
+    assert cell.ask(master, b"GET key") == b"$5\r\nvalue\r\n"
+    assert len(cell.sent(HEARTBEAT)) > before
+    cell.isolate(master)
+    cell.replies[master] = b""
+    cell.feed_client(master, b"GET key")
+    cell.run(LEASE_US // 4)
+    assert cell.replicas[master].status()["lease_us_left"] > 0 and cell.replies[master] == b""
+
+
+def test_a_single_replica_is_a_majority() -> None:
+    cell = Cell("cython", 1, quorum_reads=1).start()
+    assert cell.ask(cell.master(), b"GET key") == b"$-1\r\n"
+
+
+def test_a_connection_that_always_reads_gets_its_replies(core: str) -> None:
+    """Each reply needs a heartbeat after its read, and none may wait for those of later reads."""
+    cell = Cell(core, quorum_reads=1).start()
+    master = cell.master()
+    assert cell.ask(master, b"SET key value") == b"+OK\r\n"
+    cell.replies[master] = b""
+    for _ in range(200):
+        cell.feed_client(master, b"GET key")
+        cell.step()
+    assert len(cell.replies[master]) > 50 * len(b"$5\r\nvalue\r\n")
