@@ -91,12 +91,13 @@ def test_want_of_room_for_how_long_grants_last(
             raise error
 
     async def main() -> None:
-        replica: Any = SimpleNamespace(span_wanted=lambda: 0 if kept else 7, span_kept=kept.append)
-        hooks: Any = SimpleNamespace(keep_span=keep_span)
-        keeper = edges.SpanKeeper(asyncio.get_running_loop(), replica, hooks, lambda: None, failed.append)
+        replica: Any = SimpleNamespace(
+            lease_duration_wanted=lambda: 0 if kept else 7, lease_duration_stored=kept.append)
+        hooks: Any = SimpleNamespace(store_lease_duration=keep_span)
+        keeper = edges.LeaseDurationWriter(asyncio.get_running_loop(), replica, hooks, lambda: None, failed.append)
         async with asyncio.timeout(20):
             while not kept and not failed:
-                keeper.look()
+                keeper.poll()
                 await asyncio.sleep(0)
             await keeper.stop()
 

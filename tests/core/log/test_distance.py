@@ -1,7 +1,9 @@
 """Replicas that are far apart: a heartbeat's period may be shorter than a round trip."""
 
 import pytest
-from tests.kit.cells import Cell, bulk, request
+from tests.kit.cells import Cell, bulk
+
+from fastpaxos_live.testing import request
 
 
 @pytest.mark.parametrize("core", ["cython", "python"])
