@@ -40,7 +40,7 @@ SEEDS_OF = {
 }  # fmt: skip
 """Few seeds for plans that move many megabytes, many for those that have much to damage."""
 FAULTS_MEAN = 10
-FEW_FAULTS = {"full": 1, "hang": 4, "large": 4, "usurp": 5, "distant": 1}  # their faults last long
+FEW_FAULTS = {"full": 1, "hang": 4, "large": 4, "usurp": 5, "distant": 1, "small_disk": 4}  # they last long
 SELDOM = {"stays_down", "usurp"}  # kinds that may be absent from a campaign
 DISK_KINDS = {
     "rot", "lost_file", "emptied_file", "emptied_dir", "old_file", "renewed_power", "renewed_rot",

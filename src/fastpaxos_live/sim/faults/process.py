@@ -29,6 +29,15 @@ def crash(o: Occasion) -> str | None:
     return f"replica {node.id}"
 
 
+def sigterm(o: Occasion) -> str | None:
+    """Stop a replica cleanly; it restarts sooner or later."""
+    node = o.target()
+    if node.replica is None or node.halted:
+        return None
+    node.stop(lambda: o.restart_later(node) if o.world.faulty else o.world.after(1000, node.start))
+    return f"replica {node.id}"
+
+
 def outage(o: Occasion) -> str | None:
     """Kill the last replica, which may be far away, for so long that it has much to catch up on."""
     node = o.nodes()[-1]
@@ -148,6 +157,6 @@ def drift(o: Occasion) -> str:
 
 
 KINDS: tuple[Fault, ...] = (
-    crash, outage, crash_sending, crash_all, quick_restart, pause, vm_pause, stall, slow_disk, wall_jump, wall_wrong,
-    drift,
+    crash, sigterm, outage, crash_sending, crash_all, quick_restart, pause, vm_pause, stall, slow_disk, wall_jump,
+    wall_wrong, drift,
 )  # fmt: skip

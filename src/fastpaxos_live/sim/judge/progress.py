@@ -39,7 +39,7 @@ class Progress:
 
     def _uncompacted(self, node: "Node") -> str | None:
         plan = self._world.plan
-        if node.replica is None or not (plan.snapshot_us or plan.snapshot_log_bytes):
+        if node.replica is None or not (plan.snapshot_us or plan.snapshot_log_bytes or plan.disk_bytes):
             return None
         compacted = node.data_dir.meta.begins.instance
         if compacted < self._instance:

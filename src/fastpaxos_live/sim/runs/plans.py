@@ -26,7 +26,7 @@ FAULTS = tuple(KINDS)
 # Only in the plans made for them.
 APART = frozenset((
     "malformed", "all_full", "depose", "vm_pause", "put_back", "outvote", "rot_end", "rot_snapshot", "inherit", "flip",
-    "flip_sum", "outage", "recover", "backup",
+    "flip_sum", "outage", "sigterm", "recover", "backup",
 ))  # fmt: skip
 HARSH = frozenset(("disk_hang", "wall_wrong"))  # not in the polite mix
 DRAWN = tuple(kind for kind in FAULTS if kind not in APART)
@@ -542,7 +542,15 @@ def steady_plan(random: Random) -> Plan:
         _under_load(random), steady_us=random.choice((50_000, 100_000)), steady_burst=48, steady_keys=48,
         steady_value_bytes=100_000, disk_us=(2000, 6000), snapshot_us=1_000_000,
         limits={"snapshot_memory_percent": 0.5, "part_bytes": 256 << 10},
-        faults={"crash": 3_000_000, "pause": 2_000_000},
+        faults={"crash": 4_000_000, "sigterm": 4_000_000, "pause": 2_000_000},
+    )  # fmt: skip
+
+
+def small_disk_plan(random: Random) -> Plan:
+    """Draw a plan in which a steady load fills each disk in a few seconds: only the lack of space causes snapshots."""
+    return replace(
+        _under_load(random), steady_us=20_000, steady_keys=20, steady_value_bytes=4000, steady_write_bytes=4000,
+        disk_bytes=random.choice((1 << 20, 2 << 20)), faults={"crash": 3_000_000, "sigterm": 1_500_000},
     )  # fmt: skip
 
 
@@ -578,5 +586,6 @@ PLANS = {
     "sever": sever_plan, "images": images_plan,
     "backups": backups_plan, "blocks": blocks_plan, "ends": ends_plan, "snapshots": snapshots_plan,
     "cuts": cuts_plan, "memory": memory_plan, "crammed": crammed_plan, "sessions": sessions_plan,
-    "watches": watches_plan, "steady": steady_plan, "distant": distant_plan, "runbook": runbook_plan,
+    "watches": watches_plan, "steady": steady_plan, "small_disk": small_disk_plan,
+    "distant": distant_plan, "runbook": runbook_plan,
 }  # fmt: skip
