@@ -16,18 +16,18 @@ from typing import BinaryIO
 from fastpaxos_live.embed import Log
 
 CELL = 0x10C5
-SNAPSHOT_VALUES = 10  # between two snapshots
+SNAPSHOT_VALUES = 10  # log entries between two snapshots
 
 
 class Locks:
-    """The holder of each lock. All members apply the same values in the same order, so they agree."""
+    """The holder of each lock. All members apply the same entries in the same order, so they agree."""
 
     def __init__(self) -> None:
         self.holders: dict[str, str] = {}
         self.applied = 0
 
     def apply(self, instance: int, value: bytes) -> None:
-        """Apply a value of the log, as `main` submits it."""
+        """Apply a log entry, as `main` submits it."""
         who, what, name = value.decode().split(" ")
         holder = self.holders.get(name)
         if what == "take" and holder is None:

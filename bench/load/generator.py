@@ -201,7 +201,7 @@ def _connect(host: str, port: int) -> socket.socket:
     except OSError as error:
         raise LoadError(f"{host}:{port}: {error.strerror or error}") from None
     except UnicodeError:
-        raise LoadError(f"{host}:{port}: the parts of a host's name have 1 to 63 letters") from None
+        raise LoadError(f"{host}:{port}: the parts of a host's name have 1 to 63 characters") from None
     connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return connected
 

@@ -3,11 +3,11 @@
     cell = Client("127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003")
     cell.incr("visits")
 
-A client follows the master. If it gets no reply, or an error that will pass, it repeats the request at the next replica
-until `patience` seconds have passed. Writes are numbered requests of a session (FPL.SESSION), so a repetition gets the
-first reply. Each request has a session to itself meanwhile: threads and tasks may share a client. At most
-`max_connections` requests are under way (100), and the others wait for their turn, so a client has no more sessions
-than that. `close` ends the sessions; otherwise they count for ten more minutes, and a cell has only 16,384.
+A client follows the master. If it gets no reply, or a transient error, it retries the request at the next replica
+for up to `retry_timeout` seconds. Writes are numbered requests of a session (FPL.SESSION), so a retry gets the first
+reply. Each request in flight has its own session: threads and tasks may share a client. At most `max_connections`
+requests are in flight (100), and the others wait, so a client has no more sessions than that. `close` ends the
+sessions; otherwise they last ten more minutes, and a cell has only 16,384.
 
 A pipeline is one request as well, and executed at one moment (FPL.MULTIOP). There is no WATCH: `fastpaxos_live.multiop`
 has tests of values and versions. If a pipeline or a MultiOp has a write, it can't have commands to which replicas may
@@ -50,15 +50,15 @@ from .text import Address, InputError, parse_address, parse_addresses, parse_url
 
 PAUSE_S = 0.02  # before a request is repeated
 CONNECTIONS = 100  # to one replica, unless `max_connections` is given
-WAIT_S_MAX = 1e9  # `patience` may be infinite, but not the timeout of a lock
+WAIT_S_MAX = 1e9  # `retry_timeout` may be infinite, but not the timeout of a lock
 FRESH_S = SESSION_MS / 2000  # a session that was not used for longer may expire soon
-UNREACHED_S = 10.0  # after a failed attempt at the master, other replicas pass requests on to it for that long
+UNREACHED_S = 10.0  # after a failed attempt at the master, other replicas forward requests to it for that long
 CODES: dict[type, str] = {MovedError: "MOVED", ClusterDownError: "CLUSTERDOWN", TryAgainError: "TRYAGAIN"}
 NOT_DONE = {*CODES.values()}  # another replica, or this one later, can execute the request
 # First words of errors that say nothing about earlier attempts: no session, or a lower limit than elsewhere, ...
 NOT_DONE_NOW = {"NOSESSION", "request"}
-# ... or no room on the disk or in memory (its code, or the word after that if redis-py has a class for it). There may
-# be room later, and a repetition needs none in memory once an earlier attempt was executed.
+# ... or a full disk or memory (its code, or the next word if redis-py has a class for it). Space may be free later,
+# and a retry needs no memory once an earlier attempt was executed.
 NO_ROOM = {"disk", "OOM", "command"}
 POOL_FULL = "Too many connections"  # an error of redis-py, without a class in some releases: nothing was sent
 CLIENTS_FULL = "max number of clients reached"  # the replica's answer to a new connection: nothing was read
@@ -96,7 +96,7 @@ class Session:
 
 
 class Places:
-    """A semaphore for threads that no thread overtakes again and again, as the one that has just released it would."""
+    """A fair semaphore: with a plain one, the thread that has just released it would starve the others."""
 
     def __init__(self, count: int) -> None:
         self._free = threading.Semaphore(count)
@@ -159,12 +159,11 @@ class Following:
         """
         parts = parse_url(url)
         if parts.scheme != "redis":
-            raise ValueError(f"{parts.scheme}: replicas have redis:// only")
+            raise ValueError(f"{parts.scheme}: replicas support only redis://")
         named = {"username": parts.user, "password": parts.password, "db": parts.database}
         found = {**options, **parse_options(f"redis://?{urlencode(parts.options)}")}
         found |= {name: value for name, value in named.items() if value is not None}
-        if "patience" in found:
-            found["patience"] = float(found["patience"])
+        found |= {name: float(found[name]) for name in ("retry_timeout", "patience") if name in found}
         found = {name: value for name, value in found.items() if name not in ("host", "port")}
         make: Any = cls
         return make(*map(str, parts.addresses), **found)
@@ -173,8 +172,8 @@ class Following:
         """Refuse redis-py's client with a single connection, which could not follow the master."""
         raise redis.RedisError("a client of a cell has no single connection: use redis.Redis for one replica")
 
-    def _follow(self, kind: Any, replicas: list[Address], patience: float, options: dict[str, Any]) -> None:
-        self._kind, self._addresses, self._patience, self._options = kind, tuple(map(str, replicas)), patience, options
+    def _follow(self, kind: Any, replicas: list[Address], retry_s: float, options: dict[str, Any]) -> None:
+        self._kind, self._addresses, self._retry_s, self._options = kind, tuple(map(str, replicas)), retry_s, options
         self._address = self._addresses[0]  # of the master, as far as known
         self._places: dict[Any, Any] = {}  # see `_places_of`
         self._replicas: dict[tuple[str, bool], Any] = {}
@@ -193,7 +192,7 @@ class Following:
         return reply if callback is None else callback(reply, **options)
 
     def _replica(self, address: str, forwards: bool = False) -> Any:
-        # Returns the client of a replica. If it `forwards`, it passes requests on instead of naming the master.
+        # Returns the client of a replica. If it `forwards`, it forwards requests instead of answering MOVED.
         if (address, forwards) not in self._replicas:
             host, port = parse_address(address)
             options = self._options | ({"redis_connect_func": None} if forwards else {})
@@ -248,7 +247,7 @@ class Following:
         self, args: tuple[Any, ...], options: dict[str, Any], deadline: float
     ) -> Generator[Attempt, Any, Any]:
         pause_s = 0.0
-        forwards = False  # the next replica is asked to pass the request on
+        forwards = False  # the next replica is asked to forward the request
         unknown: redis.RedisError | None = None  # an attempt may have been executed, although it has no reply
         while True:
             address = self._address
@@ -312,7 +311,7 @@ class Following:
 
 
 def taken(pipeline: Any) -> Stack:
-    """Return the commands of a pipeline, which then begins anew."""
+    """Return the commands of a pipeline, and reset it."""
     stack, pipeline.command_stack, pipeline.explicit_transaction = pipeline.command_stack, [], False
     return stack
 
@@ -336,7 +335,7 @@ def no_watch(*_: Any, **__: Any) -> Any:
 
 
 def settings(options: dict[str, Any], on_connect: Any) -> dict[str, Any]:
-    """Return redis-py's options for the client of one replica, which repeats nothing and takes redirections."""
+    """Return redis-py's options for the client of one replica, which never retries and gets redirects."""
     timeout = options.get("socket_timeout", 2.0)  # also to connect: redis-py has a longer one for that
     times = {"socket_timeout": timeout, "socket_connect_timeout": timeout}
     connections = options.get("max_connections") or CONNECTIONS
@@ -344,7 +343,7 @@ def settings(options: dict[str, Any], on_connect: Any) -> dict[str, Any]:
 
 
 def ask_redirects(connection: Any) -> None:
-    """Prepare a connection, and have the replica name the master instead of passing requests on."""
+    """Prepare a connection, and have the replica answer MOVED instead of forwarding requests."""
     connection.on_connect()
     connection.send_command("READWRITE")
     connection.read_response()
@@ -353,19 +352,23 @@ def ask_redirects(connection: Any) -> None:
 class Client(Following, redis.Redis):
     """A client of the cell with replicas at these addresses; `options` are those of redis.Redis.
 
-    `socket_timeout` is the time for one attempt. A write that fails after `patience` seconds may have been executed if
-    its error is that of an attempt without a reply, such as redis.TimeoutError.
+    `socket_timeout` is the time for one attempt. A write that fails after `retry_timeout` seconds may have been
+    executed if its error is that of an attempt without a reply, such as redis.TimeoutError. `patience` is an older
+    name of `retry_timeout`.
     """
 
-    def __init__(self, *addresses: str, patience: float = 30.0, **options: Any) -> None:
+    def __init__(
+        self, *addresses: str, retry_timeout: float = 30.0, patience: float | None = None, **options: Any
+    ) -> None:
+        retry_s = retry_timeout if patience is None else patience
         replicas = replicas_of(addresses)
         redis.Redis.__init__(self, host=replicas[0].host, port=replicas[0].port, **options)
-        self._follow(redis.Redis, replicas, patience, settings(options, ask_redirects))
+        self._follow(redis.Redis, replicas, retry_s, settings(options, ask_redirects))
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute a command, and return its parsed reply."""
-        deadline, places = time.monotonic() + self._patience, self._places_of(os.getpid(), Places)
-        if not places.acquire(self._patience):
+        deadline, places = time.monotonic() + self._retry_s, self._places_of(os.getpid(), Places)
+        if not places.acquire(self._retry_s):
             raise redis.ConnectionError(POOL_FULL)
         try:
             return self._attempt(self._asked(args, options, deadline))
@@ -473,17 +476,20 @@ def replica_async(**options: Any) -> redis.asyncio.Redis:
 class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redis-py contradicts itself
     """The same as `Client` for asyncio."""
 
-    def __init__(self, *addresses: str, patience: float = 30.0, **options: Any) -> None:
+    def __init__(
+        self, *addresses: str, retry_timeout: float = 30.0, patience: float | None = None, **options: Any
+    ) -> None:
+        retry_s = retry_timeout if patience is None else patience
         replicas = replicas_of(addresses)
         redis.asyncio.Redis.__init__(self, host=replicas[0].host, port=replicas[0].port, **options)
-        self._follow(replica_async, replicas, patience, settings(options, ask_redirects_async))
+        self._follow(replica_async, replicas, retry_s, settings(options, ask_redirects_async))
 
     async def execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute a command, and return its parsed reply."""
-        deadline = time.monotonic() + self._patience
+        deadline = time.monotonic() + self._retry_s
         places = self._places_of(asyncio.get_running_loop(), asyncio.Semaphore)
         try:
-            async with asyncio.timeout(self._patience if places.locked() else None):
+            async with asyncio.timeout(self._retry_s if places.locked() else None):
                 await places.acquire()
         except TimeoutError:
             raise redis.ConnectionError(POOL_FULL) from None

@@ -48,7 +48,7 @@ class Test:
     __test__ = False  # for pytest, which takes classes with this name for its own
 
     def __bool__(self) -> bool:
-        """Refuse `and`, `or`, `not` and `1 < version(key) < 5`: the cell makes the test, later."""
+        """Refuse `and`, `or`, `not` and `1 < version(key) < 5`: the cell evaluates the test later."""
         raise TypeError("a test has no result before its MultiOp is executed: pass several tests to MultiOp, not `and`")
 
 
@@ -114,7 +114,7 @@ def version(key: bytes | str) -> _Compared:
 
 
 epoch = _Compared("EPOCH")
-"""The number of the mastership (PML 5.3), to be compared with one that FPL.EPOCH returned."""
+"""The epoch, which grows with each change of master (PML 5.3), to be compared with one that FPL.EPOCH returned."""
 
 
 @dataclass(frozen=True)
@@ -137,7 +137,7 @@ class MultiOp:
         """Begin with the tests, which must all succeed for the commands of `then`."""
         for test in tests:
             if not isinstance(test, Test):
-                raise TypeError(f"{test!r} is no test: use absent, present, or a comparison of value, version or epoch")
+                raise TypeError(f"{test!r} is not a test: use absent, present, or compare value, version or epoch")
         self._tests = tests
         self._then: list[tuple[Word, ...]] = []
         self._otherwise: list[tuple[Word, ...]] = []
@@ -169,7 +169,7 @@ class MultiOp:
     def execute(self, client: Any, raise_on_error: bool = True) -> Outcome | Awaitable[Outcome]:
         """Execute this MultiOp, and return its outcome; it may be executed again.
 
-        Raises redis.ResponseError if it makes no sense or does too much: then nothing was done. The same error comes if
+        Raises redis.ResponseError if it is invalid or too large: then nothing was done. The same error comes if
         one command has failed, such as INCR on a text; but then all others were executed. Without `raise_on_error` such
         an error is among the replies.
         """
@@ -177,7 +177,7 @@ class MultiOp:
             raise TypeError("a MultiOp can't be a part of a pipeline: execute it with the client")
         if isinstance(client, redis.RedisCluster | redis.asyncio.RedisCluster):
             # It finds no key to choose a replica by. Sent to "all primaries", the request may be executed twice.
-            raise TypeError("a client of clusters can't send a MultiOp: use fastpaxos_live.client, or redis.Redis")
+            raise TypeError("a cluster client can't send a MultiOp: use fastpaxos_live.client, or redis.Redis")
         reply = client.execute_command(*self.request())
         if isinstance(client, redis.asyncio.Redis):
             return self._later(reply, raise_on_error)

@@ -18,7 +18,6 @@ import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from types import TracebackType
 from typing import Any, Self, TypeVar
 
 import redis
@@ -46,14 +45,14 @@ def wait_until(condition: Callable[[], T], what: str, timeout: float = WAIT_S) -
     """
     deadline = time.monotonic() + timeout
     while True:
-        trouble = ""
+        last_error = ""
         try:
             if value := condition():
                 return value
         except (redis.RedisError, OSError) as error:
-            trouble = f" (last: {error})"
+            last_error = f" (last: {error})"
         if time.monotonic() > deadline:
-            raise AssertionError(f"waited {timeout:g} s for {what}{trouble}")
+            raise AssertionError(f"waited {timeout:g} s for {what}{last_error}")
         time.sleep(0.02)
 
 
@@ -186,12 +185,7 @@ class Connection:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    def __exit__(self, kind: type[BaseException] | None, error: object, trace: object) -> None:
         self.close()
 
 
@@ -268,14 +262,7 @@ class Cell:
     def start(self, *ids: int) -> None:
         """Start these replicas, or all. At its first start, a replica's empty directory is formatted for a new cell."""
         for i in ids or self.ids:
-            command = [
-                sys.executable,
-                "-m",
-                "fastpaxos_live",
-                "serve",
-                "--config",
-                str(self.config_of(i)),
-            ]
+            command = [sys.executable, "-m", "fastpaxos_live", "serve", "--config", str(self.config_of(i))]
             command += ["--name", f"r{i}", "--core", self.core]
             command += ["--with-parent"] if self._with_parent else []
             self.data(i).mkdir(exist_ok=True)
@@ -396,12 +383,11 @@ class Cell:
         return wait_until(serves, "a master that answers writes, and replicas that accept clients")
 
     def wait_counting(self) -> None:
-        """Wait until all running replicas count.
+        """Wait until all running replicas are voting members.
 
-        One that starts late in a new cell does not at first: until then the cell may need each of the others. Replicas
-        of older versions always count.
+        One that starts late in a new cell must rebuild first; until then the cell may need each of the others.
         """
-        wait_until(lambda: all(self.info(i).get("incarnation", 1) for i in self.running()), "replicas that count")
+        wait_until(lambda: all(self.info(i).get("incarnation", 1) for i in self.running()), "voting replicas")
 
     def wait_equal(self) -> None:
         """Wait until all running replicas have applied the same instance, and hold the same data.
@@ -437,12 +423,7 @@ class Cell:
             raise
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    def __exit__(self, kind: type[BaseException] | None, error: object, trace: object) -> None:
         self.kill()
         if kind is not None:
             self.show_logs()

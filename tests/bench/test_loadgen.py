@@ -219,7 +219,7 @@ def test_who_can_not_be_loaded_is_told_in_one_line() -> None:
         port = unused.getsockname()[1]
     with pytest.raises(LoadError, match=f"127.0.0.1:{port}: Connection refused"):
         measure(port, Load(ONE), 0.1)
-    with pytest.raises(LoadError, match="1 to 63 letters"):
+    with pytest.raises(LoadError, match="1 to 63 characters"):
         measure(port, Load(ONE), 0.1, "a..b")
     with server(lambda *_: b"-ERR no\r\n") as port, pytest.raises(LoadError, match="answered: -ERR no$"):
         measure(port, Load(ONE), 0.1)

@@ -24,7 +24,7 @@ def assert_one_line(done: subprocess.CompletedProcess[str], code: int, word: str
 def test_stages_of_a_cell_under_load_add_up(cell: Cell) -> None:
     master = cell.wait_ready()
     if cell.core == "python":
-        assert_one_line(run(f"{HOST}:{cell.ports[master]}"), 1, "counts nothing")
+        assert_one_line(run(f"{HOST}:{cell.ports[master]}"), 1, "no profile counters")
         return
     stop = threading.Event()
 
@@ -86,7 +86,7 @@ def test_started_cell_and_plot(tmp_path: Path) -> None:
     assert done.returncode == 0, done.stderr
     assert "(master)" in done.stdout and "log writer" in done.stdout
     assert {"recv", "apply"} <= {line.split()[1] for line in done.stdout.splitlines() if line.startswith("│")}
-    assert "acknowledge wait" in done.stdout and "operations of a batch" in done.stdout
+    assert "commit wait" in done.stdout and "operations per batch" in done.stdout
     assert (tmp_path / "stages.png").read_bytes().startswith(b"\x89PNG")
 
 

@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 import redis
+from fastpaxos_live.server.again import AGAIN
 from tests.cell.test_up import Up, assert_one_line, ports_of_up, run, status
 
 from fastpaxos_live.disk.datadir import read_meta, write_meta
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES
-from fastpaxos_live.server.again import AGAIN
 from fastpaxos_live.server.files import OsDirectory
 from fastpaxos_live.testing import Cell, connect, wait_until
 
@@ -209,7 +209,7 @@ def test_a_crash_of_the_machine_under_a_relaxed_policy(tmp_path: Path) -> None:
         up.close()
         up = Up("--data", tmp_path, "--plain")
         up.wait_ready()
-        assert any("the machine went down while fsync was interval:50" in line for line in up.lines)
+        assert any("the machine crashed with fsync interval:50" in line for line in up.lines)
         with connect(port) as client:
             assert client.get("k") == b"v"
             assert client.info()["epoch"] > epoch + 1000  # no epoch that was lost is used again
@@ -239,7 +239,7 @@ def test_a_crash_that_left_no_entry(tmp_path: Path) -> None:
         (tmp_path / "away").rename(tmp_path / "r1")
         up = Up("--data", tmp_path, "--plain")
         up.wait_ready()
-        assert any("the cell begins empty" in line for line in up.lines)
+        assert any("the cell starts empty" in line for line in up.lines)
         with connect(port) as client:
             assert client.set("k", "v")
     finally:
@@ -260,7 +260,7 @@ def test_up_goes_on_after_a_recovery(tmp_path: Path) -> None:
             shutil.rmtree(tmp_path / name)
         up.close()
         up = Up("--data", tmp_path, "--plain")
-        wait_until(lambda: any("no replica serves as master" in line for line in up.lines), "its problem")
+        wait_until(lambda: any("no master" in line for line in up.lines), "its problem")
         assert f"recover {tmp_path}/r2" in up.lines[0]
         assert_one_line(run("recover", tmp_path / "r2"), 1, "data directory in use")
         up.close()

@@ -119,9 +119,9 @@ def test_status_of_a_master_without_a_free_place(trio: Cell, capsys: pytest.Capt
             assert run(["status", where, "--json"]) == 0
             result = json.loads(capsys.readouterr().out)
             assert (result["master"], result["replicas"][master - 1]["pid"]) == (f"r{master}", trio.pid(master))
-            assert result["problems"] == [f"r{master} takes no more clients: it has `clients_max` of them"]
+            assert result["problems"] == [f"r{master} has reached its client limit (`clients_max`)"]
         assert run(["status", address(trio, master)]) == 1
-        assert "max number of clients reached; its admin address" in capsys.readouterr().err
+        assert "max number of clients reached; try its admin address" in capsys.readouterr().err
         with Client(address(trio, master), patience=0) as client, pytest.raises(redis.ConnectionError, match="max num"):
             client.get("k")
 

@@ -227,7 +227,7 @@ def test_the_live_table_on_a_terminal(tmp_path: Path) -> None:
         with connect(port) as client:
             client.set("key", 1)
         terminal.wait_for("tolerates 1 of 1")
-        for heading in ("replica", "role", "number", "epoch", "committed", "applied", "op/s"):
+        for heading in ("replica", "role", "sequence", "epoch", "committed", "applied", "op/s"):
             terminal.wait_for(heading)
         terminal.wait_for("r1")
         assert terminal.finish(signal.SIGINT) == 0

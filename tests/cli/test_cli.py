@@ -90,7 +90,7 @@ def test_output_that_can_not_be_written() -> None:
         with Path("/dev/full").open("w") as full:
             done = subprocess.run(
                 [sys.executable, "-m", "fastpaxos_live", *args], stdout=full, stderr=subprocess.PIPE, text=True)
-        assert (done.returncode, done.stderr) == (1, "fastpaxos-live: the output: No space left on device\n")
+        assert (done.returncode, done.stderr) == (1, "fastpaxos-live: standard output: No space left on device\n")
 
 
 def test_an_interrupt_before_the_command_begins() -> None:
@@ -142,8 +142,8 @@ def test_help(capsys: pytest.CaptureFixture[str], command: str) -> None:
         ('name = "r2"', 'name = "r1"', "r1"),
         ("127.0.0.1:7002", "127.0.0.1:7001", "127.0.0.1:7001"),
         ("127.0.0.1:7002", "127.0.0.1", "host:port"),
-        ("127.0.0.1:7002", "a..b:7002", "1 to 63 letters"),
-        ("127.0.0.1:8002", ".:8002", "1 to 63 letters"),
+        ("127.0.0.1:7002", "a..b:7002", "1 to 63 characters"),
+        ("127.0.0.1:8002", ".:8002", "1 to 63 characters"),
         ("127.0.0.1:7002", "10.1.2.3:7002", "insecure"),
         ('fsync = "always"', 'fsync = "sometimes"', "sometimes"),
         ('id = "', 'id = "x', "hexadecimal"),
@@ -248,20 +248,20 @@ def test_report_of_a_sound_cell() -> None:
 @pytest.mark.parametrize(
     ("infos", "words"),
     [
-        ((info(1, "master", failures_tolerated=0, heard="r1,r2"), info(2), None), ["r3 (127.0.0.1:7003)", "0 of"]),
-        ((info(1), info(2), info(3)), ["no replica serves as master"]),
+        ((info(1, "master", failures_tolerated=0, heard="r1,r2"), info(2), None), ["r3 (127.0.0.1:7003)", "0 of 1"]),
+        ((info(1), info(2), info(3)), ["no master"]),
         ((info(1, "master"), info(2, voting=0), info(3)), ["r2 does not vote"]),
-        ((info(1, "master"), info(2, voting=0, incarnation=0), info(3)), ["r2 has a new disk"]),
+        ((info(1, "master"), info(2, voting=0, incarnation=0), info(3)), ["r2 is rebuilding"]),
         ((info(1, "master", instance_committed=5000), info(2), info(3)), ["r2 lags by 4990 instances"]),
-        ((info(1, "master", heard="r1"), info(2), info(3)), ["r1 does not hear r2", "r1 does not hear r3"]),
+        ((info(1, "master", heard="r1"), info(2), info(3)), ["r1 gets no heartbeat replies from r2", "from r3"]),
         ((info(1, "master"), info(3), info(3)), ["127.0.0.1:7002 is replica r3 of cell local, not r2"]),
-        ((info(1, "master"), info(2, cell_id="0x2"), info(3)), ["r2 has another cell id"]),
+        ((info(1, "master"), info(2, cell_id="0x2"), info(3)), ["r2 has a different cell id"]),
     ],
 )
 def test_report_names_what_is_wrong(infos: tuple[Info | None, ...], words: list[str]) -> None:
     said = "\n".join(problems(*infos))
     for word in words:
-        assert word.replace("0 of", "tolerates 0 failures of 1 configured") in said
+        assert word in said
 
 
 def test_of_two_masters_the_later_one_counts() -> None:

@@ -112,7 +112,7 @@ ROW = '{"key": "a", "value": "1"}\n'
         ("SET a\n", "wrong number of arguments"),
         ('SET a "b\n', "unbalanced"),
         (b"REDIS0099\x63", "unknown type 99 in a dump of version 99"),
-        (bytes(100), "no text, no dump of Redis and no backup"),
+        (bytes(100), "not text, an RDB file or a backup"),
     ],
     ids=lambda each: each[:24] if isinstance(each, str) else "bytes",
 )

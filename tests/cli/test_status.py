@@ -41,7 +41,7 @@ def test_a_full_master_of_an_earlier_release() -> None:
 
 def test_a_new_cell_has_all_columns_at_80() -> None:
     lines = shown(report("test", MEMBERS, [info(1, "master"), info(2), info(3)]), 80)
-    assert lines[1].split() == "name client role number epoch committed applied lease votes".split()
+    assert lines[1].split() == "name client role sequence epoch committed applied lease voting".split()
     assert lines[2].split() == "r1 127.0.0.1:7001 master 2.1.1 2 10 9 400ms yes".split()
 
 

@@ -10,6 +10,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from fastpaxos_live.server.again import STAY_DOWN
 from rich.console import Console
 from xxhash import xxh64_hexdigest
 
@@ -18,9 +19,8 @@ from fastpaxos_live.cli.local import ADMIN_OFFSET, CONFIG, DRAFT, PEER_OFFSET, l
 from fastpaxos_live.cli.query import Info, Member, members_of
 from fastpaxos_live.cli.status import cell_table, report
 from fastpaxos_live.cli.terminal import number_text
-from fastpaxos_live.cli.up import STEADY_S, Child, Rates, message_of
+from fastpaxos_live.cli.up import STABLE_S, Child, Rates, message_of
 from fastpaxos_live.server.access.secret import read_secret
-from fastpaxos_live.server.again import STAY_DOWN
 from fastpaxos_live.server.config import Address, CellConfig, FsyncPolicy, load_config
 from fastpaxos_live.testing import free_ports, wait_until
 
@@ -179,9 +179,9 @@ def test_a_child_that_cannot_start(tmp_path: Path) -> None:
     program = "import sys; print('noise'); sys.exit('fastpaxos-live: it is full')"
     child = child_of(tmp_path, program)
     wait_until(child.has_ended, "its end")
-    assert child.trouble == "r1 ended with code 1: it is full"
-    assert child.refused() and not child.is_due() and not child.has_ended()
-    assert child.due < math.inf  # the reason may go away
+    assert child.problem == "r1 exited with code 1: it is full"
+    assert child.refused() and not child.should_restart() and not child.has_ended()
+    assert child.restart_at < math.inf  # the reason may go away
 
 
 def test_a_child_that_is_killed_is_due_again(tmp_path: Path) -> None:
@@ -189,9 +189,9 @@ def test_a_child_that_is_killed_is_due_again(tmp_path: Path) -> None:
     assert child.pid and not child.has_ended()
     os.kill(child.pid, signal.SIGKILL)
     wait_until(child.has_ended, "its end")
-    assert child.trouble == "r1 was ended by SIGKILL"
+    assert child.problem == "r1 was killed by SIGKILL"
     assert not child.refused()
-    wait_until(child.is_due, "its time")
+    wait_until(child.should_restart, "its time")
 
 
 def test_a_child_that_is_killed_again_and_again_is_restarted_after_longer_pauses(tmp_path: Path) -> None:
@@ -199,12 +199,12 @@ def test_a_child_that_is_killed_again_and_again_is_restarted_after_longer_pauses
     pauses = []
     for _ in range(8):
         wait_until(child.has_ended, "its end")
-        pauses.append(child._pause)
+        pauses.append(child._backoff)
         child.start()
     assert pauses == [0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 5.0, 5.0]
-    child._started -= STEADY_S
+    child._started -= STABLE_S
     wait_until(child.has_ended, "its end")
-    assert child.is_due()
+    assert child.should_restart()
 
 
 def test_a_child_that_cannot_be_restarted_is_tried_again(tmp_path: Path) -> None:
@@ -215,10 +215,10 @@ def test_a_child_that_cannot_be_restarted_is_tried_again(tmp_path: Path) -> None
     child.log.rename(tmp_path / "moved")
     child.log.mkdir()  # in place of the file
     child.restart()
-    assert child.trouble == f"r1 can't be started: {child.log} Is a directory"
+    assert child.problem == f"r1 can't be started: {child.log} Is a directory"
     assert not child.is_running()
     child.log.rmdir()
-    wait_until(child.is_due, "its time")
+    wait_until(child.should_restart, "its time")
     child.restart()
     assert child.is_running()
     child.wait(0)
@@ -236,32 +236,32 @@ def test_a_replica_ends_if_up_was_killed_just_after_its_start(tmp_path: Path) ->
     """
     subprocess.run([sys.executable, "-c", program], check=False)
     said = wait_until((tmp_path / "r1.log").read_text, "what it says")
-    assert said == "fastpaxos-live: the process that started this one has ended\n"
+    assert said == "fastpaxos-live: the parent process has exited\n"
 
 
 def test_a_child_whose_output_was_moved(tmp_path: Path) -> None:
     child = child_of(tmp_path, "raise SystemExit(3)")
     child.log.unlink()
     wait_until(child.has_ended, "its end")
-    assert child.trouble == f"r1 ended with code 3: {child.log} can't be read: No such file or directory"
+    assert child.problem == f"r1 exited with code 3: {child.log} can't be read: No such file or directory"
 
 
 def test_a_child_that_served_may_come_back(tmp_path: Path) -> None:
     child = child_of(tmp_path, "raise SystemExit(1)")
     child.answered = True
     wait_until(child.has_ended, "its end")
-    assert child.trouble == "r1 ended with code 1: it said nothing"
+    assert child.problem == "r1 exited with code 1: no output"
     assert not child.refused()
 
 
 def test_a_child_that_waits_for_a_decision_stays_down(tmp_path: Path) -> None:
     """Before it has answered this is no reason to end the others, either."""
     for answered in (False, True):
-        child = child_of(tmp_path, f"print('two histories'); raise SystemExit({STAY_DOWN})")
+        child = child_of(tmp_path, f"print('log divergence'); raise SystemExit({STAY_DOWN})")
         child.answered = answered
         wait_until(child.has_ended, "its end")
-        assert child.trouble == "r1 ended with code 65: two histories"
-        assert not child.refused() and child.due == math.inf
+        assert child.problem == "r1 exited with code 65: log divergence"
+        assert not child.refused() and child.restart_at == math.inf
 
 
 def test_a_child_that_does_not_stop_is_killed(tmp_path: Path) -> None:
@@ -271,7 +271,7 @@ def test_a_child_that_does_not_stop_is_killed(tmp_path: Path) -> None:
     child.terminate()
     child.wait(deadline=0.0)
     assert child.has_ended()
-    assert child.trouble == "r1 was ended by SIGKILL"
+    assert child.problem == "r1 was killed by SIGKILL"
 
 
 @pytest.mark.parametrize("line, message", [

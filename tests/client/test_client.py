@@ -87,7 +87,7 @@ def test_where_a_write_is_repeated(case: str, words: tuple[str, ...]) -> None:
 def test_a_full_memory_does_not_hide_what_is_unknown() -> None:
     """There is no room until the client gives up."""
     client = Replicas("s", SLOW, MEMORY).client(Client)
-    client._patience = module.PAUSE_S / 2  # over before the second attempt
+    client._retry_s = module.PAUSE_S / 2  # over before the second attempt
     with pytest.raises(redis.TimeoutError):
         client.execute_command("INCR", "n")
 
@@ -101,8 +101,9 @@ def test_an_attempt_to_connect_takes_no_longer_than_others(kind: Any, given: dic
 
 @pytest.mark.parametrize("kind", [Client, AsyncClient])
 def test_a_client_of_a_url(kind: Any) -> None:
+    assert kind.from_url("redis://h:7?retry_timeout=4")._retry_s == 4
     client = kind.from_url("redis://h:7,i:8,j/3?socket_timeout=5&patience=9")
-    assert (client._addresses, client._patience) == (("h:7", "i:8", "j:6379"), 9.0)
+    assert (client._addresses, client._retry_s) == (("h:7", "i:8", "j:6379"), 9.0)
     assert (client._options["db"], client._options["socket_timeout"]) == (3, 5.0)
     for url in ("unix:///run/socket", "rediss://h:7"):
         with pytest.raises(ValueError, match="redis:// only"):
@@ -127,7 +128,7 @@ def test_a_master_on_ipv6_is_followed() -> None:
     assert (client.get("k"), client._address) == (b"v", "[::1]:9")
 
 
-def test_a_thread_waits_for_its_turn_no_longer_than_its_patience() -> None:
+def test_a_thread_waits_for_its_turn_no_longer_than_the_retry_timeout() -> None:
     sent, answered = threading.Event(), threading.Event()
 
     def execute_command(*_: Any, **__: Any) -> bool:
@@ -145,10 +146,10 @@ def test_a_thread_waits_for_its_turn_no_longer_than_its_patience() -> None:
         assert first.result() and client.ping()
 
 
-def test_a_task_waits_for_its_turn_no_longer_than_its_patience() -> None:
+def test_a_task_waits_for_its_turn_no_longer_than_the_retry_timeout() -> None:
     async def main() -> None:
         answered = asyncio.Event()
-        client = AsyncClient("h:1", max_connections=1, patience=0.01)
+        client = AsyncClient("h:1", max_connections=1, retry_timeout=0.01)
         client._kind = lambda **_: SimpleNamespace(execute_command=lambda *_, **__: answered.wait())
         first = asyncio.ensure_future(client.ping())
         with pytest.raises(redis.ConnectionError, match="Too many connections"):

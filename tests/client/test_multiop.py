@@ -28,8 +28,8 @@ def test_requests(words: str) -> None:
 MISTAKES: dict[str, Callable[[], object]] = {
     "pass several tests to MultiOp": lambda: MultiOp(absent("k") and absent("l")),
     "no result before its MultiOp is executed": lambda: MultiOp(1 < version("k") < 5),
-    "True is no test": lambda: MultiOp(True),  # type: ignore[arg-type]
-    "is no test: use absent": lambda: MultiOp(value("k")),  # type: ignore[arg-type]
+    "True is not a test": lambda: MultiOp(True),  # type: ignore[arg-type]
+    "is not a test: use absent": lambda: MultiOp(value("k")),  # type: ignore[arg-type]
     "so 9 is more than 10: no < with 12": lambda: value("k") < 12,
     "bytes or text, not None; `absent`": lambda: value("k") == None,  # noqa: E711
     "bytes or text, not True": lambda: value("k") == True,  # noqa: E712

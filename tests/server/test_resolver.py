@@ -45,7 +45,7 @@ def test_a_slow_look_up_is_not_the_fault_of_the_peer(monkeypatch: pytest.MonkeyP
     with capture_logs() as lines:
         asyncio.run(test(lines))
     assert [(line["event"].partition(":")[0], line["host"]) for line in lines] == [
-        ("the look-up of a name is slow", "two")
+        ("DNS look-up is slow", "two")
     ]
     assert names.asked == ["two"]  # for both channels
 
@@ -123,7 +123,7 @@ def test_a_name_that_appears_later(monkeypatch: pytest.MonkeyPatch, error: Excep
 
     with capture_logs() as lines:
         asyncio.run(test(lines))
-    assert [line["reason"] for line in lines] == [f"its name can't be looked up: {reason}"]
+    assert [line["reason"] for line in lines] == [f"can't resolve its host name: {reason}"]
 
 
 def test_a_replica_listens_on_all_of_its_addresses(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -50,7 +50,7 @@ def test_it_is_read_as_it_was_written(file: Path, end: str) -> None:
 @pytest.mark.parametrize("mode", [0o604, 0o602, 0o601, 0o644, 0o777])
 def test_a_file_that_is_open_to_others_is_refused(file: Path, mode: int) -> None:
     file.chmod(mode)
-    assert refused(file) == f" is open to others (mode {mode:04o}): chmod 600 {file}"
+    assert refused(file) == f" is accessible to other users (mode {mode:04o}): chmod 600 {file}"
 
 
 @pytest.mark.parametrize("mode", [0o440, 0o640, 0o660])
@@ -151,7 +151,7 @@ def test_a_replica_takes_what_the_configuration_names(tmp_path: Path, file: Path
     with capture_logs() as lines:
         made = cell_secret(cell_of(missing), new=True)
     (line,) = lines
-    assert "the same file belongs on every replica's machine" in line["event"] and line["file"] == str(missing)
+    assert "copy this file to every replica's machine" in line["event"] and line["file"] == str(missing)
     assert made is not None and made.hex() not in str(lines)
 
 

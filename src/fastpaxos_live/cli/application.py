@@ -74,7 +74,7 @@ def main() -> int:
 def open_standard() -> None:
     """Open each closed standard stream on /dev/null, so that no other file gets its descriptor.
 
-    Let stdout take all text, like stderr: the name of a file need not be valid in its encoding.
+    Let stdout escape what it can't encode, as stderr does: a file name may be invalid in its encoding.
     """
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         if getattr(sys, name) is None:
@@ -96,7 +96,7 @@ def run(args: list[str]) -> int:
             return fail("interrupted", 1)
         return code if args else 2
     except TyperException as error:
-        return refuse(error.format_message().replace("Value error, ", ""), error.exit_code)  # pydantic says so
+        return refuse(error.format_message().replace("Value error, ", ""), error.exit_code)  # pydantic's prefix
     except InputError as error:
         return refuse(str(error), 2)
     except CommandFailed as error:
@@ -104,11 +104,11 @@ def run(args: list[str]) -> int:
     except (typer.Abort, KeyboardInterrupt):
         return fail("interrupted", 1)
     except BrokenPipeError:
-        return fail("the output is not read", 1)
-    except OSError as error:  # a file of `up`, or stdout: the rest of that can't be written at exit, either
+        return fail("standard output was closed", 1)
+    except OSError as error:  # a file of `up`, or stdout: flushing it at exit would fail again
         with suppress(OSError):
             sys.stdout.close()
-        return refuse(f"{error.filename or 'the output'}: {error.strerror or error}", 1)
+        return refuse(f"{error.filename or 'standard output'}: {error.strerror or error}", 1)
 
 
 def without_passwords(text: str, args: list[str]) -> str:

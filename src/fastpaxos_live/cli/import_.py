@@ -29,13 +29,13 @@ BATCH_KEYS = 500
 BATCH_BYTES = 1 << 20
 TIMEOUT_S = 30.0
 PASSWORD_BYTES_MAX = 1 << 16  # of its file
-PATIENCE_S = 30.0  # for a cell that changes its master
+RETRY_S = 30.0  # while the cell elects a master
 PAUSE_S = 0.1  # between two attempts
-PASSING = {"TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MOVED"}  # errors after which a SET may be repeated
+TRANSIENT = {"TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MOVED"}  # errors after which a SET may be repeated
 
 
-class NotNow(CommandFailed):
-    """The cell changes its master."""
+class TryAgain(CommandFailed):
+    """The cell is electing a master."""
 
 
 class Target:
@@ -54,7 +54,7 @@ class Target:
         self.client = redis.Redis(address.host, address.port, socket_timeout=TIMEOUT_S, retry=Retry(NoBackoff(), 0))
 
     def follow_master(self) -> None:
-        """Go on with the master, if one answers."""
+        """Connect to the master, if one answers."""
         with closing(Asker()) as asker:
             master = asker.ask_master(self._info)
         if master is not None:
@@ -75,21 +75,22 @@ def import_(
         bool, typer.Option("--dry-run", help="Read and count all keys, but write none; the address is optional.")
     ] = False,
     strict: Annotated[
-        bool, typer.Option("--strict", help="Exit with 1 if a key is left out, unless its deadline has passed.")
+        bool, typer.Option("--strict", help="Exit with 1 if a key is left out that has not expired.")
     ] = False,
     password_file: Annotated[
-        str | None, typer.Option(metavar="FILE", help="Has the redis-server's password; else REDISCLI_AUTH does.")
+        str | None,
+        typer.Option(metavar="FILE", help="The redis-server's password. Default: the URL's, or REDISCLI_AUTH."),
     ] = None,
     one_node: Annotated[
-        bool, typer.Option("--one-node", help="Of a Redis Cluster, read only the node that the URL names.")
+        bool, typer.Option("--one-node", help="Read only this node of a Redis Cluster, not all masters.")
     ] = False,
 ) -> None:
     """Write keys from a file or a redis-server to a running cell.
 
-    Keys that are there get the new value; all others stay. Nothing is written of a file with an error.
+    Existing keys are overwritten; all others stay. A file with an error writes nothing.
 
-    From Redis come the strings with their deadlines, from all databases or from the one that the URL names
-    (redis://HOST:PORT/3). Keys that change meanwhile may come in either state.
+    From Redis it copies strings and their expiry times, from all databases or the one in the URL (redis://HOST:PORT/3).
+    Keys that change during the import may have either value.
     """
     if address is None and not dry_run:
         raise typer.BadParameter("name the cell's address after the source, or use --dry-run")
@@ -137,14 +138,14 @@ def copy(entries: Iterable[Entry], tally: Tally, target: Target | None) -> int:
     with progress() as bar:
         task = bar.add_task("reading", total=None)
         try:
-            for batch in batches(filter(tally.admits, entries)):  # a deadline may pass while the source is read
+            for batch in batches(filter(tally.admits, entries)):  # a key may expire while the source is read
                 if target is not None:
                     has_begun = True
                     write(target, batch)
                 count += len(batch)
                 bar.update(task, completed=count, description=f"{count} keys")
         except (redis.RedisError, CommandFailed, InputError, KeyboardInterrupt) as error:
-            done = f"{count} keys were written before" if has_begun else "no key was written"
+            done = f"{count} keys had been written" if has_begun else "no key was written"
             raise CommandFailed(f"{str(error) or 'interrupted'}; {done}") from None
     return count
 
@@ -169,7 +170,7 @@ def longest_value(target: redis.Redis) -> int:
         setting: Any = target.config_get("proto-max-bulk-len")
         return int(setting["proto-max-bulk-len"])
     except (redis.RedisError, KeyError) as error:
-        raise CommandFailed(f"the cell does not say how long its values may be: {error}") from None
+        raise CommandFailed(f"can't read the cell's limit for values: {error}") from None
 
 
 def write(target: Target, batch: list[Entry]) -> None:
@@ -177,13 +178,13 @@ def write(target: Target, batch: list[Entry]) -> None:
 
     Raises RedisError, and CommandFailed with the first key that was refused.
     """
-    patient_until = 0.0
+    retry_until = 0.0
     while True:
         try:
             write_once(target.client, batch)
-        except (redis.ConnectionError, redis.TimeoutError, NotNow):
-            patient_until = patient_until or time.monotonic() + PATIENCE_S  # a time-out alone takes that long
-            if time.monotonic() > patient_until:
+        except (redis.ConnectionError, redis.TimeoutError, TryAgain):
+            retry_until = retry_until or time.monotonic() + RETRY_S  # a time-out alone takes that long
+            if time.monotonic() > retry_until:
                 raise
             time.sleep(PAUSE_S)
             target.follow_master()
@@ -192,10 +193,10 @@ def write(target: Target, batch: list[Entry]) -> None:
 
 
 def write_once(target: redis.Redis, batch: list[Entry]) -> None:
-    """Write some keys. Raises as `write`, and NotNow."""
+    """Write some keys. Raises as `write`, and TryAgain."""
     for database, group in groupby(batch, lambda entry: entry.database):
         entries = list(group)
-        if database:  # an error of the one in the pipeline would come too late
+        if database:  # an error of the SELECT in the pipeline would come too late
             target.execute_command("SELECT", database)
         pipeline = target.pipeline(transaction=False)
         pipeline.execute_command("SELECT", database)
@@ -203,5 +204,5 @@ def write_once(target: redis.Redis, batch: list[Entry]) -> None:
             pipeline.execute_command(*request_of(entry))
         for entry, reply in zip(entries, pipeline.execute(raise_on_error=False)[1:], strict=True):
             if isinstance(reply, redis.RedisError):
-                kind = NotNow if code_of(reply) in PASSING else CommandFailed
+                kind = TryAgain if code_of(reply) in TRANSIENT else CommandFailed
                 raise kind(f"key {shown(entry.key)}: {reply}")

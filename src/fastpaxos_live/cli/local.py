@@ -72,27 +72,27 @@ def open_cell(
     remove_unused(directory)
     if cell.secret is None:
         cell = add_secret(cell)
-    mend_directories(cell)
+    repair_directories(cell)
     asked = {
         "--replicas": (replicas, len(cell.replicas)),
         "--port": (port, cell.replicas[0].client.port),
         "--fsync": (fsync, cell.fsync),
     }
-    for option, (wanted, there) in asked.items():
-        if wanted is not None and wanted != there:
+    for option, (wanted, configured) in asked.items():
+        if wanted is not None and wanted != configured:
             raise ConfigError(
-                f"{path} was made with {option} {there}, not {wanted}: "
-                "leave the option out, edit the file, or choose another --data"
+                f"{path} was created with {option} {configured}, not {wanted}: "
+                "omit the option, edit the file, or choose another --data"
             )
     return cell
 
 
-def mend_directories(cell: CellConfig) -> None:
-    """Make sure that a majority of replicas has its data; the others learn everything from them.
+def repair_directories(cell: CellConfig) -> None:
+    """Make sure that a majority of replicas has its data; the others rebuild from them.
 
-    After a crash of the machine under a relaxed policy, each replica may have lost its last writes. Then the cell goes
-    on from the newest log, as the policy allows. If a majority lost more than that, there may be no master, and an
-    operator has to decide. Raises CommandFailed if no replica has its data.
+    After a crash of the machine under a relaxed policy, each replica may have lost its last writes. Then the cell
+    resumes from the newest log, as the policy allows. If a majority lost more, there may be no master, and an operator
+    has to decide. Raises CommandFailed if no replica has its data.
     """
     states: dict[str, list[Path]] = {"sound": [], "crashed": [], "lost": []}
     for replica in cell.replicas:
@@ -105,7 +105,7 @@ def mend_directories(cell: CellConfig) -> None:
     if not left:
         raise CommandFailed(f"{lost}; no replica has its data")
     if len(left) < cell.quorum:
-        print(f"{lost}. If no master appears, stop the cell; `fastpaxos-live recover {left[0]}` goes on with that log",
+        print(f"{lost}. If no master appears, stop the cell and run `fastpaxos-live recover {left[0]}`",
               flush=True)
         return
     from .recover import describe, go_on, identity_of, later_generation, opened, survey_left  # late: it needs the core
@@ -115,32 +115,32 @@ def mend_directories(cell: CellConfig) -> None:
         owners = {replica.data: identity_of(cell, replica) for replica in cell.replicas}
         for path, directory in zip(left, directories, strict=True):
             check_owner(directory, owners[path])
-        logs, useless = [], []
+        logs, unreadable = [], []
         for directory in directories:
             try:
                 if (log := survey_left(directory)) is not None:
                     logs.append((log, directory))
             except LostState as error:
-                useless.append(str(error))
-        if len(left) - len(useless) < cell.quorum:
-            raise CommandFailed(f"too few logs can be read: {'; '.join(useless)}")
+                unreadable.append(str(error))
+        if len(left) - len(unreadable) < cell.quorum:
+            raise CommandFailed(f"too few logs can be read: {'; '.join(unreadable)}")
         if not logs:
             if states["lost"]:
                 raise CommandFailed(f"{lost}; no other replica has any entry")
             generation = later_generation()
             for directory in directories:
                 forgive(directory, generation, kernel_boot_id())
-            print(f"the machine went down while fsync was {cell.fsync}, and no log has an entry that can be read: "
-                  "the cell begins empty", flush=True)
+            print(f"the machine crashed with fsync {cell.fsync}, and no log has an entry that can be read: "
+                  "the cell starts empty", flush=True)
             return
         newest, chosen = max(logs, key=lambda each: each[0].rank)
         go_on(chosen, newest)
         for directory in directories:
             if directory is not chosen:
                 disown(directory)  # without the chosen one, the others could still be a majority
-    said = describe(newest)
-    print(f"the machine went down while fsync was {cell.fsync}: the cell goes on from what {said['replica']} has, "
-          f"up to {said['time']}", flush=True)
+    described = describe(newest)
+    print(f"the machine crashed with fsync {cell.fsync}: the cell resumes from the log of {described['replica']}, "
+          f"up to {described['time']}", flush=True)
 
 
 def state_of(path: Path) -> str:

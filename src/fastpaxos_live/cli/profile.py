@@ -25,14 +25,14 @@ from .status import DEFAULT, report
 from .terminal import output
 
 MEASURES = {  # histograms of the edge, with labels for people
-    "durable_us": "disk wait, us: a group handed to the writer -> durable",
-    "chosen_us": "acknowledge wait, us: a batch sealed -> a majority has it",
-    "replied_us": "reply wait, us: a batch sealed -> its replies sent",
-    "batch_operations": "operations of a batch",
-    "batch_bytes": "bytes of a batch",
+    "durable_us": "disk wait, us: write submitted -> durable",
+    "chosen_us": "commit wait, us: batch proposed -> on a majority",
+    "replied_us": "reply wait, us: batch proposed -> replies sent",
+    "batch_operations": "operations per batch",
+    "batch_bytes": "bytes per batch",
 }
 WARM_UP_S = 0.5  # of load before the first reading
-ASKED_MIN = 100  # with fewer requests in that time there is no load
+REQUESTS_MIN = 100  # with fewer requests in that time there is no load
 
 ACCEPT_S = 2.0  # for the replica to accept a connection
 POLL_S = 0.02
@@ -40,18 +40,22 @@ POLL_S = 0.02
 
 def profile(
     address: Annotated[
-        str, typer.Argument(metavar="[HOST:PORT]", help="A replica's client address, or several with commas.")
+        str, typer.Argument(metavar="[HOST:PORT]", help="A replica's client address, or a comma-separated list.")
     ] = DEFAULT,
-    start: Annotated[bool, typer.Option("--start", help="Start a cell of three under load instead.")] = False,
-    seconds: Annotated[float, seconds_option("Between the two readings.", 0.1, 3600)] = 5.0,
-    clients: Annotated[int, typer.Option(min=1, max=10_000, help="With --start.")] = 50,
-    depth: Annotated[int, typer.Option(min=1, max=10_000, help="Requests under way of each client.")] = 16,
-    command: Annotated[str, typer.Option(help="A test of redis-benchmark: set, get, incr, ...")] = "set",
+    start: Annotated[bool, typer.Option("--start", help="Profile a temporary cell under redis-benchmark.")] = False,
+    seconds: Annotated[float, seconds_option("How long to measure.", 0.1, 3600)] = 5.0,
+    clients: Annotated[int, typer.Option(min=1, max=10_000, help="With --start: connections.")] = 50,
+    depth: Annotated[int, typer.Option(min=1, max=10_000, help="With --start: the pipeline depth.")] = 16,
+    command: Annotated[str, typer.Option(help="With --start: the redis-benchmark test, such as set or get.")] = "set",
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
-    out: Annotated[Path | None, typer.Option(help="Also plot the stages into this .png file.")] = None,
-    flame: Annotated[Path | None, typer.Option(help="Also write the master's flame graph, an .svg file.")] = None,
+    out: Annotated[Path | None, typer.Option(help="Also plot the stages to this .png file (matplotlib).")] = None,
+    flame: Annotated[Path | None, typer.Option(help="Also write the master's flame graph (py-spy, .svg).")] = None,
 ) -> None:
-    """Show where the replicas spend their time, by stages of their loops."""
+    """Show where the replicas spend their time, by stage of their event loops.
+
+    Only the compiled core has the counters. --flame slows the master down, and must run on its machine and in its
+    container.
+    """
     if out is not None and out.suffix != ".png":
         raise typer.BadParameter("--out takes a .png file")
     for file in filter(None, (out, flame)):
@@ -95,8 +99,8 @@ def _loaded_cell(clients: int, depth: int, command: str) -> Iterator[list[Addres
         )
         try:
             time.sleep(WARM_UP_S)
-            if process.poll() is not None or cell.info(cell.wait_ready())["total_commands_processed"] < ASKED_MIN:
-                raise CommandFailed(f"redis-benchmark asks for nothing; does it know the test {command}?")
+            if process.poll() is not None or cell.info(cell.wait_ready())["total_commands_processed"] < REQUESTS_MIN:
+                raise CommandFailed(f"redis-benchmark sends no requests; is {command} one of its tests?")
             yield [Address(HOST, port) for port in cell.ports.values()]
         finally:
             process.kill()
@@ -126,10 +130,10 @@ def measure(addresses: str | list[Address], seconds: float, flame: Path | None) 
         second = [read(row["admin"]) for row in rows]
         after = report(cell, members, asker.ask_all(members))
     if before["master"] != after["master"]:
-        raise CommandFailed(f"the master changed meanwhile: {before['master']}, then {after['master']}")
+        raise CommandFailed(f"the master changed during the measurement: {before['master']}, then {after['master']}")
     for old, new in zip(first, second, strict=True):
         if new["rounds"] < old["rounds"] or new["time_ns"] <= old["time_ns"]:
-            raise CommandFailed(f"{new['replica']} was restarted meanwhile")
+            raise CommandFailed(f"{new['replica']} restarted during the measurement")
     replicas = [difference(*pair) for pair in zip(first, second, strict=True)]
     return {"cell": cell, "master": before["master"], "replicas": replicas}
 
@@ -138,7 +142,7 @@ def read(admin: str) -> dict[str, Any]:
     """Fetch /profile from an admin address. Raises CommandFailed."""
     counters = fetch(parse_address(admin), "/profile")
     if "stages_ns" not in counters:
-        raise CommandFailed(f"{counters['replica']} runs on the core python, which counts nothing")
+        raise CommandFailed(f"{counters['replica']} runs the python core, which has no profile counters")
     return counters
 
 
@@ -226,7 +230,7 @@ def check_process(pid: int, admin: Address) -> None:
     """Raise CommandFailed unless the process with this id here is the one that answers at this address.
 
     A replica knows its id only in its own pid namespace. On another machine or outside of its container, that id
-    belongs to a stranger, or to another replica. So the process must hold the other end of a new connection.
+    belongs to an unrelated process, or to another replica. So the process must hold the other end of a new connection.
     """
     try:
         with socket.create_connection(admin, ACCEPT_S) as sock:

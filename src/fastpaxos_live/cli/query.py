@@ -18,14 +18,14 @@ from .errors import CommandFailed
 
 TIMEOUT_S = 2.0
 
-NAMES = {"cell", "replica", "heard", "cell_id"}  # fields of INFO that stay text, even if they look like numbers
+NAMES = {"cell", "cell_id", "replica", "active_replicas", "heard"}  # INFO fields that are text even if they are digits
 NUMBER = re.compile("-?[0-9]+")
 ADMIN_URL = re.compile(r"\s*http://([^/]*)(?:/status|/)?\s*", re.IGNORECASE)
 CLIENTS_FULL = "max number of clients reached"
 
 Info = dict[str, Any]
 
-ADDRESS_HELP = "A replica's client address. Of several with commas, the first that answers is used."
+ADDRESS_HELP = "A replica's client address, or a comma-separated list; the first that answers is used."
 
 
 class Member(NamedTuple):
@@ -44,7 +44,7 @@ class Asker:
         self._timeout_s = timeout_s
         self._connections: dict[Address, redis.Redis] = {}
         self._pool = ThreadPoolExecutor(REPLICAS_MAX + 1, thread_name_prefix="ask")  # and one for `begin`
-        self._troubles: dict[Address, str] = {}  # why the last query there failed
+        self._errors: dict[Address, str] = {}  # why the last query there failed
 
     def ask(self, address: Address) -> Info | None:
         """Return INFO of the replica at that address; None if it does not answer."""
@@ -53,10 +53,10 @@ class Asker:
             info = connection.info()
         except Exception as error:  # redis-py fails in many ways on the replies of other services
             connection.close()
-            self._troubles[address] = trouble_text(error)
+            self._errors[address] = trouble_text(error)
             return None
         if "replica_role" not in info:
-            self._troubles[address] = "it is another server"
+            self._errors[address] = "not a fastpaxos-live replica"
             return None
         return info
 
@@ -68,24 +68,24 @@ class Asker:
         if url := ADMIN_URL.fullmatch(addresses):
             info = self._ask_admin(parse_address(url[1]))
             if "members" not in info:
-                raise CommandFailed(f"the replica at {url[1]} is too old to list its members: ask at a client address")
+                raise CommandFailed(f"the replica at {url[1]} is too old to list its members: use a client address")
             return info
         places = parse_addresses(addresses)
         if found := next(filter(None, map(self.ask, places)), None):
             return found
-        is_full = any(self._troubles[place] == CLIENTS_FULL for place in places)
-        hint = "; its admin address, as http://HOST:PORT, works without a place" if is_full else ""
+        is_full = any(self._errors[place] == CLIENTS_FULL for place in places)
+        hint = "; try its admin address, as http://HOST:PORT" if is_full else ""
         raise CommandFailed(self.no_answer(*places) + hint)
 
     def no_answer(self, *addresses: Address) -> str:
         """Return the message for addresses at which `ask` has failed, with the causes."""
-        troubles = dict.fromkeys(self._troubles[address] for address in addresses)
-        return f"no replica answers at {','.join(map(str, addresses))}: {', '.join(troubles)}"
+        causes = dict.fromkeys(self._errors[address] for address in addresses)
+        return f"no replica answers at {','.join(map(str, addresses))}: {', '.join(causes)}"
 
     def ask_member(self, member: Member) -> Info | None:
-        """Do the same as `ask`. If the replica takes no more clients, return the fields that its admin HTTP has."""
+        """Do the same as `ask`. If the replica is at its client limit, return the fields that its admin HTTP has."""
         info = self.ask(member.client)
-        if info is None and self._troubles[member.client] == CLIENTS_FULL:
+        if info is None and self._errors[member.client] == CLIENTS_FULL:
             try:
                 return {**self._ask_admin(parse_address(member.admin)), "clients_full": 1}
             except CommandFailed:
@@ -97,7 +97,7 @@ class Asker:
         try:
             return info_of(status)
         except (KeyError, TypeError):
-            raise CommandFailed(f"no status at http://{admin}/status: it is another server") from None
+            raise CommandFailed(f"no status at http://{admin}/status: not a fastpaxos-live replica") from None
 
     def connection(self, address: Address) -> redis.Redis:
         """Return the client for that address; it never repeats a request."""
@@ -142,11 +142,11 @@ def trouble_text(error: BaseException) -> str:
     if CLIENTS_FULL in str(error):
         return CLIENTS_FULL
     if isinstance(error, TimeoutError | redis.TimeoutError):
-        return "no answer in time"
-    for cause in (error, error.__context__):
-        if isinstance(cause, OSError) and cause.strerror:
-            return cause.strerror
-    return "it closed the connection" if isinstance(error, redis.ConnectionError) else "it is another server"
+        return "timed out"
+    for each in (error, error.__context__):
+        if isinstance(each, OSError) and each.strerror:
+            return each.strerror
+    return "connection closed" if isinstance(error, redis.ConnectionError) else "not a fastpaxos-live replica"
 
 
 def fetch(admin: Address, path: str, timeout_s: float = TIMEOUT_S) -> dict[str, Any]:
@@ -159,14 +159,14 @@ def fetch(admin: Address, path: str, timeout_s: float = TIMEOUT_S) -> dict[str, 
             connection.request("GET", path)
             response = connection.getresponse()
             if response.status != 200:
-                trouble = f"{response.status} {response.reason}"
+                cause = f"{response.status} {response.reason}"
             elif isinstance(found := json.load(response), dict) and "replica" in found:
                 return found
             else:
-                trouble = "it is another server"
+                cause = "not a fastpaxos-live replica"
     except (OSError, HTTPException, ValueError) as error:
-        trouble = trouble_text(error)
-    raise CommandFailed(f"no {path[1:]} at http://{admin}{path}: {trouble}")
+        cause = trouble_text(error)
+    raise CommandFailed(f"no {path[1:]} at http://{admin}{path}: {cause}")
 
 
 def info_of(status: dict[str, Any]) -> Info:
@@ -220,13 +220,13 @@ def members_of(info: Info) -> list[Member]:
 
 
 def find_master(infos: Sequence[Info]) -> Info | None:
-    """Return the serving master; of two the later one, since the earlier one has not noticed its successor yet."""
+    """Return the serving master; of two the newer one, since the other has not noticed yet that it is deposed."""
     masters = [info for info in infos if info["replica_role"] == "master" and info["serving"]]
     return max(masters, key=lambda info: info["sequence_number"], default=None)
 
 
 def answering(text: str) -> Address:
-    """Return the first address in the text at which a replica answers; a single one is returned unasked.
+    """Return the first address in the text at which a replica answers; a single address is not probed.
 
     Raises InputError, CommandFailed.
     """

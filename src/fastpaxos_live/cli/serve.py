@@ -19,28 +19,36 @@ PR_SET_PDEATHSIG = 1
 
 
 def serve(
-    config: Annotated[Path, typer.Option(help="The cell's file (TOML).")],
-    name: Annotated[str, typer.Option(help="Which replica of the file this is.")],
+    config: Annotated[Path, typer.Option(help="The cell's configuration file, the same for all replicas.")],
+    name: Annotated[str, typer.Option(help="This replica's name in that file.")],
     new: Annotated[
-        bool, typer.Option("--new", help="Format its empty directory for a new cell.")
+        bool,
+        typer.Option(
+            "--new",
+            help="Bootstrap a new cell: format the empty data directory, and create the secret if it is missing. Only "
+            "for the first start; without it, a replica with an empty directory rebuilds from its peers.",
+        ),
     ] = False,
     core: Annotated[
-        Core | None, typer.Option(help="Which core; else as the file or FASTPAXOS_CORE says.")
+        Core | None, typer.Option(help="The core to run. Default: [cell] core, FASTPAXOS_CORE, or cython.")
     ] = None,
     log_level: Annotated[
-        LogLevel, typer.Option(help="Least level of log lines; debug adds each row of the protocol's machines.")
+        LogLevel, typer.Option(help="The lowest level to log; debug adds each state machine transition.")
     ] = LogLevel.INFO,
     with_parent: Annotated[
-        bool, typer.Option("--with-parent", help="End when the process that started it ends.")
+        bool, typer.Option("--with-parent", help="Exit when the parent process exits.")
     ] = False,
 ) -> None:
-    """Run one replica in the foreground."""
+    """Run one replica in the foreground, until SIGINT or SIGTERM.
+
+    Exit code 75 asks the supervisor to restart it; after 65 it must stay down until an operator has decided.
+    """
     if with_parent:
         end_with_parent()
     cell = load_config(config)
     cell.replica(name)
     chosen = choose_core(core, cell)
-    # structlog takes rich if it finds it, for colours that a replica doesn't use: a fifth of the time of all imports.
+    # structlog imports rich if it can, for colours that a replica doesn't use: a fifth of the time of all imports.
     sys.modules.setdefault("rich", None)  # type: ignore[arg-type]
     from ..server.main import run  # late, since the other commands don't need its imports
 
@@ -54,13 +62,13 @@ def serve(
 def end_with_parent() -> None:
     """Have the system send SIGTERM when the parent process ends. Raises CommandFailed if it has ended already.
 
-    Then this process has another parent by now. But if stdin is a pipe from the first one, that pipe has ended.
+    In that case this process has been reparented. But if stdin is a pipe from the parent, that pipe is closed.
     """
     ctypes.CDLL(None, use_errno=True).prctl(PR_SET_PDEATHSIG, signal.SIGTERM)
     ends = select.poll()
-    ends.register(sys.stdin, 0)  # only its end counts
+    ends.register(sys.stdin, 0)  # only a hang-up
     if ends.poll(0):
-        raise CommandFailed("the process that started this one has ended")
+        raise CommandFailed("the parent process has exited")
 
 
 def choose_core(asked: str | None, cell: CellConfig) -> str:

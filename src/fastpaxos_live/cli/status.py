@@ -19,8 +19,8 @@ DEFAULT = "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003"  # the default addresse
 LAG_INSTANCES = 1000  # a replica that lags the master by more than this is a problem
 
 ROLE_STYLES = {"master": "bold green", "candidate": "yellow", "down": "bold red"}
-AT_LEFT = ("name", "client", "role", "votes")
-EXPENDABLE = ("number", "lease", "epoch", "committed", "votes", "applied")  # a narrow terminal loses them in this order
+AT_LEFT = ("name", "client", "role", "voting")
+OPTIONAL = ("sequence", "lease", "epoch", "committed", "voting", "applied")  # a narrow terminal drops them in order
 GAP = 2  # between two columns
 
 
@@ -29,12 +29,15 @@ def status(
         str,
         typer.Argument(
             metavar="[HOST:PORT]",
-            help="A replica's client address, several with commas, or its admin address as http://HOST:PORT.",
+            help="A replica's client address, a comma-separated list, or an admin address as http://HOST:PORT.",
         ),
     ] = DEFAULT,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
-    """Show the replicas of a cell, how many failures it tolerates, and any problems."""
+    """Show the replicas of a cell, how many failures it tolerates, and any problems.
+
+    Exit code 1 means that no replica answered. A narrow terminal gets fewer columns.
+    """
     with closing(Asker()) as asker:
         first = asker.ask_any(address)
         members = members_of(first)
@@ -63,9 +66,9 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
     tolerated = int(master["failures_tolerated"]) if master else 0
     configured = (len(members) - 1) // 2
     if master is None:
-        problems.append("no replica serves as master")
+        problems.append("no master")
     elif tolerated < configured:
-        problems.append(f"tolerates {tolerated} failures of {configured} configured")
+        problems.append(f"tolerates {tolerated} of {configured} failures")
     problems += [
         problem
         for member, info in zip(members, answers, strict=True)
@@ -88,30 +91,29 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
 def replica_problems(member: Member, info: Info, master: Info | None) -> list[str]:
     problems = []
     if info.get("clients_full"):
-        problems.append(f"{member.name} takes no more clients: it has `clients_max` of them")
-    if not info.get("incarnation", 1):  # replicas of the first release always count
-        problems.append(f"{member.name} has a new disk, and does not count until it has learned everything"
-                        f"{rebuild_progress(info, master)}")
+        problems.append(f"{member.name} has reached its client limit (`clients_max`)")
+    if not info.get("incarnation", 1):  # the first release has no such field
+        problems.append(f"{member.name} is rebuilding, and does not vote yet{rebuild_progress(info, master)}")
     elif not info["voting"]:
-        problems.append(f"{member.name} does not vote (yet)")
+        problems.append(f"{member.name} does not vote yet")
     if master:
         if len({master["cell_id"], info["cell_id"]} - {None}) > 1:
-            problems.append(f"{member.name} has another cell id than {master['replica']}")
+            problems.append(f"{member.name} has a different cell id than {master['replica']}")
         lag = master["instance_committed"] - info["instance_applied"]
         if lag > LAG_INSTANCES:
             problems.append(f"{member.name} lags by {lag} instances")
         if member.name not in master["heard"].split(","):
-            problems.append(f"{master['replica']} does not hear {member.name}")
+            problems.append(f"{master['replica']} gets no heartbeat replies from {member.name}")
     return problems
 
 
 def rebuild_progress(info: Info, master: Info | None) -> str:
-    """Return how far a replica is that learns everything anew, and how long the rest may take."""
-    there = info["instance_applied"]
-    if master is None or not 0 < there < master["instance_committed"] or info["uptime_in_seconds"] is None:
+    """Return how far a rebuilding replica has caught up, and how long the rest may take."""
+    applied = info["instance_applied"]
+    if master is None or not 0 < applied < master["instance_committed"] or info["uptime_in_seconds"] is None:
         return ""
-    left = master["instance_committed"] - there
-    return f": {100 * there // (there + left)} %, {info['uptime_in_seconds'] * left // there + 1} s left"
+    left = master["instance_committed"] - applied
+    return f": {100 * applied // (applied + left)} %, {info['uptime_in_seconds'] * left // applied + 1} s left"
 
 
 def replica_row(member: Member, info: Info | None, master: Info | None) -> dict[str, Any]:
@@ -152,7 +154,7 @@ class Columns:
         widths = {
             heading: max(cell_len(str(cell)) for cell in (heading, *cells)) for heading, cells in self._columns.items()
         }
-        for heading in EXPENDABLE:
+        for heading in OPTIONAL:
             if sum(widths.values()) + GAP * (len(widths) - 1) > options.max_width:
                 del widths[heading]
         table = Table(box=None, padding=(0, GAP // 2), pad_edge=False)
@@ -164,7 +166,7 @@ class Columns:
 
 
 def cell_table(report: dict[str, Any], rates: dict[str, float] | None = None) -> Group:
-    """Return the report of `asking.report` as a table; `rates` are operations/s by replica name."""
+    """Return the result of `report` as a table; `rates` are operations/s by replica name."""
     tolerated, configured = report["failures_tolerated"], report["failures_configured"]
     title = (
         f"cell {report['cell']}: master {report['master'] or 'none'}, "
@@ -184,7 +186,7 @@ def _values(row: dict[str, Any], rates: dict[str, float] | None) -> dict[str, ob
         "name": row["name"],
         "client": row["client"],
         "role": row["role"],
-        "number": number_text(row["sequence_number"]),
+        "sequence": number_text(row["sequence_number"]),
         "epoch": row["epoch"],
         "committed": row["instance_committed"],
         "applied": row["instance_applied"],
@@ -192,7 +194,7 @@ def _values(row: dict[str, Any], rates: dict[str, float] | None) -> dict[str, ob
     }
     if rates is not None:
         values["op/s"] = f"{rates[row['name']]:,.0f}" if row["name"] in rates else None
-    return {**values, "votes": "yes" if row["voting"] else "no"}
+    return {**values, "voting": "yes" if row["voting"] else "no"}
 
 
 def text(value: object) -> str:

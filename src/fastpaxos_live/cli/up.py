@@ -28,15 +28,15 @@ from .status import cell_table, report
 from .terminal import output
 
 POLL_S = 0.1  # until the cell is ready
-PATIENCE_S = 5.0  # after that time problems are printed; with a master, silent replicas are waited for that long
+READY_S = 5.0  # after this, problems are printed, and a cell with a master is ready even if a replica is silent
 HEAD_START_S = 0.5  # of the first replica, so that it is usually the master: clients then need no other address
-REFRESH_S = 1.0  # between two looks at a cell that is ready
+REFRESH_S = 1.0  # between two polls of a cell that is ready
 STOP_S = 10.0  # a replica that has not stopped by then is killed
 ASK_TIMEOUT_S = 1.0
 
-STEADY_S = 10.0  # a replica that ran for so long is restarted at once; else there is a pause, ...
-PAUSE_S = 0.1  # ... which begins with this, and doubles each time ...
-PAUSE_MAX_S = 5.0  # ... up to this
+STABLE_S = 10.0  # a replica that ran for so long is restarted at once; else after a back-off, ...
+BACKOFF_S = 0.1  # ... which begins with this, and doubles each time ...
+BACKOFF_MAX_S = 5.0  # ... up to this
 REFUSED_S = 10.0  # the pause after a process that could not start: the reason may be gone by then
 TAIL_BYTES = 4096
 FATAL = re.compile(r""" event=(['"])FATAL (?P<message>.*)\1$""")
@@ -46,25 +46,34 @@ STOPS = frozenset({signal.SIGINT, signal.SIGTERM, signal.SIGHUP})
 
 def up(
     replicas: Annotated[
-        int | None, typer.Option(min=1, max=9, help="How many; 3 for a new cell.")
+        int | None, typer.Option(min=1, max=9, help="Number of replicas. Default for a new cell: 3.")
     ] = None,
     port: Annotated[
         int | None,
-        typer.Option(min=1, max=63_000, help="Of the first replica; 7001 for a new cell."),
+        typer.Option(
+            min=1, max=63_000,
+            help="Client port of the first replica; the others follow. Peer ports are 1000 higher and admin ports "
+            "2000, all on 127.0.0.1. Default for a new cell: 7001.",
+        ),
     ] = None,
     data: Annotated[
-        Path, typer.Option(help="The cell's directory; made when it is not there.")
+        Path, typer.Option(help="The cell's directory; created if it is missing.")
     ] = Path("fastpaxos-data"),
     fsync: Annotated[
-        str | None, typer.Option(help="always, interval:MS or never; always for a new cell.")
+        str | None, typer.Option(help="always, interval:MS or never. Default for a new cell: always.")
     ] = None,
-    core: Annotated[Core | None, typer.Option(help="Which core the replicas run on.")] = None,
-    plain: Annotated[bool, typer.Option("--plain", help="Lines only, no live table.")] = False,
+    core: Annotated[Core | None, typer.Option(help="The core that the replicas run.")] = None,
+    plain: Annotated[bool, typer.Option("--plain", help="Print lines, not a live table.")] = False,
     no_restart: Annotated[
-        bool, typer.Option("--no-restart", help="Leave a replica down that died.")
+        bool, typer.Option("--no-restart", help="Don't restart a replica that dies.")
     ] = False,
 ) -> None:
-    """Run a local cell until Ctrl-C. The next start on the same directory continues with its data."""
+    """Run a local cell until Ctrl-C. The next start on the same directory continues with its data.
+
+    The first start writes DATA/cell.toml and DATA/secret. If --replicas, --port or --fsync are given later, they must
+    match that file. DATA/rN.log has the output of replica N. A replica that dies is restarted, with a back-off of up to
+    5 s if it keeps dying.
+    """
     policy = parse_fsync(fsync) if fsync is not None else None
     lock_directory(data)
     cell = open_cell(data, replicas, port, policy)
@@ -104,8 +113,8 @@ class Child:
         self.name = name
         self.log = directory / f"{name}.log"
         self.answered = False  # since its last start
-        self.trouble = ""  # how it ended, one line, until it answers again
-        self.due = math.inf  # when to restart it (monotonic)
+        self.problem = ""  # how it ended, one line, until it answers again
+        self.restart_at = math.inf  # when to restart it (monotonic)
         self._command = [sys.executable, "-m", "fastpaxos_live", "serve", "--with-parent"]
         self._command += ["--config", str(config), "--name", name]
         if core:
@@ -114,7 +123,7 @@ class Child:
         self._log_start = 0  # where the output of the last start begins
         self._refused = False
         self._started = 0.0
-        self._pause = 0.0  # before its last restart
+        self._backoff = 0.0  # before its last restart
 
     @property
     def pid(self) -> int | None:
@@ -126,13 +135,13 @@ class Child:
             self._log_start = log.tell()
             self._process = subprocess.Popen(
                 self._command,
-                stdin=subprocess.PIPE,  # its end says that `up` is gone: see `serve`
+                stdin=subprocess.PIPE,  # closes when `up` is gone: see `serve`
                 stdout=log,
                 stderr=subprocess.STDOUT,
                 start_new_session=True,
             )
         self.answered = False
-        self.due = math.inf
+        self.restart_at = math.inf
         self._started = time.monotonic()
 
     def restart(self) -> None:
@@ -141,40 +150,40 @@ class Child:
             self.start()
         except OSError as error:
             where = f"{error.filename} " if error.filename else ""
-            self.trouble = f"{self.name} can't be started: {where}{error.strerror}"
+            self.problem = f"{self.name} can't be started: {where}{error.strerror}"
             self._delay()
 
     def _delay(self) -> None:
-        self._pause = min(PAUSE_MAX_S, max(PAUSE_S, 2 * self._pause))
-        self.due = time.monotonic() + self._pause
+        self._backoff = min(BACKOFF_MAX_S, max(BACKOFF_S, 2 * self._backoff))
+        self.restart_at = time.monotonic() + self._backoff
 
     def answers(self) -> None:
         """Note that the running process has answered."""
         self.answered = True
-        self.trouble = ""
+        self.problem = ""
 
     def is_running(self) -> bool:
         return self._process is not None
 
     def has_ended(self) -> bool:
-        """Return True once for each end of the process; `trouble` then says how it ended."""
+        """Return True once for each end of the process; `problem` then says how it ended."""
         if self._process is None or (code := self._process.poll()) is None:
             return False
         self._close_pipe()
         self._process = None
         if code < 0:
-            how = f"was ended by {signal_name(-code)}"
+            how = f"was killed by {signal_name(-code)}"
         else:
-            how = f"ended with code {code}: {self.last_line()}"
-        self.trouble = f"{self.name} {how}"
+            how = f"exited with code {code}: {self.last_line()}"
+        self.problem = f"{self.name} {how}"
         self._refused = code not in (0, AGAIN, STAY_DOWN) and code > 0 and not self.answered
         if self._refused:
-            self.due = time.monotonic() + REFUSED_S
+            self.restart_at = time.monotonic() + REFUSED_S
         elif code != STAY_DOWN:
-            if time.monotonic() - self._started < STEADY_S:
+            if time.monotonic() - self._started < STABLE_S:
                 self._delay()
             else:
-                self._pause, self.due = 0.0, time.monotonic()
+                self._backoff, self.restart_at = 0.0, time.monotonic()
         return True
 
     def _close_pipe(self) -> None:
@@ -185,9 +194,9 @@ class Child:
         """Return whether the process failed before it ever answered, so that another start may fail as well."""
         return self._refused
 
-    def is_due(self) -> bool:
+    def should_restart(self) -> bool:
         """Return whether it is time to restart the process."""
-        return self.due <= time.monotonic()
+        return self.restart_at <= time.monotonic()
 
     def last_line(self) -> str:
         """Return the last line that the process has printed since its start."""
@@ -198,16 +207,16 @@ class Child:
                 lines = log.read().decode(errors="replace").splitlines()
         except OSError as error:
             return f"{self.log} can't be read: {error.strerror}"
-        said = [line for line in lines if line.strip()]
-        return message_of(said[-1]) if said else f"it said nothing{self._silenced()}"
+        printed = [line for line in lines if line.strip()]
+        return message_of(printed[-1]) if printed else f"no output{self._why_empty()}"
 
-    def _silenced(self) -> str:
+    def _why_empty(self) -> str:
         # Explains an empty log: perhaps the file can't be written.
         try:
             with self.log.open("ab") as log:
                 log.write(b"\n")
         except OSError as error:
-            return f", for {self.log.name} can't be written: {error.strerror}"
+            return f", since {self.log.name} can't be written: {error.strerror}"
         return ""
 
     def terminate(self) -> None:
@@ -279,45 +288,45 @@ class Supervisor:
             Child(cell.path, replica.name, directory, core) for replica in cell.replicas
         ]
         self.ready = False
-        self.said: set[str] = set()  # the facts printed so far that still hold
+        self.printed: set[str] = set()  # the facts printed so far that still hold
         self.rates = Rates()
 
     def run(self) -> None:
         """Run until a stop is requested. Raises CommandFailed if the cell can't start."""
         for replica in self.cell.replicas:
-            self.say(f"{replica.name}: peers {replica.peer}, admin http://{replica.admin}/status")
+            self.print_line(f"{replica.name}: peers {replica.peer}, admin http://{replica.admin}/status")
         first, *others = self.children
         first.start()
         if others and self.signals.wait(HEAD_START_S):
             return
         for child in others:
             child.start()
-        patient_until = time.monotonic() + PATIENCE_S
-        enough_at = math.inf  # silent replicas are waited for until then
+        quiet_until = time.monotonic() + READY_S
+        give_up_at = math.inf  # silent replicas are waited for until then
         while True:
             if self.signals.wait(self.pause(POLL_S)):
                 return
-            result = self.look()
+            result = self.poll()
             now = time.monotonic()
             answering = {child.name for child in self.children if child.answered}
             if result["master"] in answering:
-                enough_at = min(enough_at, now + PATIENCE_S)
-                if now >= enough_at or len(answering) == len(self.children):
+                give_up_at = min(give_up_at, now + READY_S)
+                if now >= give_up_at or len(answering) == len(self.children):
                     break
-            if now > patient_until and takes_output():
-                self.say_changes(result)
+            if now > quiet_until and takes_output():
+                self.print_changes(result)
         self.ready = True
         clients = ",".join(str(replica.client) for replica in self.cell.replicas)
-        self.say(f"ready: {clients}")
+        self.print_line(f"ready: {clients}")
         with self.screen() as screen:
             while not self.signals.wait(self.pause(REFRESH_S)):
-                result = self.look()
+                result = self.poll()
                 if not takes_output():
                     continue
                 if screen:
                     screen.update(cell_table(result, self.rates.of(result)), refresh=True)
                 else:
-                    self.say_changes(result)
+                    self.print_changes(result)
 
     @contextmanager
     def screen(self) -> Iterator[Live | None]:
@@ -329,50 +338,50 @@ class Supervisor:
             yield screen
 
     def pause(self, most: float) -> float:
-        """Return the seconds until a replica is due to be restarted, or `most` if that is sooner."""
-        dues = [child.due - time.monotonic() for child in self.children if self.restart]
-        return max(0.0, min([most, *dues]))
+        """Return the seconds until the next restart, or `most` if that is sooner."""
+        delays = [child.restart_at - time.monotonic() for child in self.children if self.restart]
+        return max(0.0, min([most, *delays]))
 
-    def look(self) -> dict[str, Any]:
+    def poll(self) -> dict[str, Any]:
         """Query all replicas, and return the report. Restart those that died, also while another one hangs."""
-        self.mind()
+        self.supervise()
         asked = self.asker.begin(self.members)
         asked.add_done_callback(lambda _: self.signals.wake())
         while not asked.done() and not self.signals.wait(self.pause(ASK_TIMEOUT_S)):
-            self.mind()
+            self.supervise()
         infos = asked.result()
         for child, info in zip(self.children, infos, strict=True):
             if info is not None and info["process_id"] == child.pid:
                 child.answers()
         result = report(self.cell.name, self.members, infos)
-        result["problems"] += [child.trouble for child in self.children if child.trouble]
+        result["problems"] += [child.problem for child in self.children if child.problem]
         return result
 
-    def mind(self) -> None:
-        """Check which children have ended, and restart those that are due. Raises CommandFailed."""
+    def supervise(self) -> None:
+        """Check which children have ended, and restart those whose back-off is over. Raises CommandFailed."""
         for child in self.children:
             if child.has_ended():
                 if child.refused() and not self.ready:
-                    raise CommandFailed(child.trouble)
+                    raise CommandFailed(child.problem)
                 if not self.restart and not any(other.is_running() for other in self.children):
                     raise CommandFailed("no replica is left running")
-            if self.restart and child.is_due():
+            if self.restart and child.should_restart():
                 child.restart()
 
-    def say(self, line: str) -> None:
+    def print_line(self, line: str) -> None:
         print(escape(line), flush=True)
 
-    def say_changes(self, result: dict[str, Any]) -> None:
+    def print_changes(self, result: dict[str, Any]) -> None:
         """Print a line for each change: a new master, and problems that came or went."""
         facts = set(result["problems"])
         if result["master"]:
             facts.add(f"master: {result['master']}")
-        for line in sorted(facts - self.said):
-            self.say(line)
-        for line in sorted(self.said - facts):
+        for line in sorted(facts - self.printed):
+            self.print_line(line)
+        for line in sorted(self.printed - facts):
             if not line.startswith("master: "):
-                self.say(f"no more: {line}")
-        self.said = facts
+                self.print_line(f"resolved: {line}")
+        self.printed = facts
 
     def close(self) -> None:
         """Send SIGTERM to all replicas, and SIGKILL to those that still run after STOP_S."""

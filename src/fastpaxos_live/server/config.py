@@ -201,7 +201,7 @@ class ReplicaConfig:
             raise ConfigError(f"the addresses of {self.name!r} are longer than {MEMBER_TEXT_BYTES_MAX} bytes")
 
     def text(self) -> str:
-        """Return what the log has about this replica: its name, and its addresses for clients, peers and inspection."""
+        """Return this replica's entry in the log's member list: its name, and its three addresses."""
         return f"{self.name} {self.client} {self.peer} {self.admin}"
 
 
@@ -223,7 +223,7 @@ class CellConfig:
     lease: Lease = Lease()
 
     def __post_init__(self) -> None:
-        if isinstance(self.reads, Limits):  # the first release has `limits` and `lease` in these two places
+        if isinstance(self.reads, Limits):  # the first release takes `limits` and `lease` in these two positions
             for name, value in {"limits": self.reads, "lease": self.align, "reads": "lease", "align": 64}.items():
                 object.__setattr__(self, name, value)
 
@@ -329,7 +329,7 @@ def parse_path(text: str, what: str, where: str, base: Path, lenient: bool = Fal
     if not text:
         raise ConfigError(f"{where}: the name of a {what} is missing")
     if "\0" in text:
-        raise ConfigError(f"{where}: {text!r} is no name of a {what}")
+        raise ConfigError(f"{where}: {text!r} is not a valid {what} name")
     try:
         literal = base / Path(text).expanduser()
         # A replica whose directory has a $ in its name must find its data again.
@@ -407,7 +407,7 @@ def check_reachable(replicas: tuple[ReplicaConfig, ...], insecure: bool) -> None
             address: Address = getattr(replica, key)
             if is_unspecified(address.host):
                 raise ConfigError(
-                    f"{key} of {replica.name!r}: {address} is no address others can connect to"
+                    f"{key} of {replica.name!r}: {address} is a wildcard, which others can't connect to"
                 )
             if not insecure and not is_loopback(address.host):
                 raise ConfigError(
@@ -484,11 +484,11 @@ def cell_terms(cell: CellConfig, secret: bytes | None) -> Terms:
         "snapshot_version": str(SNAPSHOT_VERSION),  # replicas pass them on
         "slots": str(SLOTS),
         "drift_permille": str(DRIFT_PERMILLE),
-        "operations": str(LAST),  # an operation that a peer doesn't know would end its connection
-        "frames": str(max(FRAMES.keys() - CHANNELS["disk"])),  # so would a type of frame
+        "operations": str(LAST),  # a peer disconnects at an unknown operation,
+        "frames": str(max(FRAMES.keys() - CHANNELS["disk"])),  # and at an unknown frame type
         "features": str(FEATURES),
-        "rules": str(RULES),  # a peer with others would differ, and end
-        "member_text": str(MEMBER_TEXT_BYTES_MAX),  # so would a value that names the members
+        "rules": str(RULES),  # under other rules, a peer's state would diverge
+        "member_text": str(MEMBER_TEXT_BYTES_MAX),  # the limit for an entry that lists the members
     }
     names = tuple(replica.name for replica in cell.replicas)
     return Terms(cell.id, names, handshake_key(cell.id, secret), settings)
@@ -497,11 +497,11 @@ def cell_terms(cell: CellConfig, secret: bytes | None) -> Terms:
 def data_bytes(cell: CellConfig, name: str, memory: int) -> int:
     """Return how much memory the data of a replica may take, if the replicas on one machine share its `memory`."""
     host = cell.replica(name).peer.host
-    there = [
+    neighbours = [
         other.name for other in cell.replicas
         if other.peer.host == host or is_loopback(other.peer.host) and is_loopback(host)
     ]  # fmt: skip
-    return data_limit(memory // len(there))
+    return data_limit(memory // len(neighbours))
 
 
 def replica_config(
@@ -510,7 +510,7 @@ def replica_config(
     """Return all settings of the replica `name` in the form that the cores take.
 
     `seed` (u64) decides everything random in the replica. `incarnation` comes from its data directory, `secret` is the
-    cell's. Raises ConfigError if there is no such replica.
+    cell's. Raises ConfigError if neighbours is no such replica.
     """
     return Config(
         cell_id=cell.id,

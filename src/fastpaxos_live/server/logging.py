@@ -127,7 +127,7 @@ def queue_stderr(replica: str) -> None:
 
     def notice(count: int) -> str:
         now = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
-        event = "lines were dropped: stderr did not take them"
+        event = "log lines dropped: stderr was blocked"
         return f"timestamp={now!r} level='warning' replica={replica!r} event={event!r} count={count}\n"
 
     _queue = LineQueue(sys.stderr.fileno(), notice)
@@ -143,7 +143,7 @@ def drain_stderr() -> None:
 
 
 def lines_dropped() -> int:
-    """Return the number of lines that stderr did not take."""
+    """Return the number of lines that were dropped because stderr was blocked."""
     return _queue.dropped if _queue is not None else 0
 
 
@@ -154,17 +154,17 @@ class RateLimit:
         """Set the text `more`, which is logged with the number of suppressed lines."""
         self._more = more
         self._since = float("-inf")
-        self._lines = self._left_out = 0
+        self._lines = self._suppressed = 0
 
     def allows(self) -> bool:
         """Return whether the next line may be logged. Call this before each line."""
         now = time.monotonic()
         if now - self._since > PERIOD_S:
-            if self._left_out:
-                log.warning(self._more, count=self._left_out)
-            self._since, self._lines, self._left_out = now, 0, 0
+            if self._suppressed:
+                log.warning(self._more, count=self._suppressed)
+            self._since, self._lines, self._suppressed = now, 0, 0
         if self._lines == LINES_MAX:
-            self._left_out += 1
+            self._suppressed += 1
             return False
         self._lines += 1
         return True
@@ -176,16 +176,16 @@ class DisconnectLog:
     def __init__(self, address: Callable[[int], str]) -> None:
         """Set `address`, a function that returns the address of a connection."""
         self._address = address
-        self._few = RateLimit("more connections were ended")
+        self._few = RateLimit("suppressed messages about closed connections")
 
     def tell(self, conn: int, what: int) -> None:
-        """Log that a connection was ended; `what` is the index of the reason in COMPLAINTS."""
+        """Log that a connection was closed; `what` is the index of the reason in COMPLAINTS."""
         if self._few.allows():
-            log.warning("a connection was ended", address=self._address(conn), reason=COMPLAINTS[what])
+            log.warning("closed a client connection", address=self._address(conn), reason=COMPLAINTS[what])
 
 
 class RowLog:
-    """Logs the rows while it runs. At any other log level it does nothing, and the replica records no rows."""
+    """At log level debug, logs each transition of the protocol's state machines: a row of their tables."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, replica: Replica) -> None:
         self._loop = loop

@@ -16,7 +16,7 @@ from .sockets import Endpoint, error_text, is_ip_address, resolve
 log = structlog.get_logger()
 
 REFRESH_S = 0.5  # from the end of one look-up to the next, at least; a peer that is down is dialled far more often
-SLOW_S = 2.0  # a longer look-up is worth a line
+SLOW_S = 2.0  # a longer look-up is logged
 
 
 class Resolver:
@@ -26,8 +26,8 @@ class Resolver:
         self._loop = loop
         self._host, self._port = address
         self._endpoints: list[Endpoint] = []  # of the last look-up that succeeded; the one that worked last is first
-        self._trouble = ""  # why the last look-up failed
-        self._due = float("-inf")  # the next look-up does not begin earlier
+        self._error = ""  # why the last look-up failed
+        self._next_at = float("-inf")  # the next look-up does not begin earlier
         self._slow: asyncio.TimerHandle | None = None
         self._was_slow = False
         self._idle = asyncio.Event()
@@ -37,12 +37,12 @@ class Resolver:
         """Return all addresses, in the order in which to try them. Raises OSError if the name never had any."""
         if is_ip_address(self._host):
             return resolve(self._host, self._port)
-        if self._idle.is_set() and self._loop.time() >= self._due:
+        if self._idle.is_set() and self._loop.time() >= self._next_at:
             self._begin()
         if not self._endpoints:
             await self._idle.wait()
         if not self._endpoints:
-            raise OSError(f"its name can't be looked up: {self._trouble}")
+            raise OSError(f"can't resolve its host name: {self._error}")
         return list(self._endpoints)
 
     def prefer(self, endpoint: Endpoint) -> None:
@@ -62,26 +62,26 @@ class Resolver:
 
     def _look_up(self) -> None:
         found: list[Endpoint] = []
-        trouble = ""
+        reason = ""
         try:
             found = resolve(self._host, self._port)
         except Exception as error:  # also a lack of memory: callers wait for an outcome
-            trouble = error_text(error) if isinstance(error, OSError) else repr(error)
+            reason = error_text(error) if isinstance(error, OSError) else repr(error)
         with suppress(RuntimeError):  # the loop is closed
-            self._loop.call_soon_threadsafe(self._end, found, trouble)
+            self._loop.call_soon_threadsafe(self._end, found, reason)
 
-    def _end(self, found: list[Endpoint], trouble: str) -> None:
+    def _end(self, found: list[Endpoint], reason: str) -> None:
         if self._slow is not None:
             self._slow.cancel()
         if found:
             preferred = self._endpoints[:1]
             self._endpoints = sorted(found, key=lambda each: each not in preferred)
-        elif self._endpoints and trouble != self._trouble:
-            log.warning("a name can't be looked up, its last addresses are used", host=self._host, reason=trouble)
-        self._trouble = trouble
-        self._due = self._loop.time() + REFRESH_S
+        elif self._endpoints and reason != self._error:
+            log.warning("can't resolve a host name, using its last known addresses", host=self._host, reason=reason)
+        self._error = reason
+        self._next_at = self._loop.time() + REFRESH_S
         self._idle.set()
 
     def _report_slow(self) -> None:
         self._was_slow = True
-        log.warning("the look-up of a name is slow: check the name servers in /etc/resolv.conf", host=self._host)
+        log.warning("DNS look-up is slow: check the name servers in /etc/resolv.conf", host=self._host)

@@ -16,7 +16,7 @@ IGNORED = (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2)
 
 
 def survive_signals() -> None:
-    """Log each of these signals, and go on."""
+    """Log these signals, and otherwise ignore them."""
     for number in IGNORED:
         signal.signal(number, _on_signal)
         signal.siginterrupt(number, False)  # system calls resume: the log writer takes any error of a sync as fatal
@@ -29,4 +29,4 @@ def _on_signal(number: int, frame: object) -> None:
 
 
 def _report(name: str) -> None:
-    log.info("a signal was ignored: the configuration is read only at a start", signal=name)
+    log.info("signal ignored: the configuration is read only at startup", signal=name)

@@ -27,7 +27,7 @@ Endpoint = tuple[int, tuple]
 
 
 def is_ip_address(host: str) -> bool:
-    """Return whether a host is given by its number, so that no name server has a say."""
+    """Return whether a host is an IP address, which needs no name server."""
     try:
         ip_address(host)
     except ValueError:
@@ -89,7 +89,7 @@ class Listener:
         self._accepts_max = accepts_max
         self._on_socket = on_socket
         self._retry: asyncio.TimerHandle | None = None
-        self._short = False  # the last accept failed
+        self._is_failing = False  # the last accept failed
         try:
             self._sockets = _listen_on_all(address)
         except OSError as error:
@@ -111,19 +111,19 @@ class Listener:
             except OSError as error:
                 self._pause(error)
                 return
-            self._short = False
+            self._is_failing = False
             try:
                 tune(sock)
                 self._on_socket(sock, address)
-            except OSError as error:  # the client is gone already, or there is no room for it
-                log.warning("a connection was not taken", reason=error_text(error))
+            except OSError as error:  # the client is gone already, or resources are short
+                log.warning("could not accept a connection", reason=error_text(error))
                 sock.close()
 
     def _pause(self, error: OSError) -> None:
         # Out of descriptors or memory, or a failure of the network: try again later.
-        if not self._short:
-            log.warning("can't accept connections for a moment", reason=error_text(error))
-        self._short = True
+        if not self._is_failing:
+            log.warning("accept failed, retrying", reason=error_text(error))
+        self._is_failing = True
         self._stop()
         self._retry = self._loop.call_later(PAUSE_S, self.start)
 

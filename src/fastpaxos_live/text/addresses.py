@@ -36,7 +36,7 @@ class Url(NamedTuple):
     options: dict[str, str]  # the query, without `username`, `password` and `db`
 
     def __str__(self) -> str:
-        """Return the place alone, which is safe to show."""
+        """Return the URL without credentials, which is safe to show."""
         database = "" if self.database is None or self.path else f"/{self.database}"
         return f"{self.scheme}://{self.path or ','.join(map(str, self.addresses))}{database}"
 
@@ -44,8 +44,8 @@ class Url(NamedTuple):
         return f"Url({str(self)!r})"
 
 
-class _Wrong(Exception):
-    """The reason why a text is no address. It quotes nothing, since any part of the text may be of a password."""
+class _Invalid(Exception):
+    """The reason why a text is not an address. It quotes nothing, since any part of it may be a password."""
 
 
 def is_url(text: str) -> bool:
@@ -68,9 +68,9 @@ def parse_addresses(text: str) -> list[Address]:
     """
     try:
         if "@" in text:
-            raise _Wrong("expected host:port, without a user or a password")
+            raise _Invalid("expected host:port, without a user or a password")
         return [_replica(part) for part in _parts(text, in_url=is_url(text))]
-    except _Wrong as reason:
+    except _Invalid as reason:
         raise _refusal(text, str(reason)) from None
 
 
@@ -81,11 +81,11 @@ def parse_url(text: str) -> Url:
         authority = re.split("[/?#]", rest, maxsplit=1)[0]
         try:
             return _url(scheme, rest, authority.rfind("@"))
-        except _Wrong:
+        except _Invalid:
             if "@" not in rest[len(authority) :]:
                 raise
             return _url(scheme, rest, rest.rfind("@"))  # the password has a character that should be escaped
-    except _Wrong as reason:
+    except _Invalid as reason:
         raise _refusal(text, str(reason)) from None
 
 
@@ -103,19 +103,19 @@ def _replica(text: str) -> Address:
         return _host_and_port(text)
     scheme, rest = _scheme(text)
     if scheme != "redis":
-        raise _Wrong(f"replicas have redis:// only, not {scheme}://")
+        raise _Invalid(f"replicas support only redis://, not {scheme}://")
     url = _url(scheme, rest, -1)
     if url.database or url.options or url.user or url.password:
-        raise _Wrong("expected host:port, without a database or options")
+        raise _Invalid("expected host:port, without a database or options")
     return url.addresses[0]
 
 
 def _scheme(text: str) -> tuple[str, str]:
     found = _SCHEME.match(text)
     if found is None:
-        raise _Wrong("expected redis://host:port")
+        raise _Invalid("expected redis://host:port")
     if found[1].lower() not in SCHEMES:
-        raise _Wrong(f"expected host:port, without `{found[1]}://`")
+        raise _Invalid(f"expected host:port, without `{found[1]}://`")
     return SCHEMES[found[1].lower()], text[found.end() :].rstrip()
 
 
@@ -125,18 +125,18 @@ def _url(scheme: str, rest: str, at: int) -> Url:
     place, _, query = rest[at + 1 :].partition("?")
     hosts, slash, path = place.partition("/")
     if not all(re.match(r"\w+=", option) for option in query.split("&") if option):
-        raise _Wrong("an option has the form name=value")
+        raise _Invalid("an option has the form name=value")
     options = dict(parse_qsl(query))
     addresses: tuple[Address, ...] = ()
     if scheme == "unix":
         if hosts or not path:
-            raise _Wrong("expected unix:///path/of/socket")
+            raise _Invalid("expected unix:///path/of/socket")
         path, database = unquote(slash + path), options.pop("db", "")
     else:
         addresses = tuple(_host_and_port(host, REDIS_PORT) for host in _parts(hosts, in_url=False))
         path, database = "", options.pop("db", path.rstrip("/"))
     if not re.fullmatch("[0-9]{0,9}", database):
-        raise _Wrong("a database is a number, as in redis://HOST:PORT/3")
+        raise _Invalid("a database is a number, as in redis://HOST:PORT/3")
     named, secret = options.pop("username", None), options.pop("password", None)
     return Url(
         scheme, addresses, path, unquote(user) or named, unquote(password) or secret,
@@ -153,16 +153,16 @@ def _host_and_port(text: str, port_of_url: int | None = None) -> Address:
     if host.startswith("[") and host.endswith("]"):
         host = host[1:-1]
     if text.count(":") > 1 and not _is_ipv6(host):
-        raise _Wrong("expected host:port, or [host]:port with an IPv6 address")
+        raise _Invalid("expected host:port, or [host]:port with an IPv6 address")
     named = host and host.isprintable() and not set(" []/?#") & set(host)
     if not colon or not named or not port.isascii() or not port.isdigit():
-        raise _Wrong("expected host:port, such as 127.0.0.1:7001")
+        raise _Invalid("expected host:port, such as 127.0.0.1:7001")
     if not re.fullmatch("0{0,15}[0-9]{1,5}", port) or not 0 < int(port) < 1 << 16:
-        raise _Wrong("ports are 1 to 65535")
+        raise _Invalid("ports are 1 to 65535")
     try:
         host.encode("idna")  # as the resolver does
     except UnicodeError:
-        raise _Wrong("the parts of a host's name have 1 to 63 letters") from None
+        raise _Invalid("each label of a host name must have 1 to 63 characters") from None
     return Address(host, int(port))
 
 

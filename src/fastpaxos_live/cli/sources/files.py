@@ -27,7 +27,7 @@ _RESP = re.compile(rb"(\xef\xbb\xbf)?(\s|#.*\n)*\*[0-9]+\r?\n")
 
 
 def entries(name: str, tally: Tally) -> Iterator[Entry]:
-    """Yield the strings, the first one only after the whole source has proved sound. Raises InputError, CommandFailed.
+    """Yield the strings, the first one only after the whole source is validated. Raises InputError, CommandFailed.
 
     A dump has its checksum at the end, and half of an import is hard to take back.
     """
@@ -74,7 +74,7 @@ def _manifest(path: Path, tally: Tally) -> Path | None:
             raise InputError(f"{path} is a replica's directory: `fastpaxos-live replay DIR --dump` prints its keys")
         inside = [*manifests, *path.glob("*/*.manifest"), *path.glob("*.aof"), *path.glob("*.rdb")]
         hint = f": name {' or '.join(map(str, inside[:5]))}" if inside else ""
-        raise InputError(f"{path} is a directory, and no appendonlydir with one manifest{hint}")
+        raise InputError(f"{path} is a directory, but not an appendonlydir with one manifest{hint}")
     if path.suffix == ".manifest":
         return path
     if found := re.fullmatch(r"(.+)\.[0-9]+\.(base|incr)\.(rdb|aof)", path.name):
@@ -110,9 +110,9 @@ def _of_dump(stream: Stream) -> Iterator[Entry | Other]:
     rdb = Rdb(stream, stream.label)
     if not re.search(rb"aof-(preamble|base)\xc0\x01", stream.head):
         yield from rdb.keys()
-        # Reading to the end also has a decompressor check its sum. A dump that a master sent may end with a mark.
+        # Reading to the end also has a decompressor check its sum. A master's dump may end with an EOF marker.
         if not re.fullmatch(rb"[0-9a-f]{40}|\s*", stream.read(100)):
-            raise InputError(f"{stream.label}: more follows the end of the dump")
+            raise InputError(f"{stream.label}: trailing data after the end of the dump")
         return
     keyspace = Keyspace(is_logged=True)
     keyspace.load(rdb.keys())
@@ -123,7 +123,7 @@ def _of_dump(stream: Stream) -> Iterator[Entry | Other]:
 def _of_text(stream: Stream, tally: Tally) -> Iterator[Entry | Other]:
     label, pieces = stream.label, stream.pieces()
     if b"\0\0\0\0" in stream.head and not stream.head.startswith((b"\xff\xfe", b"\0\0\xfe\xff")):
-        raise InputError(f"{label} is no text, no dump of Redis and no backup")
+        raise InputError(f"{label} is not text, an RDB file or a backup")
     top = []
     for piece in islice(pieces, LOOK_LINES):
         is_comment = re.match("#|//", piece) and piece[-1] in "\r\n"

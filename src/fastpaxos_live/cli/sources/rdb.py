@@ -1,6 +1,6 @@
 """The keys of a dump.rdb, up to version 17 of Redis's format and 81 of Valkey's.
 
-Values have no length, so the reader must know the layout of each type in order to pass it. It refuses unknown types.
+Values have no length, so the reader must know the layout of each type in order to skip it. It refuses unknown types.
 """
 
 import re
@@ -24,7 +24,7 @@ WITH_CHECKSUM = 5  # the first version that has one
 LZF_RATIO_MAX = 88  # three bytes repeat at most 264
 
 # A layout is a tuple of: "s", a string; "n", a number in the form of a length; an int, that many bytes; a list, a
-# count and then that many times the layout in the list; another word, the method of `Rdb` that passes something.
+# count and then that many times the layout in the list; another word, the method of `Rdb` that skips something.
 Layout = tuple[Any, ...]
 
 LANE_BYTES = 512
@@ -42,7 +42,7 @@ def _stream(version: int) -> Layout:
     return (["s", "s"], *"nnn", *since(2, *"nnnnn"), group, *since(4, "n", "n", producers, "n", "n"))
 
 
-# By the number of a type: its name in TYPE, and its layout. Without a name it is a record that is no key.
+# By the number of a type: its name in TYPE, and its layout. Without a name it is a record that is not a key.
 Types = dict[int, tuple[str, Layout]]
 COMMON: Types = {
     1: ("list", (["s"],)), 2: ("set", (["s"],)), 3: ("zset", (["s", "score"],)), 4: ("hash", (["s", "s"],)),
@@ -71,7 +71,7 @@ OF_VALKEY: Types = COMMON | {
     22: ("hash", (["s", "s", 8],)), 23: ("pathhash", (["s", ["s", "s"]],)),
     243: ("", ("s", ["n", "n"])),  # slots that the node is importing
 }  # fmt: skip
-VALKEY_FIRST = 80  # the version in which its numbers part from those of Redis
+VALKEY_FIRST = 80  # the version in which its numbers diverge from those of Redis
 OF_MODULES: dict[int, Layout] = {1: ("n",), 2: ("n",), 3: (4,), 4: (8,), 5: ("s",)}  # by the tag before a value
 OF_ARRAYS: dict[int, Layout] = {0: ("s",), 1: (8,), 2: (8,), 3: ("s",)}
 
@@ -89,7 +89,7 @@ class Rdb:
         """Yield all keys. Raises InputError; for a wrong checksum only after the last key."""
         magic = MAGIC.fullmatch(self._take(9))
         if magic is None:
-            raise self._damage("it is no dump of Redis")
+            raise self._damage("it is not an RDB file")
         version = int(magic[1] or magic[2])
         types = OF_VALKEY if version >= VALKEY_FIRST else OF_REDIS
         database = deadline = 0
@@ -104,13 +104,13 @@ class Rdb:
             elif kind not in types:
                 raise InputError(
                     f"{self._label}, byte {self._place() - 1}: unknown type {kind} in a dump of version {version}; if "
-                    "the file is sound, start its server on it, and import from redis://HOST:PORT")
+                    "the file is intact, start its server on it, and import from redis://HOST:PORT")
             else:
                 name, layout = types[kind]
                 if name:
                     yield Other(self._string(), name, deadline, database)
                     deadline = 0
-                self._pass(layout)
+                self._skip(layout)
         crc = extend(self._crc, self._unsummed)
         if version >= WITH_CHECKSUM and int.from_bytes(self._take(8), "little") not in (0, crc):  # 0: rdbchecksum no
             raise InputError(f"{self._label}: its checksum is wrong: the file is damaged")
@@ -122,10 +122,10 @@ class Rdb:
             name, layout = types.get(kind, ("unknown", ()))
             if name:
                 return name
-            self._pass(layout)
+            self._skip(layout)
         return self._string()
 
-    def _pass(self, layout: Layout | list[Any]) -> None:
+    def _skip(self, layout: Layout | list[Any]) -> None:
         for part in layout:
             if part == "s":
                 self._string(wanted=False)
@@ -135,33 +135,33 @@ class Rdb:
                 self._take(part)
             elif isinstance(part, list):
                 for _ in range(self._number()):
-                    self._pass(part)
+                    self._skip(part)
             else:
-                getattr(self, f"_pass_{part}")()
+                getattr(self, f"_skip_{part}")()
 
-    def _pass_score(self) -> None:
+    def _skip_score(self) -> None:
         size = self._take(1)[0]
         self._take(size if size < 253 else 0)  # the others mean NaN and the infinities
 
-    def _pass_module(self) -> None:
+    def _skip_module(self) -> None:
         while tag := self._number():
-            self._pass(self._known(OF_MODULES, tag))
+            self._skip(self._known(OF_MODULES, tag))
 
-    def _pass_array(self) -> None:
+    def _skip_array(self) -> None:
         count = self._number()
         if self._number():
             self._number()  # where the next element goes
         for _ in range(count):
             self._number()
-            self._pass(self._known(OF_ARRAYS, self._number()))
+            self._skip(self._known(OF_ARRAYS, self._number()))
 
-    def _pass_template(self) -> None:
+    def _skip_template(self) -> None:
         template, count = self._number(), self._number()
         self._templates[template] = count
         for _ in range(count):
             self._string(wanted=False)
 
-    def _pass_templated(self) -> None:
+    def _skip_templated(self) -> None:
         for _ in range(self._known(self._templates, self._number())):
             self._string(wanted=False)
 

@@ -59,7 +59,7 @@ def entries(url: Url, tally: Tally, one_node: bool = False) -> Iterator[Entry]:
         place = url
         if masters:
             if _masters(url) != masters:
-                raise Incomplete(f"the cluster has moved slots or changed a master meanwhile, {AGAIN}")
+                raise Incomplete(f"the cluster has moved slots or changed a master during the import, {AGAIN}")
             tally.notes.append(f"{url} is a cluster: read all {len(masters)} of its masters")
     except redis.AuthenticationError as error:
         raise CommandFailed(f"{place}: {error} A password comes from --password-file or REDISCLI_AUTH") from None
@@ -101,7 +101,7 @@ def _reachable(url: Url) -> Url:
 
 
 def _masters(url: Url) -> list[Master] | None:
-    # Returns None for a server that is no node of a cluster.
+    # Returns None for a server that is not a cluster node.
     with closing(_connect(url)) as server:
         info: Any = server.info()
         if not info.get("cluster_enabled") or _is_replica_of_cell(info):
@@ -180,7 +180,7 @@ def _check_node(server: redis.Redis, master: Master) -> None:
 def _check_identity(server: redis.Redis, identity: object) -> None:
     info: Any = server.info()
     if _identity(info) != identity:
-        raise Incomplete(f"the server was restarted or replaced meanwhile, {AGAIN}")
+        raise Incomplete(f"the server was restarted or replaced during the import, {AGAIN}")
 
 
 def _of_database(url: Url, database: int, identity: object, tally: Tally) -> Iterator[Entry]:
@@ -191,7 +191,7 @@ def _of_database(url: Url, database: int, identity: object, tally: Tally) -> Ite
             cursor, keys = step
             for group in _short_strings(server, keys, tally):
                 yield from _strings(server, database, group)
-            _check_identity(server, identity)  # redis-py connects again without a word
+            _check_identity(server, identity)  # redis-py reconnects silently
 
 
 def _short_strings(server: redis.Redis, keys: list[bytes], tally: Tally) -> Iterator[list[bytes]]:

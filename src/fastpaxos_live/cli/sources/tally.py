@@ -15,7 +15,7 @@ TOO_LONG = "longer than the cell allows"
 
 
 class Other(NamedTuple):
-    """A key of Redis that is no string."""
+    """A key of Redis that is not a string."""
 
     key: bytes
     type: str
@@ -48,7 +48,7 @@ class Tally:
 
 
 def now_ms() -> int:
-    """Return the time by which deadlines pass."""
+    """Return the current time in ms since 1970."""
     return time.time_ns() // 1_000_000
 
 

@@ -32,7 +32,7 @@ def cell_secret(cell: CellConfig, *, new: bool) -> bytes | None:
         log.warning("[cell] secret is not set: any host that reaches the peer port may act as a replica")
         return None
     if new and make_secret(path):
-        log.info("made the cell's secret: the same file belongs on every replica's machine", file=str(path))
+        log.info("created the cell's secret: copy this file to every replica's machine", file=str(path))
     return read_secret(path)
 
 
@@ -42,7 +42,7 @@ def read_secret(path: Path) -> bytes:
         file = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)  # opening a pipe would block forever
     except FileNotFoundError:
         raise ConfigError(
-            f"[cell] secret: {path} is missing: copy it from another replica's machine (only `serve --new` makes one)"
+            f"[cell] secret: {path} is missing: copy it from another replica's machine (only `serve --new` creates one)"
         ) from None
     except PermissionError as error:
         raise ConfigError(
@@ -58,9 +58,9 @@ def read_secret(path: Path) -> bytes:
         if is_open_to_others(status, {os.getegid(), *os.getgroups()}):
             mode = f"{stat.S_IMODE(status.st_mode):04o}"
             if not os.fstatvfs(file).f_flag & os.ST_RDONLY:
-                raise ConfigError(f"[cell] secret: {path} is open to others (mode {mode}): chmod 600 {path}")
+                raise ConfigError(f"[cell] secret: {path} is accessible to other users (mode {mode}): chmod 600 {path}")
             # Docker mounts secrets with 0444 and Kubernetes with 0644, for one container; chmod is impossible there.
-            log.warning("the cell's secret is open to others: mount it with mode 0440", file=str(path), mode=mode)
+            log.warning("other users can access the cell's secret: mount it with mode 0440", file=str(path), mode=mode)
         text = os.read(file, FILE_BYTES_MAX + 1)
     except OSError as error:
         raise ConfigError(f"[cell] secret: {path}: {error.strerror}") from None
@@ -76,7 +76,7 @@ def read_secret(path: Path) -> bytes:
 
 
 def is_open_to_others(status: os.stat_result, groups: set[int]) -> bool:
-    """Return whether a file is open to users for which it can't be meant; `groups` are those of this process.
+    """Return whether a file is accessible to unrelated users; `groups` are those of this process.
 
     A service that is not root gets its secrets through the group's bits. Kubernetes gives files to the pod's fsGroup,
     also those that the replica made on a volume. systemd leaves a credential with root and adds an ACL, whose mask

@@ -22,7 +22,7 @@ import structlog
 from ..._api import Replica
 from ...disk.files import Directory, File
 from ...disk.snapshots import snapshot_name, snapshots
-from ..commands.info import ALIASES, failures_tolerated, shown_sum
+from ..commands.info import ALIASES, failures_tolerated, state_checksum
 from ..config import CellConfig
 from ..edge.interface import EdgeFailed
 from ..logging import lines_dropped
@@ -67,7 +67,7 @@ async def read_request(loop: asyncio.AbstractEventLoop, sock: socket.socket) -> 
     head = b""
     while not _END.search(head, 0, HEAD_BYTES_MAX):
         if len(head) > HEAD_BYTES_MAX:
-            raise BadRequest(431, f"a request has at most {HEAD_BYTES_MAX} bytes")
+            raise BadRequest(431, f"the request is longer than {HEAD_BYTES_MAX} bytes")
         if not (part := await loop.sock_recv(sock, HEAD_BYTES_MAX)):
             break
         head += part
@@ -91,11 +91,11 @@ def parse_request(head: bytes) -> Request:
             return Request(event.method.decode(), unquote(path), [each for each in authorities if each])
     except (h11.RemoteProtocolError, ValueError):
         pass
-    raise BadRequest(400, "this is no request of HTTP/1.1")
+    raise BadRequest(400, "not a valid HTTP/1.1 request")
 
 
 async def send_snapshot(loop: asyncio.AbstractEventLoop, sock: socket.socket, directory: Directory) -> None:
-    """Send the whole reply. The disk works at most half of the time for this. Raises OSError, TimeoutError.
+    """Send the whole reply. This keeps the disk busy at most half of the time. Raises OSError, TimeoutError.
 
     The file may be removed meanwhile: it lasts as long as it is open.
     """
@@ -110,10 +110,10 @@ async def send_snapshot(loop: asyncio.AbstractEventLoop, sock: socket.socket, di
         for offset in range(0, size, PART_BYTES):
             began = time.monotonic()
             part = await asyncio.to_thread(file.pread, PART_BYTES, offset)
-            rest = time.monotonic() - began
+            took = time.monotonic() - began
             async with asyncio.timeout(PART_S):
                 await loop.sock_sendall(sock, part)
-            await asyncio.sleep(rest)
+            await asyncio.sleep(took)
     finally:
         await asyncio.to_thread(file.close)
 
@@ -205,7 +205,7 @@ class Admin:
         elif all(map(self._is_own, request.authorities)):
             return None
         else:
-            answer = 403, f"the Host header names another host: ask at http://{self.me.admin}, or by IP address\n"
+            answer = 403, f"the Host header names another host: use http://{self.me.admin}, or an IP address\n"
         return _response(answer, allowed, with_body=request.method != "HEAD")
 
     def _is_own(self, authority: str) -> bool:
@@ -220,7 +220,7 @@ class Admin:
     def _answer(self, path: str) -> Answer:
         route = self._routes.get(path)
         if route is None:
-            return 404, "there are /status, /profile, /healthz and /snapshot\n"
+            return 404, "not found; the paths are /status, /profile, /healthz and /snapshot\n"
         try:
             return route()
         except Exception:  # only this request fails
@@ -252,7 +252,7 @@ class Admin:
         replicas = self.cell.replicas
         fields: dict[str, Any] = {
             **status,
-            "state_sum": shown_sum(status),
+            "state_sum": state_checksum(status),
             "cell": self.cell.name,
             "replica": self.me.name,
             "master": replicas[status["master"] - 1].name if status["master"] else None,

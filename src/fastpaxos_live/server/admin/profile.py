@@ -11,14 +11,14 @@ WRITER = ("groups", "bytes", "wait_us", "write_us")
 
 
 def bounds() -> np.ndarray:
-    """Return the least value of each bucket."""
+    """Return the lower bound of each bucket."""
     buckets = np.arange(BUCKETS, dtype=np.uint64)
     high = np.maximum(buckets // LINEAR, np.uint64(1)) - np.uint64(1)
     return np.where(buckets < LINEAR, buckets, (buckets % LINEAR + np.uint64(LINEAR)) << high)
 
 
 def quantile(counts: np.ndarray, share: float) -> int | None:
-    """Return the least value of the bucket that holds this quantile; None if there are no values."""
+    """Return the lower bound of the bucket that holds this quantile; None if there are no values."""
     total = int(counts.sum())
     if not total:
         return None

@@ -39,7 +39,7 @@ def hello(context: Context, client: Client, args: Args) -> object:
             raise CommandError(f"ERR Syntax error in HELLO option '{c_text(rest[0])}'")
     client.resp = resp
     client.rename()
-    context.tell_core(client)
+    context.update_core(client)
     return {
         "server": "redis",
         "version": VERSION_OF_REDIS,
@@ -68,9 +68,9 @@ def quit(context: Context, client: Client, args: Args) -> object:
 def reset(context: Context, client: Client, args: Args) -> object:
     client.resp, client.redirect, client.readonly, client.name = 2, False, False, ""
     client.rename()
-    context.tell_core(client)
+    context.update_core(client)
     context.replica.select_client(client.conn, 0)
-    if client.muted:  # a reply that is only skipped stays so
+    if client.muted:  # CLIENT REPLY SKIP stays in effect
         client.muted = False
         context.replica.mute_client(client.conn, 0)
     return Simple("RESET")
@@ -120,7 +120,7 @@ def client_kill(context: Context, client: Client, args: Args) -> object:
         if not chosen:
             raise CommandError("ERR No such client")
     else:
-        chosen = unwanted(context, client, args[2:])
+        chosen = clients_to_kill(context, client, args[2:])
     if any(one is client for one in chosen):
         _refuse_in_transaction(context, client)
     for one in chosen:
@@ -210,10 +210,10 @@ def is_normal(kind: bytes) -> bool:
     return option(kind) == b"NORMAL"
 
 
-def unwanted(context: Context, client: Client, options: Args) -> list[Client]:
+def clients_to_kill(context: Context, client: Client, options: Args) -> list[Client]:
     """Return the clients that fit all options of CLIENT KILL. Raises CommandError."""
     fields: dict[str, object] = {}
-    normal = spared = True
+    normal = skip_me = True
     for at in range(0, len(options), 2):
         if at + 1 == len(options):
             raise CommandError(SYNTAX)
@@ -233,13 +233,13 @@ def unwanted(context: Context, client: Client, options: Args) -> list[Client]:
             case b"LADDR":
                 fields["local"] = text(value)
             case b"SKIPME" if option(value) in (b"YES", b"NO"):
-                spared = option(value) == b"YES"
+                skip_me = option(value) == b"YES"
             case _:
                 raise CommandError(SYNTAX)
     return [
         one
         for one in context.numbered.values()
         if normal
-        and not (spared and one is client)
+        and not (skip_me and one is client)
         and all(getattr(one, name) == value for name, value in fields.items())
     ]

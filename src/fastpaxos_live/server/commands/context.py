@@ -23,18 +23,18 @@ log = structlog.get_logger()
 MIDDLE = (
     " sub=0 psub=0 ssub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=0 "
     "events=r cmd="
-)  # of a line: parts of Redis's that do not exist here
+)  # of a line: Redis's fields that are constant here
 
 Args = list[bytes]
 """A request, from the command's name on."""
 
 
-LOOK_S = 0.01  # between two looks for a heartbeat, ...
-LOOKS_MAX = 20  # ... of which `Context.current` makes no more: tools wait for a second
+POLL_S = 0.01  # between two checks for a heartbeat
+POLLS_MAX = 20  # in `Context.current`; tools time out after a second
 
 
 class Timer(Protocol):
-    """A call that was planned."""
+    """A scheduled call."""
 
     def cancel(self) -> object: ...
 
@@ -59,15 +59,15 @@ class Client:
     redirect: bool = False
     readonly: bool = False
     container: str = ""  # the container of `last`, if that is a subcommand
-    sleep: Timer | None = None  # until then it waits for its reply
+    sleep: Timer | None = None  # its reply is deferred until this fires
     muted: bool = False  # since CLIENT REPLY OFF
-    ends: bool = False  # after its next reply
+    ends: bool = False  # close it after its next reply
     head: str = ""  # parts of `line`, which seldom change
     flags: str = ""
     tail: str = ""
 
     def rename(self) -> None:
-        """Build the parts of `line` anew. Call this when any field except `last` has changed."""
+        """Rebuild the cached parts of `line`. Call this when any field except `last` has changed."""
         self.head = f"id={self.id} addr={self.address} laddr={self.local} fd=-1 name={self.name} age="
         self.flags = f" flags={'r' if self.readonly else 'N'} db="
         self.tail = f" user=default redir=-1 resp={self.resp} lib-name={self.lib_name} lib-ver={self.lib_version}\n"
@@ -153,12 +153,12 @@ class Context:
         self.settings = Settings(cell, self.me, replica)
         self.counters = Counters()
         self.saving = Saving()
-        self.messages = RateLimit("more messages of clients")
-        self.failures = RateLimit("more requests failed")
+        self.messages = RateLimit("suppressed DEBUG LOG messages")
+        self.failures = RateLimit("suppressed messages about failed requests")
         self.clients: dict[int, Client] = {}
-        self.numbered: dict[int, Client] = {}  # the same clients, by CLIENT ID, until they are cut
+        self.numbered: dict[int, Client] = {}  # the same clients, by CLIENT ID, until they are killed
 
-    def tell_core(self, client: Client) -> None:
+    def update_core(self, client: Client) -> None:
         self.replica.set_client(client.conn, client.resp, client.redirect, client.readonly)
 
     def is_in_transaction(self, client: Client) -> bool:
@@ -175,30 +175,30 @@ class Context:
             self._touch()
 
     def cut(self, client: Client) -> None:
-        """End the connection of another client at once."""
+        """Close the connection of another client at once."""
         del self.numbered[client.id]
         with suppress(KeyError):  # it is gone, but `on_close` has not run yet
             self.replica.cut_client(client.conn)
 
     def failed(self, client: Client) -> CommandError:
-        """Log the exception of a client's request, and return the reply. There are not too many such lines."""
+        """Log the exception of a client's request, with a rate limit, and return the error reply."""
         if self.failures.allows():
             log.exception("a request failed", command=client.last)
         return CommandError("ERR internal error")
 
     def current(self, client: Client, make: Callable[[], object]) -> object:
-        """Return a reply that shows the writes before the request.
+        """Return a reply that reflects all writes before the request.
 
-        A replica that is not the master may not have applied all of them yet. So it first waits for the next heartbeat,
-        unless none comes. Only one that was on its way for longer than a client's reply and next request is too old.
+        A follower may not have applied them yet, so it waits for the next heartbeat, with a timeout. That heartbeat is
+        too old only if it took longer than the client's last reply and this request together.
         """
         status = self.replica.status()
         if status["serving"] or not status["master"]:
             return make()
 
-        def look(again: int) -> None:
-            if again and self.replica.status()["granted_us"] == status["granted_us"]:
-                client.sleep = self.later(LOOK_S, lambda: look(again - 1))
+        def poll(left: int) -> None:
+            if left and self.replica.status()["granted_us"] == status["granted_us"]:
+                client.sleep = self.later(POLL_S, lambda: poll(left - 1))
                 return
             try:
                 value = make()
@@ -206,10 +206,10 @@ class Context:
                 value = self.failed(client)
             self.answer(client, value)
 
-        look(LOOKS_MAX)
+        poll(POLLS_MAX)
         return LATER
 
     def ask_redirects(self, client: Client) -> None:
-        """Answer this client with MOVED instead of forwarding its requests, since it knows clusters."""
+        """Answer this client with MOVED instead of forwarding its requests, since it is cluster-aware."""
         client.redirect = True
-        self.tell_core(client)
+        self.update_core(client)

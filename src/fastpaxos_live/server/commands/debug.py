@@ -4,7 +4,7 @@ import structlog
 
 from .arguments import c_text, option, text
 from .context import Args, Client, Context
-from .info import shown_sum
+from .info import state_checksum
 from .reply import LATER, OK, CommandError, Encoded, Simple, Verbatim, encode
 
 log = structlog.get_logger()
@@ -15,7 +15,7 @@ LOGGED_BYTES_MAX = 1024  # of a text for the log
 DEBUG_HELP = (
     "DEBUG <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
     "DIGEST",
-    "    Returns a number that is another one after each change of the data, in 40 digits.",
+    "    Returns a checksum of the whole state, in 40 hexadecimal digits.",
     "DIGEST-VALUE <key> [<key> ...]",
     "    Returns a checksum of each value.",
     "ERROR <string>",
@@ -27,7 +27,7 @@ DEBUG_HELP = (
     "OBJECT <key>",
     "    Describes a value. Its address stays the same while the key exists.",
     "PAUSE-CRON <0|1>",
-    "    Has no effect: work that is due is not put off.",
+    "    Has no effect: background work is never paused.",
     "POPULATE <count> [<prefix>] [<size>]",
     "    Creates the keys key:0, key:1 and so on, unless they exist.",
     "PROTOCOL <type>",
@@ -52,7 +52,7 @@ ERR_TYPE = (
 
 
 def debug(context: Context, client: Client, args: Args) -> object:
-    """Reply as a redis-server does if what the client wants does no harm, or is so anyway.
+    """Reply as a redis-server does if the subcommand is harmless, or its effect holds anyway.
 
     The core answers DIGEST-VALUE, OBJECT, POPULATE and SDSLEN. RELOAD and LOADAOF show that no write is lost in a
     restart: each one is in the log before its reply. SET-ACTIVE-EXPIRE has no effect, since keys expire at the same
@@ -71,12 +71,12 @@ def debug(context: Context, client: Client, args: Args) -> object:
         case (b"LOADAOF", _) | (b"SET-ACTIVE-EXPIRE" | b"PAUSE-CRON", 3):
             return OK
         case (b"DIGEST", 2):
-            return context.current(client, lambda: Simple(f"{shown_sum(context.replica.status()):040x}"))
+            return context.current(client, lambda: Simple(f"{state_checksum(context.replica.status()):040x}"))
         case (b"DIGEST-VALUE", 2):
             return []
         case (b"LOG", 3):
             if context.messages.allows():
-                log.info("a client's message", client=client.address, text=text(args[2][:LOGGED_BYTES_MAX]))
+                log.info("DEBUG LOG", client=client.address, text=text(args[2][:LOGGED_BYTES_MAX]))
             return OK
         case (b"ERROR", 3):
             raise CommandError(text(args[2]))

@@ -1,4 +1,4 @@
-"""Dispatch of the requests that a replica hands up to Python.
+"""Dispatch of the requests that the core passes to Python.
 
 The core answers most commands itself. `COMMANDS` (spec/commands.py) lists all commands. A handler is a function named
 after its command, or after "container_subcommand", in the module of its group.
@@ -25,7 +25,7 @@ from .reply import LATER, CommandError, NotQueued, encode, encode_error
 
 log = structlog.get_logger()
 
-HINTED_MAX = 1000  # (host, sentence) pairs that are remembered; after that nothing more is logged
+HINTED_MAX = 1000  # (host, hint) pairs that are remembered; after that nothing more is logged
 
 Handler = Callable[[Context, Client, Args], object]
 HANDLERS: dict[str, Handler] = {
@@ -37,23 +37,23 @@ HANDLERS: dict[str, Handler] = {
 
 
 def hint_of(name: str) -> str | None:
-    """Return the sentence for the command of that name."""
+    """Return the hint for the command of that name."""
     return next((text for names, text in HINTS.items() if name.upper() in names.split()), None)
 
 
 class Hints:
-    """Logs each sentence once for each host."""
+    """Logs an alternative to an unsupported command, once for each hint and host. The reply stays Redis's."""
 
     def __init__(self) -> None:
-        self._told: set[tuple[str, str]] = set()
+        self._logged: set[tuple[str, str]] = set()
 
     def tell(self, address: str, name: str, text: str | None) -> None:
         """Log `text` for the client at `address`, which asked for `name`."""
-        told = (address.rpartition(":")[0], text or "")
-        if text is None or told in self._told or len(self._told) >= HINTED_MAX:
+        pair = (address.rpartition(":")[0], text or "")
+        if text is None or pair in self._logged or len(self._logged) >= HINTED_MAX:
             return
-        self._told.add(told)
-        log.warning("a client asks for what isn't here", client=address, command=name, hint=text)
+        self._logged.add(pair)
+        log.warning("unsupported command", client=address, command=name, hint=text)
 
 
 class NoCommand(CommandError):
@@ -65,7 +65,7 @@ class NoCommand(CommandError):
 
 
 class Commands:
-    """Answers the requests that a replica hands up (`Replica.drain_calls`)."""
+    """Answers the requests that the core passes to Python (`Replica.drain_calls`)."""
 
     def __init__(
         self, replica: Replica, cell: CellConfig, name: str, touch: Callable[[], None], later: Later

@@ -40,10 +40,10 @@ MAY_LOSE = {
 }
 
 
-def shown_sum(status: Status) -> int:
+def state_checksum(status: Status) -> int:
     """Return a checksum of the state that replicas have in common, as clients see it; 0: there are no keys.
 
-    The sum itself would give the seed of the keys' hashes away: a client could compare it before and after a write.
+    The raw checksum would leak the seed of the key hashes: a client could compare it before and after a write.
     """
     total = status["state_sum"]
     return total and int.from_bytes(sha256(total.to_bytes(8, "little")).digest()[:8], "little")
@@ -398,7 +398,7 @@ replica_section = Section(
     Field("operations_applied", lambda v: v.status["operations"], "Logged operations applied since the start."),
     Field("reads_answered", lambda v: v.status["reads"], "Reads answered since the start."),
     Field("sessions", lambda v: v.status["sessions"], "Open client sessions (`FPL.SESSION`)."),
-    Field("state_checksum", lambda v: shown_sum(v.status),
+    Field("state_checksum", lambda v: state_checksum(v.status),
           "A checksum of the whole state; equal on all replicas at the same instance.", "state_sum"),
     Field("states_compared", lambda v: v.checks["compared"],
           "Heartbeats since the start whose state checksum matched this replica's."),

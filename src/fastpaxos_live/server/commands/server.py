@@ -88,7 +88,7 @@ def _cancel_bgsave(context: Context) -> object:
 
 
 def bgrewriteaof(context: Context, client: Client, args: Args) -> object:
-    # After a snapshot, the log begins later.
+    # A snapshot compacts the log.
     return Simple(f"Background append only file rewriting {_ask(context, client)}")
 
 

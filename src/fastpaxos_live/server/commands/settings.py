@@ -19,7 +19,7 @@ IS_IMMUTABLE = "can't set immutable config"
 class Setting(NamedTuple):
     """A setting that can be changed while the replica runs."""
 
-    first: str  # its value at the start
+    initial: str  # its value at the start
     read: Callable[[str], str]
     """Returns a new value as CONFIG GET shows it. Raises ValueError with the reason if there is no such value."""
 
@@ -30,17 +30,17 @@ def _within(number: int, least: int, most: int) -> str:
     return str(number)
 
 
-def _integer(first: int, least: int = 0, most: int = INTEGER_MAX) -> Setting:
+def _integer(initial: int, least: int = 0, most: int = INTEGER_MAX) -> Setting:
     def read(value: str) -> str:
         number = parse_integer(encode_text(value))
         if number is None:
             raise ValueError("argument couldn't be parsed into an integer")
         return _within(number, least, most)
 
-    return Setting(str(first), read)
+    return Setting(str(initial), read)
 
 
-def _memory(first: int, most: int = INTEGER_MAX, least: int = 0) -> Setting:
+def _memory(initial: int, most: int = INTEGER_MAX, least: int = 0) -> Setting:
     def read(value: str) -> str:  # such as 100mb
         found = re.fullmatch(r"([0-9]{0,19})([a-z]{0,2})", value.lower())
         unit = UNITS.get(found[2]) if found else None
@@ -48,25 +48,25 @@ def _memory(first: int, most: int = INTEGER_MAX, least: int = 0) -> Setting:
             raise ValueError("argument must be a memory value")
         return _within(int(found[1] or "0") * unit, least, most)
 
-    return Setting(str(first), read)
+    return Setting(str(initial), read)
 
 
-def _flag(first: str) -> Setting:
+def _flag(initial: str) -> Setting:
     def read(value: str) -> str:
         if value.lower() not in ("yes", "no"):
             raise ValueError("argument must be 'yes' or 'no'")
         return value.lower()
 
-    return Setting(first, read)
+    return Setting(initial, read)
 
 
-def _choice(first: str, *known: str) -> Setting:
+def _choice(initial: str, *known: str) -> Setting:
     def read(value: str) -> str:
         if value.lower() not in known:
             raise ValueError(f"argument(s) must be one of the following: {', '.join(known)}")
         return value.lower()
 
-    return Setting(first, read)
+    return Setting(initial, read)
 
 
 def _save(value: str) -> str:
@@ -93,7 +93,7 @@ def _fsync(policy: str) -> Setting:
 
 EFFECTIVE = {
     "timeout": _integer(0, 0, INT_MAX),
-    "maxmemory": _memory(0, INSTANCE_MAX),  # at first, the limit that the replica has
+    "maxmemory": _memory(0, INSTANCE_MAX),  # initially the limit that the replica has
 }
 # Programs that were written for Redis change these, but they have no effect here. Each is about values of another type,
 # about work that this program does in its own way, or about safety: a write is always in the log before its reply.
@@ -188,7 +188,7 @@ class Settings:
             "proto-max-bulk-len": str(cell.limits.value_bytes_max),
             "requirepass": "",
         }
-        self._change({name: setting.first for name, setting in self._mutable.items()})
+        self._change({name: setting.initial for name, setting in self._mutable.items()})
         self._change({"maxmemory": str(replica.memory()["limit"])})
 
     def _change(self, values: dict[str, str]) -> None:
