@@ -17,6 +17,9 @@ DISK_BYTES = 24 * MIB
 KEYS, VALUE_BYTES = 20, 200_000  # a sixth of the disk, and more than a file of the log
 LIMITS = {"segment_bytes": 2 * MIB}
 
+DATA_MIB, DISK_MIB = 16, 38
+TIGHT_LIMITS = {"segment_bytes": MIB // 4}  # the data is as large as many files of the log, as in a large store
+
 
 def disk_bytes(cell: Cell, i: int) -> int:
     return sum(path.stat().st_size for path in cell.data(i).iterdir())
@@ -127,3 +130,27 @@ def test_the_room_of_deleted_data_comes_back(tmp_path: Path, way: str) -> None:
         client.set("last", "kept")
         cell.restart(1)
         assert cell.client(cell.wait_ready()).mget("last", "key 1") == [b"kept", None]
+
+
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("saves", [
+    pytest.param(1, id="the log stops early, since the data may grow"),
+    pytest.param(2, id="the older snapshot has the room of the next one"),
+])  # fmt: skip
+def test_a_disk_for_little_more_than_twice_the_data_never_stays_full(tmp_path: Path, saves: int) -> None:
+    env = small_disk(tmp_path, Disks(tmp_path, 1), 1)
+    env[1]["FPL_SMALL_BYTES"] = str(DISK_MIB * MIB)
+    with Cell(tmp_path / "cell", 1, limits=TIGHT_LIMITS, env=env) as cell:
+        client = cell.client(1)
+        for key in range(DATA_MIB):
+            client.setrange(f"long {key}", MIB, "x")
+        for number in range(saves):
+            client.set("key", number)
+            client.save()
+
+        def write() -> bool:
+            return bool(client.set("key", bytes(100_000)))
+
+        wait_until(lambda: write() and cell.info(1)["rdb_saves"] > saves, "a snapshot that makes room")
+        for _ in range(5):
+            wait_until(write, "room for a write")

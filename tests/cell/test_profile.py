@@ -1,30 +1,19 @@
 """Run `fastpaxos-live profile` on real cells."""
 
 import json
-import subprocess
-import sys
 import threading
 from pathlib import Path
 
 import pytest
+from tests.kit.programs import assert_one_line, run
 
-from fastpaxos_live.testing import HOST, WAIT_S, Cell, connect, free_ports
-
-
-def run(*arguments: object) -> subprocess.CompletedProcess[str]:
-    command = [sys.executable, "-m", "fastpaxos_live", "profile", *map(str, arguments)]
-    return subprocess.run(command, capture_output=True, text=True, timeout=WAIT_S)
-
-
-def assert_one_line(done: subprocess.CompletedProcess[str], code: int, word: str) -> None:
-    assert done.returncode == code, done
-    assert len(done.stderr.strip().splitlines()) == 1 and word in done.stderr, done.stderr
+from fastpaxos_live.testing import HOST, Cell, connect, free_ports
 
 
 def test_stages_of_a_cell_under_load_add_up(cell: Cell) -> None:
     master = cell.wait_ready()
     if cell.core == "python":
-        assert_one_line(run(f"{HOST}:{cell.ports[master]}"), 1, "no profile counters")
+        assert_one_line(run("profile", f"{HOST}:{cell.ports[master]}"), 1, "no profile counters")
         return
     stop = threading.Event()
 
@@ -36,7 +25,7 @@ def test_stages_of_a_cell_under_load_add_up(cell: Cell) -> None:
     thread = threading.Thread(target=load)
     thread.start()
     try:
-        done = run(f"{HOST}:{cell.ports[master]}", "--seconds", 0.5, "--json")
+        done = run("profile", f"{HOST}:{cell.ports[master]}", "--seconds", 0.5, "--json")
     finally:
         stop.set()
         thread.join()
@@ -82,7 +71,8 @@ def assert_batches(found: dict, operations: int) -> None:
 
 @pytest.mark.long
 def test_started_cell_and_plot(tmp_path: Path) -> None:
-    done = run("--start", "--seconds", 0.2, "--clients", 2, "--depth", 2, "--out", tmp_path / "stages.png")
+    load = "--start", "--clients", 2, "--depth", 2
+    done = run("profile", *load, "--seconds", 0.2, "--out", tmp_path / "stages.png")
     assert done.returncode == 0, done.stderr
     assert "(master)" in done.stdout and "log writer" in done.stdout
     assert {"recv", "apply"} <= {line.split()[1] for line in done.stdout.splitlines() if line.startswith("│")}
@@ -91,6 +81,6 @@ def test_started_cell_and_plot(tmp_path: Path) -> None:
 
 
 def test_what_cannot_be_is_one_line(tmp_path: Path) -> None:
-    assert_one_line(run("nonsense"), 2, "host:port")
-    assert_one_line(run(f"{HOST}:{free_ports(1)[0]}"), 1, "no replica answers")
-    assert_one_line(run("--out", tmp_path / "stages.gif"), 2, ".png")
+    assert_one_line(run("profile", "nonsense"), 2, "host:port")
+    assert_one_line(run("profile", f"{HOST}:{free_ports(1)[0]}"), 1, "no replica answers")
+    assert_one_line(run("profile", "--out", tmp_path / "stages.gif"), 2, ".png")

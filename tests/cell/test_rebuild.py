@@ -13,7 +13,8 @@ from pathlib import Path
 import pytest
 import redis
 from fastpaxos_live.server.again import AGAIN
-from tests.cell.test_up import Up, assert_one_line, ports_of_up, run, status
+from tests.cell.test_up import Up, ports_of_up, status
+from tests.kit.programs import assert_one_line, run
 
 from fastpaxos_live.disk.datadir import read_meta, write_meta
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES

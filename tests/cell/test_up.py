@@ -14,43 +14,16 @@ from typing import Any
 
 import pytest
 from tests.kit import CORES
+from tests.kit.programs import assert_one_line, command, run
 from tests.kit.terminal import Terminal
 
 from fastpaxos_live.cli.local import ADMIN_OFFSET, PEER_OFFSET
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, connect, free_ports, listens, wait_until
 
 REPLICA_KEYS = {
-    "name",
-    "client",
-    "peer",
-    "admin",
-    "pid",
-    "role",
-    "voting",
-    "sequence_number",
-    "epoch",
-    "instance_committed",
-    "instance_applied",
-    "lease_ms_left",
-}
-
-
-def command(*arguments: object) -> list[str]:
-    return [sys.executable, "-m", "fastpaxos_live", *map(str, arguments)]
-
-
-def run(*arguments: object) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(command(*arguments), capture_output=True, text=True, timeout=WAIT_S)
-
-
-def assert_one_line(done: subprocess.CompletedProcess[str], code: int, *words: str) -> None:
-    """Check that the command failed with this code, and that one line on stderr has all the words."""
-    assert done.returncode == code, done
-    assert "Traceback" not in done.stderr
-    lines = done.stderr.strip().splitlines()
-    assert len(lines) == 1, done.stderr
-    for word in words:
-        assert word in lines[0]
+    "name", "client", "peer", "admin", "pid", "role", "voting", "sequence_number", "epoch", "instance_committed",
+    "instance_applied", "lease_ms_left",
+}  # fmt: skip
 
 
 class Up:
@@ -189,14 +162,7 @@ def test_status_and_a_killed_replica_comes_back(start: Any) -> None:
     port = ports_of_up()
     start(port).wait_ready()
     before = status(port)
-    assert before.keys() >= {
-        "cell",
-        "master",
-        "failures_tolerated",
-        "failures_configured",
-        "problems",
-        "replicas",
-    }
+    assert before.keys() >= {"cell", "master", "failures_tolerated", "failures_configured", "problems", "replicas"}
     assert before["failures_configured"] == 1
     assert all(replica.keys() >= REPLICA_KEYS for replica in before["replicas"])
     masters = [replica for replica in before["replicas"] if replica["role"] == "master"]
@@ -227,7 +193,7 @@ def test_the_live_table_on_a_terminal(tmp_path: Path) -> None:
         with connect(port) as client:
             client.set("key", 1)
         terminal.wait_for("tolerates 1 of 1")
-        for heading in ("replica", "role", "sequence", "epoch", "committed", "applied", "op/s"):
+        for heading in ("replica", "role", "seqno", "epoch", "committed", "applied", "op/s"):
             terminal.wait_for(heading)
         terminal.wait_for("r1")
         assert terminal.finish(signal.SIGINT) == 0
@@ -245,51 +211,9 @@ def test_no_restart(start: Any) -> None:
     assert status(port)["problems"]
 
 
-@pytest.mark.sample(2)
-@pytest.mark.parametrize(
-    ("arguments", "words"),
-    [
-        (("up", "--replicas", "0"), ["replicas"]),
-        (("up", "--replicas", "10"), ["replicas"]),
-        (("up", "--port", "70000"), ["port"]),
-        (("up", "--fsync", "sometimes"), ["sometimes", "always"]),
-        (("up", "--fsync", "interval:x"), ["interval"]),
-        (("up", "--core", "rust"), ["rust"]),
-        (("serve", "--name", "r1"), ["config"]),
-        (("serve", "--config", "/nowhere/cell.toml", "--name", "r1"), ["/nowhere/cell.toml"]),
-        (("status", "nonsense"), ["nonsense"]),
-        (("dance",), ["dance"]),
-        (("up", "--dance"), ["--dance"]),
-    ],
-    ids=lambda value: " ".join(value) if isinstance(value, tuple) else "",
-)
-def test_wrong_use(arguments: tuple[str, ...], words: list[str]) -> None:
-    assert_one_line(run(*arguments), 2, *words)
-
-
 def test_status_of_nobody() -> None:
     port = free_ports(1)[0]
     assert_one_line(run("status", f"{HOST}:{port}"), 1, str(port))
-
-
-@pytest.mark.sample(1)
-@pytest.mark.parametrize(
-    ("broken", "words"),
-    [
-        (("fsync = ", "fsink = "), ["fsink", "fsync"]),
-        (('name = "r2"', 'name = "r1"'), ["r1"]),
-        (("[cell]", "[cell"), ["cell.toml"]),
-    ],
-)
-def test_a_broken_configuration(tmp_path: Path, broken: tuple[str, str], words: list[str]) -> None:
-    cell = Cell(tmp_path)
-    cell.config.write_text(cell.config.read_text().replace(*broken))
-    assert_one_line(run("serve", "--config", cell.config, "--name", "r1"), 2, *words)
-
-
-def test_an_unknown_name(tmp_path: Path) -> None:
-    cell = Cell(tmp_path)
-    assert_one_line(run("serve", "--config", cell.config, "--name", "r7"), 2, "r7")
 
 
 def test_an_empty_directory_is_not_taken_for_a_new_replica(tmp_path: Path) -> None:

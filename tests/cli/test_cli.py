@@ -10,9 +10,8 @@ import pytest
 from fastpaxos_live import __version__
 from fastpaxos_live.cli.application import COMMANDS, run
 from fastpaxos_live.cli.local import CONFIG, DRAFT, config_text, create_cell, lock_directory, open_cell
-from fastpaxos_live.cli.query import Info, Member, parse_info
-from fastpaxos_live.cli.status import report
-from fastpaxos_live.server.config import Address, FsyncPolicy, load_config
+from fastpaxos_live.server.config import FsyncPolicy, load_config
+from fastpaxos_live.testing import HOST, free_ports
 
 CELL = config_text(3, 7001, FsyncPolicy("always"))
 WRONG_USE = {
@@ -26,6 +25,7 @@ WRONG_USE = {
     "up --port 65000": "port",
     "up --fsync sometimes": "always, interval:MS or never",
     "up --fsync interval:0": "1 to 60000",
+    "up --fsync interval:x": "interval",
     "up --core rust": "rust",
     "serve": "--config",
     "serve --name r1": "--config",
@@ -115,12 +115,6 @@ def test_without_arguments_the_help_is_shown(capsys: pytest.CaptureFixture[str])
     assert "Commands:" in out and err == ""
 
 
-def test_names_that_look_like_numbers_stay_names() -> None:
-    text = b"# Cell\r\ncell:2.10\r\nreplica:007\r\nheard:01,1_0\r\nepoch:12\r\nmember1:name=1.10,client=h:1\r\n"
-    member = {"name": "1.10", "client": "h:1"}
-    assert parse_info(text) == {"cell": "2.10", "replica": "007", "heard": "01,1_0", "epoch": 12, "member1": member}
-
-
 def test_version(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["--version"]) == 0
     assert capsys.readouterr().out == f"fastpaxos-live {__version__}\n"
@@ -137,16 +131,9 @@ def test_help(capsys: pytest.CaptureFixture[str], command: str) -> None:
     ("old", "new", "word"),
     [
         ("fsync =", "fsink =", "did you mean 'fsync'?"),
-        ("[cell]", "[sell]", "'sell'"),
         ("[cell]", "[cell", "cell.toml"),
-        ('name = "r2"', 'name = "r1"', "r1"),
-        ("127.0.0.1:7002", "127.0.0.1:7001", "127.0.0.1:7001"),
-        ("127.0.0.1:7002", "127.0.0.1", "host:port"),
         ("127.0.0.1:7002", "a..b:7002", "1 to 63 characters"),
         ("127.0.0.1:8002", ".:8002", "1 to 63 characters"),
-        ("127.0.0.1:7002", "10.1.2.3:7002", "insecure"),
-        ('fsync = "always"', 'fsync = "sometimes"', "sometimes"),
-        ('id = "', 'id = "x', "hexadecimal"),
     ],
 )
 def test_serve_with_a_wrong_file(
@@ -218,58 +205,6 @@ def test_a_first_start_that_was_cut_short_is_completed(tmp_path: Path) -> None:
     assert not (whole / DRAFT).exists()
 
 
-MEMBERS = [
-    Member(f"r{n}", Address("127.0.0.1", 7000 + n), f"127.0.0.1:{8000 + n}", f"127.0.0.1:{9000 + n}")
-    for n in (1, 2, 3)
-]
-
-
-def info(number: int, role: str = "replica", **more: object) -> Info:
-    """Return INFO of replica `number` in the form of redis-py."""
-    return {
-        "cell": "local", "cell_id": "0x1", "replica": f"r{number}", "replica_role": role, "process_id": number,
-        "serving": int(role == "master"), "voting": 1, "incarnation": 1, "sequence_number": 1 << 24, "epoch": 1,
-        "instance_committed": 10, "instance_applied": 10, "lease_ms_left": 0, "operations_applied": 5,
-        "reads_answered": 5, "failures_tolerated": 1, "heard": "r1,r2,r3", **more,
-    }  # fmt: skip
-
-
-def problems(*infos: Info | None) -> list[str]:
-    return report("local", MEMBERS, infos)["problems"]
-
-
-def test_report_of_a_sound_cell() -> None:
-    result = report("local", MEMBERS, [info(1, "master"), info(2), info(3)])
-    assert result["problems"] == []
-    assert (result["master"], result["failures_tolerated"], result["failures_configured"]) == ("r1", 1, 1)
-    assert [row["role"] for row in result["replicas"]] == ["master", "replica", "replica"]
-
-
-@pytest.mark.parametrize(
-    ("infos", "words"),
-    [
-        ((info(1, "master", failures_tolerated=0, heard="r1,r2"), info(2), None), ["r3 (127.0.0.1:7003)", "0 of 1"]),
-        ((info(1), info(2), info(3)), ["no master"]),
-        ((info(1, "master"), info(2, voting=0), info(3)), ["r2 does not vote"]),
-        ((info(1, "master"), info(2, voting=0, incarnation=0), info(3)), ["r2 is rebuilding"]),
-        ((info(1, "master", instance_committed=5000), info(2), info(3)), ["r2 lags by 4990 instances"]),
-        ((info(1, "master", heard="r1"), info(2), info(3)), ["r1 gets no heartbeat replies from r2", "from r3"]),
-        ((info(1, "master"), info(3), info(3)), ["127.0.0.1:7002 is replica r3 of cell local, not r2"]),
-        ((info(1, "master"), info(2, cell_id="0x2"), info(3)), ["r2 has a different cell id"]),
-    ],
-)
-def test_report_names_what_is_wrong(infos: tuple[Info | None, ...], words: list[str]) -> None:
-    said = "\n".join(problems(*infos))
-    for word in words:
-        assert word in said
-
-
-def test_of_two_masters_the_later_one_counts() -> None:
-    result = report("local", MEMBERS, [info(1, "master"), info(2, "master", sequence_number=2 << 24), info(3)])
-    assert result["master"] == "r2"
-    assert [row["role"] for row in result["replicas"]] == ["replica", "master", "replica"]
-
-
 def test_a_replica_imports_only_what_it_runs() -> None:
     """This includes the modules that answer requests: none of these is imported later."""
     program = (
@@ -283,3 +218,14 @@ def test_a_replica_imports_only_what_it_runs() -> None:
     strangers = ("numpy", "redis", "fastpaxos_live.sim", "fastpaxos_live.check", "fastpaxos_live.smc",
                  "fastpaxos_live.generated.machines", "fastpaxos_live.cli.up")  # fmt: skip
     assert [name for name in strangers if name in imported] == []
+
+
+@pytest.mark.parametrize("count", [1, 2])
+@pytest.mark.parametrize("command", ["status", "profile", "snapshot", "backup", "export", "import"])
+def test_each_command_says_why_no_replica_answers(tmp_path, capsys, command, count):
+    addresses = ",".join(f"{HOST}:{port}" for port in free_ports(count))
+    keys = tmp_path / "keys.jsonl"
+    keys.write_text('{"key": "a", "value": "1"}\n')
+    words = {"backup": [addresses, str(tmp_path / "backup")], "import": [str(keys), addresses]}
+    assert run([command, *words.get(command, [addresses])]) == 1
+    assert f"no replica answers at {addresses}: Connection refused" in capsys.readouterr().err

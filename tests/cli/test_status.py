@@ -1,16 +1,32 @@
-"""`status` and the table of `up`: earlier releases, narrow terminals, and text that stays text."""
+"""What commands make of the replicas' INFO: the report of `status`, its table, and the rates of `up`."""
 
 import re
 from typing import Any
 
 import pytest
 from rich.console import Console
-from tests.cli.test_up import MEMBERS, info
 
-from fastpaxos_live.cli.query import Member, info_of
+from fastpaxos_live.cli.query import Info, Member, info_of, members_of, parse_info
 from fastpaxos_live.cli.status import cell_table, report
-from fastpaxos_live.cli.up import signal_name
+from fastpaxos_live.cli.terminal import number_text
+from fastpaxos_live.cli.up import Rates
 from fastpaxos_live.text import Address
+
+MEMBERS = [Member(f"r{i}", Address("127.0.0.1", 7000 + i), f"p{i}", f"a{i}") for i in (1, 2, 3)]
+
+
+def info(i: int, role: str = "replica", **changes: object) -> Info:
+    """Return INFO of replica i in the form of redis-py."""
+    fields = {
+        "cell": "test", "cell_id": "0x05", "replica": f"r{i}", "replica_role": role,
+        "serving": int(role == "master"), "voting": 1, "incarnation": 1, "process_id": 100 + i, "epoch": 2,
+        "sequence_number": 33619969, "instance_committed": 10, "instance_applied": 9,
+        "lease_ms_left": 0, "operations_applied": 5, "reads_answered": 2, "uptime_in_seconds": 18,
+        "failures_tolerated": "unknown", "heard": "unknown",
+    }  # fmt: skip
+    if role == "master":
+        fields |= {"failures_tolerated": 1, "heard": "r1,r2,r3", "lease_ms_left": 400}
+    return {**fields, **changes}
 
 
 def shown(result: dict[str, Any], width: int, rates: dict[str, float] | None = None) -> list[str]:
@@ -41,7 +57,7 @@ def test_a_full_master_of_an_earlier_release() -> None:
 
 def test_a_new_cell_has_all_columns_at_80() -> None:
     lines = shown(report("test", MEMBERS, [info(1, "master"), info(2), info(3)]), 80)
-    assert lines[1].split() == "name client role sequence epoch committed applied lease voting".split()
+    assert lines[1].split() == "name client role seqno epoch committed applied lease voting".split()
     assert lines[2].split() == "r1 127.0.0.1:7001 master 2.1.1 2 10 9 400ms yes".split()
 
 
@@ -67,5 +83,73 @@ def test_text_of_a_replica_stays_text() -> None:
     assert not re.search("[\x1b\x07]", text)
 
 
-def test_any_signal_may_end_a_replica() -> None:
-    assert (signal_name(9), signal_name(40)) == ("SIGKILL", "signal 40")
+def problems(*infos: Info | None) -> list[str]:
+    return report("test", MEMBERS, infos)["problems"]
+
+
+def test_report_of_a_sound_cell() -> None:
+    result = report("test", MEMBERS, [info(1, "master"), info(2), info(3)])
+    assert result["problems"] == []
+    assert (result["master"], result["failures_tolerated"], result["failures_configured"]) == ("r1", 1, 1)
+    assert [row["role"] for row in result["replicas"]] == ["master", "replica", "replica"]
+
+
+@pytest.mark.parametrize(
+    ("infos", "words"),
+    [
+        ((info(1, "master", failures_tolerated=0, heard="r1,r2"), info(2), None), ["r3 (127.0.0.1:7003)", "0 of 1"]),
+        ((info(1), info(2), info(3)), ["no master"]),
+        ((info(1, "master"), info(2, voting=0), info(3)), ["r2 does not vote"]),
+        ((info(1, "master"), info(2, voting=0, incarnation=0), info(3)), ["r2 is rebuilding", "90 %, 3 s left"]),
+        ((info(1, "master", instance_committed=5000), info(2), info(3)), ["r2 lags by 4991 instances"]),
+        ((info(1, "master", heard="r1"), info(2), info(3)), ["r1 gets no heartbeat replies from r2", "from r3"]),
+        ((info(1, "master"), info(3), info(3)), ["127.0.0.1:7002 is replica r3 of cell test, not r2"]),
+        ((info(1, "master"), info(2, cell_id="0x2"), info(3)), ["r2 has a different cell id"]),
+    ],
+)
+def test_report_names_what_is_wrong(infos: tuple[Info | None, ...], words: list[str]) -> None:
+    said = "\n".join(problems(*infos))
+    for word in words:
+        assert word in said
+
+
+def test_of_two_masters_the_later_one_counts() -> None:
+    result = report("test", MEMBERS, [info(1, "master"), info(2, "master", sequence_number=3 << 24), info(3)])
+    assert result["master"] == "r2"
+    assert [row["role"] for row in result["replicas"]] == ["replica", "master", "replica"]
+
+
+def test_names_that_look_like_numbers_stay_names() -> None:
+    text = b"# Cell\r\ncell:2.10\r\nreplica:007\r\nheard:01,1_0\r\nepoch:12\r\nmember1:name=1.10,client=h:1\r\n"
+    member = {"name": "1.10", "client": "h:1"}
+    assert parse_info(text) == {"cell": "2.10", "replica": "007", "heard": "01,1_0", "epoch": 12, "member1": member}
+
+
+def test_members_as_a_replica_names_them() -> None:
+    fields = {"name": "r1", "client": "[::1]:7001", "peer": "[::1]:8001", "admin": "[::1]:9001"}
+    assert members_of({"members": 1, "member1": fields}) == [
+        Member("r1", Address("::1", 7001), "[::1]:8001", "[::1]:9001")
+    ]
+
+
+def test_the_table_shows_all_that_is_known() -> None:
+    result = report("test", MEMBERS, [info(1, "master"), info(2, voting=0), None])
+    console = Console(width=140, color_system=None)
+    with console.capture() as captured:
+        console.print(cell_table(result, {"r1": 12345.6}))
+    text = captured.get()
+    assert "cell test: master r1, tolerates 1 of 1 failures" in text
+    assert "2.1.1" in text and "12,346" in text and "down" in text
+    assert "! r3 (127.0.0.1:7003) does not answer" in text
+    assert number_text(7 << 24 | 3 << 16 | 2) == "7.3.2"
+
+
+def test_rates_need_two_looks_at_one_process() -> None:
+    rates = Rates()
+    first = report("test", MEMBERS, [info(1, "master"), info(2), None])
+    assert rates.of(first) == {}
+    second = report(
+        "test", MEMBERS, [info(1, "master", reads_answered=1000), info(2, process_id=7), info(3)]
+    )
+    assert rates.of(second).keys() == {"r1"}
+    assert rates.of(second) == {"r1": 0, "r2": 0, "r3": 0}

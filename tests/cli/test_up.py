@@ -1,4 +1,4 @@
-"""The parts of `up` and `status`: a local cell's directory, the table, rates, a replica's process."""
+"""The parts of `up`: a local cell's directory, and a replica's process."""
 
 import json
 import math
@@ -11,17 +11,13 @@ from pathlib import Path
 
 import pytest
 from fastpaxos_live.server.again import STAY_DOWN
-from rich.console import Console
 from xxhash import xxh64_hexdigest
 
 from fastpaxos_live.cli.errors import CommandFailed
 from fastpaxos_live.cli.local import ADMIN_OFFSET, CONFIG, DRAFT, PEER_OFFSET, lock_directory, open_cell
-from fastpaxos_live.cli.query import Info, Member, members_of
-from fastpaxos_live.cli.status import cell_table, report
-from fastpaxos_live.cli.terminal import number_text
-from fastpaxos_live.cli.up import STABLE_S, Child, Rates, message_of
+from fastpaxos_live.cli.up import STABLE_S, Child, message_of, signal_name
 from fastpaxos_live.server.access.secret import read_secret
-from fastpaxos_live.server.config import Address, CellConfig, FsyncPolicy, load_config
+from fastpaxos_live.server.config import CellConfig, FsyncPolicy, load_config
 from fastpaxos_live.testing import free_ports, wait_until
 
 
@@ -119,53 +115,6 @@ def test_a_secret_that_was_lost_is_not_made_anew(tmp_path: Path) -> None:
     cell.secret.unlink()
     make_cell(tmp_path, None, None, None)
     assert not cell.secret.exists()
-
-
-MEMBERS = [Member(f"r{i}", Address("127.0.0.1", 7000 + i), f"p{i}", f"a{i}") for i in (1, 2, 3)]
-
-
-def info(i: int, role: str = "replica", **changes: object) -> Info:
-    """Return INFO of replica i in the form of redis-py."""
-    fields = {
-        "cell": "test", "cell_id": "0x05", "replica": f"r{i}", "replica_role": role,
-        "serving": int(role == "master"), "voting": 1, "incarnation": 1, "process_id": 100 + i, "epoch": 2,
-        "sequence_number": 33619969, "instance_committed": 10, "instance_applied": 9,
-        "lease_ms_left": 0, "operations_applied": 5, "reads_answered": 2,
-        "failures_tolerated": "unknown", "heard": "unknown",
-    }  # fmt: skip
-    if role == "master":
-        fields |= {"failures_tolerated": 1, "heard": "r1,r2,r3", "lease_ms_left": 400}
-    return {**fields, **changes}
-
-
-def test_members_as_a_replica_names_them() -> None:
-    fields = {"name": "r1", "client": "[::1]:7001", "peer": "[::1]:8001", "admin": "[::1]:9001"}
-    assert members_of({"members": 1, "member1": fields}) == [
-        Member("r1", Address("::1", 7001), "[::1]:8001", "[::1]:9001")
-    ]
-
-
-def test_the_table_shows_all_that_is_known() -> None:
-    result = report("test", MEMBERS, [info(1, "master"), info(2, voting=0), None])
-    console = Console(width=140, color_system=None)
-    with console.capture() as captured:
-        console.print(cell_table(result, {"r1": 12345.6}))
-    text = captured.get()
-    assert "cell test: master r1, tolerates 1 of 1 failures" in text
-    assert "2.1.1" in text and "12,346" in text and "down" in text
-    assert "! r3 (127.0.0.1:7003) does not answer" in text
-    assert number_text(7 << 24 | 3 << 16 | 2) == "7.3.2"
-
-
-def test_rates_need_two_looks_at_one_process() -> None:
-    rates = Rates()
-    first = report("test", MEMBERS, [info(1, "master"), info(2), None])
-    assert rates.of(first) == {}
-    second = report(
-        "test", MEMBERS, [info(1, "master", reads_answered=1000), info(2, process_id=7), info(3)]
-    )
-    assert rates.of(second).keys() == {"r1"}
-    assert rates.of(second) == {"r1": 0, "r2": 0, "r3": 0}
 
 
 def child_of(tmp_path: Path, program: str) -> Child:
@@ -282,3 +231,7 @@ def test_a_child_that_does_not_stop_is_killed(tmp_path: Path) -> None:
 ])  # fmt: skip
 def test_how_a_replica_ended_is_said_in_plain_words(line: str, message: str) -> None:
     assert message_of(line) == message
+
+
+def test_any_signal_may_end_a_replica() -> None:
+    assert (signal_name(9), signal_name(40)) == ("SIGKILL", "signal 40")

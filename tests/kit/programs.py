@@ -1,8 +1,12 @@
-"""Programs that a test needs and a machine may lack."""
+"""Programs that tests run: the command line, and tools that a machine may lack."""
 
 import shutil
+import subprocess
+import sys
 
 import pytest
+
+from fastpaxos_live.testing import WAIT_S
 
 
 def require_tool(name: str) -> str:
@@ -12,3 +16,21 @@ def require_tool(name: str) -> str:
         # With FPL_REQUIRE_REDIS, as in .ci/run, the test fails instead: see tests/conftest.py.
         pytest.skip(f"{name} is not installed")
     return path
+
+
+def command(*arguments: object) -> list[str]:
+    return [sys.executable, "-m", "fastpaxos_live", *map(str, arguments)]
+
+
+def run(*arguments: object) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(command(*arguments), capture_output=True, text=True, timeout=WAIT_S)
+
+
+def assert_one_line(done: subprocess.CompletedProcess[str], code: int, *words: str) -> None:
+    """Check that the command failed with this code, and that one line on stderr has all the words."""
+    assert done.returncode == code, done
+    assert "Traceback" not in done.stderr
+    lines = done.stderr.strip().splitlines()
+    assert len(lines) == 1, done.stderr
+    for word in words:
+        assert word in lines[0]

@@ -20,7 +20,7 @@ LAG_INSTANCES = 1000  # a replica that lags the master by more than this is a pr
 
 ROLE_STYLES = {"master": "bold green", "candidate": "yellow", "down": "bold red"}
 AT_LEFT = ("name", "client", "role", "voting")
-OPTIONAL = ("sequence", "lease", "epoch", "committed", "voting", "applied")  # a narrow terminal drops them in order
+OPTIONAL = ("seqno", "lease", "epoch", "committed", "voting", "applied")  # a narrow terminal drops them in order
 GAP = 2  # between two columns
 
 
@@ -186,7 +186,7 @@ def _values(row: dict[str, Any], rates: dict[str, float] | None) -> dict[str, ob
         "name": row["name"],
         "client": row["client"],
         "role": row["role"],
-        "sequence": number_text(row["sequence_number"]),
+        "seqno": number_text(row["sequence_number"]),
         "epoch": row["epoch"],
         "committed": row["instance_committed"],
         "applied": row["instance_applied"],

@@ -4,10 +4,10 @@ import shutil
 from pathlib import Path
 
 import pytest
+from fastpaxos_live.server.again import STAY_DOWN
 from tests.cell.test_rebuild import wait_whole
 
 from fastpaxos_live.disk.datadir import read_meta
-from fastpaxos_live.server.again import STAY_DOWN
 from fastpaxos_live.server.files import OsDirectory
 from fastpaxos_live.testing import Cell
 
