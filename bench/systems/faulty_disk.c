@@ -30,7 +30,7 @@ struct fault {
 };
 
 static struct control {
-    uint32_t number; /* of the fault in force, in place number % PLACES, where it does not change; 0: none */
+    uint32_t number; /* of the active fault, in place number % PLACES, where it does not change; 0: none */
     uint32_t unused[15];
     struct fault faults[PLACES];
 } *control;

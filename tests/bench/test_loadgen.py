@@ -166,7 +166,7 @@ def test_a_lost_connection_is_counted() -> None:
     assert (found.answered, found.late, found.lost) == (6, 2, 2)
 
 
-def test_what_nobody_asked_for_ends_the_connection() -> None:
+def test_an_unsolicited_reply_ends_the_connection() -> None:
     with server(lambda number, _: b"+OK\r\n+OK\r\n" if number == 3 else b"+OK\r\n") as port:
         found = measure(port, Load(ONE), 0.2)
     assert (found.answered, found.lost) == (4, 1)
@@ -214,7 +214,7 @@ def test_a_burst_may_be_a_transaction(results: bytes) -> None:
 # --- mistakes
 
 
-def test_who_can_not_be_loaded_is_told_in_one_line() -> None:
+def test_a_server_that_cannot_be_loaded_is_one_line() -> None:
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = unused.getsockname()[1]
     with pytest.raises(LoadError, match=f"127.0.0.1:{port}: Connection refused"):
@@ -228,7 +228,7 @@ def test_who_can_not_be_loaded_is_told_in_one_line() -> None:
 
 
 @pytest.mark.long
-def test_a_module_is_compiled_once_and_a_mistake_in_it_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_module_is_compiled_once_and_errors_are_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(build, "__file__", str(tmp_path / "build.py"))
     monkeypatch.setattr(build, "BUILD", tmp_path / "build")
     source = tmp_path / "fpl_sample.pyx"

@@ -1,13 +1,13 @@
 """Check that a mastership survives any load, by watching the heartbeats between replicas.
 
 `python -m tests.cell.masterships` (`make masterships`) runs the long form: a hundred clients with large MGETs for a
-minute, a million keys due at one millisecond, and twice three million keys with a FLUSHALL. test_masterships.py has the
+minute, a million keys that expire at once, and twice three million keys with a FLUSHALL. test_masterships.py has the
 short form.
 
 Two processes next to the cell do nothing else. One relays the traffic between replicas and notes each heartbeat. The
 other is a witness that sleeps one millisecond at a time: when it did not run, the machine was stalled or busy with
 other processes. Such time is not the cell's fault, within bounds. A stall shorter than a heartbeat's period does not
-count, since a heartbeat finds its time between stalls. At most half of the others' patience is excused. A phase in
+count, since a heartbeat finds its time between stalls. At most half of the election timeout is excused. A phase in
 which the machine was stalled for a fifth of the time has no verdict.
 """
 
@@ -39,7 +39,7 @@ VALUE_BYTES = 1 << 20
 READ_BYTES = 1 << 18
 MSET_KEYS = 500
 SETS = 200  # in one pipeline
-AHEAD_S = 2.0  # keys are due this long after they are set at the slowest rate, ...
+AHEAD_S = 2.0  # keys expire this long after they are set at the slowest rate, ...
 SLOWEST = 20_000  # ... keys/s
 SETTLE_S = 1.0
 
@@ -81,7 +81,7 @@ class Heard:
 
     @property
     def most_s(self) -> float:
-        """Half of the others' patience: the longest gap allowed, and the longest part of a gap that can be excused."""
+        """Half of the election timeout: the longest gap allowed, and the longest part of a gap that can be excused."""
         return max(self.lease.patience_ms, self.lease.replica_ms) / 2000
 
     def masters(self) -> list[int]:
@@ -207,7 +207,7 @@ class Run:
         if last != first:  # also if the next master was the same replica
             found.append(f"epoch {first} was followed by others, up to {last}")
         return found + [
-            f"{phase.name}: {phase.own_s * 1000:.0f} ms without a heartbeat that nothing excuses"
+            f"{phase.name}: {phase.own_s * 1000:.0f} ms without a heartbeat while the machine ran"
             for phase in self.phases
             if phase.own_s > self.heard.most_s
         ]
@@ -215,7 +215,7 @@ class Run:
     def unclear(self) -> list[str]:
         """Return a line for each phase that has no verdict."""
         return [
-            f"{phase.name}: can't tell, the machine stood still for {phase.stalled_s:.2f} s of it"
+            f"{phase.name}: can't tell, the machine stalled for {phase.stalled_s:.2f} s of it"
             for phase in self.phases
             if phase.stalled_s > STALLED_MAX * (phase.ended - phase.began)
         ]
@@ -255,15 +255,15 @@ class Run:
         deadline = int((time.time() + ahead_s) * 1000)
         until = b"%d" % deadline
         with Connection(port) as client:
-            with self.phase(f"setting {count:,} keys with one deadline"):
+            with self.phase(f"setting {count:,} keys with one expiry time"):
                 for at in range(0, count, SETS):
                     size = min(SETS, count - at)
                     keys = (b"due:%d" % i for i in range(at, at + size))
                     client.send(b"".join(request(b"SET", key, b"value", b"PXAT", until) for key in keys))
                     assert {client.reply() for _ in range(size)} == {b"+OK"}
-            assert client.ask(b"DBSIZE") == b":%d" % count, "the keys were due before all were set"
+            assert client.ask(b"DBSIZE") == b":%d" % count, "the keys expired before all were set"
             wait_until(lambda: time.time() * 1000 > deadline - 500, "the deadline", ahead_s + AHEAD_S)
-            with self.phase(f"{count:,} keys due at one ms"):
+            with self.phase(f"{count:,} keys expire at once"):
                 wait_until(lambda: client.ask(b"DBSIZE") == b":0", "no key")
                 time.sleep(2 * SETTLE_S)
 
@@ -320,7 +320,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--clients", type=int, default=whole.clients)
     parser.add_argument("--mget-mib", type=int, default=whole.mget_mib, help="size of a reply (default: %(default)s)")
     parser.add_argument("--seconds", type=float, default=whole.seconds, help="of MGETs (default: %(default)s)")
-    parser.add_argument("--due", type=int, default=whole.due, help="keys with one deadline (default: %(default)s)")
+    parser.add_argument("--due", type=int, default=whole.due, help="keys with one expiry time (default: %(default)s)")
     parser.add_argument("--flushed", type=int, default=whole.flushed, help="keys of a FLUSHALL (default: %(default)s)")
     parser.add_argument("--core", choices=("cython", "python"), default="cython")
     options = parser.parse_args(arguments)

@@ -137,7 +137,7 @@ class Run:
                 await link.close()
 
     def _on_trouble(self, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        self.history.violation("mistake in this harness", f"{context['message']}: {context.get('exception')!r}")
+        self.history.violation("bug in this harness", f"{context['message']}: {context.get('exception')!r}")
 
     def _background(self) -> Iterator[Any]:
         yield self._watch()
@@ -421,13 +421,13 @@ def _progress(options: Options) -> Iterator[Any]:
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command line; return 1 if there were violations."""
     parser = argparse.ArgumentParser(prog="python -m tests.cell.pauses", description=(__doc__ or "").partition("\n")[0])
-    parser.add_argument("--minutes", type=float, default=10.0, help="of each cell")
+    parser.add_argument("--minutes", type=float, default=10.0, help="for each cell")
     parser.add_argument("--replicas", type=int, nargs="+", default=[3, 5], help="sizes of cells, one after the other")
     parser.add_argument("--core", choices=("cython", "python"), default="cython")
     parser.add_argument("--only", choices=[*KINDS], nargs="+", default=[*KINDS], help="kinds of disturbances")
     parser.add_argument("--without-strangers", action="store_true", help="only the clients connect")
-    parser.add_argument("--without-secret", action="store_true", help="as builds of long ago need it")
-    parser.add_argument("--commit", help="of this repository, to be built and tried instead of the checkout")
+    parser.add_argument("--without-secret", action="store_true", help="for builds that have no secret")
+    parser.add_argument("--commit", help="build and test this commit instead of the checkout")
     parser.add_argument("--json", action="store_true", help="print JSON")
     asked = parser.parse_args(arguments)
     source = ROOT / "src"

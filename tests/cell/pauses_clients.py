@@ -63,7 +63,7 @@ class Connection(asyncio.Protocol):
         self._transport: asyncio.Transport | None = None
         self._registers = [b"%s.%d" % (self.name, n) for n in range(REGISTERS)]
 
-    # --- life of the connection
+    # --- opening and closing
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
         self._world.open.add(self)
@@ -151,7 +151,7 @@ class Connection(asyncio.Protocol):
 
     def _take(self, reply: Reply) -> None:
         if self.unknown_at or not self.owed:
-            self._wrong("reply too many", f"{str(reply)[:80]}")
+            self._wrong("extra reply", f"{str(reply)[:80]}")
             return
         one = self.owed.popleft()
         one.done = True
@@ -207,7 +207,7 @@ class Connection(asyncio.Protocol):
         if self.is_off:
             kind = "wrong reply"
         self._world.history.violation(kind, f"{self.name.decode()} {self.kind}, r{self.replica}: {text}")
-        self.is_off |= kind in ("wrong reply", "reply too many")
+        self.is_off |= kind in ("wrong reply", "extra reply")
 
 
 class Client:

@@ -86,7 +86,7 @@ class Goners:
             return  # it ended by itself
         self._world.counts["gone"] += 1
         if _lives(port, own):
-            self._world.history.violation("client that is gone and stays", f"{name}, at r{replica}")
+            self._world.history.violation("leaked connection", f"{name}, at r{replica}")
 
     async def _leave(self, port: int, data: bytes) -> int:
         """Return the port that the client had. Raise OSError."""

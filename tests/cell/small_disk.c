@@ -14,7 +14,7 @@
 
 #define NEXT(name) ((__typeof__(&name))dlsym(RTLD_NEXT, #name))
 
-static pthread_mutex_t growing = PTHREAD_MUTEX_INITIALIZER; /* or two threads could take the same room */
+static pthread_mutex_t growing = PTHREAD_MUTEX_INITIALIZER; /* or two threads could take the same space */
 
 static int is_on_it(int fd)
 {
@@ -44,10 +44,10 @@ ssize_t pwrite(int fd, const void *data, size_t size, off_t offset)
     if (fstat(fd, &file) || offset + (off_t)size <= file.st_size || !is_on_it(fd))
         return NEXT(pwrite)(fd, data, size, offset);
     pthread_mutex_lock(&growing);
-    long long room = (file.st_size + free_bytes() - offset) / 4096 * 4096; /* whole blocks, for direct I/O */
-    ssize_t written = room > 0 ? NEXT(pwrite)(fd, data, room < (long long)size ? (size_t)room : size, offset) : -1;
+    long long space = (file.st_size + free_bytes() - offset) / 4096 * 4096; /* whole blocks, for direct I/O */
+    ssize_t written = space > 0 ? NEXT(pwrite)(fd, data, space < (long long)size ? (size_t)space : size, offset) : -1;
     pthread_mutex_unlock(&growing);
-    if (room <= 0)
+    if (space <= 0)
         errno = ENOSPC;
     return written;
 }

@@ -1,4 +1,4 @@
-"""Clients and strangers that misbehave: the cell continues to serve all others."""
+"""Clients and outsiders that misbehave: the cell continues to serve all others."""
 
 import contextlib
 import resource
@@ -294,7 +294,7 @@ def told_by_peers(cell: Cell, said: bytes) -> Iterator[bytes]:
 
 
 @pytest.mark.parametrize("claim", ["nothing", "r1", "r2"])
-def test_a_stranger_who_knows_the_cell_id_is_told_nothing(cell: Cell, claim: str) -> None:
+def test_an_outsider_who_knows_the_cell_id_learns_nothing(cell: Cell, claim: str) -> None:
     """It gets only a nonce, if it asks for one, and its frames change nothing."""
     name = claim.encode()
     for said in (
@@ -308,7 +308,7 @@ def test_a_stranger_who_knows_the_cell_id_is_told_nothing(cell: Cell, claim: str
     assert max(cell.info(i)["promised"] for i in cell.ids) < 1 << 60
 
 
-def test_a_stranger_with_another_key_is_told_nothing(cell: Cell) -> None:
+def test_an_outsider_with_another_key_learns_nothing(cell: Cell) -> None:
     settings = {"members": "r1,r2,r3", "fsync": "always"}
     for secret in (None, bytes(32)):
         for i in cell.ids:

@@ -50,7 +50,7 @@ def test_a_long_reply(cell: Cell, me: int) -> None:
         assert client.reply() == b"-ERR reply too large: at most 67108864 bytes of values"
 
 
-def test_strangers_are_noted(cell: Cell) -> None:
+def test_other_protocols_are_logged(cell: Cell) -> None:
     me = cell.wait_ready()
     for said, reason in (
         (b"POST / HTTP/1.1\r\nHost: a\r\n\r\nSET stranger 1\r\n", "it speaks HTTP"),

@@ -14,11 +14,11 @@ from fastpaxos_live.testing import Cell, Connection, request
 
 pytestmark = pytest.mark.long
 
-PATIENCE_S = Lease().patience_ms / 1000  # of silence, after which another replica runs for election
+ELECTION_TIMEOUT_S = Lease().patience_ms / 1000  # of silence, after which another replica runs for election
 
 
 @pytest.mark.parametrize("case", list(cases()), ids=Case.name)
-def test_what_is_just_accepted(case: Case) -> None:
+def test_the_largest_accepted_request_is_shorter_than_the_election_timeout(case: Case) -> None:
     cell, repetitions, refusal = Alone(), list(case.repetitions()), 0.0
     cell.fill(case.store)
     while True:
@@ -29,7 +29,7 @@ def test_what_is_just_accepted(case: Case) -> None:
         refusal = max(refusal, seconds)
         del repetitions[len(repetitions) * 7 // 8 :]
     print(f"\n{seconds:.3f} s, refused in {refusal:.3f} s: {len(repetitions):6} of {case.name()}")
-    assert max(seconds, refusal) < PATIENCE_S
+    assert max(seconds, refusal) < ELECTION_TIMEOUT_S
 
 
 def test_the_master_stays(tmp_path: Path) -> None:

@@ -212,4 +212,4 @@ def test_nothing_is_lost_while_snapshots_replace_the_log(tmp_path: Path) -> None
         with cell.client(cell.master()) as client:
             client.mset({key: value_of(key) for key in keys})
         run_rounds(cell, ["all"] * ROUNDS, seed, [Record(acknowledged=set(keys))], take_snapshots)
-        assert all(cell.info(i)["log_begins"] for i in cell.ids)
+        assert all(cell.info(i)["instance_compacted"] for i in cell.ids)

@@ -52,7 +52,7 @@ def write_and_restart(cell: Cell, check: Callable[[], None]) -> None:
 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize(("fsync", "direct"), [("always", True), ("never", False)])
-def test_only_synced_groups_go_past_the_page_cache(tmp_path: Path, fsync: str, direct: bool) -> None:
+def test_only_synced_groups_use_direct_io(tmp_path: Path, fsync: str, direct: bool) -> None:
     with Cell(tmp_path, fsync=fsync, limits={"segment_bytes": SEGMENT_BYTES}) as cell:
 
         def check() -> None:

@@ -70,7 +70,7 @@ def test_full_disks(tmp_path: Path, core: str) -> None:
             assert log.count("no new log file can be made") == 1
             assert "No space left on device" in log
         disks.release()
-        wait_until(lambda: not any(disk_full(cell, i) for i in cell.ids), "room")
+        wait_until(lambda: not any(disk_full(cell, i) for i in cell.ids), "space")
         with cell.client(cell.wait_ready()) as client:
             client.set("after", "1")
         cell.wait_equal()
@@ -91,7 +91,7 @@ def test_a_write_that_nobody_could_refuse_waits(tmp_path: Path, core: str) -> No
             assert other.ask(b"SET", b"small", b"1").startswith(b"-ERR disk full")
             disks.release()
             assert client.reply() == b"+OK"
-            wait_until(lambda: not disk_full(cell, 1), "room")
+            wait_until(lambda: not disk_full(cell, 1), "space")
             assert other.ask(b"SET", b"small", b"1") == b"+OK"
         cell.kill(1)
         cell.start(1)
@@ -101,7 +101,7 @@ def test_a_write_that_nobody_could_refuse_waits(tmp_path: Path, core: str) -> No
 
 
 @pytest.mark.long
-def test_a_good_stop_drops_what_waits_for_room(tmp_path: Path, core: str) -> None:
+def test_a_clean_stop_drops_writes_that_wait_for_space(tmp_path: Path, core: str) -> None:
     """No client got an acknowledgement for it."""
     with full_cell(tmp_path, core, 1) as (cell, disks):
         with Connection(cell.ports[1]) as client:
@@ -119,7 +119,7 @@ def test_a_good_stop_drops_what_waits_for_room(tmp_path: Path, core: str) -> Non
             assert client.ask(b"EXISTS", b"large") == b":0"
 
 
-def test_an_error_is_no_want_of_room(tmp_path: Path, core: str) -> None:
+def test_an_io_error_is_not_taken_for_a_full_disk(tmp_path: Path, core: str) -> None:
     with full_cell(tmp_path, core, 1) as (cell, disks):
         disks.strike(no_new_logs(errno.EIO))
         with cell.client(1) as client, pytest.raises(redis.RedisError):

@@ -1,4 +1,4 @@
-"""The room that a replica takes on its disk comes back without an operator."""
+"""A replica frees disk space without an operator."""
 
 import errno
 import subprocess
@@ -55,11 +55,11 @@ class Writer:
 
     def write_bytes(self, size: int) -> None:
         for _ in range(size // VALUE_BYTES):
-            wait_until(self.write, "room for a write")
+            wait_until(self.write, "space for a write")
 
 
 @pytest.mark.parametrize("core", CORES)
-def test_a_disk_that_the_log_has_filled_gets_room_again(tmp_path: Path, core: str) -> None:
+def test_a_disk_that_the_log_has_filled_is_freed(tmp_path: Path, core: str) -> None:
     disks = Disks(tmp_path, 1)
     with Cell(tmp_path / "cell", 1, core, limits=LIMITS, env=small_disk(tmp_path, disks, 1)) as cell:
         writer = Writer(cell.client(1))
@@ -84,7 +84,7 @@ def test_a_log_without_regular_snapshots_never_fills_its_disk_for_good(tmp_path:
 
 @pytest.mark.long
 def test_a_follower_whose_log_has_filled_its_disk_catches_up(tmp_path: Path) -> None:
-    """It lags, so no other replica can confirm its snapshot. The others have all values in their logs."""
+    """It lags, so no other replica can confirm its snapshot. The others have all entries in their logs."""
     disks, limits = Disks(tmp_path), LIMITS | {"snapshot_log_bytes": 0}
     with Cell(tmp_path / "cell", limits=limits, lease=LONG_LEASE, env=small_disk(tmp_path, disks, 3)) as cell:
         cell.kill(3)
@@ -116,7 +116,7 @@ def test_each_way_to_ask_for_a_snapshot_says_why_it_failed(tmp_path: Path, capsy
 
 
 @pytest.mark.parametrize("way", ["SAVE", pytest.param("further writes", marks=pytest.mark.long)])
-def test_the_room_of_deleted_data_comes_back(tmp_path: Path, way: str) -> None:
+def test_the_space_of_deleted_data_is_freed(tmp_path: Path, way: str) -> None:
     with Cell(tmp_path, 1, limits={"snapshot_log_bytes": 0} if way == "SAVE" else {}) as cell:
         client = cell.client(1)
         for key in range(50):
@@ -126,7 +126,7 @@ def test_the_room_of_deleted_data_comes_back(tmp_path: Path, way: str) -> None:
         client.flushall()
         for _ in range(2 * (way == "SAVE")):
             client.save()
-        wait_until(lambda: (way == "SAVE" or client.set("key", 1)) and disk_bytes(cell, 1) < 10 * MIB, "the room")
+        wait_until(lambda: (way == "SAVE" or client.set("key", 1)) and disk_bytes(cell, 1) < 10 * MIB, "the space")
         client.set("last", "kept")
         cell.restart(1)
         assert cell.client(cell.wait_ready()).mget("last", "key 1") == [b"kept", None]
@@ -135,7 +135,7 @@ def test_the_room_of_deleted_data_comes_back(tmp_path: Path, way: str) -> None:
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("saves", [
     pytest.param(1, id="the log stops early, since the data may grow"),
-    pytest.param(2, id="the older snapshot has the room of the next one"),
+    pytest.param(2, id="the older snapshot takes the space of the next one"),
 ])  # fmt: skip
 def test_a_disk_for_little_more_than_twice_the_data_never_stays_full(tmp_path: Path, saves: int) -> None:
     env = small_disk(tmp_path, Disks(tmp_path, 1), 1)
@@ -151,6 +151,6 @@ def test_a_disk_for_little_more_than_twice_the_data_never_stays_full(tmp_path: P
         def write() -> bool:
             return bool(client.set("key", bytes(100_000)))
 
-        wait_until(lambda: write() and cell.info(1)["rdb_saves"] > saves, "a snapshot that makes room")
+        wait_until(lambda: write() and cell.info(1)["rdb_saves"] > saves, "a snapshot that frees space")
         for _ in range(5):
-            wait_until(write, "room for a write")
+            wait_until(write, "space for a write")

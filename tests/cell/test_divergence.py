@@ -1,13 +1,13 @@
-"""A replica that knows another history than its master ends, stays down, and keeps its files."""
+"""A replica whose log diverges from its master's exits, stays down, and keeps its files."""
 
 import shutil
 from pathlib import Path
 
 import pytest
-from fastpaxos_live.server.again import STAY_DOWN
 from tests.cell.test_rebuild import wait_whole
 
 from fastpaxos_live.disk.datadir import read_meta
+from fastpaxos_live.host.exits import STAY_DOWN
 from fastpaxos_live.server.files import OsDirectory
 from fastpaxos_live.testing import Cell
 

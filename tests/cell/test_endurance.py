@@ -82,7 +82,7 @@ def test_a_replica_that_missed_a_million_writes_comes_back(tmp_path: Path) -> No
         cell.kill(away)
         for begin in range(0, WRITES_MISSED, BLOCK):
             write(cell.ports[master], numbered(begin, b"x" * 100), BLOCK)
-        wait_until(lambda: cell.info(master)["log_begins"] and cell.info(other)["log_begins"], "logs that begin later")
+        wait_until(lambda: all(cell.info(i)["instance_compacted"] for i in (master, other)), "compacted logs")
         writer = Writer(cell.ports[master])
         writer.start()
         try:

@@ -1,4 +1,4 @@
-"""Real replicas in their surroundings: readers of logs, signals, proxies, crowds of clients, small containers."""
+"""Real replicas in their environment: readers of logs, signals, proxies, crowds of clients, small containers."""
 
 import asyncio
 import fcntl
@@ -102,7 +102,7 @@ def test_a_replica_survives_a_request_to_reload(trio: Cell, number: signal.Signa
     trio.wait_ready()
 
 
-def test_status_of_a_master_without_a_free_place(trio: Cell, capsys: pytest.CaptureFixture[str]) -> None:
+def test_status_of_a_master_at_its_client_limit(trio: Cell, capsys: pytest.CaptureFixture[str]) -> None:
     master = trio.wait_ready()
     other = next(i for i in trio.ids if i != master)
     with ExitStack() as stack:
@@ -114,7 +114,7 @@ def test_status_of_a_master_without_a_free_place(trio: Cell, capsys: pytest.Capt
                 held.pop()
             return len(held) == CLIENTS_MAX
 
-        wait_until(is_full, "all places taken")
+        wait_until(is_full, "the client limit")
         for where in (address(trio, other), f"http://{HOST}:{trio.admin_ports[master]}"):
             assert run(["status", where, "--json"]) == 0
             result = json.loads(capsys.readouterr().out)
@@ -122,7 +122,8 @@ def test_status_of_a_master_without_a_free_place(trio: Cell, capsys: pytest.Capt
             assert result["problems"] == [f"r{master} has reached its client limit (`clients_max`)"]
         assert run(["status", address(trio, master)]) == 1
         assert "max number of clients reached; try its admin address" in capsys.readouterr().err
-        with Client(address(trio, master), patience=0) as client, pytest.raises(redis.ConnectionError, match="max num"):
+        client = Client(address(trio, master), retry_timeout=0)
+        with client, pytest.raises(redis.ConnectionError, match="max num"):
             client.get("k")
 
 
@@ -149,7 +150,7 @@ def test_a_wrong_user_fails_at_once(trio: Cell) -> None:
     master = trio.master()
     before = trio.info(master)["total_connections_received"]
     with pytest.raises(redis.AuthenticationError):
-        Client(address(trio, master), username="wrong", password="x", patience=5).get("k")
+        Client(address(trio, master), username="wrong", password="x", retry_timeout=5).get("k")
     assert trio.info(master)["total_connections_received"] == before + 2
 
 
@@ -160,7 +161,8 @@ def test_an_async_client_waits_for_a_slow_name_server(trio: Cell, monkeypatch: p
 
     async def ask() -> None:
         asyncio.get_running_loop().call_later(0.6, names.answers.set)
-        async with AsyncClient(f"db:{port}", patience=0, socket_timeout=WAIT_S, socket_connect_timeout=0.5) as client:
+        client = AsyncClient(f"db:{port}", retry_timeout=0, socket_timeout=WAIT_S, socket_connect_timeout=0.5)
+        async with client:
             assert await client.ping()
 
     asyncio.run(ask())
@@ -210,7 +212,7 @@ def test_a_cell_on_ipv6(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> N
     where = f"[::1]:{cell.ports[1]}"
     cell.start()
     try:
-        with Client(where, patience=WAIT_S) as client:
+        with Client(where, retry_timeout=WAIT_S) as client:
             assert client.incr("n") == 1
         assert run(["status", where]) == run(["profile", where, "--seconds", "0.1"]) == 0
         assert where in capsys.readouterr().out

@@ -1,4 +1,4 @@
-"""Real replicas whose disks fail: a snapshot is given up, the service is not; a log that can't be synced ends one."""
+"""Real replicas whose disks fail: a failed snapshot is aborted; a failed log sync stops that replica."""
 
 import errno
 import os
@@ -74,7 +74,7 @@ def save(cell: Cell, i: int) -> str:
     ("error", "calls"),
     [(errno.EIO, [Call.WRITE, Call.SYNC, Call.READ]), (errno.ENOSPC, [Call.WRITE, Call.SYNC])],
     ids=["EIO", "ENOSPC"])
-def test_a_snapshot_that_fails_is_given_up(cell: Cell, disks: Disks, error: int, calls: list[Call]) -> None:
+def test_a_snapshot_that_fails_is_aborted(cell: Cell, disks: Disks, error: int, calls: list[Call]) -> None:
     """Each replica has another fault: as it writes the file, syncs it, or reads it back."""
     said = write(cell)
     for i, call in enumerate(calls, 1):
@@ -99,7 +99,7 @@ def test_a_snapshot_whose_syncs_are_lost_replaces_nothing(cell: Cell, disks: Dis
 
 
 @pytest.mark.long
-def test_a_replica_whose_syncs_were_lost_learns_everything_again(tmp_path: Path) -> None:
+def test_a_replica_whose_syncs_were_lost_rebuilds(tmp_path: Path) -> None:
     disks = Disks(tmp_path)
     with Cell(tmp_path / "cell", env=disks.env) as cell:
         write(cell, 5)
@@ -112,11 +112,11 @@ def test_a_replica_whose_syncs_were_lost_learns_everything_again(tmp_path: Path)
         disks.release()
         cell.start(master)
 
-        def counts_anew() -> bool:
+        def votes_again() -> bool:
             cell.revive()
             return "lost state" in cell.log(master).read_text() and bool(cell.info(master)["voting"])
 
-        wait_until(counts_anew, "a replica that has noticed its loss, and votes again")
+        wait_until(votes_again, "a replica that has noticed its loss, and votes again")
         cell.wait_equal()
         check(cell, said)
 
@@ -144,7 +144,7 @@ def test_a_start_removes_what_a_new_snapshot_replaces(cell: Cell, disks: Disks) 
         assert save(cell, i) == "ok"
     write(cell)
     cell.wait_equal()
-    begins = cell.info(i)["log_begins"]
+    begins = cell.info(i)["instance_compacted"]
     disks.strike(Fault(cell.data(i).name, Call.SYNC, delay_ms=FOREVER_MS), i)
     with cell.client(i) as client:
         client.bgsave()
@@ -152,26 +152,26 @@ def test_a_start_removes_what_a_new_snapshot_replaces(cell: Cell, disks: Disks) 
     cell.kill(i)
     disks.release()
     cell.start(i)
-    wait_until(lambda: cell.info(i)["log_begins"] > begins, "a log that begins later")
+    wait_until(lambda: cell.info(i)["instance_compacted"] > begins, "a compacted log")
     assert snapshots() == 2
 
 
-def test_a_log_that_can_not_be_shortened_is_kept(cell: Cell, disks: Disks) -> None:
-    """`meta.json` says where it begins."""
+def test_a_log_that_cannot_be_compacted_is_kept(cell: Cell, disks: Disks) -> None:
+    """`meta.json` has its first index."""
     i = cell.master()
 
     def save_after_writes() -> int:
         write(cell)
         assert save(cell, i) == "ok"
-        return int(cell.info(i)["log_begins"])
+        return int(cell.info(i)["instance_compacted"])
 
     save_after_writes()
     disks.strike(Fault(META, Call.SYNC, errno.EIO), i)
     begins = save_after_writes()
-    wait_until(lambda: "the log was not compacted" in cell.log(i).read_text(), "an attempt to shorten the log")
-    assert cell.info(i)["log_begins"] == begins
+    wait_until(lambda: "the log was not compacted" in cell.log(i).read_text(), "an attempt to compact the log")
+    assert cell.info(i)["instance_compacted"] == begins
     disks.release()
-    wait_until(lambda: save_after_writes() > begins, "a log that begins later")
+    wait_until(lambda: save_after_writes() > begins, "a compacted log")
 
 
 @pytest.mark.long

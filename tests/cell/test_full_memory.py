@@ -69,7 +69,7 @@ def test_a_full_memory(tmp_path: Path, core: str) -> None:
             assert client.set("more", "1")
 
 
-def test_clients_with_sessions_make_room(tmp_path: Path, core: str) -> None:
+def test_clients_with_sessions_can_free_memory(tmp_path: Path, core: str) -> None:
     with Cell(tmp_path, core=core, limits={"memory_bytes_max": LIMIT}) as cell:
         cell.wait_ready()
         addresses = [f"127.0.0.1:{port}" for port in cell.ports.values()]

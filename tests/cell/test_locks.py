@@ -61,8 +61,8 @@ class Members(dict[str, Member]):
     def agree(self, held: dict[str, str]) -> bool:
         return all(held.items() <= each.holders().items() for each in self.values())
 
-    def all_count(self) -> bool:
-        """Return whether the disk of each one counts; one that comes late to a new cell has to wait for that."""
+    def all_vote(self) -> bool:
+        """Return whether each one votes; one that comes late to a new cell has to wait for that."""
         notes = [json.loads((each.data / "peers.json").read_text()) for each in self.values()]
         return all(any(note.get(str(id), [0])[-1] for note in notes) for id in (1, 2, 3))
 
@@ -71,7 +71,7 @@ class Members(dict[str, Member]):
 def running(folder: Path) -> Iterator[Members]:
     members = Members(folder)
     try:
-        wait_until(members.all_count, "all to count")
+        wait_until(members.all_vote, "all to vote")
         yield members
         for each in members.values():
             assert each.process.stdin is not None
@@ -99,7 +99,7 @@ def test_three_processes_agree(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_the_log_ends_and_a_member_that_was_away_gets_a_snapshot(tmp_path: Path) -> None:
+def test_a_member_behind_the_compacted_log_gets_a_snapshot(tmp_path: Path) -> None:
     long = "n" * 250_000
     with running(tmp_path) as members:
         members["c"].say("take x")
@@ -136,7 +136,7 @@ def test_kills_lose_nothing(tmp_path: Path) -> None:
             for at in range(20):
                 members[random.choice("abc")].say(f"take {number}x{at}")
             killed = random.choice("abc")
-            wait_until(members[killed].shown, "a sign of life")
+            wait_until(members[killed].shown, "its first output")
             members[killed].kill()
             look(killed)
             members.restart(killed)

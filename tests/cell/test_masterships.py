@@ -16,7 +16,7 @@ from fastpaxos_live.testing import HOST, LONG_LEASE, wait_until
 
 
 @pytest.mark.long
-def test_a_mastership_stands(tmp_path: Path) -> None:
+def test_the_master_stays_under_load(tmp_path: Path) -> None:
     sizes = Sizes(clients=10, mget_mib=4, seconds=2.0, due=20_000, flushed=30_000)
     run = Run(tmp_path, sizes, lease=LONG_LEASE).run()
     assert run.wrong() == []
@@ -82,7 +82,7 @@ def judged(stalls: list[tuple[float, float]], beats: list[float] = BEATS) -> Pha
     return phase
 
 
-def test_what_the_witness_saw_is_not_the_cells() -> None:
+def test_stalls_of_the_machine_are_excused() -> None:
     phase = judged([(1.25, 1.4)])
     assert (phase.gap_s, phase.seen_s, phase.own_s) == pytest.approx((0.3, 0.1, 0.2))
     assert phase.stalled_s == pytest.approx(0.15)
@@ -90,7 +90,7 @@ def test_what_the_witness_saw_is_not_the_cells() -> None:
     assert (phase.seen_s, phase.own_s, phase.stalled_s) == pytest.approx((0.0, 0.3, 0.1))
 
 
-def test_the_longest_gap_of_the_cell_is_not_always_the_longest() -> None:
+def test_the_longest_unexcused_gap_need_not_be_the_longest_gap() -> None:
     times = {2: [1.0, 1.4, 1.5, 1.6, 1.7, 1.8], 3: [1.0, 1.1, 1.2, 1.3, 1.4, 1.7, 1.8]}
     heard = Heard({i: [(at, 1) for at in mine] for i, mine in times.items()}, stalls=[(1.1, 1.3)])
     phase = Phase("any", 1.0, 1.8)
@@ -106,7 +106,7 @@ def test_a_witness_that_only_sleeps_long_excuses_nothing() -> None:
         assert (phase.seen_s, phase.own_s, phase.stalled_s) == pytest.approx((0.0, 1.45, 0.0))
 
 
-def test_no_more_than_half_of_the_patience_is_excused() -> None:
+def test_at_most_half_of_the_election_timeout_is_excused() -> None:
     phase = judged([(1.0, 1.7)], [1.0, 1.8, 9.0])
     assert (phase.gap_s, phase.own_s) == pytest.approx((7.2, 7.2))
     phase = judged([(1.0, 1.7)], [1.0, 1.8])
@@ -114,14 +114,14 @@ def test_no_more_than_half_of_the_patience_is_excused() -> None:
 
 
 @pytest.mark.parametrize(("stalled_s", "told"), [(0.15, True), (0.25, False)])
-def test_a_phase_in_which_the_machine_stood_still_tells_nothing(tmp_path: Path, stalled_s: float, told: bool) -> None:
+def test_a_phase_with_a_stalled_machine_has_no_verdict(tmp_path: Path, stalled_s: float, told: bool) -> None:
     run = Run(tmp_path, Sizes())
     run.phases = [judged([(1.2, 1.2 + stalled_s)])]
     assert (run.unclear() == []) == told
     assert all(line.startswith("any: can't tell") for line in run.unclear())
 
 
-def test_masters_are_told_one_after_the_other() -> None:
+def test_masters_are_listed_in_order() -> None:
     heard = Heard({2: [(1.0, 1), (1.5, 1)], 3: [(1.0, 1)]})
     assert heard.masters() == [1]
     heard.beats[2].append((4.0, 3))

@@ -1,4 +1,4 @@
-"""A bit changes in the memory of a running replica: no client sees it, and the replica is whole again (PML 6.2)."""
+"""A bit changes in the memory of a running replica: no client sees it, and the replica recovers (PML 6.2)."""
 
 import json
 from collections.abc import Iterator
@@ -8,7 +8,7 @@ from struct import pack
 import pytest
 import redis
 
-from fastpaxos_live.server.again import AGAIN
+from fastpaxos_live.host.exits import AGAIN
 from fastpaxos_live.testing import Cell, wait_until
 
 KEY, VALUE = b"a key that is nowhere else", b"a value that is nowhere else, either"

@@ -121,7 +121,7 @@ def test_right_replies_in_pieces(world: World) -> None:
         (b"GET", b"-MOVED 1 127.0.0.1:7001\r\n", "wrong reply"),
         (b"GET", b"-ERR something\r\n", "wrong reply"),
         (b"GET", b"!\r\n", "wrong reply"),
-        (b"GET", b"-UNKNOWN x\r\n+OK\r\n", "reply too many"),
+        (b"GET", b"-UNKNOWN x\r\n+OK\r\n", "extra reply"),
     ],
 )
 def test_wrong_replies(world: World, command: bytes, reply: bytes, kind: str | None) -> None:
@@ -138,7 +138,7 @@ def test_wrong_replies(world: World, command: bytes, reply: bytes, kind: str | N
 def test_a_reply_too_many(world: World) -> None:
     connection = world.connection()
     connection.data_received(b"+OK\r\n")
-    assert [*world.history.violations] == ["reply too many"]
+    assert [*world.history.violations] == ["extra reply"]
 
 
 def test_replies_that_moved_by_one_are_all_wrong(world: World) -> None:
@@ -202,7 +202,7 @@ def test_bursts_keep_the_limit_and_never_wait(world: World) -> None:
     assert commands == {b"SET", b"INCR", b"GET", b"MGET", b"ECHO"}
 
 
-def test_what_is_sent_is_what_is_owed(world: World) -> None:
+def test_each_sent_request_awaits_a_reply(world: World) -> None:
     connection = world.connection()
     while len(connection.owed) == 0:
         connection.burst()

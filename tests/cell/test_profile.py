@@ -51,7 +51,7 @@ def test_stages_of_a_cell_under_load_add_up(cell: Cell) -> None:
 
 def assert_parts(stages: list[dict], followed: bool) -> None:
     found = {row["stage"]: {part["part"]: part for part in row["parts"]} for row in stages}
-    # A follower learns from the master which values are chosen; the master learns it from a follower or its own disk.
+    # A follower learns from the master which entries are chosen; the master learns it from a follower or its own disk.
     assert {"recv", "apply"} <= found["peers"].keys() if followed else "recv" in found["clients"]
     assert any("apply" in parts for parts in found.values())
     for row in stages:
@@ -80,7 +80,7 @@ def test_started_cell_and_plot(tmp_path: Path) -> None:
     assert (tmp_path / "stages.png").read_bytes().startswith(b"\x89PNG")
 
 
-def test_what_cannot_be_is_one_line(tmp_path: Path) -> None:
+def test_errors_are_one_line(tmp_path: Path) -> None:
     assert_one_line(run("profile", "nonsense"), 2, "host:port")
     assert_one_line(run("profile", f"{HOST}:{free_ports(1)[0]}"), 1, "no replica answers")
     assert_one_line(run("profile", "--out", tmp_path / "stages.gif"), 2, ".png")

@@ -1,4 +1,4 @@
-"""Replicas that lose something on their disks learn everything from the others, and count again."""
+"""Replicas that lose something on their disks rebuild from the others, and vote again."""
 
 import json
 import os
@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 import redis
-from fastpaxos_live.server.again import AGAIN
 from tests.cell.test_up import Up, ports_of_up, status
 from tests.kit.programs import assert_one_line, run
 
 from fastpaxos_live.disk.datadir import read_meta, write_meta
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES
+from fastpaxos_live.host.exits import AGAIN
 from fastpaxos_live.server.files import OsDirectory
 from fastpaxos_live.testing import Cell, connect, wait_until
 
@@ -34,7 +34,7 @@ def edit_meta(path: Path, **changes: object) -> None:
 
 
 def wait_whole(cell: Cell) -> None:
-    """Wait until all replicas count, and have the same data."""
+    """Wait until all replicas vote, and have the same data."""
     cell.wait_ready()
     for id in cell.ids:
         wait_until(lambda id=id: cell.info(id)["voting"], f"the vote of r{id}")
@@ -143,14 +143,14 @@ def yesterday(path: Path) -> Path:
 
 @pytest.mark.long
 @pytest.mark.parametrize("damages", [3, pytest.param(200, marks=pytest.mark.long)])
-def test_the_cell_is_whole_again_after_any_damage(tmp_path: Path, damages: int) -> None:
+def test_the_cell_recovers_from_any_damage(tmp_path: Path, damages: int) -> None:
     """Whatever happens to one directory, all replicas vote again by themselves, and have the same data."""
     drawn = random.Random(damages)
 
     def whole() -> bool:
         cell.revive()
         infos = [cell.info(id) for id in cell.ids]
-        same = {(info["instance_applied"], info["state_sum"]) for info in infos}
+        same = {(info["instance_applied"], info["state_checksum"]) for info in infos}
         return all(info["voting"] for info in infos) and len(same) == 1
 
     with Cell(tmp_path) as cell:
@@ -221,7 +221,7 @@ def test_a_crash_of_the_machine_under_a_relaxed_policy(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_a_crash_that_left_no_entry(tmp_path: Path) -> None:
-    """All replicas would begin anew, and none would have anything to learn."""
+    """All replicas would rebuild, and none would have the data."""
     port = ports_of_up()
     up = Up("--data", tmp_path, "--fsync", "never", "--port", port, "--plain")
     try:
@@ -268,7 +268,7 @@ def test_up_goes_on_after_a_recovery(tmp_path: Path) -> None:
         assert run("recover", tmp_path / "r2", "--yes").returncode == 0
         up = Up("--data", tmp_path, "--plain")
         up.wait_ready()
-        with connect(port + 1) as client:  # r2; the others may have to begin anew
+        with connect(port + 1) as client:  # r2; the others may have to rebuild
             assert client.get("k") == b"v"
         wait_until(lambda: status(port + 1)["failures_tolerated"] == 1, "three votes")
     finally:
@@ -342,7 +342,7 @@ def test_no_acknowledged_write_is_lost_whatever_happens_to_one_disk(tmp_path: Pa
         assert len(writer.done) > 100 * rounds and missing == []
 
 
-def test_recover_goes_on_with_what_is_left(tmp_path: Path) -> None:
+def test_recover_resumes_from_the_remaining_log(tmp_path: Path) -> None:
     with Cell(tmp_path) as cell:
         wait_whole(cell)
         with cell.client(cell.master()) as client:
@@ -361,13 +361,13 @@ def test_recover_goes_on_with_what_is_left(tmp_path: Path) -> None:
         for id in cell.ids:
             cell.start(id)
         wait_whole(cell)
-        cell.kill(3)  # the others have learned everything
+        cell.kill(3)  # the others have rebuilt
         with cell.client(cell.master()) as client:
             assert client.get("k") == b"v"
 
 
 @pytest.mark.long
-def test_who_returns_after_a_recovery_begins_anew(tmp_path: Path) -> None:
+def test_a_replica_that_returns_after_a_recovery_rebuilds(tmp_path: Path) -> None:
     """Its log may say something else than what the others went on with."""
     with Cell(tmp_path) as cell:
         wait_whole(cell)

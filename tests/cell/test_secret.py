@@ -32,7 +32,7 @@ def wait_said(cell: Cell, i: int, text: str) -> None:
 
 
 def is_heard(cell: Cell, i: int) -> bool:
-    return f"r{i}" in str(cell.info(cell.master())["heard"])
+    return f"r{i}" in str(cell.info(cell.master())["active_replicas"])
 
 
 def kill_unheard(cell: Cell, i: int) -> int:
@@ -121,11 +121,11 @@ def test_a_cell_without_a_secret_works_and_says_so_and_may_be_given_one(tmp_path
             for number in range(100):
                 client.set(f"key {number}", number)
         cell.wait_equal()
-        sum_before = cell.info(1)["state_sum"]
+        sum_before = cell.info(1)["state_checksum"]
         cell.restart()
         cell.wait_ready()
         cell.wait_equal()
-        assert cell.info(1)["state_sum"] == sum_before, "which depends on the keys and the seed of the table alone"
+        assert cell.info(1)["state_checksum"] == sum_before, "which depends on the keys and the seed of the table alone"
         cell.kill()
         text = cell.config.read_text()
         cell.config.write_text(text.replace("[cell]", '[cell]\nsecret = "secret"'))
@@ -134,7 +134,7 @@ def test_a_cell_without_a_secret_works_and_says_so_and_may_be_given_one(tmp_path
         cell.start()
         cell.wait_ready()
         cell.wait_equal()
-        assert cell.info(1)["state_sum"] != sum_before
+        assert cell.info(1)["state_checksum"] != sum_before
         with cell.client(cell.master()) as client:
             assert {int(client.get(f"key {number}")) for number in range(100)} == set(range(100))
 

@@ -11,7 +11,7 @@ import redis
 from fastpaxos_live.client import AsyncClient, Client
 from fastpaxos_live.testing import HOST, Cell, wait_until
 
-PATIENCE_S = 60.0
+RETRY_S = 60.0
 MORE = 30  # writes of each client between two faults
 
 
@@ -47,7 +47,7 @@ class Counter:
 
 def run_tasks(counters: list[Counter], cell: Cell) -> None:
     async def main() -> None:
-        async with AsyncClient(*addresses(cell), patience=PATIENCE_S) as client:
+        async with AsyncClient(*addresses(cell), retry_timeout=RETRY_S) as client:
             await asyncio.gather(*(counter.run_async(client) for counter in counters))
 
     try:
@@ -80,7 +80,7 @@ def kill_all(cell: Cell) -> Callable[[], None]:
 def test_counters_that_are_incremented_through_all_faults(tmp_path: Path, rounds: int) -> None:
     stop = threading.Event()
     counters = [Counter(f"n{number}", stop) for number in range(6)]
-    with Cell(tmp_path) as cell, Client(*addresses(cell), patience=PATIENCE_S) as client:
+    with Cell(tmp_path) as cell, Client(*addresses(cell), retry_timeout=RETRY_S) as client:
         threads = [threading.Thread(target=counter.run, args=[client]) for counter in counters[:3]]
         threads.append(threading.Thread(target=run_tasks, args=[counters[3:], cell]))
         for thread in threads:
@@ -166,7 +166,7 @@ def test_the_client_for_asyncio_is_one_of_redis_py(tmp_path: Path) -> None:
 
 def test_an_error_says_whether_a_write_may_have_been_done(tmp_path: Path) -> None:
     with Cell(tmp_path, replicas=1) as cell:
-        with Client(*addresses(cell), patience=0.2, socket_timeout=0.1) as client:
+        with Client(*addresses(cell), retry_timeout=0.2, socket_timeout=0.1) as client:
             client.incr("n")
             cell.pause(1)
             with pytest.raises(redis.TimeoutError):

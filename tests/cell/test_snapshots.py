@@ -132,7 +132,7 @@ def log_files(cell: Cell, i: int) -> list[int]:
 @pytest.mark.long
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_a_replica_that_was_away_for_long_gets_a_snapshot(tmp_path: Path, core: str) -> None:
-    """It asks again if its disk has no room at first."""
+    """It asks again if its disk is full at first."""
     disks = Disks(tmp_path)
     with Cell(tmp_path / "cell", core=core, limits=SMALL, env=disks.env) as cell:
         cell.wait_ready()
@@ -142,12 +142,12 @@ def test_a_replica_that_was_away_for_long_gets_a_snapshot(tmp_path: Path, core: 
 
         def cut() -> bool:
             client.mset({b"key %d" % key: VALUE for key in range(100)})
-            return all(cell.info(i)["log_begins"] > SLOTS for i in others)  # else the master still has all in memory
+            return all(cell.info(i)["instance_compacted"] > SLOTS for i in others)  # else all is still in memory
 
-        wait_until(cut, "logs that begin later")
+        wait_until(cut, "compacted logs")
         disks.strike(Fault(SNAPSHOTS, Call.WRITE, errno.ENOSPC), away)
         cell.start(away)
-        wait_until(lambda: "a snapshot did not arrive" in cell.log(away).read_text(), "a snapshot without room")
+        wait_until(lambda: "a snapshot did not arrive" in cell.log(away).read_text(), "a transfer to a full disk")
         disks.release()
         assert cell.wait_end(away) == AGAIN
         assert "got a snapshot" in cell.log(away).read_text()
@@ -173,13 +173,13 @@ def test_the_log_does_not_grow_for_ever(tmp_path: Path) -> None:
             cell.start(*cell.ids)
             cell.wait_ready()
         for i in cell.ids:
-            wait_until(lambda i=i: len(snapshots(cell, i)) == 2 and log_files(cell, i)[0], "a log that begins later")
+            wait_until(lambda i=i: len(snapshots(cell, i)) == 2 and log_files(cell, i)[0], "a compacted log")
         cell.wait_equal()
 
 
 @pytest.mark.long
 def test_the_past_stays_as_long_as_wanted(tmp_path: Path) -> None:
-    limits = {"segment_bytes": 1 << 16, "snapshot_log_bytes": 1 << 16, "past_s": 3600}
+    limits = {"segment_bytes": 1 << 16, "snapshot_log_bytes": 1 << 16, "retention_s": 3600}
     with Cell(tmp_path, 1, limits=limits) as cell:
         client = cell.client(1)
         client.set("key", "first")
@@ -187,7 +187,7 @@ def test_the_past_stays_as_long_as_wanted(tmp_path: Path) -> None:
         for taken in range(5):
             wait_until(
                 lambda taken=taken: client.set("key", VALUE) and cell.info(1)["rdb_saves"] > taken, "the next snapshot")
-        assert cell.info(1)["log_begins"] == 0
+        assert cell.info(1)["instance_compacted"] == 0
         assert len(snapshots(cell, 1)) == KEPT + 1
         assert cell.stop(1) == 0
     assert run(["replay", str(cell.data(1)), "--until", str(first), "--get", "key"]) == 0

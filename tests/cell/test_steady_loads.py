@@ -21,7 +21,7 @@ MIB = 1 << 20
 FUTURE_S = 4_000_000_000  # since 1970
 SEGMENT_BYTES = SNAPSHOT_LOG_BYTES = 4 * MIB
 MEMORY_SLACK = 200 * MIB  # Python, the log in memory, and the buffers of clients and peers
-REST_S = 0.03  # of a load between two rounds
+PAUSE_S = 0.03  # of a load between two rounds
 
 Request = tuple[object, ...]
 
@@ -41,7 +41,7 @@ class Turn(NamedTuple):
 
     @property
     def made(self) -> Request:
-        """A short request that makes the value anew."""
+        """A short request that recreates the value."""
         return "SETRANGE", self.key, len(self.value) - 1, "x"
 
     @property
@@ -110,7 +110,7 @@ class Load(Thread):
         with self.cell.client(self.cell.master()) as client:
             values = {size: bytes(size - 1) + b"x" for size in self.sizes}
             dumps = {size: client.dump(f"key {self.sizes.index(size)}") for size in values}
-            while not self.ends.wait(REST_S):
+            while not self.ends.wait(PAUSE_S):
                 self._round(client, values, dumps)
 
     def _round(self, client: redis.Redis, values: dict[int, bytes], dumps: dict[int, bytes]) -> None:
@@ -176,7 +176,7 @@ def check_catch_up(cell: Cell, load: Load, i: int) -> None:
     rounds = load.rounds
     wait_until(lambda: load.rounds > rounds + 3, "writes without it")
     cell.start(i)
-    for _ in range(2):  # the values that were chosen while it caught up, too
+    for _ in range(2):  # the entries that were chosen while it caught up, too
         chosen = cell.info(cell.master())["instance_committed"]
         wait_until(lambda at=chosen: cell.revive() or cell.info(i)["instance_applied"] >= at, f"r{i} to catch up")
 
@@ -189,7 +189,7 @@ def observe(directory: Path, names: list[str], sizes: list[int], rounds: int) ->
             for i in cell.ids:  # the data, and at most one older state of it
                 assert peak_memory(cell, i) < 2 * sum(sizes) + MEMORY_SLACK
             check_catch_up(cell, load, cell.master() % 3 + 1)
-        wait_until(lambda: cell.revive() or len({cell.info(i)["state_sum"] for i in cell.ids}) == 1, "equal states")
+        wait_until(lambda: cell.revive() or len({cell.info(i)["state_checksum"] for i in cell.ids}) == 1, "agreement")
 
 
 def test_each_write_command_has_a_load() -> None:
@@ -209,7 +209,7 @@ def test_one_write_command(tmp_path: Path, name: str) -> None:
     observe(tmp_path, [name], [100_000] * 100 + [4 * MIB] * 2, rounds=30)
 
 
-def test_a_short_log_with_much_work_makes_a_snapshot_due(tmp_path: Path) -> None:
+def test_a_short_log_with_much_work_triggers_a_snapshot(tmp_path: Path) -> None:
     """A start would have to do that work again."""
     with Cell(tmp_path, 1, limits={"snapshot_log_bytes": MIB}) as cell, cell.client(1) as client:
         client.setrange("key", MIB, "x")
@@ -222,7 +222,7 @@ def test_a_short_log_with_much_work_makes_a_snapshot_due(tmp_path: Path) -> None
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["setrange", "del", "flushall"])
 def test_a_load_that_changes_more_than_a_snapshot_may_keep(tmp_path: Path, name: str) -> None:
-    """Attempts may be given up for their memory, but one of three succeeds, and the client notices nothing of that."""
+    """Attempts may be aborted for their memory, but one of three succeeds, and the client notices nothing of that."""
     with Cell(tmp_path / "cell", 1, limits={"snapshot_log_bytes": 0}) as cell:
         with loaded(cell, [name], [4 * MIB] * 100):
             assert run(["backup", f"{HOST}:{cell.ports[1]}", str(tmp_path / "backup")]) == 0

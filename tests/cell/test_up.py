@@ -73,7 +73,7 @@ class Up:
 
 
 def ports_of_up(replicas: int = 3) -> int:
-    """Return the client port of the first replica, with room for all ports that `up` takes."""
+    """Return the client port of the first replica, with space for all ports that `up` takes."""
     return free_ports(replicas, (0, PEER_OFFSET, ADMIN_OFFSET))[0]
 
 
@@ -211,7 +211,7 @@ def test_no_restart(start: Any) -> None:
     assert status(port)["problems"]
 
 
-def test_status_of_nobody() -> None:
+def test_status_without_a_replica() -> None:
     port = free_ports(1)[0]
     assert_one_line(run("status", f"{HOST}:{port}"), 1, str(port))
 

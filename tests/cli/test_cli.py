@@ -73,7 +73,7 @@ def test_wrong_use(capsys: pytest.CaptureFixture[str], line: str, tmp_path: Path
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_core_that_is_none_is_told_before_anything_is_started(
+def test_an_unknown_core_is_reported_before_anything_starts(
     capsys: pytest.CaptureFixture[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("FASTPAXOS_CORE", "zzz")
@@ -151,7 +151,7 @@ def test_serve_without_its_file(capsys: pytest.CaptureFixture[str], tmp_path: Pa
     assert str(path) in failed(capsys, 2, "serve", "--config", str(path), "--name", "r1")
 
 
-def test_serve_a_stranger(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
+def test_serve_with_an_unknown_name(capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     path = tmp_path / "cell.toml"
     path.write_text(CELL)
     assert "r1, r2, r3" in failed(capsys, 2, "serve", "--config", str(path), "--name", "sirius")

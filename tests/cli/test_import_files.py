@@ -142,7 +142,7 @@ def test_a_damaged_dump_gives_no_key(tmp_path):
                 next(files.entries(str(tmp_path / "dump"), Tally(1 << 20)))
 
 
-def test_types_of_the_latest_releases_are_passed(tmp_path):
+def test_types_of_the_latest_releases_are_skipped(tmp_path):
     """A dump built here, without a checksum: a template and its hash, the value of a module, and its notes."""
     module = b"\x02\x05\x05\x02xy\x04" + bytes(8) + b"\x00"
     body = b"\xf2\x07\x02\x01f\x01g" + b"\x20\x01h\x07\x01v\x01w" + b"\x07\x01m\x81" + bytes(8) + module

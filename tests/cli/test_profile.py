@@ -57,7 +57,7 @@ def test_a_difference_is_of_what_happened_between() -> None:
     assert found["distributions"] == {name: {"count": 2, "mean": 7, "p50": 7, "p99": 7} for name in MEASURES}
 
 
-def test_parts_are_shares_of_what_was_looked_at() -> None:
+def test_parts_are_shares_of_the_sampled_rounds() -> None:
     first, second = reading(0, 0, 0, 0, 1000), reading(10_000, 10, 100, 0, 5000)
     first["closely_ns"]["turn"] = {"stage": 100, "parts": {"recv": 60}}
     second["closely_ns"]["turn"] = {"stage": 300, "parts": {"recv": 110, "apply": 50}}

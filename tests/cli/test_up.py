@@ -10,12 +10,12 @@ import sys
 from pathlib import Path
 
 import pytest
-from fastpaxos_live.server.again import STAY_DOWN
 from xxhash import xxh64_hexdigest
 
 from fastpaxos_live.cli.errors import CommandFailed
 from fastpaxos_live.cli.local import ADMIN_OFFSET, CONFIG, DRAFT, PEER_OFFSET, lock_directory, open_cell
 from fastpaxos_live.cli.up import STABLE_S, Child, message_of, signal_name
+from fastpaxos_live.host.exits import STAY_DOWN
 from fastpaxos_live.server.access.secret import read_secret
 from fastpaxos_live.server.config import CellConfig, FsyncPolicy, load_config
 from fastpaxos_live.testing import free_ports, wait_until
@@ -64,7 +64,7 @@ def test_an_emptied_directory_is_not_formatted_again(tmp_path: Path, capsys: pyt
     assert not any((tmp_path / "r3").iterdir())
 
 
-def test_a_replica_that_began_anew_has_no_data_of_its_own(tmp_path: Path) -> None:
+def test_a_rebuilding_replica_does_not_count_as_having_data(tmp_path: Path) -> None:
     """An operator who empties one directory after the other would lose everything."""
     make_cell(tmp_path, 3, 20001, None)
     for name in ("r1", "r2", "r3"):
@@ -110,7 +110,7 @@ def test_a_file_that_names_the_cell_in_another_way_stays_as_it_is(tmp_path: Path
     assert path.read_text() == text
 
 
-def test_a_secret_that_was_lost_is_not_made_anew(tmp_path: Path) -> None:
+def test_a_lost_secret_is_not_replaced(tmp_path: Path) -> None:
     cell = make_cell(tmp_path, 1, 20001, None)
     cell.secret.unlink()
     make_cell(tmp_path, None, None, None)
@@ -133,7 +133,7 @@ def test_a_child_that_cannot_start(tmp_path: Path) -> None:
     assert child.restart_at < math.inf  # the reason may go away
 
 
-def test_a_child_that_is_killed_is_due_again(tmp_path: Path) -> None:
+def test_a_child_that_is_killed_is_restarted(tmp_path: Path) -> None:
     child = child_of(tmp_path, "import time; time.sleep(60)")
     assert child.pid and not child.has_ended()
     os.kill(child.pid, signal.SIGKILL)

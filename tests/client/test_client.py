@@ -50,7 +50,7 @@ MEMORY = redis.ResponseError("command not allowed when used memory > 'maxmemory'
 GONE = redis.ResponseError("NOSESSION nothing was done: this session has expired")
 LARGE = redis.ResponseError("request too large: at most 9 bytes an argument and 9 in all")
 DENIED = redis.AuthenticationError("invalid username-password pair")
-NO_PLACE = redis.ConnectionError("max number of clients reached")
+CLIENTS_FULL = redis.ConnectionError("max number of clients reached")
 WRITES: dict[str, tuple[list[Any], str, Any]] = {  # the replies, the ports, and the result
     "a master": ([7], "1", 7),
     "a slow master": ([SLOW, 7], "1 2", 7),
@@ -61,7 +61,7 @@ WRITES: dict[str, tuple[list[Any], str, Any]] = {  # the replies, the ports, and
     "no session, perhaps after the write": ([SLOW, GONE], "1 2", SLOW),
     "a lower limit, perhaps after the write": ([SLOW, LARGE], "1 2", SLOW),
     "no free connection": ([CROWDED, FULL], "1 1", FULL),
-    "no place at a replica": ([NO_PLACE, FULL], "1 2", FULL),
+    "a replica at its client limit": ([CLIENTS_FULL, FULL], "1 2", FULL),
     "a wrong user": ([DENIED], "1", DENIED),
     "a wrong user, perhaps after the write": ([SLOW, DENIED], "1 2", SLOW),
     "another master": ([MOVED, 7], "1 9", 7),
@@ -85,7 +85,7 @@ def test_where_a_write_is_repeated(case: str, words: tuple[str, ...]) -> None:
 
 
 def test_a_full_memory_does_not_hide_what_is_unknown() -> None:
-    """There is no room until the client gives up."""
+    """Memory stays full until the client gives up."""
     client = Replicas("s", SLOW, MEMORY).client(Client)
     client._retry_s = module.PAUSE_S / 2  # over before the second attempt
     with pytest.raises(redis.TimeoutError):
@@ -162,7 +162,7 @@ def test_a_task_waits_for_its_turn_no_longer_than_the_retry_timeout() -> None:
     asyncio.run(main())
 
 
-def test_a_pipeline_begins_anew() -> None:
+def test_a_pipeline_is_empty_after_execute() -> None:
     """Also with MULTI, which changes nothing."""
     replicas = Replicas("s", [[], [1]], [[], [2]])
     pipeline = replicas.client(Client).pipeline()

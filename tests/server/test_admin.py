@@ -200,7 +200,7 @@ def test_idle_connections_keep_nobody_out() -> None:
     run(test)
 
 
-def test_who_says_nothing_is_gone_soon(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_silent_connection_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(admin_module, "REQUEST_S", 0.1)
 
     async def test(served: Served) -> None:
@@ -210,7 +210,7 @@ def test_who_says_nothing_is_gone_soon(monkeypatch: pytest.MonkeyPatch) -> None:
     run(test)
 
 
-def test_a_mistake_is_one_requests_error() -> None:
+def test_an_exception_fails_only_its_request() -> None:
     async def test(served: Served) -> None:
         served.replica.now = OSError(24, "Too many open files")  # type: ignore[assignment]
         assert await served.get("/status") == (500, "internal error\n")

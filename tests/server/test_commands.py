@@ -14,6 +14,7 @@ from tests.kit.solo import WALL_MS, Solo, cell_of
 
 from fastpaxos_live._api import Checks, Counts, Memory, Status
 from fastpaxos_live.codec.slots import key_slot
+from fastpaxos_live.host.saving import Saving
 from fastpaxos_live.server.commands.arguments import parse_integer
 from fastpaxos_live.server.commands.cluster import Cluster
 from fastpaxos_live.server.commands.connection import CLIENTS_LISTED_MAX
@@ -22,7 +23,6 @@ from fastpaxos_live.server.commands.dispatch import HANDLERS
 from fastpaxos_live.server.commands.info import View, failures_tolerated, info_text
 from fastpaxos_live.server.commands.reply import Simple, Verbatim, encode, encode_error
 from fastpaxos_live.server.commands.server import PATTERNS_MAX
-from fastpaxos_live.server.saving import Saving
 from fastpaxos_live.spec.commands import COMMANDS
 from fastpaxos_live.spec.limits import CALL_ARGUMENTS_MAX, CALL_BYTES_MAX
 from fastpaxos_live.testing import request
@@ -206,13 +206,13 @@ def test_a_refused_hello_changes_nothing_but_the_name_before_its_error(solo: Sol
     assert solo.ask("CLIENT GETNAME") == b"$2\r\nme\r\n"
 
 
-def test_calls_stay_in_line(solo: Solo) -> None:
+def test_calls_keep_their_order(solo: Solo) -> None:
     lines = (b"SET a 1", b"CLIENT ID", b"GET a", b"WAIT 0 0")
     replies = solo.send(b"".join(request(*line.split()) for line in lines))
     assert replies == b"+OK\r\n:1\r\n$1\r\n1\r\n:0\r\n"
 
 
-def test_quit_closes_behind_its_reply(solo: Solo) -> None:
+def test_quit_closes_after_its_reply(solo: Solo) -> None:
     assert solo.send(request(b"QUIT") + request(b"SET", b"a", b"1")) == b"+OK\r\n"
     assert solo.replica.is_closing(1)
     assert solo.replica.get(b"a") is None
@@ -362,7 +362,7 @@ def test_info_of_the_master() -> None:
     assert (fields["failures_tolerated"], fields["failures_configured"]) == ("0", "1")
     assert (fields["lease_held"], fields["lease_ms_left"]) == ("1", "400")
     assert fields["slave0"] == "ip=127.0.0.1,port=7003,state=online,offset=4,lag=1"
-    assert fields["connected_slaves"] == "1" and "slave1" not in fields, "who is silent for a lease is left out"
+    assert fields["connected_slaves"] == "1" and "slave1" not in fields, "a silent follower is omitted"
     assert fields["db0"] == "keys=3,expires=1,avg_ttl=0"
     assert (fields["keyspace_hits"], fields["instantaneous_ops_per_sec"]) == ("3", "4")
     assert fields["errorstat_ERR"] == "count=2"
@@ -565,7 +565,7 @@ def test_more_clients_than_can_be_listed(solo: Solo) -> None:
     assert solo.ask("CLIENT LIST").startswith(b"$")
 
 
-def test_a_mistake_in_a_handler_is_one_clients_error(solo: Solo, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_exception_in_a_handler_fails_only_its_request(solo: Solo, monkeypatch: pytest.MonkeyPatch) -> None:
     def full(*_: object) -> str:
         raise OSError(24, "Too many open files")
 
@@ -586,7 +586,7 @@ def test_a_path_that_is_not_unicode(solo: Solo) -> None:
         assert b"config_file:/cells/\xff/cell.toml\r\n" in solo.ask("INFO server")
 
 
-def test_memory_is_told_without_a_descriptor_left(solo: Solo) -> None:
+def test_info_memory_works_without_a_free_descriptor(solo: Solo) -> None:
     used = [os.dup(0)]
     limits = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (used[0] + 1, limits[1]))

@@ -233,7 +233,7 @@ def test_a_cell_has_one_to_nine_replicas(tmp_path: Path, replicas: int) -> None:
     [("x = " + "1" * 5000, "thousands of digits"), ("x = " + "[" * 5000 + "]" * 5000, "nested too deeply")],
     ids=["digits", "nested"],
 )
-def test_what_the_parser_is_not_made_for(tmp_path: Path, text: str, words: str) -> None:
+def test_input_that_breaks_the_parser(tmp_path: Path, text: str, words: str) -> None:
     with pytest.raises(ConfigError, match=words) as caught:
         load(tmp_path, text)
     assert len(str(caught.value).splitlines()) == 1

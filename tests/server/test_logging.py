@@ -32,7 +32,7 @@ def flooded(blocking: bool = True) -> tuple[LineQueue, int]:
     return queue, reader
 
 
-def assert_all_counted(lines: list[bytes]) -> None:
+def assert_all_voteed(lines: list[bytes]) -> None:
     number = 0
     for line in lines[:-1]:
         if gap := re.fullmatch(rb"dropped (\d+)", line):
@@ -53,7 +53,7 @@ def test_the_oldest_lines_go_and_are_counted(monkeypatch: pytest.MonkeyPatch, bl
     monkeypatch.setattr(logging, "QUEUE_BYTES", 10_000)
     queue, reader = flooded(blocking)
     assert queue._bytes <= 10_000 and queue.dropped > LINES // 2
-    assert_all_counted(lines_until(reader, b"FATAL\n"))
+    assert_all_voteed(lines_until(reader, b"FATAL\n"))
 
 
 def test_an_exit_writes_all_lines_for_a_reader(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -72,7 +72,7 @@ def test_an_exit_gives_up_without_one_and_keeps_the_last_lines_longest(monkeypat
     queue, reader = flooded()
     queue.drain()
     lines = lines_until(reader, b"FATAL\n")
-    assert_all_counted(lines)
+    assert_all_voteed(lines)
     assert len(lines) < LINES // 2
 
 
@@ -83,6 +83,6 @@ def test_lines_that_fail_are_counted(monkeypatch: pytest.MonkeyPatch) -> None:
     queue = LineQueue(descriptor, lambda count: f"dropped {count}\n")
     queue.write(b"one\n")
     queue.write(b"two\nthree\n")
-    os.dup2(writer, descriptor)  # there is room again
+    os.dup2(writer, descriptor)  # there is space again
     queue.write(b"four\n")
     assert os.read(reader, 100) == b"dropped 3\nfour\n"

@@ -92,7 +92,7 @@ def test_only_a_whole_secret_will_do(file: Path, text: str) -> None:
     assert refused(file) == " must hold 64 hexadecimal digits and nothing else"
 
 
-def test_what_is_no_file_is_refused(tmp_path: Path) -> None:
+def test_anything_but_a_file_is_refused(tmp_path: Path) -> None:
     assert refused(tmp_path / "nothing").startswith(" is missing: copy it from another replica's machine")
     (tmp_path / "directory").mkdir(mode=0o700)
     assert refused(tmp_path / "directory") == " is not a file"
@@ -116,7 +116,7 @@ def test_it_is_made_once(tmp_path: Path) -> None:
     assert sorted(os.listdir(tmp_path)) == ["another", "secret"]
 
 
-def test_what_is_there_is_never_made_anew(file: Path) -> None:
+def test_an_existing_file_is_never_replaced(file: Path) -> None:
     file.write_text("")
     assert not make_secret(file)
     link = file.with_name("link")

@@ -12,7 +12,7 @@ from tests.kit.programs import require_tool
 
 from fastpaxos_live.testing import HOST, Cell, Connection, wait_until
 
-SEED = 7  # `make manners` uses new ones each time
+SEED = 7  # `make compat` uses new ones each time
 
 READS = """
 import sys
@@ -134,7 +134,7 @@ def test_stat(cell: Cell) -> None:
         (["--replica"], "unknown command"),
     ],
 )
-def test_what_is_not_here_ends_with_its_reason(cell: Cell, arguments: list[str], error: str) -> None:
+def test_an_unsupported_tool_fails_with_a_reason(cell: Cell, arguments: list[str], error: str) -> None:
     program, port = require_tool("redis-cli"), cell.ports[cell.master()]
     done = subprocess.run(
         [program, "-h", HOST, "-p", str(port), *arguments], capture_output=True, text=True, timeout=60
@@ -144,7 +144,7 @@ def test_what_is_not_here_ends_with_its_reason(cell: Cell, arguments: list[str],
 
 
 @pytest.mark.long
-def test_a_replica_that_hangs_is_told(tmp_path: Path) -> None:
+def test_a_replica_that_hangs_is_shown_as_failed(tmp_path: Path) -> None:
     with Cell(tmp_path) as cell:
         master = cell.master()
         hangs = next(i for i in cell.ids if i != master)

@@ -58,7 +58,7 @@ def test_commands_from_a_file(port: int) -> None:
     assert cli(port, text=lines).split() == [word for n in range(20) for word in ("OK", str(n))]
 
 
-def test_a_person_at_redis_cli(port: int) -> None:
+def test_interactive_redis_cli(port: int) -> None:
     command = [require_tool("redis-cli"), "-h", HOST, "-p", str(port)]
     with Terminal(command, env={"REDISCLI_HISTFILE": os.devnull}) as terminal:
         # Only at the prompt: redis-cli discards text that was typed before it.
