@@ -61,7 +61,7 @@ def convert(table: Any, kind: type[T], where: str, homes: Mapping[str, str] | No
         raise InputError(f"{where} must be a table, with one pair of brackets")
     fields = msgspec.structs.fields(kind)
     keys = {field.name: field.encode_name for field in fields}
-    check_keys({keys.get(key, key): table[key] for key in table}, list(keys.values()), where, homes)
+    check_keys({keys.get(key) or key: table[key] for key in table}, list(keys.values()), where, homes)
     values = {}
     for field in fields:
         key = field.name if field.name in table else field.encode_name
