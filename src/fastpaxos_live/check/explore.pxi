@@ -140,21 +140,9 @@ cdef size_t world_pack(World *w, uint8_t *to) noexcept nogil:
             n += 1
         memcpy(to + n, &node.log, sizeof(Node) - (<char *>&node.log - <char *>node))
         n += sizeof(Node) - (<char *>&node.log - <char *>node)
-    memcpy(to + n, &w.proposed, sizeof(w.proposed))
-    n += sizeof(w.proposed)
-    to[n] = w.crashes
-    to[n + 1] = w.stands
-    to[n + 2] = w.boosts
-    to[n + 3] = w.submits
-    to[n + 4] = w.beats
-    to[n + 5] = w.losses
-    to[n + 6] = w.cuts
-    to[n + 7] = w.installs
-    n += 8
-    memcpy(to + n, &w.count, 4)
-    n += 4
-    memcpy(to + n, w.set, w.count * sizeof(uint64_t))
-    return n + w.count * sizeof(uint64_t)
+    i = <char *>&w.set[w.count] - <char *>&w.proposed   # all fields after the nodes
+    memcpy(to + n, &w.proposed, i)
+    return n + i
 
 
 cdef void world_unpack(World *w, const uint8_t *data) noexcept nogil:
@@ -169,20 +157,9 @@ cdef void world_unpack(World *w, const uint8_t *data) noexcept nogil:
         machines_load(&node.machines, values)
         memcpy(&node.log, data + n, sizeof(Node) - (<char *>&node.log - <char *>node))
         n += sizeof(Node) - (<char *>&node.log - <char *>node)
-    memcpy(&w.proposed, data + n, sizeof(w.proposed))
-    n += sizeof(w.proposed)
-    w.crashes = data[n]
-    w.stands = data[n + 1]
-    w.boosts = data[n + 2]
-    w.submits = data[n + 3]
-    w.beats = data[n + 4]
-    w.losses = data[n + 5]
-    w.cuts = data[n + 6]
-    w.installs = data[n + 7]
-    n += 8
-    memcpy(&w.count, data + n, 4)
-    n += 4
-    memcpy(w.set, data + n, w.count * sizeof(uint64_t))
+    i = <char *>&w.set[0] - <char *>&w.proposed
+    memcpy(&w.proposed, data + n, i)
+    memcpy(w.set, data + n + i, w.count * sizeof(uint64_t))
 
 
 cdef void world_init(World *w) noexcept nogil:
@@ -223,10 +200,10 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
     if kind == SYNC:
         return n.dirty
     if kind == CRASH:
-        return w.crashes < bounds.crashes
+        return w.used.crashes < bounds.crashes
     if kind == STAND:
         return (
-            w.stands < bounds.stands and r <= bounds.coordinators and may_stand(w, n)
+            w.used.stands < bounds.stands and r <= bounds.coordinators and may_stand(w, n)
             and s.acceptor.state != ACCEPTOR_MUTE
         )
     if kind == TICK:
@@ -240,11 +217,11 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
             return may_stand(w, n) and s.reign.proposed <= s.acceptor.chosen
         return (
             s.reign.state != REIGN_IDLE and s.reign.beat <= n.clock and s.coordinator.state == COORDINATOR_IDLE
-            and w.beats < bounds.beats and r <= bounds.beaters
+            and w.used.beats < bounds.beats and r <= bounds.beaters
         )
     if kind == SUBMIT:
         return (
-            s.reign.state == REIGN_SERVING and s.boost.state == BOOST_IDLE and w.submits < bounds.submits and fits(n)
+            s.reign.state == REIGN_SERVING and s.boost.state == BOOST_IDLE and w.used.submits < bounds.submits and fits(n)
             and s.membership.state == MEMBERSHIP_STABLE
             and s.reign.proposed < s.acceptor.chosen + bounds.window
         )
@@ -255,7 +232,7 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
         )
     if kind == CHALLENGE:
         return (
-            s.reign.state == REIGN_SERVING and s.boost.state == BOOST_IDLE and w.boosts < bounds.boosts
+            s.reign.state == REIGN_SERVING and s.boost.state == BOOST_IDLE and w.used.boosts < bounds.boosts
             and (not arg or w.nodes[arg].machines.acceptor.promised > s.reign.number)
         )
     if kind == PASS:
@@ -270,7 +247,7 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
     if kind == HOLD:
         return bounds.reads and s.reign.state == REIGN_SERVING and not n.held_since
     if kind == LOSE:
-        return r == bounds.loser and w.losses < bounds.losses
+        return r == bounds.loser and w.used.losses < bounds.losses
     if kind == JOIN:
         return (
             bounds.loser and r != bounds.loser and not w.nodes[bounds.loser].life and fits(n)
@@ -278,42 +255,37 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
             and s.membership.state == MEMBERSHIP_STABLE and n.named < 2 and not bounds.nameless
         )
     if kind == CUT:
-        return w.cuts < bounds.cuts and n.applied > n.base
+        return w.used.cuts < bounds.cuts and n.applied > n.base
     if kind == INSTALL:
-        return w.installs < bounds.installs and arg and arg != r and w.nodes[arg].applied > s.acceptor.chosen
+        return w.used.installs < bounds.installs and arg and arg != r and w.nodes[arg].applied > s.acceptor.chosen
     return False
 
 
 cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept nogil:
     cdef Node *n = &w.nodes[r]
     cdef Machines *s = &n.machines
-    cdef Message m
-    cdef At at
+    cdef Message m = node_event(n, 0)
     cdef uint64_t before
-    memset(&m, 0, sizeof(m))
-    memset(&at, 0, sizeof(at))
-    m.sender = r
-    m.now = n.clock
     if kind == DELIVER:
         world_deliver(w, arg)
         return
     if kind == SYNC:
         world_sync(w, n)
     elif kind == CRASH:
-        w.crashes += 1
+        w.used.crashes += 1
         world_crash(w, n)
     elif kind == STAND:
-        w.stands += 1
+        w.used.stands += 1
         give_up(w, n)
         m.type = M_STAND
         m.number = host_above(s, u64_max(s.acceptor.promised, s.election.seen))
-        world_step(w, n, &m, at)
+        world_step(w, n, &m, 0)
     elif kind == TICK:
         before = rows_taken[ROW_REIGN_PULSE]
         world_happen(w, n, M_TICK)
-        w.beats += rows_taken[ROW_REIGN_PULSE] != before
+        w.used.beats += rows_taken[ROW_REIGN_PULSE] != before
     elif kind == SUBMIT:
-        w.submits += 1
+        w.used.submits += 1
         world_happen(w, n, M_SUBMIT)
     elif kind == TEACH:
         if s.reign.state != REIGN_IDLE:
@@ -322,17 +294,16 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
         m.sender = arg
         m.instance = s.acceptor.chosen + 1
         m.number = w.nodes[arg].log[m.instance].number
-        at.value = w.nodes[arg].log[m.instance].value
-        world_step(w, n, &m, at)
+        world_step(w, n, &m, w.nodes[arg].log[m.instance].value)
     elif kind == CHALLENGE:
-        w.boosts += 1
+        w.used.boosts += 1
         m.type = M_REJECT
         # `arg` is a replica that promised a higher number, or 0: then the boost is due by time.
         m.sender = arg if arg else 1 + r % bounds.replicas
         m.number = s.reign.number
         m.promised = w.nodes[arg].machines.acceptor.promised if arg else s.reign.number + 1
         s.election.seen = u64_max(s.election.seen, w.nodes[arg].machines.acceptor.promised if arg else 0)
-        world_step(w, n, &m, at)
+        world_step(w, n, &m, 0)
     elif kind == PASS:
         n.clock += 1
     elif kind == HOLD:
@@ -341,14 +312,14 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
     elif kind == KEEP:
         world_keep(w, n)
     elif kind == LOSE:
-        w.losses += 1
+        w.used.losses += 1
         world_lose(w, n)
     elif kind == JOIN:
         m.type = M_REJOIN
         m.sender = bounds.loser
         m.number = s.reign.number
         m.mark = w.nodes[bounds.loser].machines.acceptor.chosen
-        world_step(w, n, &m, at)
+        world_step(w, n, &m, 0)
     elif kind == CUT or kind == INSTALL:
         world_shorten(w, n, &w.nodes[arg if kind == INSTALL else r])
     world_settle(w, n)
@@ -358,9 +329,9 @@ cdef void world_shorten(World *w, Node *n, const Node *source) noexcept nogil:
     # The log begins after a snapshot. With one of another replica, the process begins anew.
     world_cut(n, source)
     if source == n:
-        w.cuts += 1
+        w.used.cuts += 1
     else:
-        w.installs += 1
+        w.used.installs += 1
         world_crash(w, n)
 
 
@@ -373,7 +344,7 @@ cdef void give_up(World *w, Node *n) noexcept nogil:
 cdef void world_calm(World *w) noexcept nogil:
     # Once no crash can follow, a late sync has the same effect as late messages: sync at once.
     cdef uint32_t r
-    if w.crashes == bounds.crashes and w.installs == bounds.installs:
+    if w.used.crashes == bounds.crashes and w.used.installs == bounds.installs:
         for r in range(1, bounds.replicas + 1):
             while w.nodes[r].dirty or w.nodes[r].waiting_count:
                 world_sync(w, &w.nodes[r])
@@ -400,7 +371,7 @@ cdef void world_found(World *w) noexcept nogil:
         if w.nodes[1].machines.reign.state != REIGN_IDLE:
             world_act(w, TICK, 1, 0)
             w.nodes[1].machines.reign.beat = 0
-    w.crashes = w.stands = w.boosts = w.submits = w.beats = w.losses = w.cuts = w.installs = 0
+    memset(&w.used, 0, sizeof(w.used))
 
 
 cdef class Explorer:
@@ -425,38 +396,8 @@ cdef class Explorer:
         """Set the bounds of the world: `limits` has the fields of Bounds, and the number of a mutant (0: none)."""
         global bounds, mutant, renamings_count
         mutant = limits.get("mutant", 0)
-        memset(&bounds, 0, sizeof(bounds))
-        bounds.replicas = limits.get("replicas", 3)
-        bounds.alike = limits.get("alike", 0)
-        bounds.alike_end = limits.get("alike_end", bounds.replicas)
-        bounds.loser = limits.get("loser", 0)
-        bounds.losses = limits.get("losses", 0)
-        bounds.late = limits.get("late", 0)
-        bounds.nameless = limits.get("nameless", 0)
-        bounds.instances = limits["instances"]
-        bounds.rounds = limits["rounds"]
-        bounds.coordinators = limits["coordinators"]
-        bounds.crashes = limits["crashes"]
-        bounds.stands = limits["stands"]
-        bounds.boosts = limits.get("boosts", 0)
-        bounds.submits = limits.get("submits", 0)
-        bounds.beats = limits.get("beats", 0)
-        bounds.teach = limits.get("teach", 0xFF)
-        bounds.beaters = limits.get("beaters", REPLICAS_MAX)
-        bounds.until_lost = limits.get("until_lost", 0)
-        bounds.founded = limits.get("founded", 0)
-        bounds.sweep = limits.get("sweep", 1)
-        bounds.window = limits.get("window", 1)
-        bounds.ticks = limits.get("ticks", 0)
-        bounds.skew = limits.get("skew", 0)
-        bounds.lease = limits.get("lease", 0)
-        bounds.lease_2 = limits.get("lease_2", 0)
-        bounds.master = limits.get("master", 0)
-        bounds.reads = limits.get("reads", 0)
-        bounds.cuts = limits.get("cuts", 0)
-        bounds.installs = limits.get("installs", 0)
-        bounds.mistake = limits.get("mistake", 0)
-        self.limits = bounds
+        defaults = dict(replicas=3, alike_end=limits.get("replicas", 3), teach=0xFF, beaters=REPLICAS_MAX, sweep=1)
+        bounds = self.limits = {**<object>self.limits, **defaults, "window": 1, **limits}   # the others are 0
         self.opening = limits.get("opening", ())
         renamings_count = 0
         if bounds.alike:

@@ -53,19 +53,15 @@ cdef struct Node:
     uint32_t waiting_count
     Waiting waiting[WAITING_MAX]
 
+cdef struct Used:          # how much of each bound the steps so far have used
+    uint8_t crashes, stands, boosts, submits, beats, losses, cuts, installs
+
 cdef struct World:
     Node nodes[REPLICAS_MAX + 1]
     uint8_t proposed[INSTANCES_MAX][NUMBERS]   # ghost: value at each number
+    Used used
     uint32_t count
     uint64_t set[MESSAGES_MAX]
-    uint8_t crashes
-    uint8_t stands
-    uint8_t boosts
-    uint8_t submits
-    uint8_t beats
-    uint8_t losses
-    uint8_t cuts
-    uint8_t installs
 
 cdef struct Bounds:
     uint8_t replicas
@@ -104,9 +100,6 @@ cdef enum Mistake:         # about snapshots; they are the host's, so no mutant 
     PROMISE_LEFT           # no group that is kept has the promise
     RECORDS_STAY           # an installed snapshot is not used, and the records before it are
     ONE_TOO_HIGH           # a snapshot claims one more instance than it has
-
-cdef struct At:            # the current value
-    uint8_t value
 
 cdef Bounds bounds
 cdef bint beyond = False   # a step left the bounds of this world
@@ -230,7 +223,7 @@ cdef void set_add(World *w, uint64_t x) noexcept nogil:
 
 
 # Events.
-cdef void world_step(World *w, Node *n, const Message *m, At at) noexcept nogil:
+cdef void world_step(World *w, Node *n, const Message *m, uint8_t value) noexcept nogil:
     cdef Out out
     cdef uint32_t machine, i
     cdef int row
@@ -247,15 +240,15 @@ cdef void world_step(World *w, Node *n, const Message *m, At at) noexcept nogil:
         if row == ROW_REIGN_BEGIN:
             n.crown = <uint8_t>n.machines.reign.number
         for i in range(out.count):
-            world_do(w, n, &out.actions[i], at)
+            world_do(w, n, &out.actions[i], value)
 
 
-cdef void world_do(World *w, Node *n, const Action *action, At at) noexcept nogil:
+cdef void world_do(World *w, Node *n, const Action *action, uint8_t value) noexcept nogil:
     cdef Message m = action.message
     cdef Waiting *x
     if action.kind == EFFECT:
         if m.type == M_KEEP:
-            n.offers[m.instance] = at.value
+            n.offers[m.instance] = value
         elif m.type == M_LASTING:
             n.lasting = <uint8_t>m.span
     elif action.kind == PERSIST:
@@ -264,7 +257,7 @@ cdef void world_do(World *w, Node *n, const Action *action, At at) noexcept nogi
             world_hold(n, n.machines.me, &m)
         else:
             n.log[m.instance].number = <uint8_t>m.number
-            n.log[m.instance].value = at.value
+            n.log[m.instance].value = value
             n.log[m.instance].sent = <uint8_t>m.sent
             n.log[m.instance].vote = m.type == M_ACCEPT
             if m.type == M_ACCEPT:
@@ -274,7 +267,7 @@ cdef void world_do(World *w, Node *n, const Action *action, At at) noexcept nogi
     elif action.after and n.dirty:
         world_hold(n, action.to, &m)
     else:
-        world_send(w, n, action.to, &m, at)
+        world_send(w, n, action.to, &m, value)
 
 
 cdef void world_hold(Node *n, uint32_t to, const Message *m) noexcept nogil:
@@ -296,7 +289,7 @@ cdef void world_hold(Node *n, uint32_t to, const Message *m) noexcept nogil:
     n.waiting_count += 1
 
 
-cdef uint8_t world_value(World *w, Node *n, Message *m, At at) noexcept nogil:
+cdef uint8_t world_value(Node *n, Message *m) noexcept nogil:
     # Return the proposed value; its bit 0 is set for an epoch.
     if m.value == SPAN_OFFER:
         return n.offers[m.instance] if n.offers[m.instance] else <uint8_t>(m.instance << 1)
@@ -307,7 +300,7 @@ cdef uint8_t world_value(World *w, Node *n, Message *m, At at) noexcept nogil:
     return <uint8_t>(m.number << 3 | (m.instance & 3) << 1 | (m.value == SPAN_EPOCH))
 
 
-cdef void world_send(World *w, Node *n, uint32_t to, const Message *given, At at) noexcept nogil:
+cdef void world_send(World *w, Node *n, uint32_t to, const Message *given, uint8_t value) noexcept nogil:
     global beyond
     cdef Message m = given[0]
     cdef uint32_t peer
@@ -316,14 +309,14 @@ cdef void world_send(World *w, Node *n, uint32_t to, const Message *given, At at
     if m.type == M_REJECT or m.type == M_NACK and not bounds.ticks:
         return                                   # elections and losses at any time cover the effects of these
     if m.type == M_ACCEPT:
-        at.value = world_value(w, n, &m, at)
-        m.value = at.value
+        value = world_value(n, &m)
+        m.value = value
         if m.instance >= INSTANCES_MAX or m.number >= NUMBERS:
             beyond = True
             return
-        if w.proposed[m.instance][m.number] and w.proposed[m.instance][m.number] != at.value:
+        if w.proposed[m.instance][m.number] and w.proposed[m.instance][m.number] != value:
             fail(b"one number proposed two values at one instance")
-        w.proposed[m.instance][m.number] = at.value
+        w.proposed[m.instance][m.number] = value
         if to == ALL and m.instance <= n.machines.acceptor.chosen:
             fail(b"proposed at an instance known to be chosen")
     if m.type == M_PROMISE:
@@ -337,46 +330,42 @@ cdef void world_send(World *w, Node *n, uint32_t to, const Message *given, At at
             entry.accepted = n.log[i].number
             entry.value = n.log[i].value
             if to == n.machines.me:
-                at.value = n.log[i].value
-                world_own(w, n, &entry, at)
+                world_own(w, n, &entry, n.log[i].value)
             else:
                 set_add(w, pack(&entry, to) | <uint64_t>n.life << LIFE_AT)
     if to == ALL or to == n.machines.me:
-        world_own(w, n, &m, at)
+        world_own(w, n, &m, value)
     for peer in range(1, bounds.replicas + 1):
         if peer != n.machines.me and (to >= ALL or to == peer) and m.type <= M_REJOIN:
             set_add(w, pack(&m, peer) | <uint64_t>n.life << LIFE_AT)
 
 
-cdef void world_own(World *w, Node *n, Message *m, At at) noexcept nogil:
+cdef void world_own(World *w, Node *n, Message *m, uint8_t value) noexcept nogil:
     m.now = n.clock
     m.sender = n.machines.me
-    world_step(w, n, m, at)
+    world_step(w, n, m, value)
 
 
-cdef void world_happen(World *w, Node *n, uint32_t type) noexcept nogil:
+cdef inline Message node_event(Node *n, uint32_t type) noexcept nogil:
     cdef Message m
-    cdef At at
     memset(&m, 0, sizeof(m))
-    memset(&at, 0, sizeof(at))
     m.type = type
     m.sender = n.machines.me
     m.now = n.clock
-    world_step(w, n, &m, at)
+    return m
+
+
+cdef void world_happen(World *w, Node *n, uint32_t type) noexcept nogil:
+    cdef Message m = node_event(n, type)
+    world_step(w, n, &m, 0)
 
 
 cdef void world_reconfigure(World *w, Node *n) noexcept nogil:
     # The value applied last names the new disk of the replica that lost one.
-    cdef Message m
-    cdef At at
-    memset(&m, 0, sizeof(m))
-    memset(&at, 0, sizeof(at))
-    m.type = M_RECONFIGURED
-    m.sender = n.machines.me
-    m.now = n.clock
+    cdef Message m = node_event(n, M_RECONFIGURED)
     m.members = machines_all(&n.machines)
     n.named = 2
-    world_step(w, n, &m, at)
+    world_step(w, n, &m, 0)
     if n.machines.me == bounds.loser:
         n.life = 2
         world_happen(w, n, M_INCLUDED)
@@ -392,8 +381,6 @@ cdef inline bint world_counts(Node *n, const Message *m, uint64_t x) noexcept no
 cdef void world_settle(World *w, Node *n) noexcept nogil:
     # Apply all entries that are known to be chosen.
     cdef Message m
-    cdef At at
-    memset(&at, 0, sizeof(at))
     while n.applied < n.machines.acceptor.chosen:
         if n.machines.acceptor.chosen >= INSTANCES_MAX:
             fail(b"committed what was never proposed")
@@ -404,12 +391,9 @@ cdef void world_settle(World *w, Node *n) noexcept nogil:
                 world_reconfigure(w, n)
             elif bounds.nameless and n.applied > 1 and n.machines.acceptor.state == ACCEPTOR_MUTE:
                 world_happen(w, n, M_INCLUDED)   # the disk is lost in the opening: only instance 1 is older
-        memset(&m, 0, sizeof(m))
-        m.type = M_APPLIED
-        m.sender = n.machines.me
-        m.now = n.clock
+        m = node_event(n, M_APPLIED)
         m.instance = n.applied
-        world_step(w, n, &m, at)
+        world_step(w, n, &m, 0)
         world_happen(w, n, M_GO)
     if n.machines.reign.state != REIGN_SERVING:
         n.held_since = n.held_stale = 0
@@ -421,28 +405,20 @@ cdef inline bint world_grants(Node *n, Message *m) noexcept nogil:
 
 cdef void world_keep(World *w, Node *n) noexcept nogil:
     # The longest grant allowed is durable now.
-    cdef Message m
-    cdef At at
-    memset(&m, 0, sizeof(m))
-    memset(&at, 0, sizeof(at))
-    m.type = M_KEPT
-    m.sender = n.machines.me
-    m.now = n.clock
+    cdef Message m = node_event(n, M_KEPT)
     m.span = n.disk_kept = n.lasting
     n.lasting = 0
-    world_step(w, n, &m, at)
+    world_step(w, n, &m, 0)
 
 
 cdef void world_deliver(World *w, uint32_t index) noexcept nogil:
     cdef uint64_t x = w.set[index]
     cdef Node *n = &w.nodes[x >> 6 & 7]
     cdef Message m = unpack(x)
-    cdef At at
-    at.value = <uint8_t>m.value
     m.now = n.clock
     if not world_counts(n, &m, x):
         return
-    world_step(w, n, &m, at)
+    world_step(w, n, &m, <uint8_t>m.value)
     if m.type == M_HEARTBEAT and world_grants(n, &m) and m.sent >= n.renewed:
         n.renewed = <uint8_t>m.sent + 1
     if m.type == M_PROPOSE or m.type == M_ACCEPT or m.type == M_HEARTBEAT:
@@ -454,8 +430,6 @@ cdef void world_sync(World *w, Node *n) noexcept nogil:
     cdef Waiting waiting[WAITING_MAX]
     cdef uint32_t count = n.waiting_count, i
     cdef Message m
-    cdef At at
-    memset(&at, 0, sizeof(at))
     memcpy(waiting, n.waiting, sizeof(waiting))
     n.waiting_count = 0
     memset(n.waiting, 0, sizeof(n.waiting))
@@ -472,7 +446,7 @@ cdef void world_sync(World *w, Node *n) noexcept nogil:
     for i in range(count):
         m = unpack(waiting[i].message)
         m.now = n.clock
-        world_send(w, n, waiting[i].to, &m, at)
+        world_send(w, n, waiting[i].to, &m, 0)
     world_settle(w, n)
 
 
@@ -507,16 +481,14 @@ cdef void world_begin(World *w, Node *n) noexcept nogil:
     cdef Machines *s = &n.machines
     s.membership.members = machines_all(s) & ~(<uint32_t>bounds.late << bounds.loser)
     n.named = 1
-    n.life = s.me != bounds.loser or not (w.losses or bounds.late)
+    n.life = s.me != bounds.loser or not (w.used.losses or bounds.late)
 
 
 cdef void world_crash(World *w, Node *n) noexcept nogil:
     # The replica loses its memory and replays its log.
     cdef Machines *s = &n.machines
-    cdef Message m
-    cdef At at
+    cdef Message m = node_event(n, M_RECORD)
     cdef uint32_t i
-    memset(&at, 0, sizeof(at))
     memset(&s.acceptor, 0, sizeof(Acceptor))
     memset(&s.election, 0, sizeof(Election))
     memset(&s.coordinator, 0, sizeof(Coordinator))
@@ -536,16 +508,13 @@ cdef void world_crash(World *w, Node *n) noexcept nogil:
     n.lasting = 0
     s.silence = n.disk_kept = <uint8_t>u64_max(s.lease_grant, n.disk_kept)
     n.held_since = n.held_stale = n.crown = 0
-    memset(&m, 0, sizeof(m))
-    m.type = M_RECORD
-    m.sender = s.me
     m.number = n.disk_reign
     m.instance = n.disk_last
-    world_step(w, n, &m, at)
+    world_step(w, n, &m, 0)
     m.number = n.disk_promised
     m.instance = 0
     m.mark = n.disk_chosen
-    world_step(w, n, &m, at)
+    world_step(w, n, &m, 0)
     world_settle(w, n)
     world_happen(w, n, M_START)
     if not n.life:
@@ -576,7 +545,7 @@ cdef bint world_dead(World *w, uint64_t x) noexcept nogil:
     cdef bint reigns = s.reign.state != REIGN_IDLE and s.reign.number == m.number
     if not world_counts(n, &m, x) and (x >> LIFE_AT & 3) < n.named:
         return True
-    if s.me == bounds.loser and w.losses < bounds.losses:
+    if s.me == bounds.loser and w.used.losses < bounds.losses:
         return False               # its promises may be lost
     if m.type == M_PROPOSE:
         return m.number < n.disk_promised or (m.number == n.disk_promised and m.number == n.disk_reign)
