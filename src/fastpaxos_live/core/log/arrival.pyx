@@ -1,19 +1,13 @@
 # Frames from peers: splits them off the input, validates them, and dispatches them.
 
 cdef bint log_fed(Log *log, uint32_t peer, uint32_t channel, size_t size) noexcept nogil:
-    # Handle `size` bytes that arrived. Return False if they are no frames of this peer.
-    cdef Buf *b = &log.peers[peer].links[channel].input
-    expect(size <= b.capacity - b.end, b"more bytes came in than there was room for")
-    b.end += size
-    return paxos_feed(log, peer, channel)
-
-
-cdef bint paxos_feed(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
-    # Handle the complete frames in a link's input. Return False if the bytes are no frames of this peer.
+    # Handle `size` bytes that arrived. Return False if they are not valid frames of this peer.
     cdef Link *link = &log.peers[peer].links[channel]
     cdef const char *data
     cdef int64_t n
     cdef Head h
+    expect(size <= link.input.capacity - link.input.end, b"received bytes must fit into the input buffer")
+    link.input.end += size
     while link.up:
         data = link.input.data + link.input.start
         n = frame_length(log.seed, data, buf_size(&link.input))
