@@ -62,11 +62,6 @@ ME, PEER, THIRD = 1, 2, 3
 SET = op_encode(OP_SET, 0, 0, [(b"key", b"value")])
 
 
-@pytest.fixture(params=["cython", "python"])
-def core(request: pytest.FixtureRequest) -> str:
-    return request.param
-
-
 def number(owner: int, round: int = 1) -> int:
     return round << 24 | owner << 16 | 1
 

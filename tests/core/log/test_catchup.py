@@ -5,15 +5,12 @@ log is not as it wrote it, says so.
 """
 
 import pytest
-from tests.kit.hand import CELL_ID as HAND_ID
-from tests.kit.hand import Cell
+from tests.kit.hand import CELL_ID, Cell, config, frames_of
 
-from fastpaxos_live._api import Config
 from fastpaxos_live._select import load_core
-from fastpaxos_live.codec.frames import frame_decode, frame_encode, frame_length
+from fastpaxos_live.codec.frames import frame_encode
 from fastpaxos_live.spec.formats import FETCH, FETCHED, HEARTBEAT
 
-CELL_ID = 9
 ME, MASTER = 2, 5
 BEAT_US = 20_000
 NUMBER = 1 << 24 | MASTER << 16 | 1
@@ -24,12 +21,7 @@ class Behind:
 
     def __init__(self, core: str) -> None:
         self.now = 1_000_000
-        self.replica = load_core(core).Replica(Config(
-            cell_id=CELL_ID, replica=ME, replicas=5, incarnation=1, seed=1, clients=["127.0.0.1:1"] * 5,
-            lease_us=600_000, lease_master_us=500_000, beat_us=BEAT_US, boost_us=10_000_000, election_us=200_000,
-            window=4, batch_bytes=1000, value_bytes_max=1000, wait_master_us=10_000, write_timeout_us=10_000,
-            redirect=0,
-        ))  # fmt: skip
+        self.replica = load_core(core).Replica(config(ME, 5, beat_us=BEAT_US))
         self.replica.start(self.now, 0)
         for peer in (1, 3, 4, 5):
             for channel in (0, 1):
@@ -45,20 +37,16 @@ class Behind:
         asked = []
         for other in (1, 3, 4, 5):
             self.replica.drain_peer(other, 0)
-            data, at = self.replica.drain_peer(other, 1), 0
-            while at < len(data):
-                size = frame_length(CELL_ID, data, at)
-                asked += [other] if frame_decode(CELL_ID, data, at, size).type == FETCH else []
-                at += size
+            asked += [other for frame in frames_of(self.replica.drain_peer(other, 1)) if frame.type == FETCH]
         return asked
 
     def beat(self) -> list[int]:
         return self.hears(MASTER, HEARTBEAT, number=NUMBER, mark=7)
 
 
-@pytest.fixture(params=["cython", "python"])
-def behind(request: pytest.FixtureRequest) -> Behind:
-    return Behind(request.param)
+@pytest.fixture
+def behind(core: str) -> Behind:
+    return Behind(core)
 
 
 def test_who_answers_in_vain_is_not_asked_at_once_and_then_the_next_one_is(behind: Behind) -> None:
@@ -105,7 +93,6 @@ def test_the_wait_is_short_again_for_a_peer_that_answers(behind: Behind) -> None
     assert [len(behind.beat()) for _ in range(4)] == [0, 1, 0, 1]
 
 
-@pytest.mark.parametrize("core", ["cython", "python"])
 def test_an_instance_that_is_damaged_is_told_and_not_sent_on(core: str) -> None:
     cell = Cell(core).start()
     master = cell.master()
@@ -121,19 +108,17 @@ def test_an_instance_that_is_damaged_is_told_and_not_sent_on(core: str) -> None:
     assert cell.get(behind, b"damaged") == b"damaged"
 
 
-@pytest.mark.parametrize("core", ["cython", "python"])
 def test_a_read_that_fails_is_no_damage(core: str) -> None:
     """The cause may be a lack of memory; the replica asks for the entries again."""
     cell = Cell(core).start()
     master = cell.master()
     assert cell.ask(master, b"SET key value") == b"+OK\r\n"
     other = cell.others(master)[0]
-    cell.feed(master, other, 1, frame_encode(HAND_ID, FETCH, other, 1, instance=1))
+    cell.feed(master, other, 1, frame_encode(CELL_ID, FETCH, other, 1, instance=1))
     ((position, _),) = cell.replicas[master].drain_reads()
     assert cell.replicas[master].read_done(position, b"") == 0
 
 
-@pytest.mark.parametrize("core", ["cython", "python"])
 def test_an_answer_that_comes_slowly_is_not_asked_for_again(core: str) -> None:
     """Otherwise each question would add to the bytes that the link still has to carry."""
     cell = Cell(core).start()

@@ -157,7 +157,6 @@ def test_each_reason_is_provoked() -> None:
 
 
 @pytest.mark.parametrize("reason", SCENES)
-@pytest.mark.parametrize("core", ["cython", "python"])
 def test_a_frame_that_is_dropped_is_counted_once(core: str, reason: str) -> None:
     scene = SCENES[reason](core)
     made = next(scene)
@@ -167,7 +166,6 @@ def test_a_frame_that_is_dropped_is_counted_once(core: str, reason: str) -> None
 
 
 @pytest.mark.parametrize("kind", [ENTRY, PROMISE, HEARTBEAT_ACK, NACK, LEARN, FETCHED])
-@pytest.mark.parametrize("core", ["cython", "python"])
 def test_answers_that_nobody_waits_for_are_needless(core: str, kind: int) -> None:
     made = member(core)
     hear(made, kind, number=OWN, instance=2, payload=value() if kind in (ENTRY, LEARN) else b"")

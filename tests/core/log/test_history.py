@@ -11,9 +11,9 @@ RECORD = packing(HistoryRecord)
 NONE = 0, 0
 
 
-@pytest.fixture(params=["cython", "python"])
-def cell(request: pytest.FixtureRequest) -> Cell:
-    return Cell(request.param).start()
+@pytest.fixture
+def cell(core: str) -> Cell:
+    return Cell(core).start()
 
 
 def write(cell: Cell, master: int, value: bytes, times: int = 1) -> None:

@@ -4,34 +4,25 @@ import pytest
 from tests.kit.hand import CELL_ID, LEASE_US, Cell, config
 
 from fastpaxos_live._select import load_core
-from fastpaxos_live.codec.frames import (
-    Member,
-    frame_encode,
-    members_are_sound,
-    members_decode,
-    value_encode,
-)
-from fastpaxos_live.reference.log.disk import LogDisk
+from fastpaxos_live.codec.frames import frame_encode, group_encode, members_are_sound, members_decode, value_encode
 from fastpaxos_live.spec.formats import ACCEPT, LEARN, MEMBERS, MemberRecord, packing
-from fastpaxos_live.spec.limits import MEMBER_TEXT_BYTES_MAX
+from fastpaxos_live.spec.limits import GROUP_ALIGN, MEMBER_TEXT_BYTES_MAX
 
 RECORD = packing(MemberRecord)
 PATIENCE = 40 * LEASE_US
 
 
-@pytest.fixture(params=["cython", "python"])
-def core(request: pytest.FixtureRequest) -> str:
-    return str(request.param)
+def with_disk_ids(made: Cell) -> Cell:
+    made.disks = {me: (1000 + me, 1) for me in made.ids}
+    return made
 
 
 @pytest.fixture
 def cell(core: str) -> Cell:
-    made = Cell(core)
-    made.disks = {me: (1000 + me, 1) for me in made.ids}
-    return made.start()
+    return with_disk_ids(Cell(core)).start()
 
 
-def newest_members(cell: Cell) -> list[Member]:
+def newest_members(cell: Cell) -> list:
     """Return the newest members that were proposed."""
     values = [sent.frame.payload for sent in cell.wire if sent.frame.type == ACCEPT]
     newest = [value for value in values if value[28] == MEMBERS][-1]
@@ -70,8 +61,7 @@ def texts(cell: Cell) -> list[bytes]:
 
 
 def test_the_log_has_the_names_and_addresses_of_the_replicas(core: str) -> None:
-    cell = Cell(core)
-    cell.disks = {me: (1000 + me, 1) for me in cell.ids}
+    cell = with_disk_ids(Cell(core))
     cell.more["texts"] = ["r1 host:1", "r2 host:2", "r3 host:3"]
     cell.start()
     master = cell.master()
@@ -95,8 +85,7 @@ def test_the_log_has_the_names_and_addresses_of_the_replicas(core: str) -> None:
 
 
 def test_members_that_are_not_in_the_configuration(core: str) -> None:
-    cell = Cell(core, 5)
-    cell.disks = {me: (1000 + me, 1) for me in cell.ids}
+    cell = with_disk_ids(Cell(core, 5))
     write(cell.start(), cell.master(), b"key")
     for replicas, beyond in ((5, 0), (3, 2), (6, 0)):
         replica = load_core(core).Replica(config(1, replicas))
@@ -112,8 +101,7 @@ def test_texts_that_do_not_fit_the_log(core: str, wrong: list[str]) -> None:
 
 
 def test_a_cell_names_no_disk_before_all_replicas_are_there(core: str) -> None:
-    cell = Cell(core)
-    cell.disks = {me: (1000 + me, 1) for me in cell.ids}
+    cell = with_disk_ids(Cell(core))
     for me in (1, 2):
         cell.boot(me)
     write(cell, cell.master(), b"key")
@@ -123,8 +111,7 @@ def test_a_cell_names_no_disk_before_all_replicas_are_there(core: str) -> None:
 
 
 def test_a_disk_that_is_lost_before_all_were_named(core: str) -> None:
-    cell = Cell(core, 5)
-    cell.disks = {me: (1000 + me, 1) for me in cell.ids}
+    cell = with_disk_ids(Cell(core, 5))
     for me in (1, 2, 3, 4):
         cell.boot(me)
     master = cell.master()
@@ -268,8 +255,7 @@ def test_members_that_no_replica_names(core: str, records: list[tuple[int, ...]]
 @pytest.mark.sample(1)
 def test_a_distant_replica_counts_again_under_steady_writes(core: str) -> None:
     """Its answers are late, so it always seems to lack the newest writes."""
-    cell = Cell(core, window=64, batch_bytes=1)
-    cell.disks = {me: (1000 + me, 1) for me in cell.ids}
+    cell = with_disk_ids(Cell(core, window=64, batch_bytes=1))
     cell.start()
     master = cell.master()
     write(cell, master, b"key")
@@ -292,10 +278,8 @@ def test_replicas_that_no_majority_needs_are_taken_in_one_by_one(core: str) -> N
     cell.disks = {me: (1000 + me, int(me == 1)) for me in cell.ids}
     records = [(1, 0, 2, 0, 1001), (2, 1, 2, 0, 0), (3, 1, 2, 0, 0)]
     value = value_encode(CELL_ID, 0, 1 << 20, 0, MEMBERS, b"".join(RECORD.pack(*record) for record in records))
-    disk = LogDisk(CELL_ID, 1, 2)
-    disk.append(frame_encode(CELL_ID, LEARN, 1, 2, instance=1, payload=value))
-    position, data, _ = disk.drain(0, 1) or (0, b"", False)
-    cell.groups[1] = [(position, data)]
+    learned = frame_encode(CELL_ID, LEARN, 1, 2, instance=1, payload=value)
+    cell.groups[1] = [(0, group_encode(CELL_ID, 1, 2, 0, GROUP_ALIGN, 0, 1, learned))]
     cell.boot(1)
     write(cell, 1, b"alone")
     assert cell.replicas[1].status()["epoch"] == (1 << 20) + 1
@@ -338,8 +322,7 @@ def test_what_the_others_disks_have_is_known(cell: Cell) -> None:
 
 def test_a_change_that_is_chosen_does_not_hold_up_a_master_that_does_not_know_it(core: str) -> None:
     """It waits until the members are chosen; the other one knows that they are, and accepts nothing there any more."""
-    cell = Cell(core)
-    cell.disks = {me: (1000 + me, 1) for me in cell.ids}
+    cell = with_disk_ids(Cell(core))
     cell.own = {1: {"election_us": 1}, 3: {"patience_us": PATIENCE}}
     cell.start()
     assert cell.master() == 1

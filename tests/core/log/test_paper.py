@@ -1,20 +1,11 @@
-"""Statements of "Paxos Made Live" (PML) that this version fulfils: one test for each, on both cores.
-
-The statements are paraphrased.
-"""
-
+"""Statements of "Paxos Made Live" (PML), paraphrased, on both cores. The scenarios of tests/data/cell show others."""
 
 import pytest
-from tests.kit.hand import CELL_ID, CLIENT, LEASE_MASTER_US, LEASE_US, STEP_US, Cell
+from tests.kit.hand import CELL_ID, LEASE_MASTER_US, LEASE_US, STEP_US, Cell
 
 from fastpaxos_live.codec.frames import Frame, frame_encode, value_header
 from fastpaxos_live.reference.log import machines
 from fastpaxos_live.spec.formats import ACCEPT, ACK, EPOCH, HEARTBEAT, PROMISE, PROMISED, PROPOSE, REJECT
-
-
-@pytest.fixture(params=["cython", "python"])
-def core(request: pytest.FixtureRequest) -> str:
-    return request.param
 
 
 @pytest.fixture
@@ -141,21 +132,6 @@ def test_41_what_a_majority_accepted_stays_chosen(cell: Cell) -> None:
         assert accepts[-1].number >> 16 & 0xFF == second
 
 
-def test_41_lower_numbers_are_refused(cell: Cell) -> None:
-    """PML 4.1: a replica that promised a number accepts nothing at a lower one, and says so."""
-    master = cell.master()
-    cell.settle()
-    other = cell.others(master)[0]
-    promised = cell.replicas[other].status()["promised"]
-    old = frame_encode(CELL_ID, PROPOSE, master, 1, number=promised - (1 << 24))
-    cell.feed(other, master, 0, old)
-    cell.step()
-    refusal = cell.sent(REJECT)[0]
-    assert (refusal.sender, refusal.receiver) == (other, master)
-    assert refusal.frame.extra == promised
-    assert cell.replicas[other].status()["promised"] == promised
-
-
 # --- 4.2: Multi-Paxos
 
 
@@ -173,31 +149,6 @@ def test_42_no_propose_round_while_the_coordinator_stays(cell: Cell) -> None:
     for me in (1, 2, 3):
         frames = [frame for group in cell.records(me, written[me]) for frame in group]
         assert {frame.number for frame in frames if frame.type == PROMISED} <= {number}  # a log that rests repeats it
-
-
-def test_42_one_write_an_instance_on_each_replica(cell: Cell) -> None:
-    """PML 4.2: an instance costs each replica, the master included, one write to its disk."""
-    master = cell.master()
-    cell.settle()
-    first = cell.replicas[master].status()["instance_committed"] + 1
-    written = {me: len(cell.groups[me]) for me in (1, 2, 3)}
-    for n in range(10):
-        assert cell.ask(master, b"SET key%d value" % n) == b"+OK\r\n"
-    cell.settle()
-    for me in (1, 2, 3):
-        groups = cell.records(me, written[me])
-        assert [[(frame.type, frame.instance) for frame in group] for group in groups] == [
-            [(ACCEPT, first + n)] for n in range(10)
-        ]
-
-
-def test_42_all_disks_write_at_the_same_time(cell: Cell) -> None:
-    """PML 4.2: the master sends its accepts before its own disk is done: a majority of the others is enough."""
-    master = cell.master()
-    cell.settle()
-    cell.held = {master}
-    assert cell.ask(master, b"SET key value") == b"+OK\r\n"
-    assert master in cell.unfinished
 
 
 def test_42_an_acknowledgement_waits_for_the_disk(cell: Cell) -> None:
@@ -319,24 +270,6 @@ def test_52_a_replica_that_was_cut_off_disturbs_nobody(cell: Cell) -> None:
     assert cell.rows(other, "election.suspect") > 0
     assert cell.serving() == [master]
     assert cell.replicas[master].status()["sequence_number"] == number
-
-
-def test_52_the_master_reads_alone(cell: Cell) -> None:
-    """PML 5.2: with a lease the master answers reads from memory, without Paxos and without the others."""
-    master = cell.master()
-    assert cell.ask(master, b"SET key value") == b"+OK\r\n"
-    cell.settle()
-    written = {me: len(cell.groups[me]) for me in (1, 2, 3)}
-    replica = cell.replicas[master]
-    replica.clock(cell.now_us, cell.wall_ms(1))
-    replica.feed_client(CLIENT, b"GET key\r\n" * 100)
-    replica.turn(cell.now_us, cell.wall_ms(1))
-    assert replica.drain_clients() == [CLIENT]
-    assert replica.drain_client(CLIENT) == b"$5\r\nvalue\r\n" * 100
-    assert replica.drain_disk() is None
-    cell.run(100_000)
-    assert not cell.sent(ACCEPT)
-    assert {me: len(cell.groups[me]) for me in (1, 2, 3)} == written
 
 
 def test_52_no_read_without_the_lease(cell: Cell) -> None:

@@ -37,6 +37,24 @@ def elect(cell: Cell, first: int, second: int = 0) -> None:
     assert cell.master() == first
 
 
+def leave_open(cell: Cell, me: int, sizes: list[int], us: int = 5_000) -> None:
+    """Let a master propose SETs of these sizes, and lose the acknowledgements."""
+    cell.settle()
+    cell.lose = {ACK}
+    requests(cell, me, sizes)
+    cell.run(us)
+    cell.lose = set()
+
+
+def leave_four_open(cell: Cell) -> None:
+    """Do the same with four entries of 60 kB from one client of replica 1."""
+    cell.lose = {ACK}
+    for i in range(4):
+        cell.feed_client(1, b"SET open%d %b" % (i, b"v" * 60_000))
+        cell.run(3000)
+    cell.lose = set()
+
+
 # --- the store's hash
 
 
@@ -89,11 +107,7 @@ def test_a_long_election_does_not_hold_the_time_up(core: str) -> None:
         cell.own[me] = {"election_us": election_us}
     cell.start()
     assert cell.master() == 5
-    cell.settle()
-    cell.lose = {ACK}
-    requests(cell, 5, [3_000_000] * 3)
-    cell.run(5_000)
-    cell.lose = set()
+    leave_open(cell, 5, [3_000_000] * 3)
     cell.stop(4)
     cell.stop(5)
     cell.slow = {(3, 1): 3000, (3, 2): 3000}  # bytes a millisecond
@@ -177,25 +191,16 @@ def test_a_grant_lasts_as_long_as_its_master_counts_on_it(core: str) -> None:
     assert not reads_stale(cell)
 
 
-def test_a_follower_that_restarts_with_a_shorter_lease_is_silent_as_long_as_its_grants_last(core: str) -> None:
+@pytest.mark.parametrize(("restarts", "pause_us"), [(1, 0), (4, LEASE_US // 2)])
+def test_restarts_with_a_shorter_lease_do_not_shorten_earlier_grants(core: str, restarts: int, pause_us: int) -> None:
     cell = founded(core, long=(1, 2, 3))
     cell.until(lambda: cell.replicas[1].status()["lease_us_left"] > 4_000_000)
     assert cell.ask(1, b"SET key old") == b"+OK\r\n"
     cell.isolate(1)
-    for me in (2, 3):
-        restart(cell, me, election_us=1)
-    assert not reads_stale(cell)
-
-
-def test_quick_restarts_do_not_shorten_the_silence(core: str) -> None:
-    cell = founded(core, long=(1, 2, 3))
-    cell.until(lambda: cell.replicas[1].status()["lease_us_left"] > 4_000_000)
-    assert cell.ask(1, b"SET key old") == b"+OK\r\n"
-    cell.isolate(1)
-    for _ in range(4):
+    for _ in range(restarts):
         for me in (2, 3):
             restart(cell, me, election_us=1)
-        cell.run(LEASE_US // 2)
+        cell.run(pause_us)
     assert not reads_stale(cell)
 
 
@@ -351,14 +356,10 @@ def test_entries_in_flight_fit_into_a_promise(core: str, sizes: list[int]) -> No
     """The followers' acknowledgements are lost, then the master: another one takes over all values in flight."""
     cell = Cell(core, value_bytes_max=33_000_000)
     elect(cell, 1)
-    cell.settle()
-    cell.lose = {ACK}
-    requests(cell, 1, sizes)
-    cell.run(10_000)
+    leave_open(cell, 1, sizes, 10_000)
     flying = [sent.frame for sent in cell.sent(ACCEPT) if sent.receiver == 2]
     assert flying
     assert len(flying) == 1 or sum(len(frame.payload) for frame in flying) <= FLIGHT_BYTES_MAX
-    cell.lose = set()
     cell.stop(1)
     cell.master(2, 3)
 
@@ -404,11 +405,7 @@ def test_bulk_does_not_keep_out_what_has_no_payload(core: str) -> None:
 def test_a_promise_whose_entries_take_longer_than_a_lease_is_waited_for(core: str, sizes: list[int]) -> None:
     cell = Cell(core)
     elect(cell, 1)
-    cell.settle()
-    cell.lose = {ACK}
-    requests(cell, 1, sizes)
-    cell.run(5_000)
-    cell.lose = set()
+    leave_open(cell, 1, sizes)
     cell.stop(1)
     cell.slow = {(2, 3): 4000, (3, 2): 4000}  # bytes a millisecond
     stood = sum(cell.rows(me, "coordinator.stand") for me in (2, 3))
@@ -422,17 +419,13 @@ def test_an_attempt_ends_though_the_same_entries_come_again(core: str) -> None:
     """A candidate gets too few promises, and the replicas that hear it wait for it, but not forever."""
     cell = Cell(core, replicas=5)
     elect(cell, 1, second=2)
-    cell.settle()
-    cell.lose = {ACK}
-    cell.feed_client(1, b"SET key value")
-    cell.run(5_000)
-    cell.lose = set()
+    leave_open(cell, 1, [5])
     cell.stop(1)
     cell.until(lambda: cell.sent(PROPOSE, sender=2))
     cell.cut = {(4, 2), (5, 2)}
     cell.wire.clear()
     cell.until(lambda: len(cell.sent(ENTRY, sender=3)) > 2)
-    assert cell.get(cell.master(3, 4, 5), b"key") == b"value"
+    assert cell.get(cell.master(3, 4, 5), b"%d" % (CLIENT + 1)) == b"vvvvv"
     assert cell.rows(2, "coordinator.timed_out")
 
 
@@ -441,15 +434,7 @@ def test_an_attempt_ends_though_entries_come_that_are_too_far_ahead(core: str) -
     cell = Cell(core, replicas=5)
     elect(cell, 1, second=2)
     cell.settle()
-
-    def write_what_stays_open() -> None:
-        cell.lose = {ACK}
-        for i in range(4):
-            cell.feed_client(1, b"SET open%d %b" % (i, bytes(60_000).replace(b"\0", b"v")))
-            cell.run(3000)
-        cell.lose = set()
-
-    write_what_stays_open()
+    leave_four_open(cell)
     master = cell.replicas.pop(1)
     cell.until(lambda: cell.rows(2, "coordinator.stand") > 0)
     cell.cut = {pair for a in (2, 4) for b in (1, 3, 5) for pair in ((a, b), (b, a))}
@@ -458,7 +443,7 @@ def test_an_attempt_ends_though_entries_come_that_are_too_far_ahead(core: str) -
     for i in range(SLOTS + 50):
         cell.feed_client(1, b"SET k%d 1" % i)
         cell.run(3000)
-    write_what_stays_open()
+    leave_four_open(cell)
     cell.stop(1)
     cell.stop(5)
     cell.cut = set()
@@ -472,11 +457,7 @@ def test_a_promise_comes_through_a_link_that_breaks(core: str) -> None:
     cell = Cell(core)
     elect(cell, 1, second=2)
     cell.settle()
-    cell.lose = {ACK}
-    for i in range(4):
-        cell.feed_client(1, b"SET open%d %b" % (i, bytes(60_000).replace(b"\0", b"v")))
-        cell.run(3000)
-    cell.lose = set()
+    leave_four_open(cell)
     cell.stop(1)
     cell.slow = {(3, 2): 60, (2, 3): 60}
     for _ in range(12):

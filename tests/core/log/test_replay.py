@@ -61,11 +61,6 @@ BAD = {
 }
 
 
-@pytest.fixture(params=["cython", "python"])
-def core(request: pytest.FixtureRequest) -> str:
-    return request.param
-
-
 @pytest.mark.parametrize("name", BAD)
 def test_none_of_it_is_replayed(core: str, name: str) -> None:
     replica = load_core(core).Replica(config(ME))
@@ -94,7 +89,6 @@ def test_a_replica_with_such_a_log_does_not_start(core: str, name: str) -> None:
             CELL_ID, ME)  # fmt: skip
 
 
-@pytest.mark.parametrize("core", ["cython", "python"])
 def test_a_log_begins_only_with_a_durable_group(core: str) -> None:
     """The header of that group has the promise, and the process may end before the next one is written."""
     cell = Cell(core, segment_bytes=1 << 14).start()
@@ -116,7 +110,6 @@ def test_a_log_begins_only_with_a_durable_group(core: str) -> None:
 
 
 @pytest.mark.parametrize("writes", [1, 60])
-@pytest.mark.parametrize("core", ["cython", "python"])
 def test_a_log_keeps_the_record_with_which_it_acknowledged(core: str, writes: int) -> None:
     """A follower acknowledged an entry. While the next master's copy is on its way to the disk, the old one counts."""
     cell = Cell(core, segment_bytes=1 << 14).start()

@@ -5,14 +5,14 @@ import logging
 from collections.abc import Iterator
 
 import pytest
+from tests.kit.hand import LEASE_US, config
 
-from fastpaxos_live._api import Config, Replica
+from fastpaxos_live._api import Replica
 from fastpaxos_live._select import load_core
 from fastpaxos_live.server import row_log as rows
 from fastpaxos_live.server.logging import RowLog
 from fastpaxos_live.spec.limits import TRANSITIONS_MAX
 
-LEASE_US = 600_000
 START_US = 1_000_000
 # The changes at a start.
 STARTED = {
@@ -20,15 +20,10 @@ STARTED = {
 }  # fmt: skip
 
 
-@pytest.fixture(params=["cython", "python"])
-def replica(request: pytest.FixtureRequest) -> Replica:
+@pytest.fixture
+def replica(core: str) -> Replica:
     """Return the only replica of a cell."""
-    config = Config(
-        cell_id=7, replica=1, replicas=1, incarnation=1, seed=1, clients=["127.0.0.1:7001"], lease_us=LEASE_US,
-        lease_master_us=500_000, beat_us=50_000, boost_us=600_000_000, election_us=200_000, window=4,
-        batch_bytes=1 << 20, value_bytes_max=1 << 20, wait_master_us=5_000_000, write_timeout_us=5_000_000, redirect=0,
-    )  # fmt: skip
-    return load_core(request.param).Replica(config)
+    return load_core(core).Replica(config(1, 1, beat_us=50_000))
 
 
 def test_nothing_is_noted_unless_asked(replica: Replica) -> None:

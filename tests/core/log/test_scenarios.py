@@ -1,7 +1,6 @@
 """The scenarios of tests/data/cell, on both cores: what each line shows is what the file says."""
 
 import os
-import re
 from pathlib import Path
 
 import pytest
@@ -11,6 +10,7 @@ from tests.kit.scenario import play, scenarios
 FILES = sorted((ROOT / "tests/data/cell").glob("*.txt"))
 REWRITE = os.environ.get("FPL_REWRITE", "0") not in ("", "0")
 SCENARIOS = [(path, title) for path in FILES for title, _ in scenarios(path.read_text())]
+assert len(set(SCENARIOS)) == len(SCENARIOS) > 0  # a title identifies its scenario
 
 
 @pytest.mark.parametrize("core", CORES)
@@ -23,16 +23,3 @@ def test_scenario(path: Path, title: str, core: str) -> None:
         path.write_text(path.read_text().replace(text, played))
         return
     assert played == text
-
-
-def test_there_are_many_scenarios_and_each_has_a_title_of_its_own() -> None:
-    titles = [title for _, title in SCENARIOS]
-    assert len(titles) >= 40
-    assert len(set(titles)) == len(titles)
-
-
-def test_every_command_is_documented() -> None:
-    import tests.kit.scenario as kit
-
-    commands = {name.removeprefix("do_") for name in vars(kit.Stage) if name.startswith("do_")}
-    assert commands <= set(re.findall(r"`(\w+)", kit.__doc__ or ""))

@@ -4,6 +4,7 @@ from collections import deque
 from typing import Any
 
 import pytest
+from tests.kit import cells
 from tests.kit.distant import FAR, DistantCell
 from tests.kit.hand import CELL_ID, CLIENT, Cell, frames_of
 
@@ -23,7 +24,6 @@ from fastpaxos_live.spec.limits import (
 from fastpaxos_live.testing import request
 
 MB = SECOND = 1_000_000
-cores = pytest.mark.parametrize("core", ["cython", "python"])
 
 
 def restarted(cell: DistantCell, size: int, each_us: int, away_us: int) -> None:
@@ -53,7 +53,6 @@ def test_a_distant_replica_catches_up_under_load(core: str, round_trip_ms: int, 
         pytest.fail(f"it lags by {cell.lag()} instances")
 
 
-@cores
 def test_a_distant_replica_that_lost_its_disk_counts_again_under_load(core: str) -> None:
     cell = DistantCell(core, 100_000, 200 * MB, fetch_bytes=10_000)
     cell.disks = {me: (me, 1) for me in cell.ids}
@@ -69,7 +68,6 @@ def test_a_distant_replica_that_lost_its_disk_counts_again_under_load(core: str)
     pytest.fail(f"it lags by {cell.lag()} instances")
 
 
-@cores
 def test_a_follower_that_lags_is_no_reserve(core: str) -> None:
     cell = DistantCell(core, 20_000, 400_000, step_us=10_000, lease_us=250_000, lease_master_us=200_000).start()
     assert failures_tolerated(cell.status(cell.leader)) == 1
@@ -84,7 +82,6 @@ def test_a_follower_that_lags_is_no_reserve(core: str) -> None:
 
 
 @pytest.mark.long
-@cores
 def test_learned_entries_wait_for_a_slow_disk_and_none_comes_twice(core: str) -> None:
     cell = DistantCell(core, 10_000, 1000 * MB).start()
     cell.stop(FAR)
@@ -128,7 +125,6 @@ class Source:
                 return frames_of(data)
 
 
-@cores
 def test_each_request_has_one_answer_and_the_window_has_a_bound(core: str) -> None:
     """This is how a replica of any release asks: for the entries after each part that it gets."""
     source, asks, learned, parts = Source(core), [1], [], []
@@ -142,7 +138,6 @@ def test_each_request_has_one_answer_and_the_window_has_a_bound(core: str) -> No
     assert len(parts) < 12
 
 
-@cores
 def test_a_request_that_is_repeated_begins_anew_with_one_part(core: str) -> None:
     source = Source(core)
     second = source.answers(1)[-1].instance
@@ -151,7 +146,6 @@ def test_a_request_that_is_repeated_begins_anew_with_one_part(core: str) -> None
     assert again[0].instance == second and sum(frame.type == FETCHED for frame in again) == 1
 
 
-@cores
 def test_a_short_reply_overtakes_long_ones_at_a_follower(core: str) -> None:
     size, link = 4 * MB, 10 * MB
     cell = DistantCell(core, 10_000, link).start()
@@ -194,3 +188,32 @@ def test_a_snapshot_fills_its_link_and_no_long_queue(round_trip_s: float, part_s
     took_s, most = transfer_s(4000, round_trip_s, part_s)
     assert took_s < 1.2 * 4000 * part_s
     assert most <= min(PARTS_MAX, 5 * (1 + round_trip_s / part_s))
+
+
+@pytest.mark.parametrize("delay_ms", [0, 40, 100])
+def test_a_master_is_elected_over_any_distance_that_its_lease_outlasts(core: str, delay_ms: int) -> None:
+    cell = cells.Cell(core)  # a heartbeat every 50 ms
+    cell.delay_us = delay_ms * 1000
+    master = cell.master(10_000)
+    cell[master].open_client(0)
+    cell[master].feed_client(0, request(b"SET", b"k", b"v") + request(b"GET", b"k"))
+    assert cell.reply(master, 0, 1000) == b"+OK\r\n" + cells.bulk(b"v")
+    before = cell[master].status()["elections"]
+    cell.run(3000)
+    assert cell[master].status()["serving"] and cell[master].status()["elections"] == before
+
+
+@pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
+def test_a_follower_that_never_reaches_the_master_is_compared(core: str) -> None:
+    """Its snapshots wait for that comparison."""
+    cell = DistantCell(core, 100_000, 200_000_000, step_us=1000).start()
+    cell.stop(FAR)
+    cell.step_us = 100
+    cell.write(100_000, 10, 300)
+    cell.boot(FAR)
+    cell.write(300_000, 10, 300)
+    began_us = cell.now_us
+    cell.write(300_000, 10, 300)
+    assert cell.received[0] < cell.received[1], "it gets its values by catch-up"
+    checks = cell.replicas[FAR].checks()
+    assert checks["same_us"] > began_us and not checks["doubted"]
