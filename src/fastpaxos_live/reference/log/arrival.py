@@ -54,7 +54,7 @@ class Arrival:
     dropped: list[int]
 
     def feed(self, id: int, channel: int, data: bytes) -> bool:
-        """See `_api.Face.feed_peer`."""
+        """See `_api.LogInterface.feed_peer`."""
         link, seed = self.peers[id].links[channel], self.settings.cell_id
         if not link.up:
             return True

@@ -9,6 +9,7 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from ..._api import DiskRead
 from ...codec.frames import BadFrame, Frame, frame_decode
 from ...spec.drops import DROP_ASKED, DROP_BUSY, DROP_NEEDLESS
 from ...spec.formats import ACCEPT, FETCH, FETCHED, FETCHED_ALL, FETCHED_DIFFERS, FETCHED_GONE, HISTORY_KNOWN, LEARN
@@ -142,17 +143,10 @@ class CatchUp:
         return id == self.peer and not (sent and frame.instance <= self.first)
 
     def snapshot_sources(self) -> list[int]:
-        """See `_api.Face.lacks`."""
+        """See `_api.LogInterface.lacks`."""
         if self.missing != self.acceptor.chosen + 1 or self.skip + 1 < self.missing_skip + self.settings.replicas:
             return []
         return [id for id, peer in enumerate(self.peers) if peer.compacted]
-
-
-class Read(NamedTuple):
-    """Bytes of the log that the disk must read."""
-
-    position: int
-    length: int
 
 
 class Wanted(NamedTuple):
@@ -173,7 +167,7 @@ class FetchServer:
     peers: list[Peer]
     members: Members
     dropped: list[int]
-    reads: list[Read] = field(default_factory=list)  # not handed to the disk yet
+    reads: list[DiskRead] = field(default_factory=list)  # not handed to the disk yet
     wanted: deque[Wanted] = field(default_factory=deque)  # one for each outstanding read
     reads_ahead: int = 0  # since the start
 
@@ -195,7 +189,7 @@ class FetchServer:
         else:
             position, length, _ = entries.place(first)
             available = self.disk.durable_position - position
-            self._read(id, first, Read(position, max(length, min(available, self.settings.fetch_bytes))))
+            self._read(id, first, DiskRead(position, max(length, min(available, self.settings.fetch_bytes))))
 
     def _advance(self, window: FetchWindow, first: int) -> bool:
         # Move the window for a FETCH, and return whether the reply is in transit already.
@@ -211,7 +205,7 @@ class FetchServer:
             window.until = position + window.size
         return first < window.next or window.reads > 0
 
-    def _read(self, id: int, first: int, read: Read) -> None:
+    def _read(self, id: int, first: int, read: DiskRead) -> None:
         self.reads.append(read)
         self.wanted.append(Wanted(id, first))
         window = self.peers[id].window
@@ -233,7 +227,7 @@ class FetchServer:
             position, length, _ = self.entries.place(window.next)
             length = max(length, self.settings.fetch_bytes)
             if position < window.until and position + length <= self.disk.durable_position:
-                self._read(id, window.next, Read(position, length))
+                self._read(id, window.next, DiskRead(position, length))
                 self.reads_ahead += 1
                 return
         window.until = 0

@@ -7,8 +7,8 @@ Invariants:
 """
 
 from dataclasses import dataclass, field
-from typing import NamedTuple
 
+from ..._api import DiskWrite
 from ...codec.frames import WriteGroup, frame_encode, group_encode
 from ...spec.formats import HEADER_BYTES, PROMISED
 from ...spec.limits import DISK_BYTES_HIGH, GROUP_ALIGN, SEAL_US, SECTOR_BYTES, SEGMENT_BYTES
@@ -16,14 +16,6 @@ from .settings import LogSettings
 
 STALL_US_MIN = 1_000_000  # the disk is stalled if a write takes longer than this, and than STALL_LEASES
 STALL_LEASES = 4
-
-
-class Write(NamedTuple):
-    """A write group for the disk."""
-
-    position: int
-    data: bytes
-    sync: bool  # it must be synced under any fsync policy
 
 
 @dataclass(slots=True)
@@ -150,7 +142,7 @@ class LogDisk:
             self.sealed = self._open_end()
         self.sync = False
 
-    def drain(self, promised: int, chosen: int) -> Write | None:
+    def drain(self, promised: int, chosen: int) -> DiskWrite | None:
         """Close the open group and return it, unless it is empty or another one is being written.
 
         A log that can't grow records the commit index at once, since there may be no later group to do it. Otherwise a
@@ -162,7 +154,7 @@ class LogDisk:
             return None
         data = group_encode(
             self.seed, self.replica, self.incarnation, self.base, self.align, promised, chosen, b"".join(self.frames))
-        write = Write(self.base, data, self.sync)
+        write = DiskWrite(self.base, data, self.sync)
         self._note_start()
         self.chosen = chosen
         self.writing_end = self.base = self.base + len(data)

@@ -28,7 +28,7 @@ NOTED = {
 }  # fmt: skip
 
 
-class Transition(NamedTuple):
+class Step(NamedTuple):
     """One step of a machine, for traces."""
 
     now: int
@@ -88,7 +88,7 @@ class Events:
     noop_wanted: bool = False  # a follower needs an entry of this master to start accepting: propose any
     nack_at: int = 0  # until then this replica sends no further NACK ...
     nack_instance: int = 0  # ... for this instance
-    transitions: deque[Transition] | None = None  # None: they are not recorded
+    transitions: deque[Step] | None = None  # None: they are not recorded
 
     def is_opening(self) -> bool:
         """Return whether this replica was elected and is taking over."""
@@ -114,7 +114,7 @@ class Events:
                 continue
             last = row
             if transitions is not None:
-                transitions.append(Transition(self.clock.now, row, m.type, before, M.snapshot(machines)))
+                transitions.append(Step(self.clock.now, row, m.type, before, M.snapshot(machines)))
             if row in NOTED:
                 self._note_row(row, m, source)
             for action in out:

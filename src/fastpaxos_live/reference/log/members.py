@@ -40,7 +40,7 @@ class Members:
         return member.incarnation == incarnation and member.disk_id in (0, self.peers[id].disk_id) and not member.out
 
     def is_taken(self, id: int, disk_id: int) -> bool:
-        """See `_api.Face.is_taken`."""
+        """See `_api.LogInterface.is_taken`."""
         peer = self.peers[id]
         return 0 != self.records[id].disk_id == peer.disk_id != disk_id and peer.links[0].up
 
@@ -94,7 +94,7 @@ class Members:
         return members_encode(self.settings.cell_id, 0, members)
 
     def value(self) -> bytes:
-        """See `_api.Face.members`."""
+        """See `_api.LogInterface.members`."""
         return members_encode(self.settings.cell_id, 0, self.records[1:])
 
     def apply(self, value: bytes) -> None:

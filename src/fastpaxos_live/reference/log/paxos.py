@@ -15,18 +15,20 @@ gets what it uses, and uses only those before it:
 from collections import deque
 from typing import Any, NamedTuple
 
+from ... import _api
+from ..._api import Channel, DiskRead, DiskWrite, PeerDisk, SnapshotFrame
 from ...spec.drops import DROP_REASONS
 from ...spec.limits import BULK_WAITING_BYTES, MEMBER_TEXT_BYTES_MAX, PLACE_BYTES, SLOTS, TRANSITIONS_MAX
 from . import machines as M
 from .arrival import Arrival
-from .catchup import CatchUp, FetchServer, Read
-from .disk import Write, disk_of
-from .divergence import Diverged, Divergence
+from .catchup import CatchUp, FetchServer
+from .disk import disk_of
+from .divergence import Divergence
 from .entries import LOW_HALF, Entries, InFlight
-from .events import Events, EventSource, Transition
+from .events import Events, EventSource, Step
 from .members import Members
 from .peer import Link, Peer, Progress
-from .pending import PendingFrames, SnapshotFrame
+from .pending import PendingFrames
 from .questions import Questions, Random
 from .replay import Replay
 from .settings import Clock, Host, LogSettings
@@ -57,20 +59,6 @@ class LogStatus(NamedTuple):
     acked: dict[int, int]  # the last instance acknowledged, at a master
 
 
-class Channel(NamedTuple):
-    """One of the two channels to a peer."""
-
-    peer: int
-    channel: int
-
-
-class Stored(NamedTuple):
-    """What a replica has reported about its disk."""
-
-    disk_id: int
-    instance: int  # it has all entries up to here
-
-
 def _machines(s: LogSettings) -> M.Machines:
     patience = max(s.patience_us, s.lease_us)
     return M.Machines(
@@ -92,7 +80,7 @@ def _peers(s: LogSettings, texts: list[str], dropped: list[int]) -> list[Peer]:
 class PaxosLog:
     """One replica's log. The layer above calls its methods, and reads no fields.
 
-    A method without a docstring implements one of `_api.Face`, which documents it.
+    A method without a docstring implements one of `_api.LogInterface`, which documents it.
     """
 
     def __init__(self, config: dict, host: Host) -> None:
@@ -272,7 +260,7 @@ class PaxosLog:
         entries = self.entries
         return entries.compacted <= instance <= entries.applied and entries.hash_at(instance) == hash & LOW_HALF
 
-    def other_history(self) -> Diverged:
+    def other_history(self) -> _api.Divergence:
         return self.divergence.found
 
     # --- members
@@ -292,8 +280,8 @@ class PaxosLog:
     def is_taken(self, peer: int, disk_id: int) -> bool:
         return self.members.is_taken(peer, disk_id)
 
-    def stored(self) -> list[Stored]:
-        return [Stored(peer.disk_id, peer.stored) for peer in self.peers]
+    def stored(self) -> list[PeerDisk]:
+        return [PeerDisk(peer.disk_id, peer.stored) for peer in self.peers]
 
     def meet(self, id: int, disk_id: int, begun: bool) -> None:
         """Note a peer's handshake; `begun`: its log is not empty.
@@ -380,7 +368,7 @@ class PaxosLog:
         """Replay the whole write groups at the start of `data`; return their bytes."""
         return self.replayer.feed(data)
 
-    def drain(self) -> Write | None:
+    def drain(self) -> DiskWrite | None:
         """Return the next write group for the disk."""
         write = self.disk.drain(self.acceptor.promised, self.acceptor.chosen)
         if write is not None:
@@ -399,7 +387,7 @@ class PaxosLog:
     def limit(self, position: int, end: int) -> None:
         self.disk.limit, self.disk.end, self.disk.out_of_space = position, end, False
 
-    def reads(self) -> list[Read]:
+    def reads(self) -> list[DiskRead]:
         """Return the reads that catch-up has asked for since the last call."""
         reads, self.server.reads = self.server.reads, []
         return reads
@@ -476,7 +464,7 @@ class PaxosLog:
         if on != (self.events.transitions is not None):
             self.events.transitions = deque(maxlen=TRANSITIONS_MAX) if on else None
 
-    def transitions(self) -> list[Transition]:
+    def transitions(self) -> list[Step]:
         """Return the transitions recorded since the last call."""
         recorded = self.events.transitions or deque()
         return [recorded.popleft() for _ in range(len(recorded))]

@@ -11,6 +11,7 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from ..._api import SnapshotFrame
 from ...codec.frames import Frame
 from ...spec.drops import DROP_DISK_LATE
 from ...spec.formats import ACCEPT, FETCHED, HEADER_BYTES, LEARN
@@ -26,13 +27,6 @@ class Deferred(NamedTuple):
 
     frame: Frame
     data: bytes  # as it came
-
-
-class SnapshotFrame(NamedTuple):
-    """A frame about a snapshot (PML 5.5). The driver handles it, since it has the files."""
-
-    peer: int
-    frame: Frame
 
 
 @dataclass(slots=True)
@@ -90,7 +84,8 @@ class PendingFrames:
         """Queue a frame about a snapshot. If the queue is full it is lost, and the peer sends it again."""
         size = HEADER_BYTES + len(frame.payload)
         if self.snapshot_size + size <= SNAPSHOT_PARTS_BYTES_MAX:
-            self.snapshot_frames.append(SnapshotFrame(frame.sender, frame))
+            self.snapshot_frames.append(
+                SnapshotFrame(frame.sender, frame.type, frame.instance, frame.extra, frame.sent, frame.payload))
             self.snapshot_size += PART_BYTES + size
 
     def drain_for_driver(self) -> list[SnapshotFrame]:
