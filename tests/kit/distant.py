@@ -19,13 +19,13 @@ class Line:
         self.unsent: dict[tuple[int, int, int], bytearray] = {}  # by sender, receiver and channel
         self.flying: deque[tuple[int, tuple[int, int, int], bytes]] = deque()  # with the time of their arrival
 
-    def send(self, room: int, arrives_us: int) -> None:
-        while room > 0 and any(self.unsent.values()):
+    def send(self, budget: int, arrives_us: int) -> None:
+        while budget > 0 and any(self.unsent.values()):
             for key, unsent in self.unsent.items():
                 if packet := bytes(unsent[:PACKET_BYTES]):
                     del unsent[:PACKET_BYTES]
                     self.flying.append((arrives_us, key, packet))
-                    room -= len(packet)
+                    budget -= len(packet)
 
 
 class DistantCell(Cell):
@@ -34,7 +34,7 @@ class DistantCell(Cell):
     def __init__(self, core: str, round_trip_us: int, bytes_per_s: int, step_us: int = 5000, **more: Any) -> None:
         super().__init__(core, beat_us=25_000, **more)
         self.delay_us, self.step_us = round_trip_us // 2, step_us
-        self.room = bytes_per_s * step_us // 1_000_000
+        self.budget = bytes_per_s * step_us // 1_000_000
         self.lines = {True: Line(), False: Line()}  # by whether it leads to FAR
         self.received: Counter[int] = Counter()  # bytes at FAR, by channel
 
@@ -68,7 +68,7 @@ class DistantCell(Cell):
     def step(self, us: int = 0) -> None:
         super().step(self.step_us)
         for line in self.lines.values():
-            line.send(self.room, self.now_us + self.delay_us)
+            line.send(self.budget, self.now_us + self.delay_us)
             while line.flying and line.flying[0][0] <= self.now_us:
                 _, (sender, receiver, channel), packet = line.flying.popleft()
                 if receiver in self.replicas and sender in self.replicas:
@@ -85,7 +85,7 @@ class DistantCell(Cell):
                     self.feed(other, me, channel, self.replicas[me].drain_peer(other, channel))
                     continue
                 unsent = self.lines[other == FAR].unsent.setdefault((me, other, channel), bytearray())
-                if len(unsent) < self.room:  # like a socket, it takes more only when it has little left
+                if len(unsent) < self.budget:  # like a socket, it takes more only when it has little left
                     unsent += self.replicas[me].drain_peer(other, channel)
 
 

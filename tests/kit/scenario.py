@@ -16,7 +16,7 @@ Both cores must show the same. FPL_REWRITE=1 writes the visible lines anew; a re
 | `lose ACK`, `copy PROMISE 20`, `deliver` | frames of a type never arrive, or arrive that often; all arrive again |
 | `slow r1 > r2 100` | a link carries that many bytes a millisecond |
 | `hold r2`, `release r2` | the disk finishes nothing; it works again |
-| `full r2`, `room r2` | the log can't grow; it can again |
+| `full r2`, `free r2` | the log can't grow; it can again |
 | `stop r1`, `start r1 lease_us=300000` | as `kill -9`; start with what the disk had finished |
 | `clock r2 +1d` | set a wall clock wrong |
 | `inject r3 > r2 PROPOSE number=9.3` | r2 receives a frame that r3 did not send |
@@ -146,7 +146,7 @@ class Stage(Cell):
             fields = [f"{what}={frame.instance}"] if what else []
         else:
             fields = [number_text(frame.number)] if frame.number else []
-            fields += [f"{field}={value}" for field in ("instance", "mark") if (value := getattr(frame, field))]
+            fields += [f"{field}={value}" for field in ("instance", "commit") if (value := getattr(frame, field))]
         if name in WITH_PROMISE:
             fields.append(f"promised={number_text(frame.extra)}")
         if name == "ENTRY":
@@ -264,7 +264,7 @@ class Stage(Cell):
             position, data = self.groups[me][-1]
             self.replicas[me].limit_log(position + len(data))
 
-    def do_room(self, *names: str) -> None:
+    def do_free(self, *names: str) -> None:
         for name in names:
             self.replicas[self.replica(name)].limit_log(0)
 

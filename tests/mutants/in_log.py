@@ -11,10 +11,10 @@ MUTANTS = (
     ),
     Mutant(
         "take a broken connection for the end of the lease", "reference/log/paxos",
-        "            self.events.raise_event(M.M_GONE, source=id)\n",
+        "            self.events.raise_event(M.M_DISCONNECTED, source=id)\n",
         "            if id == self.acceptor.master:\n"
         "                self.acceptor.until = min(self.acceptor.until, self.time.now)\n"
-        "            self.events.raise_event(M.M_GONE, source=id)\n",
+        "            self.events.raise_event(M.M_DISCONNECTED, source=id)\n",
         "sever",
     ),
     Mutant(

@@ -47,8 +47,8 @@ MUTANTS = (
     ),
     SpecMutant(
         "open values are not taken over", "reign",
-        "r.number, r.proposed, r.offered, r.epoch = m.number, r.mark(), m.high, 0",
-        "r.number, r.proposed, r.offered, r.epoch = m.number, r.mark(), 0, 0",
+        "r.number, r.proposed, r.offered, r.epoch = m.number, r.commit(), m.high, 0",
+        "r.number, r.proposed, r.offered, r.epoch = m.number, r.commit(), 0, 0",
     ),
     SpecMutant(
         "open values are replaced", "reign",
@@ -61,8 +61,8 @@ MUTANTS = (
     ),
     SpecMutant(
         "entries of two promises make one", "coordinator",
-        "return max(c.got[peer] if c.after[peer] == mark else 0, mark)",
-        "return max(c.got[peer], mark)",
+        "return max(c.got[peer] if c.after[peer] == base else 0, base)",
+        "return max(c.got[peer], base)",
     ),
     SpecMutant(
         "proposes below a reported chosen mark", "coordinator",
@@ -70,7 +70,7 @@ MUTANTS = (
     ),
     SpecMutant(
         "a newer mark commits an older number's entry", "acceptor",
-        "max(a.chosen, min(m.mark, a.last) if m.number == a.reign else 0)", "max(a.chosen, min(m.mark, a.last))",
+        "max(a.chosen, min(m.commit, a.last) if m.number == a.reign else 0)", "max(a.chosen, min(m.commit, a.last))",
     ),
     SpecMutant(
         "an acknowledgement covers older numbers", "acceptor",
@@ -84,7 +84,7 @@ MUTANTS = (
     ),
     SpecMutant(
         "one acknowledgement commits", "reign",
-        "if r.durable() > r.mark():\n"
+        "if r.durable() > r.commit():\n"
         "            send(me, Commit(r.durable()))",
         "send(me, Commit(m.instance))",
     ),
@@ -95,8 +95,8 @@ MUTANTS = (
     ),
     SpecMutant(
         "the lease is moved by a resend", "reign",
-        "send(m.sender, Accept(r.number, m.instance, r.mark(), sent_at(m.instance), LOGGED, LEASE_GRANT))",
-        "send(m.sender, Accept(r.number, m.instance, r.mark(), sent_at(m.instance), LOGGED, LEASE_GRANT)); "
+        "send(m.sender, Accept(r.number, m.instance, r.commit(), sent_at(m.instance), LOGGED, LEASE_GRANT))",
+        "send(m.sender, Accept(r.number, m.instance, r.commit(), sent_at(m.instance), LOGGED, LEASE_GRANT)); "
         "r.heard[m.sender] = m.now",
     ),
     SpecMutant(
@@ -105,7 +105,7 @@ MUTANTS = (
     ),
     SpecMutant(
         "a grant ignores the span", "acceptor",
-        "m.now + max(LEASE_GRANT, m.span)", "m.now + LEASE_GRANT",
+        "m.now + max(LEASE_GRANT, m.lease)", "m.now + LEASE_GRANT",
     ),
     SpecMutant(
         "the silence follows the new setting", "acceptor",
@@ -113,7 +113,7 @@ MUTANTS = (
     ),
     SpecMutant(
         "a longer span is granted before it is durable", "acceptor",
-        "return m.span <= a.kept", "return m.now >= 0",
+        "return m.lease <= a.lease_stored", "return m.now >= 0",
     ),
     SpecMutant(
         "promises while it grants a lease to another", "acceptor",
@@ -146,7 +146,7 @@ MUTANTS = (
     ),
     SpecMutant(
         "a boost goes on after a foreign entry", "boost",
-        "return m.mark > own.acceptor.chosen or b.newest > own.reign.number", "return m.mark > own.acceptor.chosen",
+        "return m.commit > own.acceptor.chosen or b.newest > own.reign.number", "return m.commit > own.acceptor.chosen",
     ),
     SpecMutant(
         "a boost counts a promise without its entries", "boost",
@@ -162,7 +162,8 @@ MUTANTS = (
     ),
     SpecMutant(
         "a promise in the log is forgotten", "acceptor",
-        "a.promised, a.chosen = max(a.promised, m.number), max(a.chosen, m.mark)", "a.chosen = max(a.chosen, m.mark)",
+        "a.promised, a.chosen = max(a.promised, m.number), max(a.chosen, m.commit)",
+        "a.chosen = max(a.chosen, m.commit)",
     ),
     SpecMutant(
         "the value of the lowest number wins", "coordinator",
@@ -175,28 +176,28 @@ MUTANTS = (
     SpecMutant(
         "a replica with a new disk votes at once", "acceptor",
         'm: Excluded):\n'
-        '        become("mute")',
+        '        become("nonvoting")',
         'm: Excluded):\n'
         '        become("silent")',
     ),
     SpecMutant(
         "an attempt goes on with the promise of a lost disk", "coordinator",
-        "# other members, or other lives, have to promise\n"
+        "# other members or incarnations must promise\n"
         "        send(me, Lost())",
-        "# other members, or other lives, have to promise\n"
+        "# other members or incarnations must promise\n"
         "        c.resend = m.now",
     ),
     SpecMutant(
         "a reign goes on with the promise of a lost disk", "reign",
-        "# other members, or other lives, have to promise\n"
+        "# other members or incarnations must promise\n"
         "        send(me, Lost())",
-        "# other members, or other lives, have to promise\n"
+        "# other members or incarnations must promise\n"
         "        r.beat = m.now",
     ),
     SpecMutant(
         "values are proposed above a change that is not chosen", "reign",
-        "return r.proposed > r.mark() and changes(r.proposed)",
-        "return r.proposed > r.mark() + SLOTS and changes(r.proposed)",
+        "return r.proposed > r.commit() and is_members_entry(r.proposed)",
+        "return r.proposed > r.commit() + SLOTS and is_members_entry(r.proposed)",
     ),
 )  # fmt: skip
 

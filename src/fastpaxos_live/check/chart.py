@@ -3,7 +3,7 @@
 from typing import Any
 
 WIDTH = 34
-SHOWN = ("number", "instance", "mark", "sent", "accepted", "high", "value", "span")
+SHOWN = ("number", "instance", "commit", "sent", "accepted", "high", "value", "lease")
 
 
 def number_text(number: int) -> str:

@@ -31,20 +31,20 @@ cdef struct Table:         # open addressing; 0 is free
 cdef struct Bytes:
     uint8_t *data
     size_t size
-    size_t room
+    size_t capacity
 
 
 cdef bint bytes_add(Bytes *b, const void *data, size_t size) noexcept nogil:
-    cdef size_t room = b.room
+    cdef size_t capacity = b.capacity
     cdef uint8_t *more
-    if b.size + size > b.room:
-        while b.size + size > room:
-            room = 2 * room if room else 1 << 20
-        more = <uint8_t *>realloc(b.data, room)
+    if b.size + size > b.capacity:
+        while b.size + size > capacity:
+            capacity = 2 * capacity if capacity else 1 << 20
+        more = <uint8_t *>realloc(b.data, capacity)
         if more == NULL:
             return False
         b.data = more
-        b.room = room
+        b.capacity = capacity
     memcpy(b.data + b.size, data, size)
     b.size += size
     return True
@@ -94,7 +94,7 @@ cdef void node_normalize(Node *n) noexcept nogil:
     # Clear values that are written before they are read again: they make no difference.
     cdef Machines *s = &n.machines
     cdef uint32_t r
-    s.coordinator.deadline = s.coordinator.resend = s.coordinator.fed = 0
+    s.coordinator.deadline = s.coordinator.resend = s.coordinator.receiving_until = 0
     if s.coordinator.state == COORDINATOR_IDLE:
         s.coordinator.votes = 0
         s.coordinator.target = s.coordinator.offered = 0
@@ -107,7 +107,7 @@ cdef void node_normalize(Node *n) noexcept nogil:
     if s.reign.state == REIGN_IDLE:
         memset(&s.reign, 0, sizeof(Reign))
         memset(&s.boost, 0, sizeof(Boost))
-        n.crown = 0
+        n.first_number = 0
     if bounds.ticks and not bounds.reads:
         for r in range(1, bounds.replicas + 1):      # an expired lease
             if s.reign.heard[r] + bounds.master <= n.clock:
@@ -123,7 +123,7 @@ cdef void node_normalize(Node *n) noexcept nogil:
         s.acceptor.until = 0
         s.acceptor.master = 0
     if s.acceptor.state == ACCEPTOR_VOTING:
-        s.acceptor.quiet = s.acceptor.longest = 0
+        s.acceptor.silent_until = s.acceptor.longest = 0
 
 
 cdef size_t world_pack(World *w, uint8_t *to) noexcept nogil:
@@ -173,13 +173,13 @@ cdef void world_init(World *w) noexcept nogil:
         s.me = r
         s.replicas = bounds.replicas
         s.lease_grant = s.silence = bounds.lease_2 if r == 2 and bounds.lease_2 else bounds.lease
-        s.acceptor.kept = w.nodes[r].disk_kept = <uint8_t>s.lease_grant
+        s.acceptor.lease_stored = w.nodes[r].disk_lease = <uint8_t>s.lease_grant
         s.lease_master = bounds.master
         s.heartbeat_period = 1 if bounds.ticks else 0
         s.boost_period = s.give_up = 200
         s.slots = s.slots_for_epoch = INSTANCES_MAX
         world_begin(w, &w.nodes[r])
-        s.acceptor.state = ACCEPTOR_VOTING if w.nodes[r].life else ACCEPTOR_MUTE
+        s.acceptor.state = ACCEPTOR_VOTING if w.nodes[r].incarnation else ACCEPTOR_NONVOTING
         value_count = machines_values(s, values)
 
 
@@ -204,10 +204,10 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
     if kind == STAND:
         return (
             w.used.stands < bounds.stands and r <= bounds.coordinators and may_stand(w, n)
-            and s.acceptor.state != ACCEPTOR_MUTE
+            and s.acceptor.state != ACCEPTOR_NONVOTING
         )
     if kind == TICK:
-        if s.acceptor.state == ACCEPTOR_SILENT and n.clock >= s.acceptor.quiet:
+        if s.acceptor.state == ACCEPTOR_SILENT and n.clock >= s.acceptor.silent_until:
             return True
         if s.reign.state == REIGN_OPENING and (s.reign.proposed < s.reign.offered or s.reign.epoch == 0):
             return fits(n) and not reign_waits(s)
@@ -221,8 +221,8 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
         )
     if kind == SUBMIT:
         return (
-            s.reign.state == REIGN_SERVING and s.boost.state == BOOST_IDLE and w.used.submits < bounds.submits and fits(n)
-            and s.membership.state == MEMBERSHIP_STABLE
+            s.reign.state == REIGN_SERVING and s.boost.state == BOOST_IDLE and w.used.submits < bounds.submits
+            and fits(n) and s.membership.state == MEMBERSHIP_STABLE
             and s.reign.proposed < s.acceptor.chosen + bounds.window
         )
     if kind == TEACH:
@@ -243,16 +243,16 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
                 return False
         return True
     if kind == KEEP:
-        return n.lasting
+        return n.lease_to_store
     if kind == HOLD:
         return bounds.reads and s.reign.state == REIGN_SERVING and not n.held_since
     if kind == LOSE:
         return r == bounds.loser and w.used.losses < bounds.losses
     if kind == JOIN:
         return (
-            bounds.loser and r != bounds.loser and not w.nodes[bounds.loser].life and fits(n)
+            bounds.loser and r != bounds.loser and not w.nodes[bounds.loser].incarnation and fits(n)
             and s.reign.state == REIGN_SERVING and s.boost.state == BOOST_IDLE
-            and s.membership.state == MEMBERSHIP_STABLE and n.named < 2 and not bounds.nameless
+            and s.membership.state == MEMBERSHIP_STABLE and n.named < 2 and not bounds.paper_rule
         )
     if kind == CUT:
         return w.used.cuts < bounds.cuts and n.applied > n.base
@@ -281,9 +281,9 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
         m.number = host_above(s, u64_max(s.acceptor.promised, s.election.seen))
         world_step(w, n, &m, 0)
     elif kind == TICK:
-        before = rows_taken[ROW_REIGN_PULSE]
+        before = rows_taken[ROW_REIGN_HEARTBEAT]
         world_happen(w, n, M_TICK)
-        w.used.beats += rows_taken[ROW_REIGN_PULSE] != before
+        w.used.beats += rows_taken[ROW_REIGN_HEARTBEAT] != before
     elif kind == SUBMIT:
         w.used.submits += 1
         world_happen(w, n, M_SUBMIT)
@@ -310,7 +310,7 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
         n.held_since = n.clock + 1
         n.held_stale = world_stale(w, n)
     elif kind == KEEP:
-        world_keep(w, n)
+        world_store_lease(w, n)
     elif kind == LOSE:
         w.used.losses += 1
         world_lose(w, n)
@@ -318,15 +318,15 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
         m.type = M_REJOIN
         m.sender = bounds.loser
         m.number = s.reign.number
-        m.mark = w.nodes[bounds.loser].machines.acceptor.chosen
+        m.commit = w.nodes[bounds.loser].machines.acceptor.chosen
         world_step(w, n, &m, 0)
     elif kind == CUT or kind == INSTALL:
-        world_shorten(w, n, &w.nodes[arg if kind == INSTALL else r])
+        world_compact(w, n, &w.nodes[arg if kind == INSTALL else r])
     world_settle(w, n)
 
 
-cdef void world_shorten(World *w, Node *n, const Node *source) noexcept nogil:
-    # The log begins after a snapshot. With one of another replica, the process begins anew.
+cdef void world_compact(World *w, Node *n, const Node *source) noexcept nogil:
+    # Compact the log up to a snapshot. Installing another replica's snapshot restarts the process.
     world_cut(n, source)
     if source == n:
         w.used.cuts += 1
@@ -341,7 +341,7 @@ cdef void give_up(World *w, Node *n) noexcept nogil:
         world_happen(w, n, M_LOST)
 
 
-cdef void world_calm(World *w) noexcept nogil:
+cdef void world_normalize(World *w) noexcept nogil:
     # Once no crash can follow, a late sync has the same effect as late messages: sync at once.
     cdef uint32_t r
     if w.used.crashes == bounds.crashes and w.used.installs == bounds.installs:
@@ -354,7 +354,7 @@ cdef void world_calm(World *w) noexcept nogil:
         node_normalize(&w.nodes[r])
 
 
-cdef void world_found(World *w) noexcept nogil:
+cdef void world_elect_first(World *w) noexcept nogil:
     # Make replica 1 master, and let each replica know: the start of scopes that explore later events.
     cdef uint32_t i, r, turn
     world_act(w, STAND, 1, 0)
@@ -362,7 +362,7 @@ cdef void world_found(World *w) noexcept nogil:
         for r in range(1, bounds.replicas + 1):
             if w.nodes[r].dirty:
                 world_act(w, SYNC, r, 0)
-            if w.nodes[r].lasting:
+            if w.nodes[r].lease_to_store:
                 world_act(w, KEEP, r, 0)
         i = 0
         while i < w.count:
@@ -420,8 +420,8 @@ cdef class Explorer:
         bounds = self.limits
         world_init(&self.world)
         if bounds.founded:
-            world_found(&self.world)
-        world_calm(&self.world)
+            world_elect_first(&self.world)
+        world_normalize(&self.world)
         for kind, r, what in self.opening:
             self.take(kind, r, what)
         return 0
@@ -437,7 +437,7 @@ cdef class Explorer:
         if arg == MESSAGES_MAX or kind != "deliver" and not possible(&self.world, KINDS.index(kind), r, arg):
             raise ValueError(f"replica {r} can't do this: {kind} {what}")
         world_act(&self.world, KINDS.index(kind), r, arg)
-        world_calm(&self.world)
+        world_normalize(&self.world)
         return 0
 
     cdef int visit(self, uint32_t parent, uint32_t action) noexcept nogil:
@@ -488,7 +488,7 @@ cdef class Explorer:
         global beyond
         self.transitions += 1
         world_act(&self.world, kind, r, arg)
-        world_calm(&self.world)
+        world_normalize(&self.world)
         if beyond:
             beyond = False
             self.discarded += 1
@@ -561,11 +561,11 @@ cdef class Explorer:
                 m = unpack(self.world.set[arg])
                 r = self.world.set[arg] >> 6 & 7
                 message = dict(type=MESSAGE_NAMES[m.type], sender=m.sender, number=m.number, instance=m.instance,
-                               mark=m.mark, sent=m.sent, accepted=m.accepted, high=m.high, value=m.value,
-                               span=m.span)
+                               commit=m.commit, sent=m.sent, accepted=m.accepted, high=m.high, value=m.value,
+                               lease=m.lease)
             memcpy(before, rows_taken, sizeof(before))
             world_act(&self.world, kind, r, arg)
-            world_calm(&self.world)
+            world_normalize(&self.world)
             taken = [ROW_NAMES[i - 1] for i in range(1, ROWS) if rows_taken[i] > before[i]]
             world_check(&self.world)
             steps.append((KINDS[kind], r, message or arg, taken, self.state()))

@@ -111,12 +111,12 @@ SCOPES = (
          "loser": 3, "losses": 1},
     ),
     Scope(
-        "two take in a third", "the members are two of three replicas, and take in the third; another is elected",
+        "two take in a third", "two of three replicas are members, and add the third; another is elected",
         {"instances": 3, "rounds": 2, "coordinators": 2, "stands": 1, "crashes": 1, "submits": 1, "founded": 1,
          "loser": 3, "late": 1},
     ),
     Scope(
-        "a snapshot", "a replica gets another one's snapshot, a log is cut, another is elected",
+        "a snapshot", "a replica gets another one's snapshot, a log is compacted, another is elected",
         SNAPSHOT,
     ),
     Scope(
@@ -124,7 +124,7 @@ SCOPES = (
         FIVE, bounded=True,
     ),
     Scope(
-        "a lost promise", "a master of five names a new disk, and a candidate has the promise of the disk before",
+        "a lost promise", "a master of five names a new disk, and a candidate has the promise of the old one",
         {**FIVE, **TIME, "beats": 9, "ticks": 6, "opening": NEW_DISK},
     ),
     Scope(
@@ -156,11 +156,11 @@ BEYOND = Scope(
      **TIME, "master": 2},
 )  # fmt: skip
 
-# Here no value names a new disk. Its replica counts when it has learned an instance that began after its return, which
+# Here no entry names a new disk. Its replica votes when it has learned an instance that began after its return, which
 # is the rule of PML 5.1: the check must find that two values are chosen.
 PAPER = Scope(
-    "the paper's rule for lost disks", "as rebuild of five, where the replica counts again after a full instance",
-    {**FIVE, "submits": 2, "nameless": 1, "opening": LOST_PROMISE},
+    "the paper's rule for lost disks", "as rebuild of five, where the replica votes again after a full instance",
+    {**FIVE, "submits": 2, "paper_rule": 1, "opening": LOST_PROMISE},
 )
 
 # Mistakes about snapshots, by the text of the violation that the check must find.

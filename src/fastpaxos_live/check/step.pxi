@@ -9,7 +9,7 @@ cdef class Stepper:
     def __init__(self, dict settings, list log):
         cdef Machines *s = &self.node.machines
         if len(log) >= INSTANCES_MAX:
-            raise ValueError(f"a log of {len(log)}, and there is room for {INSTANCES_MAX - 1}")
+            raise ValueError(f"the log has {len(log)} entries; the limit is {INSTANCES_MAX - 1}")
         memset(&self.node, 0, sizeof(Node))
         for i, (number, sent) in enumerate(log, 1):
             self.node.log[<int>i].number = number

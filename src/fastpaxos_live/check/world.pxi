@@ -12,7 +12,7 @@ cdef enum:
     MESSAGES_MAX = 200
     WAITING_MAX = 12
     STATE_BYTES_MAX = 8192
-    ADMIT = 254            # the value that names the members with a new disk of the replica that lost one
+    ADMIT = 254            # the members entry that names the new disk of the replica that lost one
 
 cdef struct Cell:          # one entry of a log
     uint8_t number
@@ -26,15 +26,15 @@ cdef struct Waiting:
 
 cdef struct Node:
     Machines machines
-    uint8_t hangs          # the disk hangs; only tests set it, as a late sync is like late messages
+    uint8_t hangs          # the disk is stalled; only tests set it, as a late sync is like late messages
     Cell log[INSTANCES_MAX]
     Cell disk[INSTANCES_MAX]
     uint8_t disk_promised
     uint8_t disk_reign
     uint8_t disk_last
     uint8_t disk_chosen
-    uint8_t disk_kept      # the longest grant allowed, as on disk
-    uint8_t lasting        # the new value on its way to disk; 0: none
+    uint8_t disk_lease     # the lease duration on disk
+    uint8_t lease_to_store # a new one that is not durable yet; 0: none
     uint8_t dirty          # something is not synced
     uint8_t offers[INSTANCES_MAX]
     uint8_t clock
@@ -43,11 +43,11 @@ cdef struct Node:
     uint32_t voted[INSTANCES_MAX]     # ghost: numbers durably accepted at
     uint8_t told           # ghost: the highest number that it has promised in a message
     uint8_t renewed        # send time of the newest heartbeat taken, + 1
-    uint8_t crown          # ghost: the number this mastership began with
+    uint8_t first_number   # ghost: the number this mastership began with
     uint8_t held_since     # arrival of a read that waits for its confirmation, + 1; 0: no read waits
     uint8_t held_stale     # ghost: an answer to that read would be stale
-    uint8_t life           # the replica's life, if it counts
-    uint8_t named          # the life that counts, as far as it knows, of the replica that may lose its disk
+    uint8_t incarnation    # its incarnation; 0: it is non-voting
+    uint8_t named          # the voting incarnation, as far as it knows, of the replica that may lose its disk
     uint8_t base           # on disk: all instances up to this one are only in a snapshot ...
     uint8_t snapshot[INSTANCES_MAX]   # ... with these values
     uint32_t waiting_count
@@ -70,7 +70,7 @@ cdef struct Bounds:
     uint8_t loser          # may lose its disk; 0: none does ...
     uint8_t losses         # ... up to this number of times
     uint8_t late           # that replica is no member at first, and has no data
-    uint8_t nameless       # no value names its new disk: it counts by the rule of PML 5.1
+    uint8_t paper_rule     # no entry names its new disk: it votes again by the rule of PML 5.1
     uint8_t instances
     uint8_t rounds
     uint8_t coordinators   # replicas 1..coordinators run for election
@@ -91,7 +91,7 @@ cdef struct Bounds:
     uint8_t reads          # reads may wait for a confirmation
     uint8_t founded        # replica 1 is master at the start
     uint8_t sweep          # forget messages that can no longer make a difference
-    uint8_t cuts           # logs are cut at their beginning, up to this number of times
+    uint8_t cuts           # logs are compacted, up to this number of times
     uint8_t installs       # replicas get another one's snapshot, up to this number of times
     uint8_t mistake        # a Mistake
 
@@ -134,11 +134,11 @@ cdef bint host_stalled(Machines *s) noexcept nogil:
     return (<Node *>s.host).hangs
 
 
-cdef bint host_nameless(Machines *s) noexcept nogil:
-    return not (<Node *>s.host).life  # in a Stepper; the value that names the members is older than the other worlds
+cdef bint host_needs_members(Machines *s) noexcept nogil:
+    return not (<Node *>s.host).incarnation  # in a Stepper; the other worlds start after the first members entry
 
 
-cdef bint host_changes(Machines *s, uint64_t instance) noexcept nogil:
+cdef bint host_is_members_entry(Machines *s, uint64_t instance) noexcept nogil:
     return (<Node *>s.host).log[instance].value == ADMIT
 
 
@@ -146,7 +146,7 @@ cdef bint host_may_join(Machines *s, uint32_t source) noexcept nogil:
     return True
 
 
-cdef bint host_cramped(Machines *s) noexcept nogil:
+cdef bint host_low_on_space(Machines *s) noexcept nogil:
     return (<Node *>s.host).hangs  # a full log only delays boosts, and here they begin at any time
 
 
@@ -164,11 +164,11 @@ cdef uint64_t host_jitter(Machines *s) noexcept nogil:
     return 1
 
 
-cdef uint64_t host_turn(Machines *s, uint32_t source) noexcept nogil:
+cdef uint64_t host_stagger(Machines *s, uint32_t source) noexcept nogil:
     return source
 
 
-cdef uint64_t host_courtesy(Machines *s) noexcept nogil:
+cdef uint64_t host_grace_period(Machines *s) noexcept nogil:
     return 2
 
 
@@ -178,7 +178,7 @@ cdef uint32_t host_owner(Machines *s, uint64_t number) noexcept nogil:
 
 # Messages as integers: a set of them is a sorted array. Fields of messages that never travel here have no place.
 cdef enum:
-    LIFE_AT = 53               # bits for the life of the sender
+    INCARNATION_AT = 53               # bits for the incarnation of the sender
 
 
 cdef uint64_t pack(const Message *m, uint32_t to) noexcept nogil:
@@ -186,8 +186,8 @@ cdef uint64_t pack(const Message *m, uint32_t to) noexcept nogil:
         fail(b"a message does not fit an integer")
     return (
         <uint64_t>m.type | <uint64_t>to << 6 | <uint64_t>m.sender << 9 | m.number << 12 | m.instance << 17
-        | m.mark << 21 | m.sent << 25 | m.accepted << 29 | m.high << 34 | <uint64_t>m.value << 38
-        | <uint64_t>m.to << 46 | m.span << 49
+        | m.commit << 21 | m.sent << 25 | m.accepted << 29 | m.high << 34 | <uint64_t>m.value << 38
+        | <uint64_t>m.to << 46 | m.lease << 49
     )
 
 
@@ -198,13 +198,13 @@ cdef Message unpack(uint64_t x) noexcept nogil:
     m.sender = x >> 9 & 7
     m.number = x >> 12 & 31
     m.instance = x >> 17 & 15
-    m.mark = x >> 21 & 15
+    m.commit = x >> 21 & 15
     m.sent = x >> 25 & 15
     m.accepted = x >> 29 & 31
     m.high = x >> 34 & 15
     m.value = x >> 38 & 255
     m.to = x >> 46 & 7
-    m.span = x >> 49 & 15
+    m.lease = x >> 49 & 15
     return m
 
 
@@ -238,7 +238,7 @@ cdef void world_step(World *w, Node *n, const Message *m, uint8_t value) noexcep
             continue
         rows_taken[row] += 1
         if row == ROW_REIGN_BEGIN:
-            n.crown = <uint8_t>n.machines.reign.number
+            n.first_number = <uint8_t>n.machines.reign.number
         for i in range(out.count):
             world_do(w, n, &out.actions[i], value)
 
@@ -249,8 +249,8 @@ cdef void world_do(World *w, Node *n, const Action *action, uint8_t value) noexc
     if action.kind == EFFECT:
         if m.type == M_KEEP:
             n.offers[m.instance] = value
-        elif m.type == M_LASTING:
-            n.lasting = <uint8_t>m.span
+        elif m.type == M_STORE_LEASE:
+            n.lease_to_store = <uint8_t>m.lease
     elif action.kind == PERSIST:
         n.dirty = True
         if m.type == M_LOGGED:
@@ -322,7 +322,7 @@ cdef void world_send(World *w, Node *n, uint32_t to, const Message *given, uint8
     if m.type == M_PROMISE:
         if m.number > n.told:
             n.told = <uint8_t>m.number
-        for i in range(m.mark + 1, m.high + 1):
+        for i in range(m.commit + 1, m.high + 1):
             entry = m
             entry.type = M_ENTRY
             entry.high = 0
@@ -332,12 +332,12 @@ cdef void world_send(World *w, Node *n, uint32_t to, const Message *given, uint8
             if to == n.machines.me:
                 world_own(w, n, &entry, n.log[i].value)
             else:
-                set_add(w, pack(&entry, to) | <uint64_t>n.life << LIFE_AT)
+                set_add(w, pack(&entry, to) | <uint64_t>n.incarnation << INCARNATION_AT)
     if to == ALL or to == n.machines.me:
         world_own(w, n, &m, value)
     for peer in range(1, bounds.replicas + 1):
         if peer != n.machines.me and (to >= ALL or to == peer) and m.type <= M_REJOIN:
-            set_add(w, pack(&m, peer) | <uint64_t>n.life << LIFE_AT)
+            set_add(w, pack(&m, peer) | <uint64_t>n.incarnation << INCARNATION_AT)
 
 
 cdef void world_own(World *w, Node *n, Message *m, uint8_t value) noexcept nogil:
@@ -361,21 +361,21 @@ cdef void world_happen(World *w, Node *n, uint32_t type) noexcept nogil:
 
 
 cdef void world_reconfigure(World *w, Node *n) noexcept nogil:
-    # The value applied last names the new disk of the replica that lost one.
+    # The entry applied last names the new disk of the replica that lost one.
     cdef Message m = node_event(n, M_RECONFIGURED)
     m.members = machines_all(&n.machines)
     n.named = 2
     world_step(w, n, &m, 0)
     if n.machines.me == bounds.loser:
-        n.life = 2
+        n.incarnation = 2
         world_happen(w, n, M_INCLUDED)
 
 
-cdef inline bint world_counts(Node *n, const Message *m, uint64_t x) noexcept nogil:
-    # Whether the members in force here name the life that sent this answer.
-    if bounds.nameless or m.sender != bounds.loser or m.type not in (M_PROMISE, M_ENTRY, M_ACK, M_HEARTBEAT_ACK):
+cdef inline bint world_is_voter(Node *n, const Message *m, uint64_t x) noexcept nogil:
+    # Whether the sender of this reply is a voter here, with its incarnation.
+    if bounds.paper_rule or m.sender != bounds.loser or m.type not in (M_PROMISE, M_ENTRY, M_ACK, M_HEARTBEAT_ACK):
         return True
-    return (x >> LIFE_AT & 3) == n.named
+    return (x >> INCARNATION_AT & 3) == n.named
 
 
 cdef void world_settle(World *w, Node *n) noexcept nogil:
@@ -389,7 +389,7 @@ cdef void world_settle(World *w, Node *n) noexcept nogil:
             n.applied += 1
             if n.log[n.applied].value == ADMIT:
                 world_reconfigure(w, n)
-            elif bounds.nameless and n.applied > 1 and n.machines.acceptor.state == ACCEPTOR_MUTE:
+            elif bounds.paper_rule and n.applied > 1 and n.machines.acceptor.state == ACCEPTOR_NONVOTING:
                 world_happen(w, n, M_INCLUDED)   # the disk is lost in the opening: only instance 1 is older
         m = node_event(n, M_APPLIED)
         m.instance = n.applied
@@ -400,14 +400,14 @@ cdef void world_settle(World *w, Node *n) noexcept nogil:
 
 
 cdef inline bint world_grants(Node *n, Message *m) noexcept nogil:
-    return m.number == n.machines.acceptor.promised and m.span <= n.machines.acceptor.kept
+    return m.number == n.machines.acceptor.promised and m.lease <= n.machines.acceptor.lease_stored
 
 
-cdef void world_keep(World *w, Node *n) noexcept nogil:
-    # The longest grant allowed is durable now.
-    cdef Message m = node_event(n, M_KEPT)
-    m.span = n.disk_kept = n.lasting
-    n.lasting = 0
+cdef void world_store_lease(World *w, Node *n) noexcept nogil:
+    # The lease duration is durable now.
+    cdef Message m = node_event(n, M_LEASE_STORED)
+    m.lease = n.disk_lease = n.lease_to_store
+    n.lease_to_store = 0
     world_step(w, n, &m, 0)
 
 
@@ -416,7 +416,7 @@ cdef void world_deliver(World *w, uint32_t index) noexcept nogil:
     cdef Node *n = &w.nodes[x >> 6 & 7]
     cdef Message m = unpack(x)
     m.now = n.clock
-    if not world_counts(n, &m, x):
+    if not world_is_voter(n, &m, x):
         return
     world_step(w, n, &m, <uint8_t>m.value)
     if m.type == M_HEARTBEAT and world_grants(n, &m) and m.sent >= n.renewed:
@@ -460,7 +460,7 @@ cdef void disk_cut(Node *n) noexcept nogil:
 
 
 cdef void world_cut(Node *n, const Node *source) noexcept nogil:
-    # The replica's manifest names a snapshot with all that `source` has applied, and the log is cut there.
+    # The replica's manifest names a snapshot with all that `source` has applied, and the log is compacted up to there.
     cdef uint32_t i
     if bounds.mistake == RECORDS_STAY:
         n.disk_chosen = source.applied
@@ -477,11 +477,11 @@ cdef void world_cut(Node *n, const Node *source) noexcept nogil:
 
 
 cdef void world_begin(World *w, Node *n) noexcept nogil:
-    # Begin a life with the members of the beginning.
+    # Start a process with the initial members.
     cdef Machines *s = &n.machines
     s.membership.members = machines_all(s) & ~(<uint32_t>bounds.late << bounds.loser)
     n.named = 1
-    n.life = s.me != bounds.loser or not (w.used.losses or bounds.late)
+    n.incarnation = s.me != bounds.loser or not (w.used.losses or bounds.late)
 
 
 cdef void world_crash(World *w, Node *n) noexcept nogil:
@@ -505,19 +505,19 @@ cdef void world_crash(World *w, Node *n) noexcept nogil:
     n.waiting_count = 0
     n.dirty = False
     n.applied = 0
-    n.lasting = 0
-    s.silence = n.disk_kept = <uint8_t>u64_max(s.lease_grant, n.disk_kept)
-    n.held_since = n.held_stale = n.crown = 0
+    n.lease_to_store = 0
+    s.silence = n.disk_lease = <uint8_t>u64_max(s.lease_grant, n.disk_lease)
+    n.held_since = n.held_stale = n.first_number = 0
     m.number = n.disk_reign
     m.instance = n.disk_last
     world_step(w, n, &m, 0)
     m.number = n.disk_promised
     m.instance = 0
-    m.mark = n.disk_chosen
+    m.commit = n.disk_chosen
     world_step(w, n, &m, 0)
     world_settle(w, n)
     world_happen(w, n, M_START)
-    if not n.life:
+    if not n.incarnation:
         world_happen(w, n, M_EXCLUDED)
     if s.acceptor.promised < n.told:
         fail(b"a promise was forgotten in a crash")
@@ -535,7 +535,7 @@ cdef inline bint world_voted(Node *n, uint64_t instance, uint64_t number) noexce
     return n.disk[instance].vote and n.disk[instance].number == number
 
 
-cdef bint world_dead(World *w, uint64_t x) noexcept nogil:
+cdef bint world_is_obsolete(World *w, uint64_t x) noexcept nogil:
     # Return whether this message can never make a difference again. Durable promises only grow, and a replica never
     # runs for election again with a number at or below its own. This holds for the protocol as it is, not for mutants.
     cdef Node *n = &w.nodes[x >> 6 & 7]
@@ -543,7 +543,7 @@ cdef bint world_dead(World *w, uint64_t x) noexcept nogil:
     cdef Message m = unpack(x)
     cdef bint stands = s.coordinator.state != COORDINATOR_IDLE and s.coordinator.number == m.number
     cdef bint reigns = s.reign.state != REIGN_IDLE and s.reign.number == m.number
-    if not world_counts(n, &m, x) and (x >> LIFE_AT & 3) < n.named:
+    if not world_is_voter(n, &m, x) and (x >> INCARNATION_AT & 3) < n.named:
         return True
     if s.me == bounds.loser and w.used.losses < bounds.losses:
         return False               # its promises may be lost
@@ -552,14 +552,14 @@ cdef bint world_dead(World *w, uint64_t x) noexcept nogil:
     if bounds.ticks and (m.type == M_HEARTBEAT or m.type == M_HEARTBEAT_ACK):
         # The lease that it could renew has expired.
         if m.sent + bounds.master <= w.nodes[m.sender if m.type == M_HEARTBEAT else s.me].clock and not bounds.reads:
-            return m.type == M_HEARTBEAT_ACK or m.mark <= n.disk_chosen
+            return m.type == M_HEARTBEAT_ACK or m.commit <= n.disk_chosen
     if m.type == M_ACCEPT or m.type == M_HEARTBEAT:
         if (
-            m.number == n.disk_reign and m.instance <= n.disk_last and m.mark <= n.disk_chosen
+            m.number == n.disk_reign and m.instance <= n.disk_last and m.commit <= n.disk_chosen
             and world_voted(n, m.instance, m.number) and world_voted(n, n.disk_last, m.number)
         ):
             # It was taken before. A repeat would get the same answer, and prolong a grant, which only forbids more.
-            return m.sent < n.renewed if m.type == M_HEARTBEAT else m.span <= s.lease_grant
+            return m.sent < n.renewed if m.type == M_HEARTBEAT else m.lease <= s.lease_grant
         return m.number < n.disk_promised
     if m.type == M_PROMISE or m.type == M_ENTRY:
         return m.number <= n.disk_promised and not (stands and s.coordinator.state == COORDINATOR_PREPARING)
@@ -571,8 +571,8 @@ cdef bint world_dead(World *w, uint64_t x) noexcept nogil:
 
 
 cdef bint world_surpassed(World *w, uint32_t index) noexcept nogil:
-    # Return whether the set has a later heartbeat or echo of the same reign, which does at least as much: this one
-    # would cause the same grant for a shorter lease, or renew a shorter lease.
+    # Return whether the set has a later heartbeat or HeartbeatAck of the same reign, which does at least as much:
+    # this one would cause the same grant for a shorter lease, or renew a shorter lease.
     cdef Message m = unpack(w.set[index])
     cdef Message other
     cdef uint32_t i
@@ -582,7 +582,7 @@ cdef bint world_surpassed(World *w, uint32_t index) noexcept nogil:
         other = unpack(w.set[i])
         if (
             i != index and other.type == m.type and (w.set[i] ^ w.set[index]) & 0xFC0 == 0
-            and other.number == m.number and other.sent >= m.sent and other.mark >= m.mark
+            and other.number == m.number and other.sent >= m.sent and other.commit >= m.commit
             and other.instance >= m.instance
         ):
             return True
@@ -599,7 +599,7 @@ cdef void world_sweep(World *w) noexcept nogil:
         else:
             i += 1
     for i in range(w.count):
-        if not world_dead(w, w.set[i]):
+        if not world_is_obsolete(w, w.set[i]):
             w.set[kept] = w.set[i]
             kept += 1
     for i in range(kept, w.count):
@@ -652,7 +652,7 @@ cdef bint world_stale(World *w, Node *n) noexcept nogil:
         for number in range(1, NUMBERS):
             if w.proposed[i][number] and world_votes(w, i, number) > bounds.replicas // 2:
                 chosen = True
-                if (number & 3) == n.machines.me and number >= n.crown:
+                if (number & 3) == n.machines.me and number >= n.first_number:
                     own = True
         if chosen and not own:
             return True

@@ -44,14 +44,19 @@ class Frame(NamedTuple):
     incarnation: int
     number: int
     instance: int
-    mark: int
+    commit: int
     sent: int
     extra: int
     payload: bytes
 
+    @property
+    def mark(self) -> int:
+        """The name of `commit` in earlier releases."""
+        return self.commit
+
 
 class Value(NamedTuple):
-    """The header of a value; `checksum` identifies the whole value."""
+    """The header of the value of a log entry; `checksum` identifies the whole value."""
 
     checksum: int
     time_ms: int
@@ -61,12 +66,12 @@ class Value(NamedTuple):
 
 
 class Member(NamedTuple):
-    """What a value that names the members says of a replica."""
+    """What a members entry says of one replica."""
 
     replica: int  # id
-    out: int  # 1: no majority needs it, and it does not count
-    incarnation: int  # how often it began anew on a disk
-    disk_id: int  # of its data directory; 0: any
+    out: int  # 1: it is no member: it does not vote, and no majority needs it
+    incarnation: int  # how many disks it has had, from 1
+    disk_id: int  # of the data directory with which it votes; 0: any
     text: bytes  # its name and addresses, with spaces between them; empty: unknown
 
 
@@ -85,14 +90,15 @@ class BadFrame(Exception):
 
 
 def frame_encode(
-    seed: int, type: int, sender: int, incarnation: int, number: int = 0, instance: int = 0, mark: int = 0,
-    sent: int = 0, extra: int = 0, flags: int = 0, payload: bytes = b"",
+    seed: int, type: int, sender: int, incarnation: int, number: int = 0, instance: int = 0, commit: int = 0,
+    sent: int = 0, extra: int = 0, flags: int = 0, payload: bytes = b"", *, mark: int = 0,
 ) -> bytes:
-    """Return a whole frame with its checksum."""
+    """Return a whole frame with its checksum. `mark` is the name of `commit` in earlier releases."""
     length = HEADER_BYTES + len(payload)
     assert length <= FRAME_BYTES_MAX
     header = _FRAME.pack(
-        0, FRAME_MAGIC, VERSION, type, sender, flags, length, incarnation, 0, number, instance, mark, sent, extra
+        0, FRAME_MAGIC, VERSION, type, sender, flags, length, incarnation, 0, number, instance, commit or mark, sent,
+        extra,
     )[8:]
     body = header[:14] + _header_check(seed, header).to_bytes(2, "little") + header[16:] + payload
     return xxh64_intdigest(body, seed).to_bytes(8, "little") + body
@@ -155,7 +161,7 @@ def extend_log_hash(log_hash: int, checksum: int) -> int:
 
 
 def members_encode(seed: int, epoch: int, members: Iterable[Member]) -> bytes:
-    """Return a value that names these members; the epoch is at least that one from then on."""
+    """Return a members entry; from then on the epoch is at least that one."""
     body = b"".join(
         _MEMBER.pack(member.replica, member.out, member.incarnation, len(member.text), member.disk_id) + member.text
         for member in members)
@@ -163,23 +169,23 @@ def members_encode(seed: int, epoch: int, members: Iterable[Member]) -> bytes:
 
 
 def members_decode(value: bytes) -> list[Member]:
-    """Return the members that the value names. Raises ValueError if a record does not end within the value."""
+    """Return the records of a members entry. Raises ValueError if one is truncated."""
     members = []
     at = VALUE_BYTES
     while at < len(value):
         start = at + MEMBER_BYTES
         if start > len(value):
-            raise ValueError("a value ends within a member")
+            raise ValueError("a members entry has a truncated record")
         replica, out, incarnation, size, disk_id = _MEMBER.unpack_from(value, at)
         at = start + size
         if at > len(value):
-            raise ValueError("a value ends within a member's text")
+            raise ValueError("a members entry has a truncated text")
         members.append(Member(replica, out, incarnation, disk_id, value[start:at]))
     return members
 
 
 def members_are_sound(value: bytes) -> bool:
-    """Return whether a value that names members has one record for each replica, in order."""
+    """Return whether a members entry has one valid record for each replica, in order."""
     try:
         members = members_decode(value)
     except ValueError:
@@ -191,10 +197,10 @@ def members_are_sound(value: bytes) -> bool:
 
 
 def zero_sectors(position: int, body: bytes) -> tuple[int, bool]:
-    """Return for the header of the group at `position` in how many sectors its part is zero.
+    """Return in how many sectors the bytes of the group at `position` are all zero.
 
-    After a crash, any other sector that is zero was never written. Also return whether a part has a single bit set, so
-    that damage can make it zero as well.
+    After a crash, any other zero sector was never written. Also return whether a sector has a single bit set:
+    corruption can make that one zero as well.
     """
     first = SECTOR_BYTES - position % SECTOR_BYTES - HEADER_BYTES  # the header's sector has many bits
     parts = (body[at : at + SECTOR_BYTES] for at in range(first, len(body), SECTOR_BYTES))

@@ -5,19 +5,19 @@ from .words import *
 class Boost:
     at: Time                               # time of the next boost
     refusers: Replicas                     # replicas that rejected a frame with the master's number
-    newest: Number                         # highest number among reported entries above the chosen mark
+    newest: Number                         # highest number among reported entries above the commit index
 
     def may(b): return own.reign.state == "serving" and own.membership.state == "stable" and not stalled()
     def higher(b, m): return m.number == own.reign.number and m.promised > m.number
     def against(b, m): return quorum(b.refusers | {m.sender}, of=own.membership.members)
     def asked(b, m): return own.coordinator.state != "idle" and own.coordinator.number == m.number
-    def foreign_entry(b, m): return m.mark > own.acceptor.chosen or b.newest > own.reign.number  # of another master
+    def foreign_entry(b, m): return m.commit > own.acceptor.chosen or b.newest > own.reign.number  # of another master
 
     def begin(b: "idle", m: Elected):
         b.at, b.refusers = m.now + BOOST_PERIOD, NOBODY
 
     def due(b: "idle", m: Tick):
-        when(b.may(), m.now >= b.at, not cramped())
+        when(b.may(), m.now >= b.at, not low_on_space())
         become("draining")
 
     def challenged(b: "idle", m: Reject):  # a minority promised a higher number
@@ -25,7 +25,7 @@ class Boost:
         b.refusers = b.refusers | {m.sender}
         become("draining")
 
-    def contested(b, m: Reject):  # the others may be enough to open the reign
+    def contested(b, m: Reject):  # the others may be enough for the take-over
         when(own.reign.state == "opening", b.higher(m), not b.against(m))
         b.refusers = b.refusers | {m.sender}
 
@@ -33,14 +33,14 @@ class Boost:
         when(own.reign.state != "idle", b.higher(m), b.against(m))
         send(me, Lost())
 
-    def drained(b: "draining", m: Tick):  # followers learn the chosen mark before the new number
+    def drained(b: "draining", m: Tick):  # followers learn the commit index before the new number
         when(own.reign.proposed <= own.acceptor.chosen)
         b.newest = 0
         become("proposing")
         send(OTHERS, Heartbeat(own.reign.number, own.reign.proposed, own.acceptor.chosen, m.now, LEASE_GRANT))
         send(me, Stand(above(max(own.election.seen, own.acceptor.promised))))
 
-    def shown(b: "proposing", m: Entry):  # if its number is lower than the reign's, it was never chosen
+    def reported(b: "proposing", m: Entry):  # if its number is lower than the master's, it was never chosen
         when(b.asked(m), m.instance > own.acceptor.chosen, m.accepted > b.newest)
         b.newest = m.accepted
 

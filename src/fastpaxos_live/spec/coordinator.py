@@ -5,28 +5,28 @@ from .words import *
 class Coordinator:
     number: Number                         # of the current attempt
     votes: Replicas                        # replicas that promised it
-    target: Instance                       # highest chosen mark among them ...
+    target: Instance                       # highest commit index among them ...
     source: Replica                        # ... and a replica that has it
-    after: Map[Replica, Instance]          # the chosen mark that came with its promise ...
+    after: Map[Replica, Instance]          # the commit index that came with its promise ...
     got: Map[Replica, Instance]            # ... and the last entry received without a gap above it
     offers: Map[Instance, Number]          # highest number at which an entry was reported ...
     offered: Instance                      # ... and the highest instance with an entry
     deadline: Time                         # end of the attempt
     resend: Time                           # time of the next PROPOSE
-    fed: Time                              # entries are arriving: others should not run before this time
+    receiving_until: Time                  # entries are arriving: no pre-vote for others before this time
 
     def boosting(c): return min(PATIENCE, RESEND + RESEND)  # the master sends no heartbeat meanwhile
     def patience(c): return PATIENCE if own.reign.state == "idle" else c.boosting()
     def end(c, m): return m.now + LEASE_GRANT + c.patience()  # slow disks need more than a lease
-    def entries_held(c, peer: Replica, mark: Instance): return max(c.got[peer] if c.after[peer] == mark else 0, mark)
-    def known_to(c, m): return max(c.entries_held(m.sender, m.mark), own.acceptor.chosen)
+    def entries_held(c, peer: Replica, base: Instance): return max(c.got[peer] if c.after[peer] == base else 0, base)
+    def known_to(c, m): return max(c.entries_held(m.sender, m.commit), own.acceptor.chosen)
     def entries_complete(c, m): return m.number == c.number and c.known_to(m) >= m.high
     def elects(c, m): return quorum(c.votes | {m.sender}, of=own.membership.members)
     def has(c, peer: Replica): return c.votes | {peer} == c.votes
 
-    def go_on(c, m, peer: Replica):  # only an entry that is new here extends the deadline
-        c.resend, c.fed = m.now + RESEND, m.now + RESEND
-        if m.instance == c.entries_held(peer, m.mark) + 1 and not c.has(peer):
+    def prolong(c, m, peer: Replica):  # only an entry that is new here extends the deadline
+        c.resend, c.receiving_until = m.now + RESEND, m.now + RESEND
+        if m.instance == c.entries_held(peer, m.commit) + 1 and not c.has(peer):
             c.deadline = c.end(m)
 
     def propose(c, m):
@@ -34,8 +34,8 @@ class Coordinator:
         c.resend = m.now + RESEND
 
     def count(c, m):
-        c.source = m.sender if m.mark > c.target else c.source
-        c.votes, c.target = c.votes | {m.sender}, max(c.target, m.mark)
+        c.source = m.sender if m.commit > c.target else c.source
+        c.votes, c.target = c.votes | {m.sender}, max(c.target, m.commit)
 
     def stand(c: "idle", m: Stand):  # this replica's promise comes first, and must be durable like any other
         c.number, c.votes, c.target, c.offered = m.number, NOBODY, 0, 0
@@ -50,22 +50,22 @@ class Coordinator:
         if m.sender == me:  # its promise is durable: now ask the others
             c.propose(m)
 
-    def again(c: "preparing", m: Tick):
+    def retry(c: "preparing", m: Tick):
         when(m.now >= c.resend, m.now < c.deadline)
         c.propose(m)
 
     def offer(c: "preparing", m: Entry):  # keep the value with the highest number for each instance
         when(m.number == c.number, m.instance <= own.acceptor.chosen + SLOTS)
-        c.go_on(m, m.sender)
-        if m.instance == c.entries_held(m.sender, m.mark) + 1:
-            c.got[m.sender], c.after[m.sender] = m.instance, m.mark
+        c.prolong(m, m.sender)
+        if m.instance == c.entries_held(m.sender, m.commit) + 1:
+            c.got[m.sender], c.after[m.sender] = m.instance, m.commit
         if m.instance > own.acceptor.chosen and m.accepted > c.offers[m.instance]:
             c.offers[m.instance], c.offered = m.accepted, max(c.offered, m.instance)
             keep(m.instance)
 
-    def coming(c: "preparing", m: Progress):  # part of a large entry arrived over a slow link
+    def partial_entry(c: "preparing", m: Progress):  # part of a large entry arrived over a slow link
         when(m.instance <= own.acceptor.chosen + SLOTS)
-        c.go_on(m, m.source)
+        c.prolong(m, m.source)
         if m.yes and not c.has(m.source):
             c.deadline = c.end(m)
 
@@ -94,14 +94,14 @@ class Coordinator:
         when(own.acceptor.promised > c.number)
         send(me, Lost())
 
-    def outdated(c: "preparing | recovering", m: Reconfigured):  # other members, or other lives, have to promise
+    def outdated(c: "preparing | recovering", m: Reconfigured):  # other members or incarnations must promise
         send(me, Lost())
 
     def timed_out(c: "preparing | recovering", m: Tick):
         when(m.now >= c.deadline)
         send(me, Lost())
 
-    def rest(c, m: Boosted | Lost):
+    def reset(c, m: Boosted | Lost):
         become("idle")
 
     ignore(Promise, Entry, Progress, Reject, Followed, Tick, Go, Stand, Reconfigured)

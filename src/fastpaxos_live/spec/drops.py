@@ -1,7 +1,7 @@
 """The reasons for which a frame is dropped silently. The protocol tolerates it; the counts help to find a fault.
 
 The text below a constant describes its frames. Other frames are not counted here: invalid ones, which end their
-connection; those on their way when a connection ended; and those that the layer above the log drops.
+connection; those in transit when a connection ended; and those that the layer above the log drops.
 """
 
 # --- from this replica to a peer
@@ -14,15 +14,15 @@ DROP_ASKED = 2
 
 # --- from a peer
 DROP_REPLACED = 3
-"""answers of a disk that does not count, or that do not come from its present life"""
+"""replies from a non-voting replica, or from a replaced incarnation"""
 DROP_UNASKED = 4
 """ACK or HEARTBEAT_ACK of a frame sent before this machine restarted"""
 DROP_FAR = 5
-"""ACCEPT, too far above the chosen mark of this replica"""
+"""ACCEPT, too far above the commit index of this replica"""
 DROP_DISK_LATE = 6
-"""ACCEPT or LEARN, while the disk lags, or too many values wait to be applied"""
+"""ACCEPT or LEARN, while the disk is far behind, or too many entries wait to be applied"""
 DROP_DISK_FULL = 7
-"""ACCEPT or LEARN, without room on the disk"""
+"""ACCEPT or LEARN, while the disk is full"""
 DROP_SOON = 8
 """NACK, shortly after its sender was sent the same entries"""
 DROP_BUSY = 9

@@ -1,60 +1,60 @@
-"""The election: when a replica asks to become master. A failed attempt does not disturb others.  PML 4.1, 5.2."""
+"""The election: when a replica asks to become master. A pre-vote keeps it from disturbing others.  PML 4.1, 5.2."""
 from .words import *
 
-@machine("resting", "asking")
+@machine("idle", "asking")
 class Election:
     number: Number                         # the number that it asks about
     seen: Number                           # highest number seen
     votes: Replicas                        # replicas that would promise it
-    target: Instance                       # highest chosen mark among them ...
+    target: Instance                       # highest commit index among them ...
     source: Replica                        # ... and a replica that has it
     deadline: Time                         # end of the wait for answers
-    slower: Time                           # extra wait for answers, which grows with failed attempts
+    backoff: Time                          # extra wait for answers, which grows with failed attempts
     free: Time                             # when the first replica that said no may say yes; 0: none said when
     pause: Time                            # no attempt before this time
-    gives_way: Time                        # another candidate was promised: until then it has time to win
-    doubted: Time                          # end of the grant that needs no patience any more
+    grace_until: Time                      # another candidate was promised: until then it has time to win
+    suspected: Time                        # end of the last grant whose master is suspected to be down
 
     def busy(e): return own.coordinator.state != "idle" or own.reign.state != "idle"
     def granted(e): return own.acceptor.until if own.acceptor.master != me else 0
-    def patience(e): return PATIENCE + jitter() if e.granted() != e.doubted else 0
-    def due(e): return max(e.pause, e.gives_way, own.acceptor.quiet, e.granted() + e.patience())
+    def patience(e): return PATIENCE + jitter() if e.granted() != e.suspected else 0
+    def due(e): return max(e.pause, e.grace_until, own.acceptor.silent_until, e.granted() + e.patience())
     def enough(e, m): return quorum(e.votes | {m.sender}, of=own.membership.members)
-    def best(e, m): return max(e.target, m.mark)
+    def best(e, m): return max(e.target, m.commit)
     def later(e, m): return m.now + min(m.wait, LEASE_GRANT)
-    def lag(e): return 0 if cramped() else SLOTS_FOR_EPOCH  # a full log has no room for more
+    def lag(e): return 0 if low_on_space() else SLOTS_FOR_EPOCH  # a full log has no space for more
     def lags(e, m): return e.best(m) > own.acceptor.chosen + e.lag()
 
     def count(e, m):
-        e.source = m.sender if m.mark > e.target else e.source
+        e.source = m.sender if m.commit > e.target else e.source
         e.votes, e.target = e.votes | {m.sender}, e.best(m)
         e.seen = max(e.seen, m.promised)
 
-    def rest(e, m):
+    def back_off(e, m):
         e.pause = m.now + jitter()
-        become("resting")
+        become("idle")
 
-    def doubt(e, m, peer: Replica):  # ask for votes as soon as the grant is over
-        e.doubted, e.pause = own.acceptor.until, max(e.pause, max(own.acceptor.until, m.now) + turn(peer))
+    def suspect_master(e, m, peer: Replica):  # ask for votes as soon as the grant is over
+        e.suspected, e.pause = own.acceptor.until, max(e.pause, max(own.acceptor.until, m.now) + stagger(peer))
 
     def begin(e, m: Start):
-        e.pause = own.acceptor.quiet + jitter()
+        e.pause = own.acceptor.silent_until + jitter()
 
-    def suspect(e: "resting", m: Tick):  # no grant is live, and this replica was patient
-        when(own.acceptor.state != "mute", not e.busy(), not stalled(), m.now >= e.due())
+    def suspect(e: "idle", m: Tick):  # the lease and the election timeout have expired
+        when(own.acceptor.state != "nonvoting", not e.busy(), not stalled(), m.now >= e.due())
         e.number = above(max(e.seen, own.acceptor.promised, e.number))
-        e.votes, e.target, e.free, e.doubted = NOBODY, 0, 0, e.granted()
-        e.deadline = m.now + HEARTBEAT_PERIOD + e.slower
+        e.votes, e.target, e.free, e.suspected = NOBODY, 0, 0, e.granted()
+        e.deadline = m.now + HEARTBEAT_PERIOD + e.backoff
         become("asking")
         send(ALL, Prevote(e.number))
 
-    def gone(e, m: Gone):
-        when(m.source == own.acceptor.master, e.doubted != own.acceptor.until)
-        e.doubt(m, m.source)
+    def disconnected(e, m: Disconnected):
+        when(m.source == own.acceptor.master, e.suspected != own.acceptor.until)
+        e.suspect_master(m, m.source)
 
     def resigned(e, m: Prevote):  # a master does not ask for votes
-        when(m.sender == own.acceptor.master, m.sender != me, e.doubted != own.acceptor.until)
-        e.doubt(m, m.sender)
+        when(m.sender == own.acceptor.master, m.sender != me, e.suspected != own.acceptor.until)
+        e.suspect_master(m, m.sender)
 
     def answered(e: "asking", m: PrevoteReply):
         when(m.number == e.number, m.yes, not e.enough(m))
@@ -63,13 +63,13 @@ class Election:
     def behind(e: "asking", m: PrevoteReply):  # a peer knows many more chosen entries: fetch them first
         when(m.number == e.number, m.yes, e.enough(m), e.lags(m))
         e.count(m)
-        e.rest(m)
+        e.back_off(m)
         fetch(e.source)
 
     def asked(e: "asking", m: PrevoteReply):
         when(m.number == e.number, m.yes, e.enough(m), not e.lags(m))
         e.count(m)
-        become("resting")
+        become("idle")
         send(me, Stand(e.number))
 
     def refused(e: "asking", m: PrevoteReply):  # ask again as soon as that replica is free
@@ -84,25 +84,25 @@ class Election:
 
     def followed_other(e: "asking", m: Followed):
         when(e.granted() > m.now)
-        e.slower = 0
-        become("resting")
+        e.backoff = 0
+        become("idle")
 
-    def courteous(e, m: Logged):  # leave the candidate that was just promised time to win
+    def give_way(e, m: Logged):  # give the candidate that was just promised time to win
         when(m.to != me)
-        e.gives_way = m.now + courtesy()
-        become("resting")
+        e.grace_until = m.now + grace_period()
+        become("idle")
 
     def timed_out(e: "asking", m: Tick):
         when(m.now >= e.deadline, e.free == 0)
-        e.slower = min(LEASE_GRANT, e.slower + e.slower + HEARTBEAT_PERIOD)  # answers may still be on their way
-        e.rest(m)
+        e.backoff = min(LEASE_GRANT, e.backoff + e.backoff + HEARTBEAT_PERIOD)  # answers may still be on their way
+        e.back_off(m)
 
     def postponed(e: "asking", m: Tick):
         when(m.now >= e.deadline, e.free > 0)
         e.pause = e.free
-        become("resting")
+        become("idle")
 
     def lost(e, m: Lost):
-        e.rest(m)
+        e.back_off(m)
 
-    ignore(Tick, Followed, Logged, Gone, Prevote)
+    ignore(Tick, Followed, Logged, Disconnected, Prevote)

@@ -1,7 +1,7 @@
 """The frames that replicas exchange and keep in their logs: types and layouts.
 
 The text below a constant describes its content. A class is a layout: fields in order, little-endian, without gaps. The
-build makes C code from this module (`smc/tables.py`), and the tables in docs/design.md come from it as well.
+build makes C code from this module (`smc/tables.py`), and the tables in docs/internals/formats.md come from it as well.
 """
 
 from struct import Struct
@@ -16,46 +16,45 @@ def packing(layout: type) -> Struct:
 
 # --- types of frames, on channel 0 for the protocol
 ACCEPT = 1
-"""number, instance, mark, sent, extra = the sender's lease in us (0: unknown), flags 1 = a full disk accepts it too;
+"""number, instance, commit, sent, extra = the sender's lease in us (0: unknown), flags 1 = a full disk accepts it too;
 payload = value. Also a log record"""
 ACK = 2
 """number, instance (cumulative), sent (echo; 0: no lease was granted), extra = bytes by which the sender's log may
 still grow, 0: no limit"""
 HEARTBEAT = 3
-"""number, instance = last proposed, mark, sent, extra = as in ACCEPT, flags = how many instances up to that one are not
-on the sender's disk yet, 255: as many or more; payload = a HistoryRecord"""
+"""number, instance = last proposed, commit, sent, extra = as in ACCEPT, flags = how many instances up to that one are
+not on the sender's disk yet, 255: as many or more; payload = a HashRecord"""
 HEARTBEAT_ACK = 4
 """number, sent (echo), extra = as in ACK, instance = all up to it is chosen and on the sender's disk, 0: unknown,
-mark = `sent` of the last HEARTBEAT with this number if it had the state of the sender, else 0"""
+commit = `sent` of the last HEARTBEAT with this number if it had the state of the sender, else 0"""
 NACK = 5
 """number, instance = next one wanted, extra = as in ACK"""
 PREVOTE = 6
 """number"""
 PREVOTE_REPLY = 7
-"""number, flags 1 = would promise, mark, extra = promised, sent = after a no, the time (us) until it may be a yes, 0:
+"""number, flags 1 = would promise, commit, extra = promised, sent = after a no, the time (us) until it may be a yes, 0:
 unknown"""
 PROPOSE = 8
 """number"""
 ENTRY = 9
-"""number and mark of the PROMISE it belongs to, instance, extra = number it was accepted at; payload = value"""
+"""number and commit of the PROMISE it belongs to, instance, extra = number it was accepted at; payload = value"""
 PROMISE = 10
-"""number, mark, instance = highest accepted, extra = wall clock ms, sent = as extra in ACK. Entries
-mark+1..instance go before it"""
+"""number, commit, instance = highest accepted, extra = wall clock ms, sent = as extra in ACK. Entries
+commit+1..instance go before it"""
 REJECT = 11
 """number (refused), extra = promised"""
 REJOIN = 22
-"""number, mark and instance: the sender does not count, and knows everything up to the mark; the heartbeat that it
-answers had the other one"""
+"""from a non-voting replica: number, commit, instance = the commit index of the heartbeat that it answers"""
 
 # On channel 1 for catch-up and forwarding, so that a heartbeat never waits for them.
 FETCH = 12
-"""instance = first one wanted, extra = 2^32 + the hash over all values before that (as in HistoryRecord), 0:
+"""instance = first one wanted, extra = 2^32 + the log hash before that instance (as in HashRecord), 0:
 unknown"""
 LEARN = 13
 """instance, number; payload = value (chosen). Also a log record"""
 FETCHED = 14
-"""instance = next one to fetch, mark, flags = 0, or why none is sent: 1 the values before it are others here, 2 only
-snapshots have it"""
+"""instance = next one to fetch, commit, flags = 0, or why none is sent: 1 the logs have diverged, 2 it is
+compacted"""
 STREAM_DATA = 15
 """extra = stream, flags = RESP version + 16 * the database, payload = whole requests, instance = their count"""
 STREAM_REPLIES = 16
@@ -71,7 +70,7 @@ SNAPSHOT_PART = 24
 """instance = of the snapshot, 0: there is no snapshot, extra = bytes before this part, sent = bytes of the snapshot,
 payload = the part"""
 COMPARE = 25
-"""instance, extra = hash over the sender's state after that instance (as in HistoryRecord), flags 1 = the receiver
+"""instance, extra = hash over the sender's state after that instance (as in HashRecord), flags 1 = the receiver
 answers with that over its state"""
 SNAPSHOT_TURN = 26
 """extra = 1 while the sender writes a snapshot, 0 when that is over"""
@@ -111,24 +110,24 @@ OF_SENDER = {PREVOTE, PROPOSE, ACCEPT, HEARTBEAT}
 """Types whose number belongs to the sender ..."""
 OF_RECEIVER = {PREVOTE_REPLY, PROMISE, ENTRY, REJECT, ACK, HEARTBEAT_ACK, NACK, REJOIN}
 """... or to the replica that the frame answers."""
-OF_LIFE = OF_RECEIVER - {REJOIN}
-"""Types that count only from the life of the sender that the members name."""
+OF_VOTERS = OF_RECEIVER - {REJOIN}
+"""Types that are ignored unless the sender is a voter, with that incarnation."""
 WITH_VALUE = {ACCEPT, LEARN, ENTRY}
 """Types whose payload is a value for an instance."""
 WITH_NUMBER = {PREVOTE_REPLY, REJECT, ENTRY}
 """Types with a second number, in `extra`."""
-WITH_SPAN = {ACCEPT, HEARTBEAT}
+WITH_LEASE = {ACCEPT, HEARTBEAT}
 """Types with a lease, in `extra`."""
 
 # --- flags of FETCHED
 FETCHED_ALL = 0
 """all that there is, perhaps nothing"""
-FETCHED_DIFFERS = 1
-"""the values before it are others"""
-FETCHED_GONE = 2
-"""the log begins later"""
+FETCHED_DIVERGED = 1
+"""the log hash before it differs"""
+FETCHED_COMPACTED = 2
+"""only a snapshot has it"""
 
-# --- kinds of values
+# --- kinds of log entries
 OPERATIONS = 0
 """operations"""
 EPOCH = 1
@@ -142,12 +141,12 @@ MEMBERS = 3
 FEATURE_VERSIONS = 1
 """the versions of keys are counted"""
 FEATURE_WATCHES = 2
-"""the creation of keys is noted, and each epoch begins that anew"""
+"""the creation of keys is noted, and each epoch resets these notes"""
 FEATURES = FEATURE_VERSIONS | FEATURE_WATCHES
 
-# --- the effects of values on the state
+# --- the effects of log entries on the state
 RULES = 1
-"""grows when equal values lead to another state than before, or to another sum over it: replicas compare these"""
+"""grows when the same entries lead to a different state or state hash: replicas compare these"""
 
 FRAME_MAGIC = 0x4C505846
 GROUP_MAGIC = 0x474C5046
@@ -163,8 +162,8 @@ OP_BYTES = 20
 ITEM_BYTES = 8
 FIELD_BYTES = 24  # so that no result in a reply is longer than its step
 MEMBER_BYTES = 16
-HISTORY_BYTES = 16
-HISTORY_KNOWN = 1 << 32
+HASH_RECORD_BYTES = 16
+HASH_KNOWN = 1 << 32
 SNAPSHOT_BYTES = 80
 CHUNK_BYTES = 24
 STATE_BYTES = 8
@@ -185,17 +184,17 @@ SNAPSHOT_GIVEN_UP = 2
 
 # --- faults that a replica finds in its memory
 FAULT_VALUE = 1
-"""a value is not as it was written"""
+"""a value is corrupt"""
 FAULT_KEY = 2
-"""a key is not as it was written"""
+"""a key is corrupt"""
 FAULT_DEADLINE = 3
-"""a deadline is not as it was set"""
+"""an expiry time is corrupt"""
 FAULT_SUM = 4
 """the entries of a database do not add up to its sum"""
 FAULT_STATE = 5
-"""a majority has another state after the same instance, and another replica once had the same as this one"""
+"""state divergence from a majority, after the state had matched that of a peer"""
 FAULT_START = 6
-"""a majority has another state after the same instance, and no replica had the same since this process began"""
+"""state divergence from a majority, and no peer has matched since this process started"""
 
 # --- sections of a snapshot
 SECTION_END = 0
@@ -204,7 +203,7 @@ SECTION_ENTRIES = 1
 """keys of a database (payload: an EntryRecord for each, in the order of their hashes with the bits
 reversed); the databases are in the order of their numbers"""
 SECTION_MEMBERS = 2
-"""the members in force, the first chunk (payload: a value of kind 3)"""
+"""the current members, the first chunk (payload: a value of kind 3)"""
 SECTION_DATA = 3
 """the state of a program that uses the log without the database (payload: the next bytes)"""
 SECTION_STATE = 4
@@ -237,9 +236,9 @@ class Head:
     number: u64
     """sequence number that the frame refers to"""
     instance: u64
-    """"""
-    mark: u64
-    """the sender's chosen mark"""
+    """of the log entry that the frame refers to"""
+    commit: u64
+    """the sender's commit index"""
     sent: u64
     """send or seal time of the proposer, echoed by the answer"""
     extra: u64
@@ -247,7 +246,7 @@ class Head:
 
 
 class ValueHead:
-    """A value's header; operations follow."""
+    """The header of the value of a log entry; operations follow."""
 
     checksum: u64
     """XXH64 of bytes 8.., seed = cell id"""
@@ -263,27 +262,27 @@ class ValueHead:
 
 
 class MemberRecord:
-    """The disk of a replica that counts, within a value of kind 3."""
+    """One replica in a members entry (kind 3)."""
 
     replica: u8
     """id"""
     out: u8
-    """1: no majority needs this replica, and it does not count"""
+    """1: no member: it does not vote, and no majority needs it"""
     incarnation: u16
-    """how often the replica began anew on a disk, from 1"""
+    """how many disks the replica has had, from 1"""
     text: u32
     """bytes of text that follow: the name and the addresses of the replica, with spaces between them"""
     disk_id: u64
     """of its data directory, 0: any"""
 
 
-class HistoryRecord:
-    """The values that a master has applied, within a HEARTBEAT."""
+class HashRecord:
+    """The hashes of a master's log and state, within a HEARTBEAT."""
 
     instance: u64
     """the last one applied"""
     hash: u32
-    """over the checksums of all values up to there, in order"""
+    """the log hash: over the checksums of all entries up to there, in order"""
     state: u32
     """hash over the state after it, 0: unknown"""
 
@@ -306,7 +305,7 @@ class GroupHead:
     length: u32
     """of the group with header and padding"""
     incarnation: u16
-    """of the replica, 0: it does not count"""
+    """of the replica, 0: it is non-voting"""
     zeros: u16
     """sectors of 512 bytes whose part of the group is zero"""
     position: u64
@@ -318,7 +317,7 @@ class GroupHead:
     durable: u64
     """position known to be durable when this group was cut"""
     chosen: u64
-    """the chosen mark"""
+    """the commit index"""
 
 
 class SegmentHead:
@@ -360,15 +359,15 @@ class SnapshotHead:
     instance: u64
     """the last one applied"""
     history: u64
-    """hash over the checksums of all values up to there, in order; HistoryRecord has its low half"""
+    """the log hash: over the checksums of all entries up to there, in order; HashRecord has its low half"""
     time_ms: u64
-    """the time in force"""
+    """the log time"""
     epoch: u64
     """number of masterships so far"""
     opened: u64
     """number at which the last of them began"""
     keys: u64
-    """number of keys, also of those that are due and not removed yet, and of sessions"""
+    """number of keys, also of those that have expired and are not removed yet, and of sessions"""
     state_sum: u64
     """sum over the state, as replicas compare it"""
 

@@ -4,14 +4,14 @@ from .words import *
 @machine("stable", "draining", "changing")  # draining: no new instance until all open ones are chosen
 class Membership:
     members: Replicas                      # a majority of these decides
-    joins: Replica                         # its disk is named next; this replica itself: the members are named first
+    joins: Replica                         # whose new disk the next entry names; the master's own id: unnamed disks
 
     def leads(g): return own.reign.state == "serving" and own.boost.state == "idle"
     def joining(g): return g.joins
-    def near(g, m): return m.instance <= m.mark + SLOTS_FOR_EPOCH  # however far the master is by now
+    def near(g, m): return m.instance <= m.commit + SLOTS_FOR_EPOCH  # however far the master is by now
 
-    def name(g: "stable", m: Tick):  # a new cell: from now on only the disks that are named count
-        when(g.leads(), nameless())
+    def name(g: "stable", m: Tick):  # a new cell: from now on only the named disks vote
+        when(g.leads(), needs_members())
         g.joins = me
         become("draining")
 
@@ -21,8 +21,8 @@ class Membership:
         become("draining")
 
     def ask(g, m: Heartbeat):
-        when(own.acceptor.state == "mute")
-        reply(Rejoin(m.number, own.acceptor.chosen, m.mark))
+        when(own.acceptor.state == "nonvoting")
+        reply(Rejoin(m.number, own.acceptor.chosen, m.commit))
 
     def drained(g: "draining", m: Tick):  # the change is alone in flight
         when(own.reign.proposed <= own.acceptor.chosen)

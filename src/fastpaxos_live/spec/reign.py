@@ -1,4 +1,4 @@
-"""The reign of a master: it proposes and commits values, and keeps its lease and epoch.  PML 4.2, 5.2, 5.3."""
+"""The reign (term) of a master: it proposes and commits values, and keeps its lease and epoch.  PML 4.2, 5.2, 5.3."""
 from .words import *
 from .membership import Membership  # noqa: F401 -- compiled with this file, even if no argument names it
 
@@ -13,15 +13,15 @@ class Reign:
     since: Time                            # start of the mastership; while it opens, when the last value was chosen
     beat: Time                             # time of the next heartbeat
 
-    def mark(r): return own.acceptor.chosen
+    def commit(r): return own.acceptor.chosen
     def base(r, now: Time): return kth(r.heard, now, of=own.membership.members)  # a majority answered since then
     def durable(r): return kth(r.acked, of=own.membership.members)
     def may_read(r, now: Time): return r.state == "serving" and now < r.base(now) + LEASE_MASTER
     def confirmed(r, since: Time, now: Time): return since <= r.base(now)  # no other replica was master at that time
-    def waits(r): return r.proposed > r.mark() and changes(r.proposed)  # other members decide on later values
+    def waits(r): return r.proposed > r.commit() and is_members_entry(r.proposed)  # later ones need the new members
     def contested(r): return r.state == "opening" and own.boost.refusers != NOBODY
     def silent(r, now: Time): return now >= max(r.base(now), r.since) + (LEASE_GRANT if r.contested() else GIVE_UP)
-    def held_up(r): return r.state == "opening" and (r.contested() or r.waits())  # others take no entries, or know more
+    def held_up(r): return r.state == "opening" and (r.contested() or r.waits())  # others reject it, or know more
     def stuck(r, now: Time): return r.held_up() and now >= r.since + LEASE_GRANT + PATIENCE
 
     def hear(r, m):
@@ -29,10 +29,10 @@ class Reign:
 
     def propose_at_next(r, m, value: Span):
         r.proposed = r.proposed + 1
-        send(ALL, Accept(r.number, r.proposed, r.mark(), m.now, value, LEASE_GRANT))
+        send(ALL, Accept(r.number, r.proposed, r.commit(), m.now, value, LEASE_GRANT))
 
     def begin(r: "idle", m: Elected):
-        r.number, r.proposed, r.offered, r.epoch = m.number, r.mark(), m.high, 0
+        r.number, r.proposed, r.offered, r.epoch = m.number, r.commit(), m.high, 0
         r.acked, r.heard, r.since, r.beat = {}, {}, m.now, m.now
         become("opening")
 
@@ -41,7 +41,7 @@ class Reign:
         r.propose_at_next(m, OFFER)
 
     def propose_epoch(r: "opening", m: Tick):
-        when(r.proposed >= r.offered, r.epoch == 0, r.proposed < r.mark() + SLOTS_FOR_EPOCH, not r.waits())
+        when(r.proposed >= r.offered, r.epoch == 0, r.proposed < r.commit() + SLOTS_FOR_EPOCH, not r.waits())
         r.epoch = r.proposed + 1
         r.propose_at_next(m, EPOCH)
 
@@ -56,26 +56,26 @@ class Reign:
     def change(r: "serving", m: Change):
         r.propose_at_next(m, MEMBERS)
 
-    def outdated(r: "opening", m: Reconfigured):  # other members, or other lives, have to promise
+    def outdated(r: "opening", m: Reconfigured):  # other members or incarnations must promise
         send(me, Lost())
 
     def acked_at(r: "opening | serving", m: Ack):
         when(m.number == r.number)
         r.acked[m.sender] = max(r.acked[m.sender], m.instance)
         r.hear(m)
-        if r.durable() > r.mark():
+        if r.durable() > r.commit():
             send(me, Commit(r.durable()))
 
     def advanced(r: "opening", m: Commit):
         r.since = m.now
 
-    def echoed(r: "opening | serving", m: HeartbeatAck):
+    def heartbeat_acked(r: "opening | serving", m: HeartbeatAck):
         when(m.number == r.number)
         r.hear(m)
 
     def resend(r: "opening | serving", m: Nack):  # unchanged, with its original send time
         when(m.number == r.number, m.instance <= r.proposed, accepted_at(m.instance) == r.number)
-        send(m.sender, Accept(r.number, m.instance, r.mark(), sent_at(m.instance), LOGGED, LEASE_GRANT))
+        send(m.sender, Accept(r.number, m.instance, r.commit(), sent_at(m.instance), LOGGED, LEASE_GRANT))
 
     def needs_entry(r: "serving", m: Nack):
         when(m.number == r.number, m.instance > r.proposed)
@@ -85,17 +85,17 @@ class Reign:
         when(own.acceptor.promised > max(r.number, own.coordinator.number))
         send(me, Lost())
 
-    def hung(r: "opening | serving", m: Stalled):  # who asks for votes is no master any more: others need no patience
+    def disk_stalled(r: "opening | serving", m: Stalled):  # a pre-vote tells the others that it has stepped down
         send(OTHERS, Prevote(r.number))
         send(me, Lost())
 
-    def silence(r: "opening | serving", m: Tick):
+    def no_quorum(r: "opening | serving", m: Tick):
         when(otherwise, r.silent(m.now) or r.stuck(m.now))
         send(me, Lost())
 
-    def pulse(r: "opening | serving", m: Tick):
+    def heartbeat(r: "opening | serving", m: Tick):
         when(otherwise, m.now >= r.beat or m.nudge, own.coordinator.state == "idle")
-        send(ALL, Heartbeat(r.number, r.proposed, r.mark(), m.now, LEASE_GRANT))
+        send(ALL, Heartbeat(r.number, r.proposed, r.commit(), m.now, LEASE_GRANT))
         r.beat = m.now + HEARTBEAT_PERIOD
 
     def boosted(r: "serving", m: Boosted):

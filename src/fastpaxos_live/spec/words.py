@@ -1,85 +1,85 @@
 """The messages, effects, questions and settings that the protocol's machines share.
 
 Each message carries `sender` and `now`, the receiver's clock when it arrived. An event comes from the host of the
-machines, or from another machine of the same replica. docs/specification.md explains the language.
+machines, or from another machine of the same replica. docs/internals/specification.md explains the language.
 """
 
 from ..smc.language import *
 
-# Between replicas.
+# Between replicas. commit: the sender's commit index; lease: its LEASE_GRANT.
 Prevote = message(number=Number)  # would you promise this number?
 # wait: after a no, how long this replica will not promise such a number; 0: unknown.
-PrevoteReply = message(number=Number, yes=Bool, mark=Instance, promised=Number, wait=Time)
+PrevoteReply = message(number=Number, yes=Bool, commit=Instance, promised=Number, wait=Time)
 Propose = message(number=Number)
-# A promise is one Entry for each instance above the replica's chosen mark, then a Promise with the highest instance.
-Entry = message(number=Number, mark=Instance, instance=Instance, accepted=Number, value=Span)
-Promise = message(number=Number, mark=Instance, high=Instance)
+# A promise is one Entry for each instance above the replica's commit index, then a Promise with the highest instance.
+Entry = message(number=Number, commit=Instance, instance=Instance, accepted=Number, value=Span)
+Promise = message(number=Number, commit=Instance, high=Instance)
 Reject = message(number=Number, promised=Number)
-Accept = message(number=Number, instance=Instance, mark=Instance, sent=Time, value=Span, span=Time)
+Accept = message(number=Number, instance=Instance, commit=Instance, sent=Time, value=Span, lease=Time)
 Ack = message(number=Number, instance=Instance, sent=Time)  # cumulative: everything up to the instance
-Heartbeat = message(number=Number, instance=Instance, mark=Instance, sent=Time, span=Time)  # span: its LEASE_GRANT
+Heartbeat = message(number=Number, instance=Instance, commit=Instance, sent=Time, lease=Time)
 HeartbeatAck = message(number=Number, sent=Time)
 Nack = message(number=Number, instance=Instance)  # the next instance that the sender can accept
 Learn = message(number=Number, instance=Instance, value=Span)  # a chosen entry from a peer's log
-# Of a replica that does not count, to the master that it hears: its own chosen mark, and that of the heartbeat.
-Rejoin = message(number=Number, mark=Instance, instance=Instance)
+# From a non-voting replica to the master that it hears. instance: the commit index of the master's heartbeat.
+Rejoin = message(number=Number, commit=Instance, instance=Instance)
 
 # Within a replica.
-Record = record(number=Number, instance=Instance, mark=Instance)  # found in the log at a start
+Record = record(number=Number, instance=Instance, commit=Instance)  # found in the log at a start
 Start = event()  # the log has been replayed
 Tick = event(nudge=Bool)  # repeated until no machine takes it; nudge: send a heartbeat now
 Logged = event(number=Number, to=Replica)  # the promise of this number is durable
-Commit = event(mark=Instance)  # everything up to here is chosen
+Commit = event(commit=Instance)  # everything up to here is chosen
 Applied = event(instance=Instance)
-Kept = event(span=Time)  # the longest allowed grant is durable
+LeaseStored = event(lease=Time)  # this lease duration is durable
 Submit = event(value=Span)  # a batch of clients' operations, when the window has room
-Stalled = event()  # this replica's disk hangs while the disks of a majority work
-Gone = event(source=Replica)  # the connection to this replica broke: a hint that it is dead, never a proof
+Stalled = event()  # this replica's disk is stalled while the disks of a majority work
+Disconnected = event(source=Replica)  # the connection to this replica broke: a hint that it is dead, never a proof
 Followed = event()  # this replica's acceptor promised or followed another replica
 Stand = event(number=Number)  # propose this number
 # More bytes of an Entry for the current attempt arrived. yes: the entry was here before, and extends the deadline once.
-Progress = event(source=Replica, mark=Instance, instance=Instance, yes=Bool)
-Go = event()  # the chosen mark has grown
+Progress = event(source=Replica, commit=Instance, instance=Instance, yes=Bool)
+Go = event()  # the commit index has grown
 Elected = event(number=Number, high=Instance)
 Boosted = event(number=Number)
 Lost = event()  # the attempt or the mastership is over
-Change = event()  # propose the members, with a disk that they did not name before
-Reconfigured = event(members=Replicas)  # a chosen value names the members ...
-Included = event()  # ... and this replica's disk, as it is now ...
-Excluded = event()  # ... or another disk, or this one as it was before it lost something
+Change = event()  # propose a members entry
+Reconfigured = event(members=Replicas)  # a chosen members entry names these voters ...
+Included = event()  # ... including this replica with its current disk ...
+Excluded = event()  # ... or not: it names another disk, or this one before it lost data
 
 # Effects: what the host does.
 fetch = effect(source=Replica)  # catch up from this replica
 keep = effect(instance=Instance)  # keep the value of the current Entry as the offer for its instance
 want = effect()  # propose something soon, if only a value without operations
-lasting = effect(span=Time)  # make this the durable limit of grants
+store_lease = effect(lease=Time)  # make this lease duration durable
 # Questions to the host.
 high = pure(result=Instance)  # highest instance in the log, at any number
 accepted_at = pure(instance=Instance, result=Number)  # number at which the log has it, or 0
 sent_at = pure(instance=Instance, result=Time)  # time at which it was first sent
 above = pure(number=Number, result=Number)  # lowest number of this replica above that number
-stalled = pure(result=Bool)  # does this replica's disk hang?
-nameless = pure(result=Bool)  # is there no value yet that names the members, and could there be one?
-changes = pure(instance=Instance, result=Bool)  # does the value that was accepted there name the members?
-may_join = pure(source=Replica, result=Bool)  # is the life that the members name gone?
-cramped = pure(result=Bool)  # is a log so full that the rest of its room is reserved for elections?
+stalled = pure(result=Bool)  # is this replica's disk stalled?
+needs_members = pure(result=Bool)  # would a members entry name new disks or addresses?
+is_members_entry = pure(instance=Instance, result=Bool)  # is the entry accepted there a members entry?
+may_join = pure(source=Replica, result=Bool)  # is the voting incarnation of that replica gone?
+low_on_space = pure(result=Bool)  # is a log so full that its free space is reserved for elections?
 owner = pure(number=Number, result=Replica)  # replica that uses this number
 left = pure(end=Time, result=Time)  # time from now until then; 0 if it has passed
 jitter = pure(result=Time)  # a random wait, drawn anew for each attempt
-turn = pure(source=Replica, result=Time)  # how long others have the first turn to succeed this replica
-courtesy = pure(result=Time)  # time that a promised candidate needs to win
+stagger = pure(source=Replica, result=Time)  # wait before it runs to succeed that master, so that ties are rare
+grace_period = pure(result=Time)  # time that a candidate needs to win after a promise
 # The value of an Accept: the offer kept, a new epoch, the submitted batch, the value in the log, or the members.
 OFFER, EPOCH, VALUE, LOGGED, MEMBERS = spans(5)
 
 # Settings.
 me: setting[Replica]
-LEASE_GRANT: setting[Time]  # least length of a grant
-SILENCE: setting[Time]  # durable length of the longest grant of earlier lives, at least LEASE_GRANT
-LEASE_MASTER: setting[Time]  # length that the master relies on; shorter than a grant
+LEASE_GRANT: setting[Time]  # least duration of a lease that this replica grants
+SILENCE: setting[Time]  # longest lease that it may have granted before this start, at least LEASE_GRANT
+LEASE_MASTER: setting[Time]  # duration that the master relies on; shorter than a grant
 HEARTBEAT_PERIOD: setting[Time]
 BOOST_PERIOD: setting[Time]  # time between two boosts of a master's number
 RESEND: setting[Time]  # time between two PROPOSEs of one attempt
-PATIENCE: setting[Time]  # after the end of a grant, silence alone starts an election this much later
-GIVE_UP: setting[Time]  # a master gives up after this long without a majority
-SLOTS: setting[Instance]  # instances above the chosen mark that a replica holds
+PATIENCE: setting[Time]  # an election starts this long after the lease has expired, unless the master is known gone
+GIVE_UP: setting[Time]  # a master steps down after this long without a majority
+SLOTS: setting[Instance]  # instances above the commit index that a replica holds
 SLOTS_FOR_EPOCH: setting[Instance]  # open instances up to which an epoch value still fits

@@ -33,7 +33,7 @@ from fastpaxos_live.spec.formats import (
     STREAM_RESET,
     STREAM_WINDOW,
     FieldRecord,
-    HistoryRecord,
+    HashRecord,
     packing,
 )
 from fastpaxos_live.spec.limits import INSTANCE_MAX, ROUNDS_AHEAD_MAX, SERVED_MAX, STREAMS_MAX, TIME_MS_MAX
@@ -179,16 +179,16 @@ BAD = {
 }
 
 
-@pytest.mark.sample(12)
-@pytest.mark.parametrize("good", GOOD, ids=range(len(GOOD)))
-@pytest.mark.parametrize(("kind", "owner"), [(ACCEPT, PEER), (LEARN, THIRD), (ENTRY, ME)])
-def test_values_that_replicas_send_are_taken(core: str, kind: int, owner: int, good: bytes) -> None:
+@pytest.commit.sample(12)
+@pytest.commit.parametrize("good", GOOD, ids=range(len(GOOD)))
+@pytest.commit.parametrize(("kind", "owner"), [(ACCEPT, PEER), (LEARN, THIRD), (ENTRY, ME)])
+def test_a_valid_entry_is_accepted(core: str, kind: int, owner: int, good: bytes) -> None:
     assert feed(core, kind, number=number(owner), instance=1, payload=good)[0]
 
 
-@pytest.mark.parametrize("bad", BAD.values(), ids=BAD)
-@pytest.mark.parametrize(("kind", "owner"), [(ACCEPT, PEER), (LEARN, THIRD), (ENTRY, ME)])
-def test_a_value_that_could_not_be_applied_is_refused(core: str, kind: int, owner: int, bad: bytes) -> None:
+@pytest.commit.parametrize("bad", BAD.values(), ids=BAD)
+@pytest.commit.parametrize(("kind", "owner"), [(ACCEPT, PEER), (LEARN, THIRD), (ENTRY, ME)])
+def test_an_invalid_entry_is_refused(core: str, kind: int, owner: int, bad: bytes) -> None:
     assert feed(core, kind, number=number(owner), instance=1, payload=bad) == (False, 0)
 
 
@@ -198,7 +198,7 @@ OWNERS = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("kind", OWNERS)
+@pytest.commit.parametrize("kind", OWNERS)
 def test_a_number_has_one_owner(core: str, kind: int) -> None:
     fields = {"instance": 1, "payload": value() if kind in (ACCEPT, ENTRY) else b""}
     for owner in (0, ME, PEER, THIRD, 200):
@@ -207,7 +207,7 @@ def test_a_number_has_one_owner(core: str, kind: int) -> None:
         assert good or not promised
 
 
-@pytest.mark.parametrize("kind", OWNERS)
+@pytest.commit.parametrize("kind", OWNERS)
 def test_a_number_out_of_reach_is_refused(core: str, kind: int) -> None:
     """If a majority accepted one, no election could ever succeed again."""
     fields = {"instance": 1, "payload": value() if kind in (ACCEPT, ENTRY) else b""}
@@ -216,15 +216,15 @@ def test_a_number_out_of_reach_is_refused(core: str, kind: int) -> None:
         assert feed(core, kind, number=number(OWNERS[kind], round), **fields) == (False, 0)
 
 
-@pytest.mark.parametrize("kind", [PREVOTE_REPLY, REJECT, ENTRY])
-def test_so_is_one_that_is_only_told_of(core: str, kind: int) -> None:
+@pytest.commit.parametrize("kind", [PREVOTE_REPLY, REJECT, ENTRY])
+def test_a_reported_number_out_of_reach_is_refused(core: str, kind: int) -> None:
     fields = {"number": number(ME), "instance": 1, "payload": value() if kind == ENTRY else b""}
     assert feed(core, kind, extra=number(THIRD, ROUNDS_AHEAD_MAX), **fields)[0]
     assert not feed(core, kind, extra=number(THIRD, ROUNDS_AHEAD_MAX + 1), **fields)[0]
 
 
-@pytest.mark.parametrize("kind", OWNERS)
-@pytest.mark.parametrize("field", ["instance", "mark"])
+@pytest.commit.parametrize("kind", OWNERS)
+@pytest.commit.parametrize("field", ["instance", "commit"])
 def test_an_instance_beyond_any_log_is_refused(core: str, kind: int, field: str) -> None:
     fields = {"number": number(OWNERS[kind]), "instance": 1, "payload": value() if kind in (ACCEPT, ENTRY) else b""}
     assert feed(core, kind, **{**fields, field: INSTANCE_MAX})[0]
@@ -232,12 +232,12 @@ def test_an_instance_beyond_any_log_is_refused(core: str, kind: int, field: str)
         assert feed(core, kind, **{**fields, field: far}) == (False, 0)
 
 
-def test_no_value_has_the_instance_0(core: str) -> None:
+def test_no_entry_has_the_instance_0(core: str) -> None:
     assert not feed(core, ACCEPT, number=number(PEER), instance=0, payload=value())[0]
 
 
-@pytest.mark.parametrize("kind", [ACK, HEARTBEAT_ACK])
-def test_an_answer_to_what_was_not_sent_yet_counts_for_no_lease(core: str, kind: int) -> None:
+@pytest.commit.parametrize("kind", [ACK, HEARTBEAT_ACK])
+def test_a_reply_from_the_future_renews_no_lease(core: str, kind: int) -> None:
     cell = Cell(core).start()
     master = cell.master()
     other = cell.others(master)[0]
@@ -267,7 +267,7 @@ def test_requests_and_replies_with_absurd_fields(core: str) -> None:
         assert feed(core, kind, extra=(1 << 64) - 1, instance=(1 << 64) - 1, sent=(1 << 64) - 1)[0]
 
 
-def test_what_was_taken_of_a_stream_is_what_was_sent_at_most(core: str) -> None:
+def test_a_stream_window_beyond_the_bytes_sent_is_capped(core: str) -> None:
     made = replica(core)
     ping = frame_encode(
         CELL_ID, STREAM_DATA, PEER, 1, instance=1, flags=2, extra=1 << 32, payload=b"*1\r\n$4\r\nPING\r\n")
@@ -280,7 +280,7 @@ def test_what_was_taken_of_a_stream_is_what_was_sent_at_most(core: str) -> None:
     assert made.drain_peer(PEER, 1)
 
 
-def test_so_many_reads_for_others_wait_and_no_more(core: str) -> None:
+def test_outstanding_reads_for_peers_are_bounded(core: str) -> None:
     cell = Cell(core).start()
     master = cell.master()
     other = cell.others(master)[0]
@@ -294,7 +294,7 @@ def test_so_many_reads_for_others_wait_and_no_more(core: str) -> None:
 # --- incarnations
 
 
-def test_a_question_counts_from_any_incarnation(core: str) -> None:
+def test_a_prevote_of_any_incarnation_is_answered(core: str) -> None:
     made = replica(core)
     for incarnation in (1, 3, 2, 0):
         assert made.feed_peer(PEER, 0, frame_encode(CELL_ID, PREVOTE, PEER, incarnation, number=number(PEER)))
@@ -303,7 +303,7 @@ def test_a_question_counts_from_any_incarnation(core: str) -> None:
 
 # --- arbitrary frames
 
-HISTORY = packing(HistoryRecord)
+HISTORY = packing(HashRecord)
 KINDS = [*OWNERS, LEARN, FETCH, FETCHED, STREAM_DATA, STREAM_REPLIES, STREAM_RESET, STREAM_WINDOW, 0, 32, 255]
 EDGES = st.sampled_from([0, 1, 2, 3, 127, 128, 129, 2**32 - 1, 2**32, 2**62, 2**62 + 1, 2**63, 2**64 - 1])
 NUMBERS = st.one_of(
@@ -322,11 +322,11 @@ FRAMES = st.lists(
 
 @given(FRAMES)
 @settings(max_examples=300, deadline=None, suppress_health_check=[HealthCheck.too_slow])
-def test_whatever_is_fed_both_cores_do_the_same_and_promise_owners_only(frames) -> None:
+def test_both_cores_handle_arbitrary_frames_alike(frames) -> None:
     pair = [replica("cython"), replica("python")]
     now = 1_000_000 + LEASE_US
-    for kind, its_number, instance, mark, sent, extra, flags, payload in frames:
-        data = frame_encode(CELL_ID, kind, PEER, 1, its_number, instance, mark, sent, extra, flags, payload)
+    for kind, its_number, instance, commit, sent, extra, flags, payload in frames:
+        data = frame_encode(CELL_ID, kind, PEER, 1, its_number, instance, commit, sent, extra, flags, payload)
         now += 1000
         results = []
         for made in pair:
@@ -337,7 +337,7 @@ def test_whatever_is_fed_both_cores_do_the_same_and_promise_owners_only(frames) 
             if group is not None:
                 made.durable(group[0] + len(group[1]))
             out = [made.drain_peer(peer, channel) for peer in (PEER, THIRD) for channel in (0, 1)]
-            state = made.status(), made.rows(), made.drops(), made.other_history()
+            state = made.status(), made.rows(), made.drops(), made.log_divergence()
             results.append((good, *state, group, out, made.wakeup()))
         assert results[0] == results[1]
         good, status, *_ = results[0]

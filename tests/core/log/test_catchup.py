@@ -1,7 +1,7 @@
 """Catch-up asks a peer that can help.
 
 A peer that was asked without success is not asked again at once; the next one is. A peer that can't help, because its
-log is not as it wrote it, says so.
+log is damaged, says so.
 """
 
 import pytest
@@ -41,7 +41,7 @@ class Behind:
         return asked
 
     def beat(self) -> list[int]:
-        return self.hears(MASTER, HEARTBEAT, number=NUMBER, mark=7)
+        return self.hears(MASTER, HEARTBEAT, number=NUMBER, commit=7)
 
 
 @pytest.fixture
@@ -49,16 +49,16 @@ def behind(core: str) -> Behind:
     return Behind(core)
 
 
-def test_who_answers_in_vain_is_not_asked_at_once_and_then_the_next_one_is(behind: Behind) -> None:
+def test_an_empty_reply_moves_on_to_the_next_peer(behind: Behind) -> None:
     asked = []
     for _ in range(8):
         (peer,) = behind.beat()
         asked.append(peer)
-        assert behind.hears(peer, FETCHED, instance=1, mark=7) == []
+        assert behind.hears(peer, FETCHED, instance=1, commit=7) == []
     assert asked == [5, 1, 3, 4, 5, 1, 3, 4]
 
 
-def test_who_does_not_answer_is_not_asked_again(behind: Behind) -> None:
+def test_a_timeout_moves_on_to_the_next_peer(behind: Behind) -> None:
     assert behind.beat() == [5]
     asked = [peer for _ in range(6) for peer in behind.beat()]
     assert asked == [1, 3, 4]
@@ -73,27 +73,27 @@ def test_the_wait_for_an_answer_doubles_with_each_round(behind: Behind) -> None:
             last = beat
     assert gaps[1:17] == [2] * 4 + [4] * 4 + [8] * 4 + [16] * 4
     asked = [peer for _ in range(200) for peer in behind.beat()]
-    behind.hears(asked[-1], FETCHED, instance=1, mark=7)
+    behind.hears(asked[-1], FETCHED, instance=1, commit=7)
     assert behind.beat() != []  # a peer that answers is not waited for
 
 
-def test_answers_in_vain_make_no_wait_longer(behind: Behind) -> None:
+def test_empty_replies_do_not_lengthen_the_timeout(behind: Behind) -> None:
     """If one answer is lost after many, the question is soon repeated: this replica may need a snapshot."""
     for _ in range(40):
         (peer,) = behind.beat()
-        behind.hears(peer, FETCHED, instance=1, mark=7)
+        behind.hears(peer, FETCHED, instance=1, commit=7)
     assert [len(behind.beat()) for _ in range(5)] == [1, 0, 1, 0, 1]
 
 
 def test_the_wait_is_short_again_for_a_peer_that_answers(behind: Behind) -> None:
     asked = [peer for _ in range(60) for peer in behind.beat()]  # each of them several times
     for _ in range(4):
-        behind.hears(asked[-1], FETCHED, instance=1, mark=7)
+        behind.hears(asked[-1], FETCHED, instance=1, commit=7)
         asked += behind.beat()
     assert [len(behind.beat()) for _ in range(4)] == [0, 1, 0, 1]
 
 
-def test_an_instance_that_is_damaged_is_told_and_not_sent_on(core: str) -> None:
+def test_a_damaged_entry_is_reported_and_not_sent(core: str) -> None:
     cell = Cell(core).start()
     master = cell.master()
     cell.settle()

@@ -1,4 +1,4 @@
-"""Logs without room: writes are refused before the disk is full, all else continues, and writes resume afterwards."""
+"""Full disks: writes are refused before the disk is full, all else continues, and writes resume afterwards."""
 
 import pytest
 from tests.kit import CORES
@@ -9,7 +9,7 @@ from fastpaxos_live.spec.formats import ACCEPT, ACK, FETCH, HEARTBEAT, NACK, PRO
 
 REFUSED = b"-ERR disk full, nothing was done\r\n"
 VALUE = b"x" * 1000
-ROOM = 20_000
+FREE = 20_000
 RESERVE = 4000  # after the limit
 
 
@@ -25,21 +25,21 @@ def end(cell: Cell, me: int) -> int:
     return cell.replicas[me].status()["log_position"]
 
 
-def limit(cell: Cell, *ids: int, room: int = ROOM) -> dict[int, int]:
-    limits = {me: end(cell, me) + room for me in ids}
+def limit(cell: Cell, *ids: int, free: int = FREE) -> dict[int, int]:
+    limits = {me: end(cell, me) + free for me in ids}
     for me, position in limits.items():
         cell.replicas[me].limit_log(position)
         assert cell.replicas[me].status()["disk_full"]
     return limits
 
 
-@pytest.mark.parametrize("where", ["master", "follower"])
+@pytest.commit.parametrize("where", ["master", "follower"])
 def test_writes_are_refused_in_time(cell: Cell, where: str) -> None:
     master = cell.master()
     me = master if where == "master" else cell.others(master)[0]
     limits = limit(cell, master)
     done = cell.write_until(me, REFUSED, VALUE)
-    assert 8 < done < ROOM // len(VALUE)
+    assert 8 < done < FREE // len(VALUE)
     assert limits[master] - 5000 < end(cell, master) <= limits[master]
     assert cell.ask(me, b"GET k%d" % done) == b"$-1\r\n"
     cell.run(20_000_000)
@@ -64,7 +64,7 @@ def test_many_writes_at_once_stay_within_the_limit(cell: Cell) -> None:
     assert end(cell, master) <= limits[master]
 
 
-def test_a_follower_without_room_takes_nothing_and_lives(cell: Cell) -> None:
+def test_a_full_follower_accepts_nothing_and_stays_up(cell: Cell) -> None:
     master = cell.master()
     full, other = cell.others(master)
     limits = limit(cell, full)
@@ -85,8 +85,8 @@ def test_a_follower_without_room_takes_nothing_and_lives(cell: Cell) -> None:
     assert cell.get(full, b"more") == b"1"
 
 
-def test_all_without_room_elect_a_master_and_read(cell: Cell) -> None:
-    limit(cell, 1, 2, 3, room=0)
+def test_full_replicas_elect_a_master_and_serve_reads(cell: Cell) -> None:
+    limit(cell, 1, 2, 3, free=0)
     for _ in range(3):
         master = cell.master()
         assert cell.ask(master, b"SET a 2") == REFUSED
@@ -103,10 +103,10 @@ def restart(cell: Cell, *ids: int) -> None:
         cell.stop(me)
     for me in ids:
         cell.boot(me)
-    limit(cell, *ids, room=0)
+    limit(cell, *ids, free=0)
 
 
-def test_a_cell_that_starts_without_room_has_a_master(cell: Cell) -> None:
+def test_a_cell_that_starts_with_full_disks_has_a_master(cell: Cell) -> None:
     """The value lies after the last instance that the disks know as chosen: it is proposed again, and accepted."""
     assert cell.ask(cell.master(), b"SET b %b" % VALUE) == b"+OK\r\n"
     before = max(end(cell, me) for me in cell.ids)
@@ -130,13 +130,13 @@ class Files(Cell):
             super().finish_disk(me)
 
 
-@pytest.mark.parametrize("size", [700, 3000, 9000, 18_000])
-@pytest.mark.parametrize("core", CORES)
-def test_what_was_written_last_fits_once_more(core: str, size: int) -> None:
-    """Whatever room the last refused value left, the cell starts after a stop, or a crash with a write in flight."""
+@pytest.commit.parametrize("size", [700, 3000, 9000, 18_000])
+@pytest.commit.parametrize("core", CORES)
+def test_the_last_entry_can_be_proposed_again(core: str, size: int) -> None:
+    """Whatever space the last refused write left, the cell starts after a stop, or a crash with a write in flight."""
     cell = Files(core, redirect=2).start()
     master = cell.master()
-    cell.ends = {me: at + RESERVE for me, at in limit(cell, *cell.ids, room=60_000).items()}
+    cell.ends = {me: at + RESERVE for me, at in limit(cell, *cell.ids, free=60_000).items()}
     value = b"x" * size
     while cell.ask(master, b"SET k %b" % value) != REFUSED:
         pass
@@ -153,14 +153,14 @@ def test_what_was_written_last_fits_once_more(core: str, size: int) -> None:
         assert cell.ask(master, b"STRLEN k") == b":%d\r\n" % size
 
 
-@pytest.mark.parametrize("core", CORES)
-def test_a_log_that_is_full_is_not_used_up_by_higher_numbers(core: str) -> None:
+@pytest.commit.parametrize("core", CORES)
+def test_a_master_with_a_full_disk_does_not_boost(core: str) -> None:
     cell = Cell(core, boost_us=2_000_000).start()
     master = cell.master()
     before = end(cell, master)
     cell.run(5_000_000)
     assert end(cell, master) > before, "it takes one now and then"
-    limit(cell, *cell.ids, room=0)
+    limit(cell, *cell.ids, free=0)
     cell.run(1_000_000)
     before = end(cell, master)
     cell.run(10_000_000)
@@ -172,7 +172,7 @@ def test_a_log_that_is_full_is_not_used_up_by_higher_numbers(core: str) -> None:
     assert acts or cell.replicas[master].wakeup() > cell.now_us, "it asks for turns and does nothing"
 
 
-def test_what_only_one_replica_has_is_taken_without_room(cell: Cell) -> None:
+def test_a_full_disk_accepts_an_entry_of_a_take_over(cell: Cell) -> None:
     master = cell.master()
     cell.isolate(master)
     cell.feed_client(master, b"SET b %b" % VALUE)
@@ -185,14 +185,14 @@ def test_what_only_one_replica_has_is_taken_without_room(cell: Cell) -> None:
     assert cell.ask(successor, b"GET b") == b"$1000\r\n%b\r\n" % VALUE
 
 
-def test_nobody_who_writes_nothing_uses_room_up(cell: Cell) -> None:
-    """This includes a replica that waits to join a reign which began without it."""
+def test_an_idle_cell_uses_no_disk_space(cell: Cell) -> None:
+    """This includes a replica that has missed the election of the master."""
     late = cell.others(cell.master())[0]
     restart(cell, *cell.others(late))
     master = cell.master()
     cell.boot(late)
-    limit(cell, late, room=0)
-    cell.lose = {ACCEPT}  # so that it learns all entries as chosen, and has accepted nothing of this reign
+    limit(cell, late, free=0)
+    cell.lose = {ACCEPT}  # so that it learns all entries as chosen, and has accepted nothing of this master
     cell.settle()
     cell.lose = set()
     before = [end(cell, me) for me in cell.ids]
@@ -203,17 +203,17 @@ def test_nobody_who_writes_nothing_uses_room_up(cell: Cell) -> None:
     assert all(end(cell, me) <= at + 1000 for me, at in zip(cell.ids, before, strict=True))
 
 
-def test_deadlines_wait_where_there_is_no_room(cell: Cell) -> None:
+def test_expiry_waits_while_disks_are_full(cell: Cell) -> None:
     master = cell.master()
     assert cell.ask(master, b"SET brief 1 PX 500") == b"+OK\r\n"
     cell.settle()
-    limits = limit(cell, 1, 2, 3, room=64)
+    limits = limit(cell, 1, 2, 3, free=64)
     cell.run(3_000_000)
     assert cell.ask(master, b"GET brief") == REFUSED
     assert cell.ask(master, b"GET a") == b"$1\r\n1\r\n"
     cell.feed_client(master, *[b"GET brief"] * 100)
     cell.run(100_000)
-    assert end(cell, master) <= limits[master] + 128, "the note of what is chosen"
+    assert end(cell, master) <= limits[master] + 128, "the record of the commit index"
     for me in (1, 2, 3):
         cell.replicas[me].limit_log(0)
     cell.until(lambda: cell.replicas[master].status()["keys"] == 1)
@@ -231,7 +231,7 @@ def test_a_master_whose_log_is_shorter_knows_that_the_others_are_full(cell: Cell
     cell.settle()
     ends = {me: end(cell, me) for me in cell.ids}
     assert ends[short] + 10_000 < min(ends[me] for me in cell.others(short))
-    limit(cell, *cell.ids, room=max(ends.values()) - ends[short])
+    limit(cell, *cell.ids, free=max(ends.values()) - ends[short])
     for me in cell.others(short):  # all files end at the same place
         cell.replicas[me].limit_log(ends[short] + max(ends.values()) - ends[short])
     while cell.master() != short:
@@ -243,7 +243,7 @@ def test_a_master_whose_log_is_shorter_knows_that_the_others_are_full(cell: Cell
 
 
 def test_what_does_not_fit_into_the_files_is_dropped(cell: Cell) -> None:
-    """A group that waits for room would hold up everything after it, even promises, whichever master proposes it."""
+    """A group that waits for space would hold up everything after it, even promises, whichever master proposes it."""
     master = cell.master()
     cell.settle()
     for me in cell.others(master):
@@ -259,7 +259,7 @@ def test_what_does_not_fit_into_the_files_is_dropped(cell: Cell) -> None:
     assert cell.master(*cell.others(master))
 
 
-@pytest.mark.parametrize("core", CORES)
+@pytest.commit.parametrize("core", CORES)
 def test_a_full_replica_that_missed_an_election_follows(core: str) -> None:
     """It can't catch up, and no master takes a higher number for it."""
     cell = Cell(core, boost_us=5_000_000, wait_master_us=500_000).start()
@@ -279,17 +279,17 @@ def test_a_full_replica_that_missed_an_election_follows(core: str) -> None:
     assert cell.ask(full, b"GET a") == b"$1\r\n1\r\n"
 
 
-@pytest.mark.parametrize("core", CORES)
-@pytest.mark.parametrize("size", [1, pytest.param(100, marks=pytest.mark.long)])
-def test_no_write_is_left_open_for_want_of_room(core: str, size: int) -> None:
+@pytest.commit.parametrize("core", CORES)
+@pytest.commit.parametrize("size", [1, pytest.param(100, marks=pytest.commit.long)])
+def test_a_full_disk_leaves_no_write_unanswered(core: str, size: int) -> None:
     """Either the others' logs or the master's end first: concurrent writes are done or refused."""
     for ahead in (-300, 128, 300, 900):
-        for room in range(1500, 4000, 633):
+        for free in range(1500, 4000, 633):
             cell = Cell(core, window=1, write_timeout_us=1_000_000).start()
             master = cell.master()
             cell.settle()
             for me in cell.ids:
-                position = end(cell, me) + room - (ahead if me != master else 0)
+                position = end(cell, me) + free - (ahead if me != master else 0)
                 cell.replicas[me].limit_log(position, position + 1_000_000)
             cell.run(200_000)
             for i in range(40):
@@ -297,12 +297,12 @@ def test_no_write_is_left_open_for_want_of_room(core: str, size: int) -> None:
                 cell.run(1000)
             cell.run(1_500_000)
             replies = cell.replies[master].split(b"\r\n")[:-1]
-            assert set(replies) <= {b"+OK", REFUSED[:-2]}, (ahead, room)
+            assert set(replies) <= {b"+OK", REFUSED[:-2]}, (ahead, free)
             assert len(replies) == 40
 
 
-def test_who_has_no_room_for_what_it_lacks_counts_as_failed(cell: Cell) -> None:
-    """Its log would have room for the small values, but not for the large one before them."""
+def test_a_follower_without_space_to_catch_up_counts_as_full(cell: Cell) -> None:
+    """Its log would have space for the small entries, but not for the large one before them."""
     master = cell.master()
     full, other = cell.others(master)
     position = end(cell, full) + 10_000
@@ -318,9 +318,9 @@ def test_who_has_no_room_for_what_it_lacks_counts_as_failed(cell: Cell) -> None:
     assert cell.ask(master, b"SET a 2") == b"+OK\r\n"
 
 
-@pytest.mark.parametrize("core", CORES)
-def test_reads_behind_writes_without_room_are_answered(core: str) -> None:
-    """There was room when they came, but none when the window had room for them."""
+@pytest.commit.parametrize("core", CORES)
+def test_reads_behind_refused_writes_are_answered(core: str) -> None:
+    """There was free space when they came, but none when the window opened for them."""
     cell = Cell(core, window=1).start()
     master = cell.master()
     cell.ask(master, b"SET a 1")
@@ -359,7 +359,7 @@ def test_a_boost_comes_at_the_same_time_in_both_cores() -> None:
     assert boosts_at("cython") == boosts_at("python")
 
 
-def test_a_value_that_finds_no_majority_is_taken_by_a_full_disk(cell: Cell) -> None:
+def test_a_full_disk_accepts_an_entry_that_finds_no_majority(cell: Cell) -> None:
     """Otherwise the master waits for it forever: the other follower has promised a higher number meanwhile."""
     master = cell.master()
     full, away = cell.others(master)

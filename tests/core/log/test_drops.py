@@ -64,7 +64,7 @@ def full(core: str) -> Scene:
     made = member(core)
     for size in (CHANNEL_RESERVE - HEADER_BYTES, FRAME_BYTES_MAX):  # any frame fits up to the reserve
         assert made.send(PEER, bytes(size - HEADER_BYTES))
-    while made.send(PEER, b""):  # short frames find room for longer
+    while made.send(PEER, b""):  # short frames have a further reserve
         pass
     yield made
     hear(made, FETCH, instance=1)
@@ -72,9 +72,9 @@ def full(core: str) -> Scene:
 
 def asked(core: str) -> Scene:
     made = member(core)
-    hear(made, HEARTBEAT, number=ITS, mark=7)
+    hear(made, HEARTBEAT, number=ITS, commit=7)
     yield made
-    hear(made, HEARTBEAT, number=ITS, mark=7)
+    hear(made, HEARTBEAT, number=ITS, commit=7)
 
 
 def replaced(core: str) -> Scene:
@@ -156,7 +156,7 @@ def test_each_reason_is_provoked() -> None:
     assert SCENES.keys() == DROPS.keys()
 
 
-@pytest.mark.parametrize("reason", SCENES)
+@pytest.commit.parametrize("reason", SCENES)
 def test_a_frame_that_is_dropped_is_counted_once(core: str, reason: str) -> None:
     scene = SCENES[reason](core)
     made = next(scene)
@@ -165,7 +165,7 @@ def test_a_frame_that_is_dropped_is_counted_once(core: str, reason: str) -> None
     assert {name: count - before[name] for name, count in made.drops().items() if count != before[name]} == {reason: 1}
 
 
-@pytest.mark.parametrize("kind", [ENTRY, PROMISE, HEARTBEAT_ACK, NACK, LEARN, FETCHED])
+@pytest.commit.parametrize("kind", [ENTRY, PROMISE, HEARTBEAT_ACK, NACK, LEARN, FETCHED])
 def test_answers_that_nobody_waits_for_are_needless(core: str, kind: int) -> None:
     made = member(core)
     hear(made, kind, number=OWN, instance=2, payload=value() if kind in (ENTRY, LEARN) else b"")
@@ -173,7 +173,7 @@ def test_answers_that_nobody_waits_for_are_needless(core: str, kind: int) -> Non
 
 
 def dropped_in_trouble(core: str) -> list[dict[str, int]]:
-    """Return the drops of each replica in a cell that loses a connection, a replica and room on a disk."""
+    """Return the drops of each replica in a cell that loses a connection, a replica and its free disk space."""
     cell = Cell(core).start()
     master = cell.master()
     behind, other = cell.others(master)

@@ -1,4 +1,4 @@
-"""Which disks count: a value names them, and a replica with a new disk counts again when the others have decided it."""
+"""Which disks vote: a members entry names them, and a new disk votes when the others have chosen such an entry."""
 
 import pytest
 from tests.kit.hand import CELL_ID, LEASE_US, Cell, config
@@ -94,7 +94,7 @@ def test_members_that_are_not_in_the_configuration(core: str) -> None:
         assert replica.beyond() == beyond
 
 
-@pytest.mark.parametrize("wrong", [["one"], ["x" * (MEMBER_TEXT_BYTES_MAX + 1)] * 3, []])
+@pytest.commit.parametrize("wrong", [["one"], ["x" * (MEMBER_TEXT_BYTES_MAX + 1)] * 3, []])
 def test_texts_that_do_not_fit_the_log(core: str, wrong: list[str]) -> None:
     with pytest.raises(ValueError, match="a text"):
         load_core(core).Replica(config(1, texts=wrong))
@@ -127,9 +127,9 @@ def test_a_disk_that_is_lost_before_all_were_named(core: str) -> None:
     cell.until(lambda: named(cell)[-1] == (5, 2, 1005))
 
 
-@pytest.mark.sample(1)
-@pytest.mark.parametrize("incarnation", [0, 1])
-def test_a_replica_that_lost_its_disk_counts_again(cell: Cell, incarnation: int) -> None:
+@pytest.commit.sample(1)
+@pytest.commit.parametrize("incarnation", [0, 1])
+def test_a_replica_that_lost_its_disk_votes_again(cell: Cell, incarnation: int) -> None:
     """Incarnation 1: it was started like one of a new cell."""
     master = cell.master()
     write(cell, master, b"before")
@@ -159,7 +159,7 @@ def test_a_disk_is_not_replaced_while_it_may_still_answer(cell: Cell) -> None:
     assert 3 * LEASE_US < cell.now_us - stopped < 6 * LEASE_US
 
 
-@pytest.mark.sample(1)
+@pytest.commit.sample(1)
 def test_a_peer_that_missed_the_naming_elects_nobody_with_a_new_disk(cell: Cell) -> None:
     """The disk was formatted for a new cell by mistake."""
     master = cell.master()
@@ -192,7 +192,7 @@ def test_a_replica_learns_without_a_master_that_its_disk_is_named(cell: Cell) ->
     write(cell, cell.master(), b"other")
 
 
-@pytest.mark.sample(1)
+@pytest.commit.sample(1)
 def test_a_disk_that_is_not_named_elects_nobody(cell: Cell) -> None:
     master = cell.master()
     write(cell, master, b"key")
@@ -209,7 +209,7 @@ def test_a_disk_that_is_not_named_elects_nobody(cell: Cell) -> None:
     cell.until(lambda: votes(cell, lost), PATIENCE)
 
 
-@pytest.mark.sample(1)
+@pytest.commit.sample(1)
 def test_a_disk_that_was_replaced_elects_nobody(cell: Cell) -> None:
     """It comes back while the new one, which has more, is away."""
     master = cell.master()
@@ -234,7 +234,7 @@ def test_a_disk_that_was_replaced_elects_nobody(cell: Cell) -> None:
     cell.until(lambda: votes(cell, lost) and cell.get(lost, b"later") == b"value", PATIENCE)
 
 
-@pytest.mark.parametrize(
+@pytest.commit.parametrize(
     "records",
     [
         [], [(2, 0, 1, 0, 5)], [(1, 0, 0, 0, 5)], [(1, 2, 1, 0, 5)], [(1, 0, 1, 2, 5)],
@@ -242,7 +242,7 @@ def test_a_disk_that_was_replaced_elects_nobody(cell: Cell) -> None:
         [(number, 0, 1, 0, 5) for number in range(1, 11)],
     ],
 )  # fmt: skip
-def test_members_that_no_replica_names(core: str, records: list[tuple[int, ...]]) -> None:
+def test_an_invalid_members_entry_is_refused(core: str, records: list[tuple[int, ...]]) -> None:
     body = b"".join(RECORD.pack(*record) for record in records)
     for wrong in (body, body + b"x"):
         made = load_core(core).Replica(config(1))
@@ -252,8 +252,8 @@ def test_members_that_no_replica_names(core: str, records: list[tuple[int, ...]]
         assert not made.feed_peer(2, 0, frame_encode(CELL_ID, ACCEPT, 2, 1, 1 << 24 | 2 << 16 | 1, 1, payload=value))
 
 
-@pytest.mark.sample(1)
-def test_a_distant_replica_counts_again_under_steady_writes(core: str) -> None:
+@pytest.commit.sample(1)
+def test_a_distant_replica_votes_again_under_steady_writes(core: str) -> None:
     """Its answers are late, so it always seems to lack the newest writes."""
     cell = with_disk_ids(Cell(core, window=64, batch_bytes=1))
     cell.start()
@@ -272,7 +272,7 @@ def test_a_distant_replica_counts_again_under_steady_writes(core: str) -> None:
         assert writes < 100_000
 
 
-def test_replicas_that_no_majority_needs_are_taken_in_one_by_one(core: str) -> None:
+def test_non_members_are_added_one_by_one(core: str) -> None:
     """As after a recovery: replica 1 is the only member at first."""
     cell = Cell(core)
     cell.disks = {me: (1000 + me, int(me == 1)) for me in cell.ids}
@@ -298,7 +298,7 @@ def test_replicas_that_no_majority_needs_are_taken_in_one_by_one(core: str) -> N
     write(cell, cell.master(2, 3), b"others")
 
 
-def test_who_runs_under_the_name_of_a_replica_that_counts(cell: Cell) -> None:
+def test_a_second_process_with_the_id_of_a_voter_is_detected(cell: Cell) -> None:
     write(cell, cell.master(), b"key")
     cell.until(lambda: all(cell.replicas[me].is_back() for me in cell.ids))
     cell.run(LEASE_US)
@@ -308,7 +308,7 @@ def test_who_runs_under_the_name_of_a_replica_that_counts(cell: Cell) -> None:
     assert not one.is_taken(2, 77)
 
 
-def test_what_the_others_disks_have_is_known(cell: Cell) -> None:
+def test_peers_report_what_their_disks_have(cell: Cell) -> None:
     master = cell.master()
     write(cell, master, b"key")
     cell.run(LEASE_US)

@@ -148,7 +148,7 @@ def test_42_no_propose_round_while_the_coordinator_stays(cell: Cell) -> None:
     assert not cell.sent(PROMISE)
     for me in (1, 2, 3):
         frames = [frame for group in cell.records(me, written[me]) for frame in group]
-        assert {frame.number for frame in frames if frame.type == PROMISED} <= {number}  # a log that rests repeats it
+        assert {frame.number for frame in frames if frame.type == PROMISED} <= {number}  # an idle log repeats it
 
 
 def test_42_an_acknowledgement_waits_for_the_disk(cell: Cell) -> None:
@@ -256,7 +256,7 @@ def test_52_a_replica_that_restarts_promises_nobody_for_a_lease(cell: Cell) -> N
     assert cell.replicas[other].status()["voting"]
 
 
-@pytest.mark.sample(1)
+@pytest.commit.sample(1)
 def test_52_a_replica_that_was_cut_off_disturbs_nobody(cell: Cell) -> None:
     """PML 5.2: a replica that comes and goes causes no churn of masters."""
     master = cell.master()
@@ -314,7 +314,7 @@ def test_52_the_masters_lease_ends_before_the_grants(cell: Cell) -> None:
     cell.until(lambda: any(me != master for me in cell.serving()))
 
 
-@pytest.mark.sample(1)
+@pytest.commit.sample(1)
 def test_52_a_lease_is_renewed_for_as_long_as_the_master_lives(cell: Cell) -> None:
     """PML 5.2: heartbeats renew the lease even without writes; masters stay for days (here: a minute)."""
     master = cell.master()
@@ -379,7 +379,7 @@ def test_61_every_step_is_a_row_and_is_counted(cell: Cell) -> None:
         ("acceptor", ("promise", "accept")),
         ("election", ("suspect", "asked")),
         ("coordinator", ("stand", "promised", "elected", "take_over")),
-        ("reign", ("begin", "propose_epoch", "serve", "propose", "acked_at", "echoed")),
+        ("reign", ("begin", "propose_epoch", "serve", "propose", "acked_at", "heartbeat_acked")),
     ):
         for row in rows:
             assert cell.rows(master, f"{machine}.{row}") > 0, row

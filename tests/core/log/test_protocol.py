@@ -74,8 +74,8 @@ def test_the_stores_hash_has_a_seed_of_its_own(core: str) -> None:
 # --- the time of the log
 
 
-@pytest.mark.parametrize("replicas", [7, 9])
-@pytest.mark.parametrize("copies", [10, 14])
+@pytest.commit.parametrize("replicas", [7, 9])
+@pytest.commit.parametrize("copies", [10, 14])
 def test_a_promise_that_comes_again_counts_its_clock_once(core: str, replicas: int, copies: int) -> None:
     cell = Cell(core, replicas)
     cell.copies[PROMISE] = copies
@@ -85,8 +85,8 @@ def test_a_promise_that_comes_again_counts_its_clock_once(core: str, replicas: i
     assert cell.ask(1, b"SET key value") == b"+OK\r\n"
 
 
-@pytest.mark.parametrize("replicas", [2, 3, 5, 7])
-@pytest.mark.parametrize("who", ["candidate", "another"])
+@pytest.commit.parametrize("replicas", [2, 3, 5, 7])
+@pytest.commit.parametrize("who", ["candidate", "another"])
 def test_a_minority_of_clocks_does_not_move_the_time_of_the_log(core: str, replicas: int, who: str) -> None:
     """A minority of the clocks is a year ahead, with or without the clock of the new master."""
     minority = (replicas - 1) // 2 or 1
@@ -113,7 +113,7 @@ def test_a_long_election_does_not_hold_the_time_up(core: str) -> None:
     cell.slow = {(3, 1): 3000, (3, 2): 3000}  # bytes a millisecond
     cell.ahead_ms[3] = YEAR_MS
     assert cell.master(1, 2, 3) == 1
-    assert cell.rows(1, "coordinator.coming") * STEP_US > 2_000_000
+    assert cell.rows(1, "coordinator.partial_entry") * STEP_US > 2_000_000
     assert cell.wall_ms(1) - 500 < cell.replicas[1].status()["time_ms"] < cell.wall_ms(1) + 500
 
 
@@ -130,7 +130,7 @@ def test_a_clock_that_is_behind_does_not_take_the_time_back(core: str) -> None:
     assert cell.ask(then, b"GET key") == b"$5\r\nvalue\r\n"
 
 
-@pytest.mark.parametrize("replicas", [1, 2, 3, 5])
+@pytest.commit.parametrize("replicas", [1, 2, 3, 5])
 def test_after_a_long_time_down_all_clocks_agree_and_the_time_goes_on(core: str, replicas: int) -> None:
     cell = Cell(core, replicas)
     elect(cell, 1)
@@ -191,7 +191,7 @@ def test_a_grant_lasts_as_long_as_its_master_counts_on_it(core: str) -> None:
     assert not reads_stale(cell)
 
 
-@pytest.mark.parametrize(("restarts", "pause_us"), [(1, 0), (4, LEASE_US // 2)])
+@pytest.commit.parametrize(("restarts", "pause_us"), [(1, 0), (4, LEASE_US // 2)])
 def test_restarts_with_a_shorter_lease_do_not_shorten_earlier_grants(core: str, restarts: int, pause_us: int) -> None:
     cell = founded(core, long=(1, 2, 3))
     cell.until(lambda: cell.replicas[1].status()["lease_us_left"] > 4_000_000)
@@ -215,14 +215,14 @@ def test_a_longer_lease_is_granted_when_it_is_durable(core: str) -> None:
     cell.run(4 * BEAT_US)
     assert {sent.frame.extra for sent in cell.sent(HEARTBEAT) if sent.sender == 1} == {LONG["lease_us"]}
     assert not [sent for sent in cell.sent(HEARTBEAT_ACK) if sent.receiver == 1]
-    assert {cell.replicas[me].span_wanted() for me in (2, 3)} == {LONG["lease_us"]}
+    assert {cell.replicas[me].lease_duration_wanted() for me in (2, 3)} == {LONG["lease_us"]}
     cell.held = set()
     cell.run(4 * BEAT_US)
     assert {sent.sender for sent in cell.sent(HEARTBEAT_ACK) if sent.receiver == 1} == {2, 3}
     assert cell.spans[2] == cell.spans[3] == LONG["lease_us"]
 
 
-def test_what_an_older_setting_needed_is_forgotten_after_the_silence(core: str) -> None:
+def test_the_stored_lease_duration_shrinks_when_old_grants_have_expired(core: str) -> None:
     cell = founded(core, long=(2,))
     cell.run(2 * BEAT_US)
     restart(cell, 2)
@@ -235,19 +235,19 @@ def test_what_an_older_setting_needed_is_forgotten_after_the_silence(core: str) 
     assert cell.spans[2] == LEASE_US
 
 
-def test_an_answer_about_a_span_that_is_not_wanted_any_more_does_not_count(core: str) -> None:
+def test_storing_an_outdated_lease_duration_is_ignored(core: str) -> None:
     cell = founded(core, long=(1,))
     restart(cell, 2)
     replica = cell.replicas[2]
-    replica.span_kept(LONG["lease_us"] + 1)
+    replica.lease_duration_stored(LONG["lease_us"] + 1)
     cell.held = {2}
     cell.run(2 * BEAT_US)
-    wanted = replica.span_wanted()
-    replica.span_kept(wanted + 1)
-    assert replica.span_wanted() == wanted
+    wanted = replica.lease_duration_wanted()
+    replica.lease_duration_stored(wanted + 1)
+    assert replica.lease_duration_wanted() == wanted
 
 
-def test_a_lease_beyond_every_setting_is_no_frame(core: str) -> None:
+def test_a_lease_beyond_every_setting_is_refused(core: str) -> None:
     cell = Cell(core).start()
     number = 1 << 24 | 2 << 16 | 1
     beat = {"number": number, "sent": 1}
@@ -273,7 +273,7 @@ def test_a_master_whose_disk_hangs_gives_up_when_others_go_on(core: str) -> None
     then = cell.master(2, 3)
     assert stalled(cell, 1) >= STALL_US // 1000
     assert stalled(cell, then) == 0
-    assert cell.rows(1, "reign.hung") == 1
+    assert cell.rows(1, "reign.disk_stalled") == 1
     assert cell.ask(then, b"SET key other") == b"+OK\r\n"
     cell.run(2 * STALL_US)
     assert cell.serving() == [then]
@@ -297,7 +297,7 @@ def test_a_master_stays_when_the_others_disks_hang(core: str) -> None:
     cell.replicas[1].open_client(CLIENT + 1)
     cell.replicas[1].feed_client(CLIENT + 1, b"GET key\r\n")
     cell.step()
-    assert cell.rows(1, "reign.hung") == 0
+    assert cell.rows(1, "reign.disk_stalled") == 0
 
 
 def test_a_master_stays_when_all_disks_hang(core: str) -> None:
@@ -350,8 +350,8 @@ def requests(cell: Cell, me: int, sizes: list[int]) -> None:
         cell.step()
 
 
-@pytest.mark.sample(1)
-@pytest.mark.parametrize("sizes", [[16_000_000, 20_000_000], [9 << 20, 9 << 20, 1], [33_000_000, 1000]])
+@pytest.commit.sample(1)
+@pytest.commit.parametrize("sizes", [[16_000_000, 20_000_000], [9 << 20, 9 << 20, 1], [33_000_000, 1000]])
 def test_entries_in_flight_fit_into_a_promise(core: str, sizes: list[int]) -> None:
     """The followers' acknowledgements are lost, then the master: another one takes over all values in flight."""
     cell = Cell(core, value_bytes_max=33_000_000)
@@ -364,7 +364,7 @@ def test_entries_in_flight_fit_into_a_promise(core: str, sizes: list[int]) -> No
     cell.master(2, 3)
 
 
-@pytest.mark.long
+@pytest.commit.long
 def test_an_epoch_behind_the_largest_value_fits_into_a_promise(core: str) -> None:
     """A new master proposes such a value again and its epoch after it, and is gone before either is known as chosen."""
     size = 32 << 20
@@ -386,7 +386,7 @@ def test_an_epoch_behind_the_largest_value_fits_into_a_promise(core: str) -> Non
     cell.master(2, 3)
 
 
-def test_bulk_does_not_keep_out_what_has_no_payload(core: str) -> None:
+def test_a_long_frame_does_not_keep_out_heartbeats(core: str) -> None:
     """A follower reads nothing for a while: heartbeats are still queued after a value that fills the channel."""
     size = CHANNEL_BYTES_MAX + 1
     cell = Cell(core, value_bytes_max=size)
@@ -401,7 +401,7 @@ def test_bulk_does_not_keep_out_what_has_no_payload(core: str) -> None:
     assert [frame.type for frame in waiting if frame.type in (ACCEPT, HEARTBEAT)][-3:] == [ACCEPT, HEARTBEAT, HEARTBEAT]
 
 
-@pytest.mark.parametrize("sizes", [[3_000_000], [1_000_000] * 3])
+@pytest.commit.parametrize("sizes", [[3_000_000], [1_000_000] * 3])
 def test_a_promise_whose_entries_take_longer_than_a_lease_is_waited_for(core: str, sizes: list[int]) -> None:
     cell = Cell(core)
     elect(cell, 1)
@@ -410,7 +410,7 @@ def test_a_promise_whose_entries_take_longer_than_a_lease_is_waited_for(core: st
     cell.slow = {(2, 3): 4000, (3, 2): 4000}  # bytes a millisecond
     stood = sum(cell.rows(me, "coordinator.stand") for me in (2, 3))
     cell.master(2, 3)
-    assert sum(cell.rows(me, "coordinator.coming") for me in (2, 3)) > LEASE_US // STEP_US
+    assert sum(cell.rows(me, "coordinator.partial_entry") for me in (2, 3)) > LEASE_US // STEP_US
     assert sum(cell.rows(me, "coordinator.stand") for me in (2, 3)) == stood + 1
     assert cell.get(cell.serving()[0], b"%d" % (CLIENT + 1)) == b"v" * sizes[0]
 

@@ -39,16 +39,16 @@ def record(kind: int, instance: int = 0, payload: bytes = b"") -> bytes:
     return frame_encode(CELL_ID, kind, ME, 1, NUMBER, instance, payload=payload)
 
 
-def group(position: int, frames: bytes, mark: int) -> bytes:
+def group(position: int, frames: bytes, commit: int) -> bytes:
     length = -(-(HEADER_BYTES + len(frames)) // 64) * 64
-    header = GROUP.pack(0, GROUP_MAGIC, 1, 0, ME, 0, length, 1, position, len(frames), NUMBER, position, mark)[8:]
+    header = GROUP.pack(0, GROUP_MAGIC, 1, 0, ME, 0, length, 1, position, len(frames), NUMBER, position, commit)[8:]
     return (xxh64_intdigest(header, CELL_ID).to_bytes(8, "little") + header + frames).ljust(length, b"\0")
 
 
 GOOD = record(PROMISED) + b"".join(record(ACCEPT, at, value()) for at in (1, 2, 3))
 FIRST = group(0, GOOD, 2)
 BAD = {
-    "a chosen mark beyond what is here": (record(ACCEPT, 4, value()), 5),
+    "a commit index beyond what is here": (record(ACCEPT, 4, value()), 5),
     "an entry that needs others before": (record(ACCEPT, 4 + SLOTS, value()), 2),
     "a learned entry in a gap": (record(LEARN, 5, value()), 2),
     "an entry of what is applied": (record(ACCEPT, 2, value()), 2),
@@ -61,7 +61,7 @@ BAD = {
 }
 
 
-@pytest.mark.parametrize("name", BAD)
+@pytest.commit.parametrize("name", BAD)
 def test_none_of_it_is_replayed(core: str, name: str) -> None:
     replica = load_core(core).Replica(config(ME))
     log = FIRST + group(len(FIRST), record(ACCEPT, 3, value()) + BAD[name][0], BAD[name][1])
@@ -71,7 +71,7 @@ def test_none_of_it_is_replayed(core: str, name: str) -> None:
     assert replica.status()["instance_applied"] == 2
 
 
-def test_a_group_that_can_be_is_replayed(core: str) -> None:
+def test_a_valid_group_is_replayed(core: str) -> None:
     replica = load_core(core).Replica(config(ME))
     more = b"".join(record(ACCEPT, at, value()) for at in range(3, 4 + SLOTS - 1)) + record(LEARN, 4, value())
     log = FIRST + group(len(FIRST), more, 3 + SLOTS - 1)
@@ -80,7 +80,7 @@ def test_a_group_that_can_be_is_replayed(core: str) -> None:
     assert replica.status()["instance_applied"] == 3 + SLOTS - 1
 
 
-@pytest.mark.parametrize("name", BAD)
+@pytest.commit.parametrize("name", BAD)
 def test_a_replica_with_such_a_log_does_not_start(core: str, name: str) -> None:
     log = FIRST + group(len(FIRST), BAD[name][0], BAD[name][1]) + bytes(4096)
     with pytest.raises(LogCorrupt, match=f"at position {len(FIRST)} of replica 1: a whole group .* can't be replayed"):
@@ -89,7 +89,7 @@ def test_a_replica_with_such_a_log_does_not_start(core: str, name: str) -> None:
             CELL_ID, ME)  # fmt: skip
 
 
-def test_a_log_begins_only_with_a_durable_group(core: str) -> None:
+def test_compaction_keeps_a_durable_group(core: str) -> None:
     """The header of that group has the promise, and the process may end before the next one is written."""
     cell = Cell(core, segment_bytes=1 << 14).start()
     master = cell.master()
@@ -109,7 +109,7 @@ def test_a_log_begins_only_with_a_durable_group(core: str) -> None:
     assert len(begins) > 2
 
 
-@pytest.mark.parametrize("writes", [1, 60])
+@pytest.commit.parametrize("writes", [1, 60])
 def test_a_log_keeps_the_record_with_which_it_acknowledged(core: str, writes: int) -> None:
     """A follower acknowledged an entry. While the next master's copy is on its way to the disk, the old one counts."""
     cell = Cell(core, segment_bytes=1 << 14).start()

@@ -16,7 +16,8 @@ from fastpaxos_live.spec.limits import TRANSITIONS_MAX
 START_US = 1_000_000
 # The changes at a start.
 STARTED = {
-    "acceptor.quiet": (0, START_US + LEASE_US), "acceptor.kept": (0, LEASE_US), "acceptor.longest": (0, LEASE_US),
+    "acceptor.silent_until": (0, START_US + LEASE_US), "acceptor.lease_stored": (0, LEASE_US),
+    "acceptor.longest": (0, LEASE_US),
 }  # fmt: skip
 
 
@@ -47,7 +48,7 @@ def test_a_row_with_what_it_changed(replica: Replica) -> None:
     assert second[3].keys() == {"election.pause"}
     replica.turn(START_US + LEASE_US, 1)
     assert replica.drain_rows()[0] == (
-        START_US + LEASE_US, "acceptor.speak", "Tick", {"acceptor.state": (0, 1)}
+        START_US + LEASE_US, "acceptor.end_silence", "Tick", {"acceptor.state": (0, 1)}
     )  # fmt: skip
 
 
@@ -77,7 +78,7 @@ def level() -> Iterator[logging.Logger]:
     root.setLevel(before)
 
 
-@pytest.mark.parametrize("debug", [True, False])
+@pytest.commit.parametrize("debug", [True, False])
 def test_the_server_logs_rows_at_debug_only(
     replica: Replica, level: logging.Logger, debug: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:

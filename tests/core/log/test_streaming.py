@@ -35,11 +35,11 @@ def restarted(cell: DistantCell, size: int, each_us: int, away_us: int) -> None:
     cell.boot(FAR)
 
 
-@pytest.mark.parametrize(("core", "round_trip_ms", "link"), [
+@pytest.commit.parametrize(("core", "round_trip_ms", "link"), [
     ("cython", 100, 200 * MB),  # one part for each round trip would be less than the load
     ("python", 100, 22 * MB),  # the link has no room for the load twice
-    pytest.param("cython", 400, 30 * MB, marks=pytest.mark.long),
-    pytest.param("cython", 10, 22 * MB, marks=pytest.mark.long),
+    pytest.param("cython", 400, 30 * MB, marks=pytest.commit.long),
+    pytest.param("cython", 10, 22 * MB, marks=pytest.commit.long),
 ])  # fmt: skip
 def test_a_distant_replica_catches_up_under_load(core: str, round_trip_ms: int, link: int) -> None:
     size, each_us = 300_000, 20_000
@@ -53,7 +53,7 @@ def test_a_distant_replica_catches_up_under_load(core: str, round_trip_ms: int, 
         pytest.fail(f"it lags by {cell.lag()} instances")
 
 
-def test_a_distant_replica_that_lost_its_disk_counts_again_under_load(core: str) -> None:
+def test_a_distant_replica_that_lost_its_disk_votes_again_under_load(core: str) -> None:
     cell = DistantCell(core, 100_000, 200 * MB, fetch_bytes=10_000)
     cell.disks = {me: (me, 1) for me in cell.ids}
     cell.start()
@@ -63,12 +63,12 @@ def test_a_distant_replica_that_lost_its_disk_counts_again_under_load(core: str)
     cell.boot(FAR)
     for _ in range(20):
         cell.write(SECOND // 2, 3000, 10_000)
-        if cell.replicas[FAR].life():
+        if cell.replicas[FAR].incarnation():
             return
     pytest.fail(f"it lags by {cell.lag()} instances")
 
 
-def test_a_follower_that_lags_is_no_reserve(core: str) -> None:
+def test_a_follower_that_lags_adds_no_fault_tolerance(core: str) -> None:
     cell = DistantCell(core, 20_000, 400_000, step_us=10_000, lease_us=250_000, lease_master_us=200_000).start()
     assert failures_tolerated(cell.status(cell.leader)) == 1
     cell.stop(FAR)
@@ -81,7 +81,7 @@ def test_a_follower_that_lags_is_no_reserve(core: str) -> None:
     assert cell.lag() <= 1
 
 
-@pytest.mark.long
+@pytest.commit.long
 def test_learned_entries_wait_for_a_slow_disk_and_none_comes_twice(core: str) -> None:
     cell = DistantCell(core, 10_000, 1000 * MB).start()
     cell.stop(FAR)
@@ -131,14 +131,14 @@ def test_each_request_has_one_answer_and_the_window_has_a_bound(core: str) -> No
     while asks:
         frames = source.answers(*asks)
         learned += [frame.instance for frame in frames if frame.type == LEARN]
-        asks = [frame.instance for frame in frames if frame.type == FETCHED and frame.mark >= frame.instance]
+        asks = [frame.instance for frame in frames if frame.type == FETCHED and frame.commit >= frame.instance]
         parts.append(len(asks))
     assert learned == [*range(1, source.replica.delivered() + 1)]
     assert parts[0] == 1 and FETCH_AHEAD_MAX <= max(parts) <= FETCH_AHEAD_MAX * 1.2
     assert len(parts) < 12
 
 
-def test_a_request_that_is_repeated_begins_anew_with_one_part(core: str) -> None:
+def test_a_repeated_fetch_resets_the_window(core: str) -> None:
     source = Source(core)
     second = source.answers(1)[-1].instance
     assert sum(frame.type == FETCHED for frame in source.answers(second)) > 1
@@ -183,14 +183,14 @@ def transfer_s(parts: int, round_trip_s: float, part_s: float) -> tuple[float, i
     return now, most
 
 
-@pytest.mark.parametrize(("round_trip_s", "part_s"), [(0.1, 0.002), (0.1, 0.02), (0.0002, 0.002), (0.02, 0.5)])
+@pytest.commit.parametrize(("round_trip_s", "part_s"), [(0.1, 0.002), (0.1, 0.02), (0.0002, 0.002), (0.02, 0.5)])
 def test_a_snapshot_fills_its_link_and_no_long_queue(round_trip_s: float, part_s: float) -> None:
     took_s, most = transfer_s(4000, round_trip_s, part_s)
     assert took_s < 1.2 * 4000 * part_s
     assert most <= min(PARTS_MAX, 5 * (1 + round_trip_s / part_s))
 
 
-@pytest.mark.parametrize("delay_ms", [0, 40, 100])
+@pytest.commit.parametrize("delay_ms", [0, 40, 100])
 def test_a_master_is_elected_over_any_distance_that_its_lease_outlasts(core: str, delay_ms: int) -> None:
     cell = cells.Cell(core)  # a heartbeat every 50 ms
     cell.delay_us = delay_ms * 1000
@@ -203,7 +203,7 @@ def test_a_master_is_elected_over_any_distance_that_its_lease_outlasts(core: str
     assert cell[master].status()["serving"] and cell[master].status()["elections"] == before
 
 
-@pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
+@pytest.commit.parametrize("core", ["cython", pytest.param("python", marks=pytest.commit.long)])
 def test_a_follower_that_never_reaches_the_master_is_compared(core: str) -> None:
     """Its snapshots wait for that comparison."""
     cell = DistantCell(core, 100_000, 200_000_000, step_us=1000).start()

@@ -29,7 +29,7 @@ cdef inline void frame_add(
 ) noexcept nogil:
     # Append a complete frame; fill in magic, version, length and checksum.
     cdef char *at
-    expect(HEADER_BYTES + size <= FRAME_BYTES_MAX, b"a frame is longer than any that is read")
+    expect(HEADER_BYTES + size <= FRAME_BYTES_MAX, b"a frame must not exceed FRAME_BYTES_MAX")
     h.magic = FRAME_MAGIC
     h.version = VERSION
     h.length = <uint32_t>(HEADER_BYTES + size)
@@ -60,7 +60,7 @@ cdef inline uint64_t extend_log_hash(uint64_t hash, uint64_t checksum) noexcept 
 
 
 cdef bint members_are_sound(const char *value, size_t size) noexcept nogil:
-    # Whether a value that names members has one record for each replica, in order.
+    # Whether a members entry has one valid record for each replica, in order.
     cdef MemberRecord m
     cdef size_t at = VALUE_BYTES
     cdef uint32_t count = 0
@@ -76,8 +76,8 @@ cdef bint members_are_sound(const char *value, size_t size) noexcept nogil:
 
 
 cdef uint32_t group_zeros(const char *group, size_t size, uint64_t position, uint8_t *sparse) noexcept nogil:
-    # Return for the group's header in how many sectors its part is zero. After a crash, any other sector that is zero
-    # was never written. If a part has a single bit set, `sparse` is 1: damage can make it zero as well.
+    # Return in how many sectors the group's bytes are all zero. After a crash, any other zero sector was never written.
+    # `sparse` becomes 1 if a sector has a single bit set: corruption can make that one zero as well.
     cdef size_t at = SECTOR_BYTES - position % SECTOR_BYTES   # the header's sector has many bits
     cdef size_t end
     cdef uint64_t word

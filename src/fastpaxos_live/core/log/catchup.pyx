@@ -19,8 +19,8 @@ cdef struct CatchUp:       # the side that asks; at most one FETCH is outstandin
     uint64_t missing       # an instance that a peer has compacted, ...
     uint32_t missing_skip  # ... and `skip` when the first peer said so
 
-cdef struct Wanted:    # entries that a peer asked for
-    uint32_t peer      # which asked
+cdef struct Wanted:    # the entries that a read is for
+    uint32_t peer      # that asked
     uint64_t instance  # the first one wanted
 
 cdef struct FetchServer:  # the side that replies, to any number of peers
@@ -30,30 +30,31 @@ cdef struct FetchServer:  # the side that replies, to any number of peers
 
 
 # The side that asks.
-cdef void paxos_maybe_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogil:
-    # Ask for entries if an ACCEPT or a heartbeat shows that this replica lags, and they are not on their way. An ACCEPT
+cdef void catchup_maybe_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogil:
+    # Ask for entries if an ACCEPT or a heartbeat shows that this replica lags, and they are not in transit. An ACCEPT
     # without a gap before it is followed by all later ones. Catch-up would then bring each entry twice, and neither
     # copy might come as fast as the log grows.
     cdef Acceptor *a = &log.machines.acceptor
     cdef uint64_t known = u64_max(a.last, a.chosen) if h.number == a.reign else a.chosen
-    debug_expect(h.type == ACCEPT or h.type == HEARTBEAT, b"a frame of no master shows a lag")
+    debug_expect(h.type == ACCEPT or h.type == HEARTBEAT, b"only a master reports the commit index")
     if log.pending.accepts:   # they may be all that it lacks
         return
-    if h.type == ACCEPT and h.number >= a.promised and a.state != ACCEPTOR_MUTE and h.instance <= known:
+    if h.type == ACCEPT and h.number >= a.promised and a.state != ACCEPTOR_NONVOTING and h.instance <= known:
         log.catchup.follows = True
-    elif h.mark > a.chosen and (h.number >= a.promised or a.state == ACCEPTOR_MUTE):
-        paxos_fetch(log, peer)
+    elif h.commit > a.chosen and (h.number >= a.promised or a.state == ACCEPTOR_NONVOTING):
+        catchup_fetch(log, peer)
 
 
-cdef void paxos_seek(Log *log) noexcept nogil:
-    # A replica whose disk is named may not know that yet, and without it there may be no master: ask all others.
+cdef void catchup_poll(Log *log) noexcept nogil:
+    # Ask each peer in turn, if this replica is non-voting and hears no master. An entry may name its disk by now, and
+    # without its vote there may be no master.
     cdef Acceptor *a = &log.machines.acceptor
-    if a.state == ACCEPTOR_MUTE and log.now >= u64_max(a.until, log.catchup.at + 2 * log.settings.beat_us):
-        paxos_fetch(log, log.me % log.replicas + 1)
+    if a.state == ACCEPTOR_NONVOTING and log.now >= u64_max(a.until, log.catchup.at + 2 * log.settings.beat_us):
+        catchup_fetch(log, log.me % log.replicas + 1)
 
 
-cdef bint paxos_may_fetch(Log *log) noexcept nogil:
-    # Repeated requests would only delay a slow answer further.
+cdef bint catchup_may_fetch(Log *log) noexcept nogil:
+    # An early retry would only delay a slow reply further.
     cdef CatchUp *c = &log.catchup
     cdef uint32_t doublings = min(log.peers[c.peer].fetch_timeouts + c.backoff, <uint32_t>DOUBLINGS)
     if c.peer and (log.now < c.at + (2 * log.settings.beat_us << doublings) or buf_size(&log.pending.frames)):
@@ -63,29 +64,29 @@ cdef bint paxos_may_fetch(Log *log) noexcept nogil:
     return log.now >= log.catchup.at + FULL_BEATS * log.settings.beat_us
 
 
-cdef void paxos_fetch(Log *log, uint32_t peer) noexcept nogil:
+cdef void catchup_fetch(Log *log, uint32_t peer) noexcept nogil:
     cdef Head h
     if peer == log.me:
         return
     log.catchup.follows = False
-    if not paxos_may_fetch(log):
+    if not catchup_may_fetch(log):
         paxos_drop(log, DROP_ASKED)
         return
-    if log.catchup.peer:  # no answer to the last request
+    if log.catchup.peer:  # the last FETCH has timed out
         log.peers[log.catchup.peer].fetch_timeouts += 1
         log.catchup.skip += 1
     elif log.now >= log.catchup.at + (2 * log.settings.beat_us << DOUBLINGS):
         log.catchup.backoff = 0
     peer = (peer - (peer > log.me) - 1 + log.catchup.skip) % (log.replicas - 1) + 1  # among the peers
     peer += peer >= log.me
-    expect(0 < peer <= log.replicas and peer != log.me, b"entries are asked for at no other replica")
+    expect(0 < peer <= log.replicas and peer != log.me, b"a FETCH must go to a peer")
     log.catchup.peer = peer
     log.catchup.at = log.now
     log.catchup.first = log.machines.acceptor.chosen + 1
     h = log_head(log, FETCH, 0)
     h.instance = log.catchup.first
     if log.entries.applied + 1 == log.catchup.first:
-        h.extra = <uint64_t>HISTORY_KNOWN | <uint32_t>log.entries.hash
+        h.extra = <uint64_t>HASH_KNOWN | <uint32_t>log.entries.hash
     log_send(log, peer, 1, &h, NULL, 0)
 
 
@@ -101,24 +102,24 @@ cdef void catchup_note_learned(Log *log, Peer *sender) noexcept nogil:
         log.peers[id].fetch_timeouts = 0
 
 
-cdef void paxos_on_fetched(Log *log, uint32_t peer, const Head *h) noexcept nogil:
-    if not paxos_ends_fetch(log, peer, h):
+cdef void catchup_on_fetched(Log *log, uint32_t peer, const Head *h) noexcept nogil:
+    if not catchup_ends_fetch(log, peer, h):
         paxos_drop(log, DROP_NEEDLESS)
         return
-    expect(0 < log.catchup.first <= log.machines.acceptor.chosen + 1, b"entries were asked for behind a gap")
+    expect(0 < log.catchup.first <= log.machines.acceptor.chosen + 1, b"a FETCH must leave no gap")
     log.catchup.peer = 0
     log.peers[peer].fetch_timeouts = 0
-    if h.flags == FETCHED_DIFFERS:
-        paxos_differ(log, peer, log.catchup.first - 1)
-    elif h.flags == FETCHED_GONE:
-        paxos_note_gone(log, peer)
+    if h.flags == FETCHED_DIVERGED:
+        divergence_note_refusal(log, peer, log.catchup.first - 1)
+    elif h.flags == FETCHED_COMPACTED:
+        catchup_note_compacted(log, peer)
     if h.instance == log.catchup.first:
-        log.catchup.skip += 1  # this peer has nothing or can't read it; asked again at once, it would answer the same
-    elif h.mark >= h.instance == log.machines.acceptor.chosen + 1 and not log.catchup.follows:
-        paxos_fetch(log, peer)
+        log.catchup.skip += 1  # it lacks the entry, or can't read it: asking it again at once would not help
+    elif h.commit >= h.instance == log.machines.acceptor.chosen + 1 and not log.catchup.follows:
+        catchup_fetch(log, peer)
 
 
-cdef bint paxos_ends_fetch(Log *log, uint32_t id, const Head *h) noexcept nogil:
+cdef bint catchup_ends_fetch(Log *log, uint32_t id, const Head *h) noexcept nogil:
     # Whether this FETCHED ends the outstanding FETCH. A late reply does if it brought the newest entries: its sender
     # may have the next parts in transit. A reply to the retry of an earlier FETCH does not.
     cdef Peer *peer = &log.peers[id]
@@ -130,7 +131,7 @@ cdef bint paxos_ends_fetch(Log *log, uint32_t id, const Head *h) noexcept nogil:
     return id == log.catchup.peer and not (sent and h.instance <= log.catchup.first)
 
 
-cdef void paxos_note_gone(Log *log, uint32_t peer) noexcept nogil:
+cdef void catchup_note_compacted(Log *log, uint32_t peer) noexcept nogil:
     cdef uint32_t id
     debug_expect(peer != log.me, b"a replica does not fetch from itself")
     if log.catchup.missing != log.catchup.first:
@@ -141,7 +142,7 @@ cdef void paxos_note_gone(Log *log, uint32_t peer) noexcept nogil:
     log.peers[peer].compacted = True
 
 
-cdef uint32_t log_lacks(Log *log) noexcept nogil:
+cdef uint32_t log_snapshot_sources(Log *log) noexcept nogil:
     # Return the peers, as bits, that have the next entry only in a snapshot; 0 while some log may still have it.
     cdef CatchUp *c = &log.catchup
     cdef uint32_t id, peers = 0
@@ -152,31 +153,31 @@ cdef uint32_t log_lacks(Log *log) noexcept nogil:
 
 
 # The side that replies.
-cdef void paxos_on_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogil:
+cdef void catchup_on_fetch(Log *log, uint32_t peer, const Head *h) noexcept nogil:
     # Start the read for a FETCH, or reply why there is none.
     cdef uint64_t first = h.instance, available
     cdef Place place
-    if paxos_is_answered(log, &log.peers[peer].window, first):
+    if catchup_advance(log, &log.peers[peer].window, first):
         return
     if buf_size(&log.server.wanted) >= SERVED_MAX * sizeof(Wanted):
         paxos_drop(log, DROP_BUSY)
     elif first == 0 or first > log.entries.applied:
-        paxos_fetched(log, peer, first, FETCHED_ALL)
+        catchup_send_fetched(log, peer, first, FETCHED_ALL)
     elif first <= log.entries.compacted:
-        paxos_fetched(log, peer, first, FETCHED_GONE)
-    elif h.extra and paxos_history_at(log, first - 1) != <uint32_t>h.extra:
-        paxos_fetched(log, peer, first, FETCHED_DIFFERS)
+        catchup_send_fetched(log, peer, first, FETCHED_COMPACTED)
+    elif h.extra and entries_hash_at(log, first - 1) != <uint32_t>h.extra:
+        catchup_send_fetched(log, peer, first, FETCHED_DIVERGED)
     elif not log_keeps(log, first):
-        paxos_fetched(log, peer, first, FETCHED_ALL)
+        catchup_send_fetched(log, peer, first, FETCHED_ALL)
     else:
-        place = paxos_place(log, first)[0]
+        place = entries_place(log, first)[0]
         available = log.disk.durable_position - place.position
         place.length = <uint32_t>u64_max(place.length, u64_min(available, log.settings.fetch_bytes))
-        paxos_read(log, peer, first, &place)
+        catchup_read(log, peer, first, &place)
 
 
-cdef bint paxos_is_answered(Log *log, FetchWindow *window, uint64_t first) noexcept nogil:
-    # Move the window for a request, and return whether the answer is on its way already.
+cdef bint catchup_advance(Log *log, FetchWindow *window, uint64_t first) noexcept nogil:
+    # Move the window for a FETCH, and return whether the reply is in transit already.
     cdef bint follows = window.asked < first <= window.next
     cdef uint64_t position
     window.asked = first
@@ -184,8 +185,8 @@ cdef bint paxos_is_answered(Log *log, FetchWindow *window, uint64_t first) noexc
         window.next = window.until = 0
         window.size = log.settings.fetch_bytes
         return False
-    if paxos_is_indexed(log, first):
-        position = paxos_place(log, first).position
+    if entries_is_indexed(log, first):
+        position = entries_place(log, first).position
         # If the link or the disk leaves it half empty, a wider window would only add needless parts at the end.
         if position + window.size // 2 < window.end + window.part:
             window.size = u64_min(window.size + window.part, FETCH_AHEAD_MAX * log.settings.fetch_bytes)
@@ -193,10 +194,11 @@ cdef bint paxos_is_answered(Log *log, FetchWindow *window, uint64_t first) noexc
     return first < window.next or window.reads
 
 
-cdef void paxos_read(Log *log, uint32_t peer, uint64_t first, const Place *place) noexcept nogil:
+cdef void catchup_read(Log *log, uint32_t peer, uint64_t first, const Place *place) noexcept nogil:
     cdef FetchWindow *window = &log.peers[peer].window
     cdef Wanted want
-    debug_expect(buf_size(&log.server.wanted) < SERVED_MAX * sizeof(Wanted), b"too many reads wait for the disk")
+    debug_expect(
+        buf_size(&log.server.wanted) < SERVED_MAX * sizeof(Wanted), b"at most SERVED_MAX reads are outstanding")
     want.peer = peer
     want.instance = first
     buf_add(&log.server.reads, place, sizeof(Place))
@@ -206,22 +208,22 @@ cdef void paxos_read(Log *log, uint32_t peer, uint64_t first, const Place *place
     window.end = place.position + place.length
 
 
-cdef inline bint paxos_may_read_ahead(Log *log, Peer *peer) noexcept nogil:
+cdef inline bint catchup_may_read_ahead(Log *log, Peer *peer) noexcept nogil:
     # Whether to try the next part. Only one or two may be queued: forwarded requests share the channel.
     return peer.window.until and not peer.window.reads and buf_size(&peer.links[1].output) < log.settings.fetch_bytes
 
 
-cdef void paxos_read_ahead(Log *log, uint32_t peer) noexcept nogil:
+cdef void catchup_read_ahead(Log *log, uint32_t peer) noexcept nogil:
     # Read the next part for a peer if it is within the window. The remainder after the last whole part waits for its
     # FETCH: by then it is longer, or not needed any more.
     cdef FetchWindow *window = &log.peers[peer].window
     cdef Place place
     debug_expect(window.asked <= window.next, b"read-ahead must not start before the last FETCH")
-    if paxos_is_indexed(log, window.next) and buf_size(&log.server.wanted) < SERVED_MAX * sizeof(Wanted):
-        place = paxos_place(log, window.next)[0]
+    if entries_is_indexed(log, window.next) and buf_size(&log.server.wanted) < SERVED_MAX * sizeof(Wanted):
+        place = entries_place(log, window.next)[0]
         place.length = <uint32_t>u64_max(place.length, log.settings.fetch_bytes)
         if place.position < window.until and place.position + place.length <= log.disk.durable_position:
-            paxos_read(log, peer, window.next, &place)
+            catchup_read(log, peer, window.next, &place)
             log.server.reads_ahead += 1
             return
     window.until = 0
@@ -231,11 +233,11 @@ cdef inline uint64_t log_reads_ahead(Log *log) noexcept nogil:
     return log.server.reads_ahead
 
 
-cdef void paxos_fetched(Log *log, uint32_t peer, uint64_t after, uint8_t why) noexcept nogil:
+cdef void catchup_send_fetched(Log *log, uint32_t peer, uint64_t after, uint8_t why) noexcept nogil:
     cdef Head h = log_head(log, FETCHED, 0)
     h.flags = why
     h.instance = after
-    h.mark = log.machines.acceptor.chosen
+    h.commit = log.machines.acceptor.chosen
     log_send(log, peer, 1, &h, NULL, 0)
 
 
@@ -250,9 +252,9 @@ cdef bint log_read_next(Log *log, uint64_t *position, uint32_t *length) noexcept
 
 
 cdef uint64_t log_read_done(Log *log, uint64_t position, const char *data, size_t size) noexcept nogil:
-    # Send the chosen entries that lie in the bytes read. Return the instance of an entry that is not there as written,
-    # or 0. Entries of the last group do not count: nothing proves that it was durable, so the next start would cut it
-    # off, and lose entries that are still known here.
+    # Send the chosen entries that are in the bytes read; return the instance of a damaged one, or 0. Damage in the last
+    # group is not reported, because no later group proves that it was durable. The next start would truncate it, and
+    # lose entries that this replica still has in memory.
     cdef Wanted want
     cdef FetchWindow *window
     cdef Place *place
@@ -265,8 +267,8 @@ cdef uint64_t log_read_done(Log *log, uint64_t position, const char *data, size_
     instance = want.instance
     window = &log.peers[want.peer].window
     window.reads -= 1
-    while paxos_is_indexed(log, instance):
-        place = paxos_place(log, instance)
+    while entries_is_indexed(log, instance):
+        place = entries_place(log, instance)
         if place.position < position or place.position + place.length > position + size:
             break
         at = place.position - position
@@ -282,7 +284,7 @@ cdef uint64_t log_read_done(Log *log, uint64_t position, const char *data, size_
         instance += 1
     if instance == want.instance:
         window.until = 0
-    if window.asked and not window.reads:   # the connection is the same, and no later request has begun anew
+    if window.asked and not window.reads:   # the connection is the same, and no later FETCH has reset the window
         window.next = instance
-    paxos_fetched(log, want.peer, instance, FETCHED_ALL)
+    catchup_send_fetched(log, want.peer, instance, FETCHED_ALL)
     return 0

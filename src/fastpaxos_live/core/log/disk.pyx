@@ -12,20 +12,20 @@ cdef enum:
 cdef struct LogDisk:
     uint64_t seed              # of checksums: the cell's id
     uint32_t replica           # whose log this is
-    uint32_t incarnation       # of that replica; 0: it does not count
+    uint32_t incarnation       # of that replica; 0: it is non-voting
     uint32_t align             # groups end at multiples of this
     uint64_t segment           # bytes of the log in each file
     uint64_t stall_us          # a longer write means that the disk is stalled
     Buf starts                 # of uint64_t: where the first group of each file begins
-    uint64_t first             # position of the first group of all
+    uint64_t first             # position of the first group after compaction
     uint64_t base              # position of the open group
-    Buf open                   # the open group, including room for its header; empty without frames
+    Buf open                   # the open group, with space for its header; empty without frames
     Buf closed                 # the group being written
     uint64_t group             # index of the open group
     uint64_t durable_group     # all groups up to this index are durable
     uint64_t durable_position  # all bytes up to this position are durable
     uint64_t last_durable      # start of the last durable group: nothing after it proves that it was durable
-    uint64_t sealed            # end of the last group that only shows that those before it were durable
+    uint64_t sealed            # end of the last seal
     uint64_t writing           # index of the group being written; 0: none
     uint64_t writing_end       # position at which that group ends
     uint64_t writing_since     # when the last group was handed to the disk
@@ -33,11 +33,11 @@ cdef struct LogDisk:
     uint64_t replaced          # first record that one in the open group replaces; 0: none
     uint64_t replacing         # the same for the group being written
     bint sync                  # the open group holds a promise, which is synced whatever the policy
-    uint64_t chosen            # chosen mark of the group before the open one
-    uint64_t limit             # the log may grow up to here by frames that can be refused; 0: there is no limit
+    uint64_t chosen            # the commit index in the header of the previous group
+    uint64_t limit             # frames that can be refused may extend the log up to here; 0: there is no limit
     uint64_t end               # with a limit: end of the last file, if known
     bint out_of_space          # the next entry did not fit
-    bint was_nonvoting         # the replica did not count when it wrote one of the groups replayed
+    bint was_nonvoting         # the replica wrote one of the replayed groups while it was non-voting
 
 
 cdef inline uint64_t disk_size(LogDisk *d) noexcept nogil:
@@ -48,7 +48,7 @@ cdef inline uint64_t disk_size(LogDisk *d) noexcept nogil:
 cdef uint64_t disk_append(LogDisk *d, const char *frame, size_t length) noexcept nogil:
     # Add a frame to the open group, and return the position it will have.
     cdef uint64_t position = d.base + HEADER_BYTES + disk_size(d)
-    debug_expect(length >= HEADER_BYTES and length == xx_u32(frame + 16), b"what goes to the log is no frame")
+    debug_expect(length >= HEADER_BYTES and length == xx_u32(frame + 16), b"a log record must be a whole frame")
     if not buf_size(&d.open):
         buf_reserve(&d.open, HEADER_BYTES + length)
         d.open.end += HEADER_BYTES
@@ -59,7 +59,7 @@ cdef uint64_t disk_append(LogDisk *d, const char *frame, size_t length) noexcept
     return position
 
 
-cdef void paxos_note_promise(Log *log, uint64_t number) noexcept nogil:
+cdef void disk_append_promise(Log *log, uint64_t number) noexcept nogil:
     cdef Head h = log_head(log, PROMISED, number)
     frame_add(&log.scratch, log.seed, &h, NULL, 0)
     disk_append(&log.disk, log.scratch.data + log.scratch.start, h.length)
@@ -82,7 +82,7 @@ cdef inline uint64_t disk_backlog(LogDisk *d) noexcept nogil:
 
 
 cdef inline bint log_is_late(Log *log) noexcept nogil:
-    # Whether the disk lags.
+    # Whether the disk falls behind.
     return disk_backlog(&log.disk) > DISK_BYTES_HIGH
 
 
@@ -91,41 +91,41 @@ cdef inline bint disk_is_stalled(LogDisk *d, uint64_t now) noexcept nogil:
     return d.writing and now > d.writing_since + d.stall_us
 
 
-cdef inline uint64_t disk_end(LogDisk *d) noexcept nogil:
+cdef inline uint64_t disk_open_end(LogDisk *d) noexcept nogil:
     # Return where the open group ends if nothing is added to it.
     return (d.base + HEADER_BYTES + disk_size(d) + d.align - 1) & ~<uint64_t>(d.align - 1)
 
 
-cdef inline uint64_t disk_record(LogDisk *d) noexcept nogil:
-    # Return the log space that a value takes besides its bytes, at most: a frame, in a separate group.
+cdef inline uint64_t disk_overhead(LogDisk *d) noexcept nogil:
+    # Return the most log space that an entry takes besides its value: a frame in a group of its own.
     return 2 * HEADER_BYTES + d.align
 
 
-cdef inline uint64_t disk_written(LogDisk *d, uint64_t size) noexcept nogil:
+cdef inline uint64_t disk_end_with(LogDisk *d, uint64_t size) noexcept nogil:
     # Return where the log ends after one more frame with this many bytes of payload.
-    return d.base + disk_size(d) + size + disk_record(d)
+    return d.base + disk_size(d) + size + disk_overhead(d)
 
 
-cdef inline bint disk_full(LogDisk *d, uint64_t size) noexcept nogil:
+cdef inline bint disk_is_full(LogDisk *d, uint64_t size) noexcept nogil:
     # Whether such a frame exceeds the limit.
-    return d.limit and disk_written(d, size) > d.limit
+    return d.limit and disk_end_with(d, size) > d.limit
 
 
-cdef inline bint disk_ends(LogDisk *d, uint64_t size) noexcept nogil:
+cdef inline bint disk_is_exhausted(LogDisk *d, uint64_t size) noexcept nogil:
     # Whether such a frame exceeds even the reserve for frames that can't be refused.
-    return d.limit and d.end and disk_written(d, size) > d.end
+    return d.limit and d.end and disk_end_with(d, size) > d.end
 
 
-cdef inline uint64_t disk_left(LogDisk *d) noexcept nogil:
+cdef inline uint64_t disk_free_bytes(LogDisk *d) noexcept nogil:
     # Return by how much the log may still grow: 1 if the next entry does not fit, 0 if there is no limit.
-    cdef uint64_t written = disk_written(d, 0)
+    cdef uint64_t written = disk_end_with(d, 0)
     if not d.limit:
         return 0
     return d.limit - written if written < d.limit and not d.out_of_space else 1
 
 
 cdef void log_limit(Log *log, uint64_t position, uint64_t end) noexcept nogil:
-    expect(not end or position <= end, b"the log's limit lies behind the end of its files")
+    expect(not end or position <= end, b"the limit must be within the log files")
     log.disk.limit = position
     log.disk.end = end
     log.disk.out_of_space = False
@@ -148,41 +148,41 @@ cdef uint64_t disk_start(LogDisk *d, uint64_t position) noexcept nogil:
     return starts[count - 1] if count else d.first
 
 
-cdef void disk_forget(LogDisk *d, uint64_t position) noexcept nogil:
-    # The log begins at this start now.
+cdef void disk_compact(LogDisk *d, uint64_t position) noexcept nogil:
+    # The groups before this start are gone.
     d.first = position
     while buf_size(&d.starts) and (<const uint64_t *>(d.starts.data + d.starts.start))[0] < position:
         buf_take(&d.starts, sizeof(d.base))
 
 
-cdef void paxos_seal(Log *log) noexcept nogil:
-    # When the log has rested for a while, show that the last group was durable. Without a later group, damage to it may
-    # look like a write that a crash cut short. The group that shows it must lie in another sector, or both are lost
-    # together: so the first seal fills up the sector, and a second one follows. A seal needs no sync for its own sake,
-    # and a full disk has no room.
+cdef void disk_seal(Log *log) noexcept nogil:
+    # When the log has been idle for a while, add a group that proves that the last one was durable. Without a later
+    # group, damage to the last one may look like a torn write. The proof must lie in another sector, or both are lost
+    # together: so the first seal fills up the sector, and a second one follows. A seal needs no sync of its own, and a
+    # full disk has no space for it.
     cdef LogDisk *d = &log.disk
     if log.now < log.disk.writing_since + SEAL_US or d.writing or disk_size(d) or d.limit or d.base == d.sealed:
         return
-    debug_expect(d.durable_position == d.base, b"a log is sealed that does not rest")
-    paxos_note_promise(log, log.machines.acceptor.promised)
+    debug_expect(d.durable_position == d.base, b"only a fully durable log is sealed")
+    disk_append_promise(log, log.machines.acceptor.promised)
     if d.base % SECTOR_BYTES:
-        while disk_end(d) % SECTOR_BYTES:
-            paxos_note_promise(log, log.machines.acceptor.promised)
+        while disk_open_end(d) % SECTOR_BYTES:
+            disk_append_promise(log, log.machines.acceptor.promised)
     else:
-        d.sealed = disk_end(d)
+        d.sealed = disk_open_end(d)
     d.sync = False
 
 
 cdef size_t log_drain(Log *log, uint64_t *position, const char **data, bint *sync) noexcept nogil:
-    # Hand out the next group; return 0 without one. A log that can't grow records the chosen mark at once, since
-    # there may be no later group. Without the mark a restart would propose the same values again, and need as much room
+    # Hand out the next group; return 0 without one. A log that can't grow records the commit index at once, since there
+    # may be no later group to do it. Otherwise a restart would propose the same entries again, and need the same space
     # once more.
     cdef Acceptor *a = &log.machines.acceptor
     cdef size_t size
     cdef uint32_t id
     if log.disk.limit and log.disk.chosen < a.chosen and not disk_size(&log.disk) and not log.disk.writing:
-        paxos_note_promise(log, a.promised)
-    expect(a.chosen <= log.entries.highest, b"a value is known to be chosen that is not in the log")
+        disk_append_promise(log, a.promised)
+    expect(a.chosen <= log.entries.highest, b"the commit index must be within the log")
     size = disk_drain(&log.disk, a.promised, a.chosen, position, data, sync)
     if size:
         log.disk.writing_since = log.now
@@ -199,7 +199,8 @@ cdef size_t disk_drain(
     cdef Buf swap
     if d.writing or not disk_size(d):
         return 0
-    debug_expect(d.base % GROUP_ALIGN == 0 and d.durable_position == d.base, b"the log has a gap, or is cut askew")
+    debug_expect(
+        d.base % GROUP_ALIGN == 0 and d.durable_position == d.base, b"write groups must be aligned and contiguous")
     memset(&h, 0, sizeof(h))
     h.replica = <uint8_t>d.replica
     h.incarnation = <uint16_t>d.incarnation
@@ -228,7 +229,7 @@ cdef size_t disk_drain(
 
 cdef bint disk_durable(LogDisk *d, uint64_t position) noexcept nogil:
     # Return True if this completes the group that is being written.
-    debug_expect(position <= d.base, b"more is durable than was written")
+    debug_expect(position <= d.base, b"only written bytes can be durable")
     if not d.writing or position < d.writing_end:
         return False
     d.durable_group = d.writing
@@ -248,8 +249,9 @@ cdef void disk_measure(LogDisk *d, uint64_t now) noexcept nogil:
 
 
 cdef void disk_replayed(LogDisk *d, const GroupHead *g) noexcept nogil:
-    # Add the group just parsed to the log.
-    debug_expect(g.length % GROUP_ALIGN == 0 and not d.writing and not disk_size(d), b"replay goes on behind the start")
+    # Add a group that the replay found at `base`.
+    debug_expect(
+        g.length % GROUP_ALIGN == 0 and not d.writing and not disk_size(d), b"replay must end before the first write")
     disk_note_start(d)
     d.last_durable = d.base
     d.chosen = g.chosen

@@ -8,29 +8,29 @@ cdef struct Divergence:
     uint64_t instance      # the difference is at or before this instance
     uint64_t same_number   # of the master whose heartbeat was compared last, ...
     uint64_t same_sent     # ... and when it sent that (us); 0: the states differed
-    HistoryRecord early    # of a heartbeat that came before its instance was applied, ...
+    HashRecord early    # of a heartbeat that came before its instance was applied, ...
     uint32_t early_master  # ... and its sender
 
 
-cdef inline HistoryRecord paxos_history(Log *log) noexcept nogil:
+cdef inline HashRecord divergence_hashes(Log *log) noexcept nogil:
     # Return the payload of a heartbeat.
-    cdef HistoryRecord r
+    cdef HashRecord r
     r.instance = log.entries.applied
     r.hash = <uint32_t>log.entries.hash
     r.state = log.host.show_state(log.host.self)
     return r
 
 
-cdef void paxos_compare(Log *log, uint32_t peer, const Head *h, const char *payload) noexcept nogil:
-    # Compare this history with that of the newest master, as far as this replica has applied it. If both have applied
-    # the same, the layer above compares the states. An older master is not compared: it will follow the newest one, and
-    # then find the difference itself.
-    cdef HistoryRecord r
-    if h.length < HEADER_BYTES + HISTORY_BYTES or h.number < log.machines.acceptor.promised:
+cdef void divergence_compare(Log *log, uint32_t peer, const Head *h, const char *payload) noexcept nogil:
+    # Compare this log with that of the newest master, as far as this replica has applied it. If both have applied the
+    # same instance, the layer above compares the states. An older master is not compared: it will follow the newest
+    # one, and then find the difference itself.
+    cdef HashRecord r
+    if h.length < HEADER_BYTES + HASH_RECORD_BYTES or h.number < log.machines.acceptor.promised:
         return
-    debug_expect(0 < peer <= log.replicas and peer != log.me, b"a history is compared with no other replica's")
-    memcpy(&r, payload, HISTORY_BYTES)
-    if paxos_is_indexed(log, r.instance) and paxos_place(log, r.instance).hash != r.hash:
+    debug_expect(0 < peer <= log.replicas and peer != log.me, b"a heartbeat must come from a peer")
+    memcpy(&r, payload, HASH_RECORD_BYTES)
+    if entries_is_indexed(log, r.instance) and entries_place(log, r.instance).hash != r.hash:
         log.divergence.master = peer
         log.divergence.instance = r.instance
     elif r.state and r.instance == log.entries.applied:
@@ -40,22 +40,22 @@ cdef void paxos_compare(Log *log, uint32_t peer, const Head *h, const char *payl
         log.divergence.early_master, log.divergence.early = peer, r
 
 
-cdef inline void paxos_compare_late(Log *log) noexcept nogil:
-    # Compare the states if a heartbeat has shown the master's after the instance that was just applied. Under a steady
-    # load a distant follower may still lag at each heartbeat, and its snapshots wait for a comparison.
+cdef inline void divergence_compare_early(Log *log) noexcept nogil:
+    # Compare the states if an earlier heartbeat had the master's at the instance that was just applied. Under steady
+    # load a distant follower may lag at every heartbeat, and its snapshots wait for a comparison.
     if log.divergence.early.instance == log.entries.applied and log.divergence.early.hash == <uint32_t>log.entries.hash:
         log.host.hear_state(log.host.self, log.divergence.early_master, log.divergence.early.state)
 
 
-cdef void paxos_differ(Log *log, uint32_t peer, uint64_t instance) noexcept nogil:
-    # A peer sends no entries, since those up to this instance are others there. Only the master's history counts.
+cdef void divergence_note_refusal(Log *log, uint32_t peer, uint64_t instance) noexcept nogil:
+    # A peer refused a FETCH, since its log hash up to this instance differs. Only a master is right.
     cdef Acceptor *a = &log.machines.acceptor
-    debug_expect(instance <= log.entries.applied, b"a history is compared that is not known here")
+    debug_expect(instance <= log.entries.applied, b"only applied entries have a log hash")
     if a.master == peer and log.now < a.until:
         log.divergence.master = peer
         log.divergence.instance = instance
 
 
-cdef inline uint32_t log_other_history(Log *log, uint64_t *instance) noexcept nogil:
+cdef inline uint32_t log_diverged(Log *log, uint64_t *instance) noexcept nogil:
     instance[0] = log.divergence.instance
     return log.divergence.master

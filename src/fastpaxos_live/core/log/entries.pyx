@@ -12,10 +12,10 @@ cdef struct LogEntry:  # an entry that is accepted or learned
     bint needed        # even a replica with a full disk must take it
     Buf value          # as proposed
 
-cdef struct Place:     # where the frame of an applied instance lies
+cdef struct Place:     # where the frame of an applied entry is
     uint64_t position  # in the log
     uint32_t length    # of the frame, or of the bytes to read
-    uint32_t hash      # hash over all values up to this one
+    uint32_t hash      # the log hash up to this entry
 
 cdef struct Entries:
     LogEntry slots[SLOTS]    # by instance modulo SLOTS
@@ -28,19 +28,20 @@ cdef struct Entries:
     Buf index                # of Place, for each applied instance after that
 
 
-cdef inline LogEntry *paxos_entry(Log *log, uint64_t instance) noexcept nogil:
+cdef inline LogEntry *entries_get(Log *log, uint64_t instance) noexcept nogil:
     cdef LogEntry *e = &log.entries.slots[instance % SLOTS]
-    expect(e.instance == instance, b"an entry that must be here is not")
+    expect(e.instance == instance, b"the entry must be in memory")
     return e
 
 
-cdef void paxos_store(Log *log, uint64_t position, const Message *m, const EventSource *source) noexcept nogil:
+cdef void entries_store(Log *log, uint64_t position, const Message *m, const EventSource *source) noexcept nogil:
     cdef LogEntry *e = &log.entries.slots[m.instance % SLOTS]
     cdef Buf swap
     debug_expect(
         log.entries.applied < m.instance <= log.machines.acceptor.chosen + SLOTS and e.instance <= m.instance,
-        b"an entry takes the slot of one that is still needed")
-    debug_expect(position + HEADER_BYTES + source.size <= log.disk.base + GROUP_BYTES_MAX, b"an entry is nowhere")
+        b"an entry must not take the slot of an unapplied one")
+    debug_expect(
+        position + HEADER_BYTES + source.size <= log.disk.base + GROUP_BYTES_MAX, b"an entry must be in the open group")
     log.entries.size += source.size - buf_size(&e.value)
     if e.instance == m.instance:
         disk_replace(&log.disk, e.position)
@@ -65,9 +66,8 @@ cdef void paxos_store(Log *log, uint64_t position, const Message *m, const Event
     buf_add(&e.value, source.value, source.size)
 
 
-cdef void paxos_forget(Log *log) noexcept nogil:
-    # Free the values of old applied entries; the log has them as well. The newest one stays, and others as their bytes
-    # allow.
+cdef void entries_evict(Log *log) noexcept nogil:
+    # Drop old applied entries from memory. The last one stays, and others up to SLOTS_BYTES_MAX in all.
     cdef uint64_t applied = log.entries.applied, instance = applied, total = 0
     cdef LogEntry *e
     cdef int _
@@ -89,54 +89,54 @@ cdef uint32_t log_in_flight(Log *log, uint64_t *size) noexcept nogil:
     cdef uint32_t count = 0
     size[0] = 0
     while instance <= log.machines.reign.proposed:
-        size[0] += buf_size(&paxos_entry(log, instance).value)
+        size[0] += buf_size(&entries_get(log, instance).value)
         count += 1
         instance += 1
     return count
 
 
-cdef inline bint paxos_is_indexed(Log *log, uint64_t instance) noexcept nogil:
+cdef inline bint entries_is_indexed(Log *log, uint64_t instance) noexcept nogil:
     return log.entries.compacted < instance <= log.entries.applied
 
 
-cdef inline Place *paxos_place(Log *log, uint64_t instance) noexcept nogil:
-    debug_expect(paxos_is_indexed(log, instance), b"nobody noted where an instance is")
+cdef inline Place *entries_place(Log *log, uint64_t instance) noexcept nogil:
+    debug_expect(entries_is_indexed(log, instance), b"the instance must be applied, and not compacted")
     return <Place *>(log.entries.index.data + log.entries.index.start) + (instance - log.entries.compacted - 1)
 
 
-cdef inline uint32_t paxos_history_at(Log *log, uint64_t instance) noexcept nogil:
-    # Return the hash over all values up to an applied instance that the log has, or the one before.
-    return log.entries.compacted_hash if instance == log.entries.compacted else paxos_place(log, instance).hash
+cdef inline uint32_t entries_hash_at(Log *log, uint64_t instance) noexcept nogil:
+    # Return the log hash up to an indexed instance, or up to the last compacted one.
+    return log.entries.compacted_hash if instance == log.entries.compacted else entries_place(log, instance).hash
 
 
-cdef bint log_leads_to(Log *log, uint64_t instance, uint64_t history) noexcept nogil:
-    # Whether that was the hash when this instance was applied.
+cdef bint log_leads_to(Log *log, uint64_t instance, uint64_t hash) noexcept nogil:
+    # Whether this was the log hash when that instance was applied.
     cdef bint is_known = log.entries.compacted <= instance <= log.entries.applied
-    return is_known and paxos_history_at(log, instance) == <uint32_t>history
+    return is_known and entries_hash_at(log, instance) == <uint32_t>hash
 
 
 cdef bint log_keeps(Log *log, uint64_t instance) noexcept nogil:
-    # Whether the log on the disk has all values up to this applied instance, or a snapshot there has them.
+    # Whether all entries up to this applied instance are durable, in the log or in a snapshot.
     cdef Place *place
     if instance <= log.entries.compacted:
         return True
-    place = paxos_place(log, instance)
+    place = entries_place(log, instance)
     return place.position + place.length <= log.disk.durable_position
 
 
 cdef uint64_t log_needs_from(Log *log, uint64_t instance) noexcept nogil:
-    # Return where the log may begin once a snapshot has all values up to this instance: at a durable group, with or
-    # before the last record of each later instance. An entry is accepted at most SLOTS above the chosen mark. So those
-    # further up come after all those chosen up to here.
+    # Return up to where the log may be compacted once a snapshot covers this instance: a durable group, at or before
+    # the last record of each later instance. An entry is accepted at most SLOTS above the commit index, so the records
+    # of higher instances come after all those chosen up to here.
     #
-    # While such a record is on its way to the disk, the one that it replaces is needed, too: this replica may have
-    # acknowledged the entry with that one.
+    # While such a record is not durable, the one that it replaces is needed, too: this replica may have acknowledged
+    # the entry with that one.
     cdef uint64_t position = log.disk.durable_position, at = instance
     cdef LogEntry *e
     while at < u64_min(log.entries.highest, instance + SLOTS):
         at += 1
         if at <= log.entries.applied:
-            position = u64_min(position, paxos_place(log, at).position)
+            position = u64_min(position, entries_place(log, at).position)
         else:
             e = &log.entries.slots[at % SLOTS]
             if e.instance == at:
@@ -148,14 +148,14 @@ cdef uint64_t log_needs_from(Log *log, uint64_t instance) noexcept nogil:
     return disk_start(&log.disk, position)
 
 
-cdef void log_forget(Log *log, uint64_t instance, uint64_t position) noexcept nogil:
-    # The log begins there now: forget where the values up to this instance were.
+cdef void log_compact(Log *log, uint64_t instance, uint64_t position) noexcept nogil:
+    # The log on disk starts at this position now: drop the index up to this instance.
     cdef Buf rest
-    expect(log.entries.compacted <= instance <= log.entries.applied, b"a log forgets what it never applied")
-    log.entries.compacted_hash = paxos_history_at(log, instance)
+    expect(log.entries.compacted <= instance <= log.entries.applied, b"only applied entries can be compacted")
+    log.entries.compacted_hash = entries_hash_at(log, instance)
     buf_take(&log.entries.index, (instance - log.entries.compacted) * sizeof(Place))
     log.entries.compacted = instance
-    disk_forget(&log.disk, position)
+    disk_compact(&log.disk, position)
     if log.entries.index.capacity > 4 * buf_size(&log.entries.index) + BATCH_BYTES:
         memset(&rest, 0, sizeof(rest))
         buf_add(&rest, log.entries.index.data + log.entries.index.start, buf_size(&log.entries.index))

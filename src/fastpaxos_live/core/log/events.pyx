@@ -75,13 +75,13 @@ cdef void paxos_note_row(Log *log, int row, const Message *m, const EventSource 
         for id in range(1, log.replicas + 1):
             log.peers[id].clock_known = False
     elif row == ROW_COORDINATOR_PROMISED or row == ROW_COORDINATOR_ELECTED:
-        expect(source != NULL, b"a promise came without a clock")
-        paxos_note_wall(log, m.sender, source.wall)
+        expect(source != NULL, b"a promise must come with a wall clock")
+        paxos_note_clock(log, m.sender, source.wall)
     elif row == ROW_REIGN_BEGIN:
         paxos_open(log)
 
 
-cdef void paxos_note_wall(Log *log, uint32_t id, uint64_t wall) noexcept nogil:
+cdef void paxos_note_clock(Log *log, uint32_t id, uint64_t wall) noexcept nogil:
     cdef Peer *peer = &log.peers[id]
     cdef int64_t ahead = <int64_t>u64_min(wall, TIME_MS_MAX) - <int64_t>(log.now // 1000)
     expect(0 < id <= log.replicas, b"a promise must come from a replica of the cell")
@@ -116,42 +116,42 @@ cdef void paxos_execute(Log *log, const Action *action, const EventSource *sourc
             paxos_send_message(log, action.to, m)
     elif action.kind == PERSIST:
         if m.type == M_LOGGED:
-            paxos_note_promise(log, m.number)
+            disk_append_promise(log, m.number)
             paxos_hold(log, log.me, m)
         else:
-            paxos_store(log, disk_append(&log.disk, source.data, source.length), m, source)
+            entries_store(log, disk_append(&log.disk, source.data, source.length), m, source)
     elif m.type == M_KEEP:
         debug_expect(
             log.machines.acceptor.chosen < m.instance <= log.machines.acceptor.chosen + SLOTS,
-            b"an offer takes the slot of another one")
+            b"an offer must be within SLOTS of the commit index")
         log.offered[slot] = m.instance
         buf_clear(&log.offers[slot])
         buf_add(&log.offers[slot], source.value, source.size)
     elif m.type == M_FETCH:
-        paxos_fetch(log, m.source)
-    elif m.type == M_LASTING:
-        log.lease_to_save = m.span
+        catchup_fetch(log, m.source)
+    elif m.type == M_STORE_LEASE:
+        log.lease_to_store = m.lease
     elif m.type == M_WANT:
         log.noop_wanted = True
 
 
 # Chosen entries.
 cdef void paxos_apply_chosen(Log *log) noexcept nogil:
-    # Deliver the values that the machines know as chosen to the layer above.
+    # Report a new role and all chosen entries to the layer above.
     cdef LogEntry *e
     cdef Place place
     cdef Message m
     cdef ValueHead v
     cdef const char *value
     cdef size_t size
-    expect(log.entries.applied <= log.machines.acceptor.chosen, b"a value was applied that is not known to be chosen")
-    paxos_role(log)
+    expect(log.entries.applied <= log.machines.acceptor.chosen, b"only chosen entries are applied")
+    paxos_report_role(log)
     while log.entries.applied < log.machines.acceptor.chosen:
         if log.applying != NULL:
             log.applying(log.watcher, True)
         while log.entries.applied < log.machines.acceptor.chosen:
             log.entries.applied += 1
-            e = paxos_entry(log, log.entries.applied)
+            e = entries_get(log, log.entries.applied)
             place.position = e.position
             place.length = e.length
             value, size = e.value.data + e.value.start, buf_size(&e.value)
@@ -161,10 +161,10 @@ cdef void paxos_apply_chosen(Log *log) noexcept nogil:
             buf_add(&log.entries.index, &place, sizeof(Place))
             log.host.deliver(log.host.self, log.entries.applied, value, size)
             if v.kind == MEMBERS:
-                paxos_reconfigure(log, value, size)
-            paxos_compare_late(log)
+                members_apply(log, value, size)
+            divergence_compare_early(log)
             if size > SLOT_BYTES_LARGE:
-                paxos_forget(log)
+                entries_evict(log)
         if log.applying != NULL:
             log.applying(log.watcher, False)
         if log_opening(log):   # only a new master waits for this event
@@ -172,24 +172,24 @@ cdef void paxos_apply_chosen(Log *log) noexcept nogil:
             m.instance = log.entries.applied
             paxos_step(log, &m, NULL)
             paxos_raise(log, M_GO)
-            paxos_role(log)
+            paxos_report_role(log)
 
 
-cdef inline void paxos_role(Log *log) noexcept nogil:
+cdef inline void paxos_report_role(Log *log) noexcept nogil:
     if log_serving(log) != log.served:
         log.served = not log.served
         expect(
             not log.served or 0 < log.machines.reign.epoch <= log.entries.applied,
-            b"a master serves before its epoch is applied")
+            b"a master must apply its epoch before it serves")
         log.host.on_role(log.host.self)
 
 
-cdef void paxos_regroup(Log *log) noexcept nogil:
+cdef void paxos_reconfigure(Log *log) noexcept nogil:
     # Tell the machines which replicas vote.
     cdef Message m = paxos_event(log, M_RECONFIGURED)
     cdef uint32_t id
     expect(log.members.first_incarnation <= 1, b"only a members entry can raise the incarnation")
-    log.members.incarnation = log.disk.incarnation = paxos_life(log)
+    log.members.incarnation = log.disk.incarnation = members_own_incarnation(log)
     log.members.group = disk_frontier(&log.disk)
     for id in range(1, log.replicas + 1):
         m.members |= <uint32_t>(not log.members.records[id].out) << id
@@ -217,9 +217,9 @@ cdef void paxos_hold(Log *log, uint32_t to, const Message *m) noexcept nogil:
         return
     if buf_size(&log.held):
         last = <Held *>(log.held.data + log.held.end - sizeof(Held))
-        debug_expect(last.group <= held.group, b"messages wait for the disk in another order than it writes")
+        debug_expect(last.group <= held.group, b"held messages must be in the order of their groups")
         if held_covers(&held, last, last.group):
-            last[0] = held   # each heartbeat brings one, however long the disk takes
+            last[0] = held   # each heartbeat brings another ACK while the disk is slow
             return
     buf_add(&log.held, &held, sizeof(Held))
 
@@ -252,9 +252,9 @@ cdef void paxos_send_message(Log *log, uint32_t to, const Message *m) noexcept n
     cdef EventSource own
     cdef Head h
     cdef uint32_t peer
-    cdef HistoryRecord hashes
+    cdef HashRecord hashes
     cdef size_t size = 0
-    if m.type == M_NACK and not paxos_may_ask_where(log, m.instance):
+    if m.type == M_NACK and not paxos_may_nack(log, m.instance):
         paxos_drop(log, DROP_ASKED)
         return
     if m.type == M_PROMISE:
@@ -267,7 +267,7 @@ cdef void paxos_send_message(Log *log, uint32_t to, const Message *m) noexcept n
         return
     h = paxos_head(log, m)
     if m.type == M_HEARTBEAT:
-        hashes, size = paxos_history(log), HISTORY_BYTES
+        hashes, size = divergence_hashes(log), HASH_RECORD_BYTES
     for peer in range(1, log.replicas + 1):
         if paxos_goes_to(log, peer, to):
             log_send(log, peer, 0, &h, <char *>&hashes, size)
@@ -276,48 +276,48 @@ cdef void paxos_send_message(Log *log, uint32_t to, const Message *m) noexcept n
 cdef inline Head paxos_head(Log *log, const Message *m) noexcept nogil:
     # Return the header for a message. spec/formats.py has the meaning of each field, by type.
     cdef Head h = log_head(log, frame_of[m.type], m.number)
-    h.instance, h.mark, h.sent, h.extra, h.flags = m.instance, m.mark, m.sent, m.promised, m.yes
+    h.instance, h.commit, h.sent, h.extra, h.flags = m.instance, m.commit, m.sent, m.promised, m.yes
     if m.type == M_ACK or m.type == M_NACK:
-        h.extra = disk_left(&log.disk)
+        h.extra = disk_free_bytes(&log.disk)
     elif m.type == M_HEARTBEAT:
-        h.extra = m.span
+        h.extra = m.lease
         h.flags = <uint8_t>u64_min(LATE_MAX, m.instance - u64_min(m.instance, log.machines.reign.acked[log.me]))
     elif m.type == M_HEARTBEAT_ACK:
-        h.extra = disk_left(&log.disk)
-        h.mark = log.divergence.same_sent if log.divergence.same_number == m.number else 0
+        h.extra = disk_free_bytes(&log.disk)
+        h.commit = log.divergence.same_sent if log.divergence.same_number == m.number else 0
         h.instance = log.machines.acceptor.chosen if disk_frontier(&log.disk) <= log.disk.durable_group else 0
     elif m.type == M_PROMISE:
-        h.instance, h.sent, h.extra = m.high, disk_left(&log.disk), log.wall
+        h.instance, h.sent, h.extra = m.high, disk_free_bytes(&log.disk), log.wall
     elif m.type == M_PREVOTE_REPLY:
         h.sent = m.wait
     return h
 
 
-cdef bint paxos_may_ask_where(Log *log, uint64_t instance) noexcept nogil:
-    cdef bint full = disk_full(&log.disk, BATCH_BYTES)
+cdef bint paxos_may_nack(Log *log, uint64_t instance) noexcept nogil:
+    cdef bint full = disk_is_full(&log.disk, BATCH_BYTES)
     if log.pending.accepts:   # a heartbeat has overtaken them
         return False
     if (full or instance == log.nack_instance) and log.now < log.nack_at:
         return False
-    debug_expect(instance > log.machines.acceptor.chosen, b"a value is asked for that is known to be chosen")
+    debug_expect(instance > log.machines.acceptor.chosen, b"a NACK must be above the commit index")
     log.nack_instance = instance
     log.nack_at = log.now + (4 * log.settings.beat_us if full else log.settings.beat_us // 4)
     return True
 
 
 cdef void paxos_send_entries(Log *log, uint32_t to, const Message *promise) noexcept nogil:
-    # Send all entries above the chosen mark, in order, before the promise that counts them.
-    cdef uint64_t instance = promise.mark + 1
+    # All entries above the commit index go before the promise, in order.
+    cdef uint64_t instance = promise.commit + 1
     cdef LogEntry *e
     cdef Message m
     cdef EventSource source
     cdef Head h
     while instance <= promise.high:
-        e = paxos_entry(log, instance)
+        e = entries_get(log, instance)
         if to == log.me:
             m = paxos_event(log, M_ENTRY)
             m.number = promise.number
-            m.mark = promise.mark
+            m.commit = promise.commit
             m.instance = instance
             m.accepted = e.number
             memset(&source, 0, sizeof(source))
@@ -327,15 +327,15 @@ cdef void paxos_send_entries(Log *log, uint32_t to, const Message *promise) noex
         else:
             h = log_head(log, ENTRY, promise.number)
             h.instance = instance
-            h.mark = promise.mark
+            h.commit = promise.commit
             h.extra = e.number
             log_send(log, to, 0, &h, e.value.data + e.value.start, buf_size(&e.value))
         instance += 1
 
 
 cdef inline bint paxos_is_stuck(Log *log, const LogEntry *e) noexcept nogil:
-    # Whether an entry in flight finds no majority. Then full disks must take it: a master that waited for it forever
-    # would answer heartbeats, and never a write.
+    # Whether an entry has been without a majority for a lease. Then full disks must take it: a master that waited for
+    # it forever would keep its lease, and never answer a write.
     return e.instance > log.machines.acceptor.chosen and log.now >= e.sent + log.settings.lease_us
 
 
@@ -347,11 +347,11 @@ cdef void paxos_send_accept(Log *log, uint32_t to, const Message *m, const Event
     cdef Message own = m[0]
     cdef uint32_t peer
     h.instance = m.instance
-    h.mark = m.mark
+    h.commit = m.commit
     h.sent = m.sent
-    h.extra = m.span
+    h.extra = m.lease
     if m.value == SPAN_LOGGED:
-        e = paxos_entry(log, m.instance)
+        e = entries_get(log, m.instance)
         h.flags = e.needed or paxos_is_stuck(log, e)
         log_send(log, to, 0, &h, e.value.data + e.value.start, buf_size(&e.value))
         return
@@ -360,29 +360,28 @@ cdef void paxos_send_accept(Log *log, uint32_t to, const Message *m, const Event
     source.own = given.own if m.value == SPAN_VALUE else paxos_value(log, m, &made)
     source.value = source.own.data + source.own.start
     source.size = buf_size(source.own)
-    # Even a full disk must take a value that a take-over needs, or that brings a follower into the reign.
+    # Even a full disk must take an entry that a new master needs, or with which a follower starts accepting.
     own.yes = m.value != SPAN_VALUE or (log.noop_wanted and source.size == VALUE_BYTES)
     h.flags = own.yes
     frame_add(&log.scratch, log.seed, &h, source.value, source.size)
     source.data = log.scratch.data + log.scratch.start
     source.length = h.length
     expect(
-        paxos_step(log, &own, &source) == ROW_ACCEPTOR_ACCEPT, b"the master's own acceptor did not take its proposal")
+        paxos_step(log, &own, &source) == ROW_ACCEPTOR_ACCEPT, b"a master must accept its own proposal")
     for peer in range(1, log.replicas + 1):
         if paxos_goes_to(log, peer, to) and log.now >= log.peers[peer].paused_until:
-            paxos_send_bytes(log, peer, 0, source.data, source.length)
+            link_send(log, peer, 0, source.data, source.length)
     buf_trim(&log.scratch, 2 * BATCH_BYTES)
     buf_free(&made)
 
 
 cdef Buf *paxos_value(Log *log, const Message *m, Buf *made) noexcept nogil:
-    # Return the members' or the epoch's value, or the one for an open instance: the offer, or in a gap a value without
-    # effect.
+    # Return the value of a members or epoch entry, or that for an open instance: the offer, or a no-op in a gap.
     cdef uint64_t slot = m.instance % SLOTS
     cdef const Buf *before = NULL
-    expect(m.instance > log.machines.acceptor.chosen, b"a value is proposed where another one is chosen")
+    expect(m.instance > log.machines.acceptor.chosen, b"a proposal must be above the commit index")
     if m.value == SPAN_MEMBERS:
-        paxos_members_value(log, membership_joining(&log.machines), made)
+        members_next_value(log, membership_joining(&log.machines), made)
         return made
     if m.value == SPAN_EPOCH:
         log.host.epoch_value(log.host.self, m.number, made)
@@ -391,6 +390,6 @@ cdef Buf *paxos_value(Log *log, const Message *m, Buf *made) noexcept nogil:
         log.offered[slot] = 0
         return &log.offers[slot]
     if m.instance - 1 > log.entries.applied:
-        before = &paxos_entry(log, m.instance - 1).value
+        before = &entries_get(log, m.instance - 1).value
     log.host.gap_value(log.host.self, before, made)
     return made

@@ -34,7 +34,7 @@ cdef inline Head log_head(Log *log, uint8_t type, uint64_t number) noexcept nogi
     return h
 
 
-cdef bint paxos_is_named(Log *log, uint32_t id, uint32_t incarnation) noexcept nogil:
+cdef bint members_is_voter(Log *log, uint32_t id, uint32_t incarnation) noexcept nogil:
     # Whether this incarnation of a peer votes.
     cdef MemberInfo *member = &log.members.records[id]
     return member.incarnation == incarnation and member.disk_id in (0, log.peers[id].disk_id) and not member.out
@@ -58,15 +58,15 @@ cdef void log_meet(Log *log, uint32_t id, uint64_t disk_id, bint begun) noexcept
     peer.responded = peer.responded_as_voter = False
     if begun and disk_id and is_empty and is_unnamed and log.settings.disk_id:
         log.members.first_incarnation = 0
-        paxos_regroup(log)
+        paxos_reconfigure(log)
 
 
-cdef bint paxos_hears(Log *log, uint32_t id, const Head *h) noexcept nogil:
+cdef bint members_note_reply(Log *log, uint32_t id, const Head *h) noexcept nogil:
     # Note what a reply, or a request to rejoin, says about its sender. Return False if it must be ignored.
     cdef Peer *peer = &log.peers[id]
     debug_expect(id != log.me, b"a replica sends itself no frames")
     if h.type != REJOIN:
-        if not paxos_is_named(log, id, h.incarnation):
+        if not members_is_voter(log, id, h.incarnation):
             return False
         peer.voter_heard_at = log.now
     peer.responded = True
@@ -74,17 +74,17 @@ cdef bint paxos_hears(Log *log, uint32_t id, const Head *h) noexcept nogil:
     return True
 
 
-cdef bint paxos_is_here(Log *log, uint32_t id) noexcept nogil:
+cdef bint members_is_present(Log *log, uint32_t id) noexcept nogil:
     # Whether the replica is connected, and its disk known.
     return log.peers[id].disk_id and (id == log.me or log.peers[id].links[0].up)
 
 
-cdef bint paxos_is_new(Log *log, uint32_t id) noexcept nogil:
+cdef bint members_is_unnamed_voter(Log *log, uint32_t id) noexcept nogil:
     cdef MemberInfo *member = &log.members.records[id]
-    return not member.disk_id and not member.out and log.peers[id].responded_as_voter and paxos_is_here(log, id)
+    return not member.disk_id and not member.out and log.peers[id].responded_as_voter and members_is_present(log, id)
 
 
-cdef inline Buf *paxos_text(Log *log, uint32_t id) noexcept nogil:
+cdef inline Buf *members_next_text(Log *log, uint32_t id) noexcept nogil:
     # Return the name and the addresses of a replica for the next members entry.
     return &log.peers[id].text if buf_size(&log.peers[id].text) else &log.members.records[id].text
 
@@ -105,7 +105,7 @@ cdef void members_summarize(Log *log) noexcept nogil:
     cdef const Buf *named
     members.has_unnamed = members.has_moved = False
     for id in range(1, log.replicas + 1):
-        text, named = paxos_text(log, id), &members.records[id].text
+        text, named = members_next_text(log, id), &members.records[id].text
         voters += not members.records[id].out
         members.has_unnamed |= not members.records[id].disk_id
         members.has_moved |= buf_size(text) != buf_size(named) or (
@@ -121,9 +121,9 @@ cdef bint members_need_entry(Log *log) noexcept nogil:
     if not (differs or log.members.has_unnamed):
         return False
     for id in range(1, log.replicas + 1):
-        if not paxos_is_here(log, id) or not log.peers[id].responded:
+        if not members_is_present(log, id) or not log.peers[id].responded:
             return False
-        differs = differs or paxos_is_new(log, id)
+        differs = differs or members_is_unnamed_voter(log, id)
     return differs
 
 
@@ -131,7 +131,7 @@ cdef bint members_may_join(Log *log, uint32_t id) noexcept nogil:
     # Whether a members entry may name the disk that this peer has now. Two processes may claim to be the same replica.
     # The one that votes stays for as long as it is heard.
     cdef bint is_gone = log.now >= log.peers[id].voter_heard_at + REPLACE_LEASES * log.settings.lease_us
-    return paxos_is_here(log, id) and log.peers[id].disk_id != log.members.records[id].disk_id and is_gone
+    return members_is_present(log, id) and log.peers[id].disk_id != log.members.records[id].disk_id and is_gone
 
 
 cdef void members_seal(Log *log, const MemberInfo *records, Buf *value) noexcept nogil:
@@ -160,23 +160,23 @@ cdef inline void log_members(Log *log, Buf *value) noexcept nogil:
     members_seal(log, log.members.records, value)
 
 
-cdef void paxos_members_value(Log *log, uint32_t joins, Buf *value) noexcept nogil:
+cdef void members_next_value(Log *log, uint32_t joins, Buf *value) noexcept nogil:
     # Make the next members entry: the disks named before, that of the replica that joins, and unnamed ones.
     cdef uint32_t id
     cdef MemberInfo records[REPLICAS_MAX + 1]   # their texts are borrowed
     for id in range(1, log.replicas + 1):
         records[id] = log.members.records[id]
-        records[id].text = paxos_text(log, id)[0]
+        records[id].text = members_next_text(log, id)[0]
         if id == joins and joins != log.me:
             records[id].disk_id = log.peers[id].disk_id
             records[id].incarnation += 1
             records[id].out = False
-        elif paxos_is_new(log, id):
+        elif members_is_unnamed_voter(log, id):
             records[id].disk_id = log.peers[id].disk_id
     members_seal(log, records, value)
 
 
-cdef void paxos_reconfigure(Log *log, const char *value, size_t size) noexcept nogil:
+cdef void members_apply(Log *log, const char *value, size_t size) noexcept nogil:
     # Apply a members entry.
     cdef MemberRecord m
     cdef MemberInfo *member
@@ -197,10 +197,10 @@ cdef void paxos_reconfigure(Log *log, const char *value, size_t size) noexcept n
             log.members.unconfigured += 1
         at += MEMBER_BYTES + m.text
     members_summarize(log)
-    paxos_regroup(log)
+    paxos_reconfigure(log)
 
 
-cdef uint32_t paxos_life(Log *log) noexcept nogil:
+cdef uint32_t members_own_incarnation(Log *log) noexcept nogil:
     # Return the incarnation in which this replica may vote, or 0.
     cdef MemberInfo *member = &log.members.records[log.me]
     if member.out:

@@ -7,19 +7,19 @@ cdef enum:
     RESENDS = 4  # a candidate repeats its PROPOSE this many times within a lease
 
 cdef struct LogStatus:                    # arrays are indexed by replica
-    uint64_t number                       # of this reign, or else the highest promised
+    uint64_t number                       # of this master, or else the highest promised
     uint64_t promised                     # the highest number promised
-    uint64_t chosen                       # all instances up to this one are chosen
+    uint64_t chosen                       # the commit index
     uint64_t position                     # end of the log, including bytes not yet handed to the disk
-    uint64_t granted_us                   # when the last grant to a master ends
-    uint64_t disk_stalled_us              # how long the disk has been hanging; 0: it is not
+    uint64_t granted_us                   # when the last lease granted to a master ends
+    uint64_t disk_stalled_us              # for how long the disk has been stalled; 0: it is not
     uint64_t disk_sync_us                 # how long a write takes until it is durable, smoothed
     bint disk_full                        # requests that can be refused will be
-    bint voting                           # the silence after a start is over
-    uint32_t incarnation                  # as in LogSettings; 0: this replica does not count
+    bint voting                           # it is a voter, and the leases granted before its start have expired
+    uint32_t incarnation                  # 0: this replica is non-voting
     bint linked[REPLICAS_MAX + 1]         # both channels are open
     bint heard[REPLICAS_MAX + 1]          # within a lease; only set on a master
-    bint lags[REPLICAS_MAX + 1]           # it lacks values that were chosen long ago, on a master
+    bint lags[REPLICAS_MAX + 1]           # it lacks entries that were chosen long ago, on a master
     uint64_t silent_us[REPLICAS_MAX + 1]  # since the peer was heard last, on a master
     uint64_t acked[REPLICAS_MAX + 1]      # last instance acknowledged, on a master
 
@@ -51,7 +51,7 @@ cdef struct Log:
     Buf offers[SLOTS]               # values that came with promises ...
     uint64_t offered[SLOTS]         # ... and their instances
     bint served                     # whether this replica is master, as last reported to the layer above
-    uint64_t lease_to_save          # a lease duration (us) that must become durable before it is granted; 0: none
+    uint64_t lease_to_store          # a lease duration (us) that must become durable before it is granted; 0: none
     bint noop_wanted                # a follower needs an entry of this master to start accepting: propose any
     uint64_t nack_at                # until then this replica sends no further NACK ...
     uint64_t nack_instance          # ... for this instance
@@ -64,7 +64,7 @@ cdef struct Log:
 cdef void log_init(Log *log, const LogSettings *settings, const Host *host) noexcept nogil:
     cdef Machines *s = &log.machines
     cdef uint32_t peer
-    expect(0 < settings.replica <= settings.replicas <= REPLICAS_MAX, b"a log belongs to no replica of its cell")
+    expect(0 < settings.replica <= settings.replicas <= REPLICAS_MAX, b"the replica id must be within the cell")
     log.settings = settings[0]
     log.host = host[0]
     log.random = settings.seed
@@ -122,18 +122,18 @@ cdef void log_free(Log *log) noexcept nogil:
 
 # Time.
 cdef void log_clock(Log *log, uint64_t now, uint64_t wall) noexcept nogil:
-    expect(now >= log.now, b"the time since boot goes back")   # it measures leases
+    expect(now >= log.now, b"the clock must be monotonic")   # it measures leases
     log.now = now
     log.wall = wall
 
 
 cdef void log_start(Log *log) noexcept nogil:
-    expect(log.entries.applied == log.machines.acceptor.chosen, b"a log starts before its values are applied")
+    expect(log.entries.applied == log.machines.acceptor.chosen, b"the replay must apply all chosen entries")
     log.jitter_us = paxos_random(log, log.settings.election_us)
     paxos_raise(log, M_START)
     if log.disk.was_nonvoting:
         log.members.first_incarnation = 0
-    paxos_regroup(log)
+    paxos_reconfigure(log)
     log.disk.writing_since = log.now
 
 
@@ -142,14 +142,14 @@ cdef void log_tick(Log *log, bint nudge) noexcept nogil:
     cdef uint32_t id
     debug_expect(log.pending.work_before <= log.pending.work, b"the work counter must not decrease")
     if not nudge:   # a nudge may come in the middle of a turn
-        pending_go_on(log)
+        arrival_resume(log)
         for id in range(1, log.replicas + 1):
             log.peers[id].bulk_blocked = False
-            if paxos_may_read_ahead(log, &log.peers[id]):
-                paxos_read_ahead(log, id)
-    paxos_watch_disk(log)
-    paxos_seal(log)
-    paxos_seek(log)
+            if catchup_may_read_ahead(log, &log.peers[id]):
+                catchup_read_ahead(log, id)
+    timers_watch_disk(log)
+    disk_seal(log)
+    catchup_poll(log)
     timers_tick(log, nudge)
 
 
@@ -159,7 +159,7 @@ cdef uint64_t log_wakeup(Log *log) noexcept nogil:
     cdef uint32_t id
     for id in range(1, log.replicas + 1):
         peer = &log.peers[id]
-        if (peer.bulk_blocked and peer.links[1].bulk < BULK_WAITING_BYTES) or paxos_may_read_ahead(log, peer):
+        if (peer.bulk_blocked and peer.links[1].bulk < BULK_WAITING_BYTES) or catchup_may_read_ahead(log, peer):
             return log.now
     return log.now if pending_is_ready(log) else timers_wakeup(log)
 
@@ -173,17 +173,17 @@ cdef inline uint32_t log_quorum(Log *log) noexcept nogil:
     return log.members.quorum
 
 
-cdef uint32_t log_life(Log *log) noexcept nogil:
-    # Return the incarnation of the disk with which this replica counts, or 0.
+cdef uint32_t log_incarnation(Log *log) noexcept nogil:
+    # Return the incarnation in which this replica votes, or 0.
     return log.members.incarnation
 
 
-cdef bint log_is_back(Log *log) noexcept nogil:
-    # Whether this replica counts, and its log on the disk says so.
+cdef bint log_votes_durably(Log *log) noexcept nogil:
+    # Whether this replica votes, and the members entry that says so is durable.
     return log.members.incarnation and log.members.group <= log.disk.durable_group
 
 
-cdef uint32_t log_beyond(Log *log) noexcept nogil:
+cdef uint32_t log_unconfigured_members(Log *log) noexcept nogil:
     # Return how many members the log names that the configuration lacks.
     return log.members.unconfigured
 
@@ -203,7 +203,7 @@ cdef inline bint log_opening(Log *log) noexcept nogil:
 
 cdef inline bint log_candidate(Log *log) noexcept nogil:
     cdef Machines *s = &log.machines
-    return s.election.state != ELECTION_RESTING or s.coordinator.state != COORDINATOR_IDLE or log_opening(log)
+    return s.election.state != ELECTION_IDLE or s.coordinator.state != COORDINATOR_IDLE or log_opening(log)
 
 
 cdef inline uint32_t log_leader(Log *log) noexcept nogil:
@@ -218,7 +218,7 @@ cdef uint32_t log_master(Log *log) noexcept nogil:
 
 
 cdef void log_pretend_deposed(Log *log) noexcept nogil:
-    # End this replica's mastership without a reason.
+    # Step down for no reason.
     paxos_raise(log, M_LOST)
     paxos_apply_chosen(log)
 
@@ -237,18 +237,18 @@ cdef uint64_t log_lease_left(Log *log) noexcept nogil:
     return end - log.now if log_serving(log) and end > log.now else 0
 
 
-cdef inline uint64_t log_span_wanted(Log *log) noexcept nogil:
-    return log.lease_to_save
+cdef inline uint64_t log_lease_duration_wanted(Log *log) noexcept nogil:
+    return log.lease_to_store
 
 
-cdef void log_span_kept(Log *log, uint64_t span) noexcept nogil:
-    cdef Message m = paxos_event(log, M_KEPT)
-    if span == log.lease_to_save:
-        log.lease_to_save = 0
-        m.span = span
+cdef void log_lease_duration_stored(Log *log, uint64_t lease_us) noexcept nogil:
+    cdef Message m = paxos_event(log, M_LEASE_STORED)
+    if lease_us == log.lease_to_store:
+        log.lease_to_store = 0
+        m.lease = lease_us
         paxos_step(log, &m, NULL)
     expect(
-        log.machines.acceptor.longest <= log.machines.acceptor.kept, b"a grant lasts longer than the disk knows")
+        log.machines.acceptor.longest <= log.machines.acceptor.lease_stored, b"a granted lease must be stored")
 
 
 # Entries.
@@ -278,19 +278,19 @@ cdef uint64_t log_newest(Log *log) noexcept nogil:
     return host_accepted_at(&log.machines, log.entries.highest)
 
 
-cdef uint64_t log_begins(Log *log) noexcept nogil:
-    # Return the instance up to which the log has no values.
+cdef uint64_t log_compacted(Log *log) noexcept nogil:
+    # Return the last compacted instance.
     return log.entries.compacted
 
 
-cdef inline uint64_t log_history(Log *log) noexcept nogil:
-    # Return the hash over all values applied.
+cdef inline uint64_t log_hash(Log *log) noexcept nogil:
+    # Return the log hash up to the last entry applied.
     return log.entries.hash
 
 
 cdef inline const Buf *log_value(Log *log, uint64_t instance) noexcept nogil:
     # Return a value that this master has proposed and not applied yet.
-    return &paxos_entry(log, instance).value
+    return &entries_get(log, instance).value
 
 
 cdef inline bint log_may_propose(Log *log) noexcept nogil:
@@ -310,7 +310,7 @@ cdef void log_propose(Log *log, Buf *value) noexcept nogil:
     cdef EventSource source
     memset(&source, 0, sizeof(source))
     source.own = value
-    expect(paxos_step(log, &m, &source) == ROW_REIGN_PROPOSE, b"a value was submitted to no master")
+    expect(paxos_step(log, &m, &source) == ROW_REIGN_PROPOSE, b"only a master proposes")
     log.noop_wanted = False
     paxos_apply_chosen(log)
 
@@ -322,7 +322,7 @@ cdef void log_watch(Log *log, void *watcher, Applying applying) noexcept nogil:
 
 # Status, counters and traces.
 cdef inline uint64_t log_memory(const Log *log) noexcept nogil:
-    # Return the bytes of memory for values, and for the places of the others.
+    # Return the bytes of memory for entries and their index.
     return log.entries.size + buf_size(&log.pending.frames) + buf_size(&log.entries.index)
 
 

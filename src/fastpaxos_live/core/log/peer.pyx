@@ -7,20 +7,20 @@
 cdef enum:
     PAUSE_BEATS = 4  # no ACCEPTs for this long after a follower reports a long gap; it reports it at each heartbeat
 
-cdef struct Link:  # one channel to a peer
+cdef struct Link:  # one channel to a peer; frames leave in order, or not at all
     bint up        # connected
     Buf input      # received, not handled yet
     Buf output     # to be sent
     size_t bulk    # bytes of that up to the end of the last bulk frame
 
-cdef struct FetchWindow:  # the parts of the log on their way to one peer
+cdef struct FetchWindow:  # flow control for the parts of this log that one peer fetches (catchup.pyx)
     uint64_t asked   # the instance that it asked for last
     uint64_t next    # the first one that was not sent; 0: unknown
     uint64_t part    # bytes of the last read ...
     uint64_t end     # ... and the position after them
-    uint64_t size    # bytes that may be under way
+    uint64_t size    # bytes that may be in flight
     uint64_t until   # parts that begin before this position are sent ahead; 0: no part until it asks again
-    uint32_t reads   # that are not answered yet
+    uint32_t reads   # outstanding disk reads
 
 cdef struct Peer:
     # All that this replica tracks about one replica of the cell, like etcd's Progress. It has one for itself, too.
@@ -65,7 +65,7 @@ cdef struct Peer:
 cdef void log_open(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
     cdef Link *link = &log.peers[peer].links[channel]
     expect(
-        not buf_size(&link.input) and not buf_size(&link.output), b"a connection begins with what the last one left")
+        not buf_size(&link.input) and not buf_size(&link.output), b"a connection must start with empty buffers")
     link.up = True
 
 
@@ -74,7 +74,7 @@ cdef void log_close(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
     cdef Link *link = &p.links[channel]
     cdef Message m
     cdef bint broken = link.up and channel == 0
-    expect(0 < peer <= log.replicas and peer != log.me, b"a connection to no peer is closed")
+    expect(0 < peer <= log.replicas and peer != log.me, b"a connection must be to a peer")
     link.up = False
     link.bulk = 0
     if channel:
@@ -83,7 +83,7 @@ cdef void log_close(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
     buf_trim(&link.input, 0)
     buf_trim(&link.output, 0)
     if broken:
-        m = paxos_event(log, M_GONE)
+        m = paxos_event(log, M_DISCONNECTED)
         m.source = peer
         paxos_step(log, &m, NULL)
 
@@ -92,11 +92,11 @@ cdef inline bint log_is_open(Log *log, uint32_t peer, uint32_t channel) noexcept
     return log.peers[peer].links[channel].up
 
 
-cdef char *log_space(Log *log, uint32_t peer, uint32_t channel, size_t least, size_t *room) noexcept nogil:
-    # Return where to put bytes that arrive: at least `least`, at most `room`.
+cdef char *log_space(Log *log, uint32_t peer, uint32_t channel, size_t least, size_t *capacity) noexcept nogil:
+    # Return where to put bytes that arrive: at least `least`, at most `capacity`.
     cdef Buf *b = &log.peers[peer].links[channel].input
     buf_reserve(b, least)
-    room[0] = b.capacity - b.end
+    capacity[0] = b.capacity - b.end
     return b.data + b.end
 
 
@@ -108,43 +108,43 @@ cdef size_t log_output(Log *log, uint32_t peer, uint32_t channel, const char **d
 
 cdef void log_sent(Log *log, uint32_t peer, uint32_t channel, size_t size) noexcept nogil:
     cdef Link *link = &log.peers[peer].links[channel]
-    expect(size <= buf_size(&link.output), b"more bytes went out than waited")
+    expect(size <= buf_size(&link.output), b"only queued bytes can be sent")
     buf_take(&link.output, size)
     link.bulk -= u64_min(size, link.bulk)
     if not buf_size(&link.output) and link.output.capacity > 4 * BATCH_BYTES:
         buf_trim(&link.output, 0)
 
 
-cdef inline bint paxos_has_room(size_t waiting, size_t length) noexcept nogil:
-    # Whether a frame of this length may join `waiting` queued bytes. Bulk, even a single frame of maximal length, must
-    # not keep out short frames: a promise whose last entry never fits would never be given.
+cdef inline bint link_has_room(size_t waiting, size_t length) noexcept nogil:
+    # Whether a frame of this length may be queued after `waiting` bytes. Long frames, even a single one of the maximum
+    # length, must not keep out short ones. Otherwise a promise whose last entry never fits would never be sent.
     if length <= SHORT_BYTES:
         return waiting < FRAME_BYTES_MAX + CHANNEL_RESERVE + CHANNEL_RESERVE * (length <= BARE_BYTES)
     return waiting < CHANNEL_RESERVE or waiting + length <= CHANNEL_BYTES_MAX
 
 
-cdef inline bint paxos_may_send(Log *log, uint32_t peer, uint32_t channel, size_t length) noexcept nogil:
+cdef inline bint link_may_send(Log *log, uint32_t peer, uint32_t channel, size_t length) noexcept nogil:
     cdef Link *link = &log.peers[peer].links[channel]
-    return link.up and paxos_has_room(buf_size(&link.output), length)
+    return link.up and link_has_room(buf_size(&link.output), length)
 
 
-cdef inline void paxos_lose(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
+cdef inline void link_drop(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
     paxos_drop(log, DROP_FULL if log.peers[peer].links[channel].up else DROP_CLOSED)
 
 
-cdef void paxos_send_bytes(Log *log, uint32_t peer, uint32_t channel, const char *frame, size_t length) noexcept nogil:
+cdef void link_send(Log *log, uint32_t peer, uint32_t channel, const char *frame, size_t length) noexcept nogil:
     # Like log_send, for a complete frame.
-    if paxos_may_send(log, peer, channel, length):
+    if link_may_send(log, peer, channel, length):
         buf_add(&log.peers[peer].links[channel].output, frame, length)
     else:
-        paxos_lose(log, peer, channel)
+        link_drop(log, peer, channel)
 
 
 cdef bint log_offer(
     Log *log, uint32_t peer, uint32_t channel, Head *h, const char *payload, size_t size
 ) noexcept nogil:
-    # Queue a frame if the channel is open and has room. If not, the caller keeps the payload.
-    if not paxos_may_send(log, peer, channel, HEADER_BYTES + size):
+    # Queue a frame if the channel is open and not full. If not, the caller keeps the payload.
+    if not link_may_send(log, peer, channel, HEADER_BYTES + size):
         return False
     frame_add(&log.peers[peer].links[channel].output, log.seed, h, payload, size)
     return True
@@ -156,15 +156,15 @@ cdef bint log_send(
     # Queue a frame. If the channel is closed or full the frame is lost, which the protocol tolerates.
     if log_offer(log, peer, channel, h, payload, size):
         return True
-    paxos_lose(log, peer, channel)
+    link_drop(log, peer, channel)
     return False
 
 
 cdef bint log_takes_bulk(Log *log, uint32_t peer) noexcept nogil:
-    # Whether a long frame on channel 1 would hardly delay short ones; if not, wake up when it would. Frames after the
-    # last bulk do not count. So bulk has its turn, however many others there are.
+    # Whether a long frame on channel 1 would hardly delay short ones; if not, wake up when it would. Short frames after
+    # the last long one do not count, so they can't starve long ones.
     cdef Link *link = &log.peers[peer].links[1]
-    debug_expect(link.bulk <= buf_size(&link.output), b"bulk waits that has left")
+    debug_expect(link.bulk <= buf_size(&link.output), b"bulk bytes must be within the output")
     log.peers[peer].bulk_blocked |= link.bulk >= BULK_WAITING_BYTES
     return link.bulk < BULK_WAITING_BYTES
 
@@ -187,12 +187,12 @@ cdef void peer_note_progress(Log *log, uint32_t id, const Head *h) noexcept nogi
         peer.stored = u64_max(peer.stored, h.instance)
         peer.committed = u64_max(peer.committed, h.instance)
         peer_measure_lag(log, peer, peer_has(log, id))
-    elif h.type == HEARTBEAT and h.flags < LATE_MAX and h.flags < h.instance and paxos_is_named(log, id, h.incarnation):
+    elif h.type == HEARTBEAT and h.flags < u64_min(LATE_MAX, h.instance) and members_is_voter(log, id, h.incarnation):
         peer.stored = u64_max(peer.stored, h.instance - h.flags)
     elif h.type == NACK:
         peer_note_gap(log, peer, u64_max(h.instance, 1))
     elif h.type == REJOIN:
-        peer_note_gap(log, peer, h.mark + 1)
+        peer_note_gap(log, peer, h.commit + 1)
 
 
 cdef void peer_note_gap(Log *log, Peer *peer, uint64_t first) noexcept nogil:
@@ -226,6 +226,6 @@ cdef bint peer_lags(Log *log, uint32_t id) noexcept nogil:
 
 
 cdef uint64_t log_stored(Log *log, uint32_t peer, uint64_t *disk) noexcept nogil:
-    # Return the instance up to which that replica's disk has everything, as it said itself.
+    # Return the instance up to which that replica's disk has all entries, as it reported.
     disk[0] = log.peers[peer].disk_id
     return log.peers[peer].stored

@@ -27,7 +27,7 @@ cdef void part_add(Buf *b, uint64_t number, const char *data, size_t size) noexc
 
 
 cdef inline void log_note_work(Log *log, uint64_t work) noexcept nogil:
-    # Note how much work all delivered values have caused besides their bytes.
+    # Note how much work all delivered entries have caused besides their bytes.
     log.pending.work = work
 
 
@@ -35,20 +35,20 @@ cdef inline bint pending_is_busy(Log *log) noexcept nogil:
     return log.pending.work - log.pending.work_before >= log.settings.apply_work_max
 
 
-cdef inline bint pending_waits(Log *log, const Head *h) noexcept nogil:
+cdef inline bint pending_must_wait(Log *log, const Head *h) noexcept nogil:
     cdef Acceptor *a = &log.machines.acceptor
-    if h.type == ACCEPT:   # one after a gap applies nothing, and must not take the room of those that fill it
+    if h.type == ACCEPT:   # one after a gap applies nothing, and must not displace those that fill the gap
         return log.pending.accepts or (pending_is_busy(log) and h.instance <= u64_max(a.last, a.chosen) + 1)
     if h.type == LEARN:
         return buf_size(&log.pending.frames) or pending_is_busy(log) or log_is_late(log)
     return h.type == FETCHED and buf_size(&log.pending.frames)
 
 
-cdef bint pending_keeps(Log *log, uint32_t peer, const Head *h, const char *data) noexcept nogil:
-    # Whether a frame has to wait. If so, keep it; without room it is lost.
-    if not pending_waits(log, h):
+cdef bint pending_defers(Log *log, uint32_t peer, const Head *h, const char *data) noexcept nogil:
+    # Whether a frame has to wait. If so, queue it, or drop it if the queue is full.
+    if not pending_must_wait(log, h):
         return False
-    debug_expect(not log.pending.accepts or buf_size(&log.pending.frames), b"ACCEPTs are counted that do not wait")
+    debug_expect(not log.pending.accepts or buf_size(&log.pending.frames), b"counted ACCEPTs must be in the queue")
     if buf_size(&log.pending.frames) >= PENDING_BYTES_MAX:
         paxos_drop(log, DROP_DISK_LATE)
         return True
@@ -66,8 +66,8 @@ cdef inline bint pending_is_ready(Log *log) noexcept nogil:
     return not (h.type == LEARN and log_is_late(log))
 
 
-cdef void paxos_keep_part(Log *log, uint32_t peer, const char *frame, size_t size) noexcept nogil:
-    # Without room the frame is lost, and the peer sends it again.
+cdef void pending_keep_for_driver(Log *log, uint32_t peer, const char *frame, size_t size) noexcept nogil:
+    # Queue a frame about a snapshot. If the queue is full it is lost, and the peer sends it again.
     if buf_size(&log.pending.snapshot_frames) + size <= SNAPSHOT_PARTS_BYTES_MAX:
         part_add(&log.pending.snapshot_frames, peer, frame, size)
 

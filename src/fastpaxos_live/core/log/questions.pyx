@@ -25,20 +25,20 @@ cdef inline uint64_t host_accepted_at(Machines *s, uint64_t instance) noexcept n
 
 
 cdef inline uint64_t host_sent_at(Machines *s, uint64_t instance) noexcept nogil:
-    return paxos_entry(<Log *>s.host, instance).sent
+    return entries_get(<Log *>s.host, instance).sent
 
 
 cdef inline bint host_stalled(Machines *s) noexcept nogil:
     return disk_is_stalled(&(<Log *>s.host).disk, (<Log *>s.host).now)
 
 
-cdef inline bint host_nameless(Machines *s) noexcept nogil:
+cdef inline bint host_needs_members(Machines *s) noexcept nogil:
     return members_need_entry(<Log *>s.host)
 
 
-cdef bint host_changes(Machines *s, uint64_t instance) noexcept nogil:
+cdef bint host_is_members_entry(Machines *s, uint64_t instance) noexcept nogil:
     cdef ValueHead v
-    cdef LogEntry *e = paxos_entry(<Log *>s.host, instance)
+    cdef LogEntry *e = entries_get(<Log *>s.host, instance)
     memcpy(&v, e.value.data + e.value.start, VALUE_BYTES)
     return v.kind == MEMBERS
 
@@ -47,8 +47,8 @@ cdef inline bint host_may_join(Machines *s, uint32_t source) noexcept nogil:
     return members_may_join(<Log *>s.host, source)
 
 
-cdef inline bint host_cramped(Machines *s) noexcept nogil:
-    return paxos_cramped(<Log *>s.host)
+cdef inline bint host_low_on_space(Machines *s) noexcept nogil:
+    return space_is_low(<Log *>s.host)
 
 
 cdef inline uint64_t host_above(Machines *s, uint64_t number) noexcept nogil:
@@ -64,10 +64,10 @@ cdef inline uint64_t host_left(Machines *s, uint64_t end) noexcept nogil:
     return end - log.now + TIMER_SLACK_US if end > log.now else 0
 
 
-cdef inline uint64_t host_turn(Machines *s, uint32_t source) noexcept nogil:
+cdef inline uint64_t host_stagger(Machines *s, uint32_t source) noexcept nogil:
     cdef uint64_t step = u64_min(TURN_SYNCS * (<Log *>s.host).disk.sync_us, s.lease_grant // 2)
     return (s.me + s.replicas - source - 1) % s.replicas * u64_max(TURN_US_MIN, step)
 
 
-cdef inline uint64_t host_courtesy(Machines *s) noexcept nogil:
+cdef inline uint64_t host_grace_period(Machines *s) noexcept nogil:
     return u64_max(s.lease_grant // 2, u64_min(COURTESY_SYNCS * (<Log *>s.host).disk.sync_us, 2 * s.lease_grant))

@@ -3,7 +3,7 @@
 # A write group is replayed whole or not at all. If its checksums are right, this replica wrote it, so one that can't be
 # replayed shows a bug or corruption.
 
-cdef bint paxos_group_is_sound(Log *log, const char *frames, size_t size, uint64_t mark) noexcept nogil:
+cdef bint replay_group_is_sound(Log *log, const char *frames, size_t size, uint64_t commit) noexcept nogil:
     cdef uint64_t held[SLOTS]
     cdef uint64_t chosen = log.entries.applied
     cdef size_t at = 0
@@ -16,10 +16,10 @@ cdef bint paxos_group_is_sound(Log *log, const char *frames, size_t size, uint64
         if h.type == ACCEPT or h.type == LEARN:
             if not h.instance or h.instance > <uint64_t>INSTANCE_MAX:
                 return False
-            if h.instance <= log.entries.compacted:   # a snapshot has the value chosen there
+            if h.instance <= log.entries.compacted:   # a snapshot covers it
                 at += h.length
                 continue
-            if not paxos_reaches(held, &chosen, paxos_known_before(&h)) or h.instance <= chosen:
+            if not replay_reaches(held, &chosen, replay_known_before(&h)) or h.instance <= chosen:
                 return False
             if not log.host.is_sound(log.host.self, frames + at + HEADER_BYTES, h.length - HEADER_BYTES):
                 return False
@@ -29,18 +29,18 @@ cdef bint paxos_group_is_sound(Log *log, const char *frames, size_t size, uint64
         elif h.type != PROMISED:
             return False
         at += h.length
-    return paxos_reaches(held, &chosen, mark)
+    return replay_reaches(held, &chosen, commit)
 
 
-cdef inline uint64_t paxos_known_before(const Head *h) noexcept nogil:
-    # An entry was only accepted within SLOTS of the chosen mark, and only learned right after it.
+cdef inline uint64_t replay_known_before(const Head *h) noexcept nogil:
+    # A replica accepts an entry only within SLOTS of its commit index, and learns only the one right after it.
     cdef uint64_t behind = 1 if h.type == LEARN else SLOTS
     return h.instance - behind if h.instance > behind else 0
 
 
-cdef bint paxos_reaches(const uint64_t *held, uint64_t *chosen, uint64_t mark) noexcept nogil:
-    # Whether everything up to the mark can be applied.
-    while chosen[0] < mark:
+cdef bint replay_reaches(const uint64_t *held, uint64_t *chosen, uint64_t commit) noexcept nogil:
+    # Whether all entries up to that commit index are here.
+    while chosen[0] < commit:
         if held[(chosen[0] + 1) % SLOTS] != chosen[0] + 1:
             return False
         chosen[0] += 1
@@ -48,17 +48,17 @@ cdef bint paxos_reaches(const uint64_t *held, uint64_t *chosen, uint64_t mark) n
 
 
 cdef void log_begin(
-    Log *log, uint64_t position, uint64_t instance, uint64_t history, const char *members, size_t size
+    Log *log, uint64_t position, uint64_t instance, uint64_t hash, const char *members, size_t size
 ) noexcept nogil:
-    # Begin with a log whose first group is at `position`; its header has the promise in force. `members` is a value
-    # that names the replicas that count at `instance`.
-    expect(not log.entries.applied and not log.disk.base, b"a log begins twice")
+    # Start from a compacted log whose first group is at `position`; its header has the current promise. `members` is
+    # the members entry that holds at `instance`.
+    expect(not log.entries.applied and not log.disk.base, b"only an empty log can start from a snapshot")
     log.entries.compacted = log.entries.applied = log.entries.highest = instance
-    log.entries.hash = history
-    log.entries.compacted_hash = <uint32_t>history
+    log.entries.hash = hash
+    log.entries.compacted_hash = <uint32_t>hash
     log.disk.first = log.disk.base = log.disk.durable_position = log.disk.last_durable = position
-    paxos_replay_record(log, 0, 0, instance)
-    paxos_reconfigure(log, members, size)
+    replay_record(log, 0, 0, instance)
+    members_apply(log, members, size)
 
 
 cdef size_t log_replay(Log *log, const char *data, size_t size) noexcept nogil:
@@ -71,37 +71,36 @@ cdef size_t log_replay(Log *log, const char *data, size_t size) noexcept nogil:
             break
         cursor = at + HEADER_BYTES
         end = cursor + g.size
-        if not paxos_group_is_sound(log, data + cursor, g.size, g.chosen):
+        if not replay_group_is_sound(log, data + cursor, g.size, g.chosen):
             break
         while cursor < end:
             memcpy(&h, data + cursor, HEADER_BYTES)
-            paxos_replay_frame(log, g.position + cursor - at, &h, data + cursor)
+            replay_frame(log, g.position + cursor - at, &h, data + cursor)
             cursor += h.length
-        paxos_replay_record(log, g.promised, 0, g.chosen)
+        replay_record(log, g.promised, 0, g.chosen)
         disk_replayed(&log.disk, &g)
         at += g.length
     return at
 
 
 cdef void log_know_chosen(Log *log, uint64_t instance) noexcept nogil:
-    # A snapshot of this replica has all values up to this instance. So they are chosen, even if the log does not say
-    # so: its last mark may be older than the snapshot.
+    # Commit up to an instance that this replica's snapshot covers: the log's last commit index may be older.
     cdef uint64_t at = log.entries.applied
     while at < instance and log.entries.slots[(at + 1) % SLOTS].instance == at + 1:
         at += 1
     if at == instance:
-        paxos_replay_record(log, 0, 0, instance)
+        replay_record(log, 0, 0, instance)
 
 
-cdef void paxos_replay_record(Log *log, uint64_t number, uint64_t instance, uint64_t mark) noexcept nogil:
+cdef void replay_record(Log *log, uint64_t number, uint64_t instance, uint64_t commit) noexcept nogil:
     cdef Message m = paxos_event(log, M_RECORD)
     m.number = number
     m.instance = instance
-    m.mark = mark
-    paxos_remember(log, &m)
+    m.commit = commit
+    replay_step(log, &m)
 
 
-cdef void paxos_remember(Log *log, const Message *m) noexcept nogil:
+cdef void replay_step(Log *log, const Message *m) noexcept nogil:
     # Feed a record to the acceptor. Its actions were executed before: the log has their result.
     cdef Out out
     out.count = 0
@@ -109,17 +108,17 @@ cdef void paxos_remember(Log *log, const Message *m) noexcept nogil:
     paxos_apply_chosen(log)
 
 
-cdef void paxos_replay_frame(Log *log, uint64_t position, const Head *h, const char *data) noexcept nogil:
+cdef void replay_frame(Log *log, uint64_t position, const Head *h, const char *data) noexcept nogil:
     cdef EventSource source
     cdef Message m
     if h.type == PROMISED or h.instance <= log.entries.compacted:
-        paxos_replay_record(log, 0 if h.type == LEARN else h.number, 0, 0)
+        replay_record(log, 0 if h.type == LEARN else h.number, 0, 0)
         return
-    paxos_replay_record(log, 0, 0, paxos_known_before(h))
-    source = paxos_source(h, data)
-    m = paxos_message(log, log.me, h)
-    paxos_store(log, position, &m, &source)
+    replay_record(log, 0, 0, replay_known_before(h))
+    source = arrival_source(h, data)
+    m = arrival_message(log, log.me, h)
+    entries_store(log, position, &m, &source)
     if h.type == LEARN:
-        paxos_remember(log, &m)
+        replay_step(log, &m)
     else:
-        paxos_replay_record(log, h.number, h.instance, 0)
+        replay_record(log, h.number, h.instance, 0)

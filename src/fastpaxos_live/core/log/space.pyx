@@ -1,6 +1,6 @@
 # Free space on the disks of this replica and its peers. Writes are refused while a new master can still take over.
 
-cdef inline void paxos_note_room(Log *log, Peer *peer, uint64_t free_bytes, uint64_t sent) noexcept nogil:
+cdef inline void space_note(Log *log, Peer *peer, uint64_t free_bytes, uint64_t sent) noexcept nogil:
     # Note the free space in a peer's reply to a frame that was sent at that time; 0: the time is unknown.
     log.limited_peers += (free_bytes > 0) - (peer.free_bytes > 0)
     peer.free_bytes = free_bytes
@@ -9,27 +9,27 @@ cdef inline void paxos_note_room(Log *log, Peer *peer, uint64_t free_bytes, uint
 
 
 cdef bint log_full(Log *log, uint64_t size) noexcept nogil:
-    # Whether this replica's log, or those of too many peers, lack room for a value of `size` bytes. That includes room
-    # to propose it and everything in flight once more, as a new master may have to.
+    # Whether this replica, or too many peers, lack space for a value of `size` bytes. There must also be space to
+    # propose it and all entries in flight once more, as a new master may have to.
     cdef uint64_t flying, need
     cdef uint32_t peer, lack = 0, fit = 1
     if not (log.disk.limit or log.limited_peers):
         return False
-    need = log_in_flight(log, &flying) * disk_record(&log.disk)
-    need += flying + 2 * size + disk_record(&log.disk)
-    if disk_full(&log.disk, need):
+    need = log_in_flight(log, &flying) * disk_overhead(&log.disk)
+    need += flying + 2 * size + disk_overhead(&log.disk)
+    if disk_is_full(&log.disk, need):
         return True
     for peer in range(1, log.replicas + 1):
         if log.peers[peer].links[0].up:
-            if 0 < log.peers[peer].free_bytes < need + paxos_unseen(log, peer):
+            if 0 < log.peers[peer].free_bytes < need + space_unreported(log, peer):
                 lack += 1
             else:
                 fit += 1
     return lack and fit < log_quorum(log)
 
 
-cdef uint64_t paxos_unseen(Log *log, uint32_t peer) noexcept nogil:
-    # Return the bytes proposed here that the peer's log may not have held yet when it reported its room.
+cdef uint64_t space_unreported(Log *log, uint32_t peer) noexcept nogil:
+    # Return the bytes of proposals that may not have been in the peer's log when it reported its free space.
     cdef Reign *r = &log.machines.reign
     cdef uint64_t instance = r.proposed, size = 0
     cdef LogEntry *e
@@ -37,13 +37,13 @@ cdef uint64_t paxos_unseen(Log *log, uint32_t peer) noexcept nogil:
         e = &log.entries.slots[instance % SLOTS]
         if e.instance != instance or e.sent < log.peers[peer].free_at:
             break
-        size += buf_size(&e.value) + disk_record(&log.disk)
+        size += buf_size(&e.value) + disk_overhead(&log.disk)
         instance -= 1
     return size
 
 
-cdef bint paxos_cramped(Log *log) noexcept nogil:
-    # Whether a boost would use up room that is reserved for elections.
+cdef bint space_is_low(Log *log) noexcept nogil:
+    # Whether a boost would use space that a replica reserves for elections.
     cdef uint32_t peer
     for peer in range(1, log.replicas + 1):
         if log.peers[peer].free_bytes and log.peers[peer].links[0].up:
@@ -51,20 +51,20 @@ cdef bint paxos_cramped(Log *log) noexcept nogil:
     return log_full(log, VALUE_BYTES)
 
 
-cdef bint paxos_no_room(Log *log, const Head *h, const char *value) noexcept nogil:
-    # Whether to drop the frame because the disk lags or is full. Even a full disk takes entries that a new master
-    # needs, as long as they fit into the files. The same holds for an entry that is in the log already and turns out to
-    # be chosen.
+cdef bint space_drops(Log *log, const Head *h, const char *value) noexcept nogil:
+    # Whether an ACCEPT or LEARN is dropped because the disk is far behind, or full. A full disk still takes the entries
+    # that a new master needs, as long as they fit into its files. The same holds for an entry that is in the log
+    # already and turns out to be chosen: it is written once more.
     cdef ValueHead v
     if disk_backlog(&log.disk) > 2 * DISK_BYTES_HIGH:
         paxos_drop(log, DROP_DISK_LATE)
         return True
-    if not disk_full(&log.disk, h.length - HEADER_BYTES):
+    if not disk_is_full(&log.disk, h.length - HEADER_BYTES):
         return False
-    if not disk_ends(&log.disk, h.length - HEADER_BYTES):
+    if not disk_is_exhausted(&log.disk, h.length - HEADER_BYTES):
         if h.flags if h.type == ACCEPT else host_accepted_at(&log.machines, h.instance):
             return False
-        expect(h.length >= HEADER_BYTES + VALUE_BYTES, b"a value came in that has no header")
+        expect(h.length >= HEADER_BYTES + VALUE_BYTES, b"an entry must have a header")
         memcpy(&v, value, VALUE_BYTES)
         if v.kind != OPERATIONS:
             return False

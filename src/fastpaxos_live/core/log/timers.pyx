@@ -26,21 +26,22 @@ cdef uint64_t timers_wakeup(Log *log) noexcept nogil:
         at = u64_min(s.coordinator.deadline, s.coordinator.resend)
     elif s.reign.state != REIGN_IDLE:
         at = s.reign.beat
-        if s.boost.at < at and log_may_propose(log) and not (is_stalled or paxos_cramped(log)):
+        if s.boost.at < at and log_may_propose(log) and not (is_stalled or space_is_low(log)):
             at = s.boost.at
     elif s.election.state == ELECTION_ASKING:
         at = s.election.deadline
-    elif s.acceptor.state == ACCEPTOR_MUTE:
+    elif s.acceptor.state == ACCEPTOR_NONVOTING:
         at = log.now + 2 * log.settings.beat_us
     elif is_stalled:
         at = log.now + log.disk.stall_us   # the write ends before that, or the next check waits as long
     else:
         at = election_due(s)
-    return u64_min(at, s.acceptor.quiet) if s.acceptor.state == ACCEPTOR_SILENT else at
+    return u64_min(at, s.acceptor.silent_until) if s.acceptor.state == ACCEPTOR_SILENT else at
 
 
-cdef void paxos_watch_disk(Log *log) noexcept nogil:
-    # End this replica's mastership if the disks of a majority make progress without it.
+cdef void timers_watch_disk(Log *log) noexcept nogil:
+    # Step down if this master's disk is stalled while those of a majority make progress. Heartbeats need no disk, so no
+    # peer would notice.
     cdef Reign *r = &log.machines.reign
     cdef uint32_t peer, moved = 0
     if r.state == REIGN_IDLE or not disk_is_stalled(&log.disk, log.now):

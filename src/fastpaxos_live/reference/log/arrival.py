@@ -20,8 +20,8 @@ from .space import Space
 MESSAGE_OF = {frame: message for message, frame in FRAME_OF.items()}
 # The fields of an event that `message` sets, in order. Some have another name in the header of a frame.
 FIELDS = (
-    "type", "sender", "now", "number", "yes", "mark", "promised", "wait", "instance", "accepted", "value", "high",
-    "sent", "span",
+    "type", "sender", "now", "number", "yes", "commit", "promised", "wait", "instance", "accepted", "value", "high",
+    "sent", "lease",
 )  # fmt: skip
 assert M.Message.__slots__[: len(FIELDS)] == FIELDS
 
@@ -30,7 +30,7 @@ def message(type: int, sender: int, now: int, frame: Frame) -> M.Message:
     """Return the event for a frame."""
     extra, instance = frame.extra, frame.instance
     return M.Message(  # by position, which is faster; FIELDS has the order
-        type, sender, now, frame.number, frame.flags, frame.mark, extra, frame.sent, instance, extra, 0, instance,
+        type, sender, now, frame.number, frame.flags, frame.commit, extra, frame.sent, instance, extra, 0, instance,
         frame.sent, extra)
 
 
@@ -95,11 +95,11 @@ class Arrival:
         owner = frame.sender if type in F.OF_SENDER else self.settings.replica if type in F.OF_RECEIVER else 0
         if owner and Questions.owner(frame.number) != owner:
             return False
-        if frame.instance > INSTANCE_MAX or frame.mark > INSTANCE_MAX:
+        if frame.instance > INSTANCE_MAX or frame.commit > INSTANCE_MAX:
             return False
         if not self._is_near(frame.number) or type in F.WITH_NUMBER and not self._is_near(frame.extra):
             return False
-        if type in F.WITH_SPAN and frame.extra > SPAN_US_MAX:
+        if type in F.WITH_LEASE and frame.extra > SPAN_US_MAX:
             return False
         return type not in F.WITH_VALUE or frame.instance > 0 and self.host.is_sound(frame.payload)
 
@@ -111,7 +111,7 @@ class Arrival:
     def _is_stale(self, frame: Frame) -> bool:
         """Return whether to drop a reply: its sender is no voter, or the request is from before a reboot."""
         type = frame.type
-        if (type in F.OF_LIFE or type == F.REJOIN) and not self.members.note_reply(frame.sender, frame):
+        if (type in F.OF_VOTERS or type == F.REJOIN) and not self.members.note_reply(frame.sender, frame):
             self.dropped[DROP_REPLACED] += 1
             return True
         if (type == F.ACK or type == F.HEARTBEAT_ACK) and frame.sent > self.clock.now:
@@ -124,8 +124,8 @@ class Arrival:
         self.progress.note(id, frame, type == F.HEARTBEAT and self.members.is_voter(id, frame.incarnation))
         if type == F.ACK or type == F.HEARTBEAT_ACK or type == F.NACK:
             self.space.note(self.peers[id], frame.extra, frame.sent)
-            if type == F.HEARTBEAT_ACK and frame.mark:
-                self.host.confirm_state(frame.mark)
+            if type == F.HEARTBEAT_ACK and frame.commit:
+                self.host.confirm_state(frame.commit)
         elif type == F.PROMISE:
             self.space.note(self.peers[id], frame.sent, self.clock.now)
         if type == F.NACK:
@@ -152,8 +152,8 @@ class Arrival:
     def _on_message(self, frame: Frame, data: bytes) -> None:
         type, id, m = frame.type, frame.sender, self.machines
         if type == F.ENTRY and frame.number == m.coordinator.number:
-            if self._repetition_counts(id, frame.mark, frame.instance, whole=True):
-                self.events.raise_event(M.M_PROGRESS, source=id, mark=frame.mark, instance=frame.instance, yes=True)
+            if self._repetition_counts(id, frame.commit, frame.instance, whole=True):
+                self.events.raise_event(M.M_PROGRESS, source=id, commit=frame.commit, instance=frame.instance, yes=True)
         if self._step(frame, data) == M.IGNORED:
             self.dropped[DROP_NEEDLESS] += 1
         of_master = type == F.ACCEPT or type == F.HEARTBEAT
@@ -169,24 +169,24 @@ class Arrival:
         """Extend timeouts when the header of a long frame is here, but not all of its payload."""
         c = self.machines.coordinator
         if c.state == M.COORDINATOR_PREPARING and data[at + 13] == F.ENTRY:
-            number, instance, mark = (int.from_bytes(data[at + i : at + i + 8], "little") for i in (24, 32, 40))
+            number, instance, commit = (int.from_bytes(data[at + i : at + i + 8], "little") for i in (24, 32, 40))
             if number == c.number:
-                counts = self._repetition_counts(id, mark, instance, whole=False)
-                self.events.raise_event(M.M_PROGRESS, source=id, mark=mark, instance=instance, yes=counts)
+                counts = self._repetition_counts(id, commit, instance, whole=False)
+                self.events.raise_event(M.M_PROGRESS, source=id, commit=commit, instance=instance, yes=counts)
         elif data[at + 13] == F.LEARN:
             self.catchup.at = self.clock.now
 
-    def _repetition_counts(self, id: int, mark: int, instance: int, whole: bool) -> bool:
+    def _repetition_counts(self, id: int, commit: int, instance: int, whole: bool) -> bool:
         """Return whether an ENTRY that was received before extends the election's deadline.
 
         After a reconnect, a peer repeats its promise from the first entry. A repetition counts only if the previous one
         brought new entries, so that every attempt ends.
         """
         c, peer = self.machines.coordinator, self.peers[id]
-        got = c.got[id] if c.after[id] == mark else 0
+        got = c.got[id] if c.after[id] == commit else 0
         if peer.repeat_number != c.number:
             peer.repeat_number, peer.repeat_from, peer.repeat_before = c.number, 0, 0
-        if whole and instance == mark + 1:
+        if whole and instance == commit + 1:
             peer.repeat_before, peer.repeat_from = peer.repeat_from, got
         return instance <= got and got > peer.repeat_before
 

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from ..._api import DiskRead
 from ...codec.frames import BadFrame, Frame, frame_decode
 from ...spec.drops import DROP_ASKED, DROP_BUSY, DROP_NEEDLESS
-from ...spec.formats import ACCEPT, FETCH, FETCHED, FETCHED_ALL, FETCHED_DIFFERS, FETCHED_GONE, HISTORY_KNOWN, LEARN
+from ...spec.formats import ACCEPT, FETCH, FETCHED, FETCHED_ALL, FETCHED_COMPACTED, FETCHED_DIVERGED, HASH_KNOWN, LEARN
 from ...spec.limits import DISK_BYTES_HIGH, FETCH_AHEAD_MAX, SERVED_MAX
 from . import machines as M
 from .disk import LogDisk
@@ -61,10 +61,10 @@ class CatchUp:
         if self.pending.accepts:  # they may be all that it lacks
             return
         known = max(a.last, a.chosen) if frame.number == a.reign else a.chosen
-        accepts = frame.number >= a.promised and a.state != M.ACCEPTOR_MUTE
+        accepts = frame.number >= a.promised and a.state != M.ACCEPTOR_NONVOTING
         if frame.type == ACCEPT and accepts and frame.instance <= known:
             self.follows = True
-        elif frame.mark > a.chosen and (frame.number >= a.promised or a.state == M.ACCEPTOR_MUTE):
+        elif frame.commit > a.chosen and (frame.number >= a.promised or a.state == M.ACCEPTOR_NONVOTING):
             self.fetch(master)
 
     def poll(self) -> None:
@@ -73,7 +73,7 @@ class CatchUp:
         An entry may name its disk by now, and without its vote there may be no master.
         """
         a, s = self.acceptor, self.settings
-        if a.state == M.ACCEPTOR_MUTE and self.clock.now >= max(a.until, self.at + 2 * s.beat_us):
+        if a.state == M.ACCEPTOR_NONVOTING and self.clock.now >= max(a.until, self.at + 2 * s.beat_us):
             self.fetch(s.replica % s.replicas + 1)
 
     def _may_fetch(self) -> bool:
@@ -101,7 +101,7 @@ class CatchUp:
             self.backoff = 0
         rank = (peer - (peer > me) - 1 + self.skip) % (self.settings.replicas - 1) + 1  # among the peers
         self.peer, self.at, self.first = rank + (rank >= me), now, self.acceptor.chosen + 1
-        hash = HISTORY_KNOWN | self.entries.hash & LOW_HALF if self.entries.applied + 1 == self.first else 0
+        hash = HASH_KNOWN | self.entries.hash & LOW_HALF if self.entries.applied + 1 == self.first else 0
         self.peers[self.peer].links[1].send(self.members.frame(FETCH, instance=self.first, extra=hash))
 
     def note_learned(self, sender: Peer) -> None:
@@ -119,17 +119,17 @@ class CatchUp:
             self.dropped[DROP_NEEDLESS] += 1
             return
         self.peer = self.peers[id].fetch_timeouts = 0
-        if frame.flags == FETCHED_GONE:
+        if frame.flags == FETCHED_COMPACTED:
             if self.missing != self.first:
                 self.missing, self.missing_skip = self.first, self.skip
                 for peer in self.peers:
                     peer.compacted = False
             self.peers[id].compacted = True
-        elif frame.flags == FETCHED_DIFFERS:
+        elif frame.flags == FETCHED_DIVERGED:
             self.divergence.note_refusal(id, self.first - 1)
         if frame.instance == self.first:
             self.skip += 1  # it lacks the entry, or can't read it: asking it again at once would not help
-        elif frame.mark >= frame.instance == self.acceptor.chosen + 1 and not self.follows:
+        elif frame.commit >= frame.instance == self.acceptor.chosen + 1 and not self.follows:
             self.fetch(id)
 
     def _ends_fetch(self, id: int, frame: Frame) -> bool:
@@ -181,9 +181,9 @@ class FetchServer:
         elif not 0 < first <= entries.applied:
             self._send_fetched(id, first)
         elif first <= entries.compacted:
-            self._send_fetched(id, first, FETCHED_GONE)
+            self._send_fetched(id, first, FETCHED_COMPACTED)
         elif frame.extra and entries.hash_at(first - 1) != frame.extra & LOW_HALF:
-            self._send_fetched(id, first, FETCHED_DIFFERS)
+            self._send_fetched(id, first, FETCHED_DIVERGED)
         elif not entries.is_durable(first):
             self._send_fetched(id, first)
         else:
@@ -233,7 +233,8 @@ class FetchServer:
         window.until = 0
 
     def _send_fetched(self, id: int, after: int, why: int = FETCHED_ALL) -> None:
-        self.peers[id].links[1].send(self.members.frame(FETCHED, instance=after, mark=self.acceptor.chosen, flags=why))
+        frame = self.members.frame(FETCHED, instance=after, commit=self.acceptor.chosen, flags=why)
+        self.peers[id].links[1].send(frame)
 
     def read_done(self, position: int, data: bytes) -> int:
         """Send the chosen entries that are in the bytes read; return the instance of a damaged one, or 0.

@@ -9,12 +9,12 @@ from typing import NamedTuple
 
 from ... import _api
 from ...codec.frames import Frame
-from ...spec.formats import HISTORY_BYTES, HistoryRecord, packing
+from ...spec.formats import HASH_RECORD_BYTES, HashRecord, packing
 from .entries import LOW_HALF, Entries
 from .machines import Acceptor
 from .settings import Clock, Host
 
-_RECORD = packing(HistoryRecord)
+_RECORD = packing(HashRecord)
 
 
 class Hashes(NamedTuple):
@@ -49,7 +49,7 @@ class Divergence:
         If both have applied the same instance, the layer above compares the states. An older master is not compared: it
         will follow the newest one, and then find the difference itself.
         """
-        if len(heartbeat.payload) < HISTORY_BYTES or heartbeat.number < self.acceptor.promised:
+        if len(heartbeat.payload) < HASH_RECORD_BYTES or heartbeat.number < self.acceptor.promised:
             return
         entries = self.entries
         instance, hash, state = _RECORD.unpack_from(heartbeat.payload)

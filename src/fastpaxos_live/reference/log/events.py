@@ -84,7 +84,7 @@ class Events:
     held: deque[Held] = field(default_factory=deque)
     offers: dict[int, bytes] = field(default_factory=dict)  # values that came with promises, by instance
     served: bool = False  # whether this replica is master, as last reported to the layer above
-    lease_to_save: int = 0  # a lease duration (us) that must become durable before it is granted; 0: none
+    lease_to_store: int = 0  # a lease duration (us) that must become durable before it is granted; 0: none
     noop_wanted: bool = False  # a follower needs an entry of this master to start accepting: propose any
     nack_at: int = 0  # until then this replica sends no further NACK ...
     nack_instance: int = 0  # ... for this instance
@@ -163,8 +163,8 @@ class Events:
             self.offers[m.instance] = source.value
         elif m.type == M.M_FETCH:
             self.catchup.fetch(m.source)
-        elif m.type == M.M_LASTING:
-            self.lease_to_save = m.span
+        elif m.type == M.M_STORE_LEASE:
+            self.lease_to_store = m.lease
         elif m.type == M.M_WANT:
             self.noop_wanted = True
 
@@ -249,22 +249,22 @@ class Events:
     def _frame(self, m: M.Message) -> bytes:
         # spec/formats.py has the meaning of each field, by type.
         type, disk, me = m.type, self.disk, self.settings.replica
-        instance, mark, sent, extra, flags, payload = m.instance, m.mark, m.sent, m.promised, int(m.yes), b""
+        instance, commit, sent, extra, flags, payload = m.instance, m.commit, m.sent, m.promised, int(m.yes), b""
         if type == M.M_ACK or type == M.M_NACK:
             extra = disk.free_bytes()
         elif type == M.M_HEARTBEAT:
-            extra, payload = m.span, self.divergence.hashes()
+            extra, payload = m.lease, self.divergence.hashes()
             flags = min(LATE_MAX, instance - min(instance, self.machines.reign.acked[me]))
         elif type == M.M_HEARTBEAT_ACK:
             extra = disk.free_bytes()
-            mark = self.divergence.same_sent if self.divergence.same_number == m.number else 0
+            commit = self.divergence.same_sent if self.divergence.same_number == m.number else 0
             instance = self.machines.acceptor.chosen if disk.frontier() <= disk.durable_group else 0
         elif type == M.M_PROMISE:
             instance, sent, extra = m.high, disk.free_bytes(), self.clock.wall
         elif type == M.M_PREVOTE_REPLY:
             sent = m.wait
         return frame_encode(
-            disk.seed, FRAME_OF[type], me, self.members.incarnation, m.number, instance, mark, sent, extra, flags,
+            disk.seed, FRAME_OF[type], me, self.members.incarnation, m.number, instance, commit, sent, extra, flags,
             payload)
 
     def _may_nack(self, instance: int) -> bool:
@@ -278,16 +278,16 @@ class Events:
 
     def _send_entries(self, to: int, promise: M.Message) -> None:
         # All entries above the commit index go before the promise, in order.
-        for instance in range(promise.mark + 1, promise.high + 1):
+        for instance in range(promise.commit + 1, promise.high + 1):
             entry = self.entries.get(instance)
             if to == self.settings.replica:
                 m = M.Message(
-                    M.M_ENTRY, to, self.clock.now, number=promise.number, mark=promise.mark, instance=instance,
+                    M.M_ENTRY, to, self.clock.now, number=promise.number, commit=promise.commit, instance=instance,
                     accepted=entry.number)
                 self.step(m, EventSource(b"", entry.value, 0))
             else:
                 self.peers[to].links[0].send(self.members.frame(
-                    ENTRY, number=promise.number, mark=promise.mark, instance=instance, extra=entry.number,
+                    ENTRY, number=promise.number, commit=promise.commit, instance=instance, extra=entry.number,
                     payload=entry.value))
 
     def _send_accept(self, to: int, m: M.Message, source: EventSource) -> None:
@@ -295,7 +295,7 @@ class Events:
         value = self._value(m, source)
         m.yes = self._is_needed(m, value)
         data = self.members.frame(
-            ACCEPT, number=m.number, instance=m.instance, mark=m.mark, sent=m.sent, extra=m.span, flags=int(m.yes),
+            ACCEPT, number=m.number, instance=m.instance, commit=m.commit, sent=m.sent, extra=m.lease, flags=int(m.yes),
             payload=value)
         if to == M.ALL:
             row = self.step(m, EventSource(data, value, 0))

@@ -80,7 +80,7 @@ def _peers(s: LogSettings, texts: list[str], dropped: list[int]) -> list[Peer]:
 class PaxosLog:
     """One replica's log. The layer above calls its methods, and reads no fields.
 
-    A method without a docstring implements one of `_api.LogInterface`, which documents it.
+    `_api.LogInterface` documents the methods without a docstring; reference/api/log.py maps its names to these.
     """
 
     def __init__(self, config: dict, host: Host) -> None:
@@ -157,7 +157,7 @@ class PaxosLog:
     def candidate(self) -> bool:
         """Return whether this replica is trying to become master."""
         m = self.machines
-        return m.election.state != M.ELECTION_RESTING or m.coordinator.state != M.COORDINATOR_IDLE or self.opening()
+        return m.election.state != M.ELECTION_IDLE or m.coordinator.state != M.COORDINATOR_IDLE or self.opening()
 
     def leader(self) -> int:
         """Return the replica that this one follows, or 0; from the end of its election on, that is itself."""
@@ -189,13 +189,13 @@ class PaxosLog:
         m, now = self.machines, self.time.now
         return max(0, M.reign_base(m, now) + m.lease_master - now) if self.serving() else 0
 
-    def span_wanted(self) -> int:
-        return self.events.lease_to_save
+    def lease_duration_wanted(self) -> int:
+        return self.events.lease_to_store
 
-    def span_kept(self, lease_us: int) -> None:
-        if lease_us == self.events.lease_to_save:  # any other duration is about to be overwritten
-            self.events.lease_to_save = 0
-            self.events.raise_event(M.M_KEPT, span=lease_us)
+    def lease_duration_stored(self, lease_us: int) -> None:
+        if lease_us == self.events.lease_to_store:  # any other duration is about to be overwritten
+            self.events.lease_to_store = 0
+            self.events.raise_event(M.M_LEASE_STORED, lease=lease_us)
 
     # --- entries
     def applied(self) -> int:
@@ -251,7 +251,7 @@ class PaxosLog:
         self.events.noop_wanted = False
         self.events.apply_chosen()
 
-    def history_state(self) -> int:
+    def hash(self) -> int:
         """Return the log hash up to the last entry applied."""
         return self.entries.hash
 
@@ -260,21 +260,21 @@ class PaxosLog:
         entries = self.entries
         return entries.compacted <= instance <= entries.applied and entries.hash_at(instance) == hash & LOW_HALF
 
-    def other_history(self) -> _api.Divergence:
+    def diverged(self) -> _api.Divergence:
         return self.divergence.found
 
     # --- members
-    def life(self) -> int:
+    def incarnation(self) -> int:
         return self.members.incarnation
 
-    def is_back(self) -> bool:
+    def votes_durably(self) -> bool:
         return self.members.incarnation > 0 and self.members.group <= self.disk.durable_group
 
-    def named(self) -> bytes:
+    def members_entry(self) -> bytes:
         """Return a members entry for the current members."""
         return self.members.value()
 
-    def beyond(self) -> int:
+    def unconfigured_members(self) -> int:
         return self.members.unconfigured
 
     def is_taken(self, peer: int, disk_id: int) -> bool:
@@ -316,7 +316,7 @@ class PaxosLog:
             peer.window.asked = peer.window.next = peer.window.until = 0
             peer.fetch_sent = peer.fetch_helped = False
         elif was_up:
-            self.events.raise_event(M.M_GONE, source=id)
+            self.events.raise_event(M.M_DISCONNECTED, source=id)
 
     def feed(self, peer: int, channel: int, data: bytes) -> bool:
         return self.arrival.feed(peer, channel, data)
@@ -399,7 +399,7 @@ class PaxosLog:
         return self.server.read_done(position, data)
 
     # --- snapshots and compaction
-    def begins(self) -> int:
+    def compacted(self) -> int:
         """Return the last compacted instance."""
         return self.entries.compacted
 
@@ -413,10 +413,10 @@ class PaxosLog:
     def needs_from(self, instance: int) -> int:
         return self.entries.needs_from(instance)
 
-    def forget(self, instance: int, position: int) -> None:
+    def compact(self, instance: int, position: int) -> None:
         self.entries.compact(instance, position)
 
-    def lacks(self) -> list[int]:
+    def snapshot_sources(self) -> list[int]:
         return self.catchup.snapshot_sources()
 
     def drain_parts(self) -> list[SnapshotFrame]:

@@ -161,7 +161,7 @@ class Progress:
         elif type == NACK:
             self._note_gap(peer, max(frame.instance, 1))
         elif type == REJOIN:
-            self._note_gap(peer, frame.mark + 1)
+            self._note_gap(peer, frame.commit + 1)
 
     def _note_gap(self, peer: Peer, first: int) -> None:
         # Entries that are still in memory are sent again, and new ones follow them without a gap.

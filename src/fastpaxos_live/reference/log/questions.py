@@ -58,16 +58,16 @@ class Questions:
     def stalled(self) -> bool:
         return self.disk.is_stalled(self.clock.now)
 
-    def nameless(self) -> bool:
+    def needs_members(self) -> bool:
         return self.members.needs_entry()
 
-    def changes(self, instance: int) -> bool:
+    def is_members_entry(self, instance: int) -> bool:
         return value_header(self.entries.get(instance).value).kind == MEMBERS
 
     def may_join(self, source: int) -> bool:
         return self.members.may_join(source)
 
-    def cramped(self) -> bool:
+    def low_on_space(self) -> bool:
         return self.space.is_low()
 
     def above(self, number: int) -> int:
@@ -80,11 +80,11 @@ class Questions:
     def left(self, end: int) -> int:
         return end - self.clock.now + TIMER_SLACK_US if end > self.clock.now else 0
 
-    def turn(self, source: int) -> int:
+    def stagger(self, source: int) -> int:
         s = self.settings
         step = max(TURN_US_MIN, min(TURN_SYNCS * self.disk.sync_us, s.lease_us // 2))
         return (s.replica + s.replicas - source - 1) % s.replicas * step
 
-    def courtesy(self) -> int:
+    def grace_period(self) -> int:
         lease_us = self.settings.lease_us
         return max(lease_us // 2, min(COURTESY_SYNCS * self.disk.sync_us, 2 * lease_us))

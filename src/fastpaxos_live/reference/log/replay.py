@@ -21,7 +21,7 @@ from .settings import Host, LogSettings
 
 
 def group_is_sound(
-    applied: int, holds: Callable[[int], bool], frames: Iterable[Frame], mark: int, is_sound: Callable[[bytes], bool],
+    applied: int, holds: Callable[[int], bool], frames: Iterable[Frame], commit: int, is_sound: Callable[[bytes], bool],
     compacted: int = 0,
 ) -> bool:
     """Return whether a group can be replayed.
@@ -32,9 +32,9 @@ def group_is_sound(
     """
     chosen, added = applied, set()
 
-    def reaches(mark: int) -> bool:
+    def reaches(commit: int) -> bool:
         nonlocal chosen
-        while chosen < mark:
+        while chosen < commit:
             if not (chosen + 1 in added or holds(chosen + 1)):
                 return False
             chosen += 1
@@ -53,7 +53,7 @@ def group_is_sound(
                 chosen = frame.instance
         elif frame.type != PROMISED:
             return False
-    return reaches(mark)
+    return reaches(commit)
 
 
 def known_before(frame: Frame) -> int:
@@ -84,7 +84,7 @@ class Replay:
         entries.compacted = entries.applied = entries.highest = instance
         entries.hash, entries.compacted_hash = hash, hash & LOW_HALF
         disk.first = disk.base = disk.durable_position = disk.last_durable = position
-        self._record(mark=instance)
+        self._record(commit=instance)
         self.members.apply(members)
         self.events.reconfigure()
 
@@ -101,7 +101,7 @@ class Replay:
             for frame in group.frames:
                 self._frame(position, frame)
                 position += HEADER_BYTES + len(frame.payload)
-            self._record(number=group.promised, mark=group.chosen)
+            self._record(number=group.promised, commit=group.chosen)
             self.disk.replayed(group)
             at += group.length
         return at
@@ -109,7 +109,7 @@ class Replay:
     def know_chosen(self, instance: int) -> None:
         """Commit up to an instance that this replica's snapshot covers: the log's last commit index may be older."""
         if all(map(self.entries.holds, range(self.entries.applied + 1, instance + 1))):
-            self._record(mark=instance)
+            self._record(commit=instance)
 
     def _record(self, **fields: int) -> None:
         self._step(M.Message(M.M_RECORD, self.settings.replica, 0, **fields))
@@ -123,7 +123,7 @@ class Replay:
         if frame.type == PROMISED or frame.instance <= self.entries.compacted:
             self._record(number=0 if frame.type == LEARN else frame.number)
             return
-        self._record(mark=known_before(frame))
+        self._record(commit=known_before(frame))
         m = message(MESSAGE_OF[frame.type], self.settings.replica, 0, frame)
         self.entries.store(position, m, frame.payload)
         if frame.type == LEARN:

@@ -47,13 +47,13 @@ class Timers:
                 at = m.boost.at
         elif m.election.state == M.ELECTION_ASKING:
             at = m.election.deadline
-        elif m.acceptor.state == M.ACCEPTOR_MUTE:
+        elif m.acceptor.state == M.ACCEPTOR_NONVOTING:
             at = now + 2 * m.heartbeat_period
         elif self.disk.is_stalled(now):
             at = now + self.disk.stall_us  # the write ends before that, or the next check waits as long
         else:
             at = M.election_due(m)
-        return min(at, m.acceptor.quiet) if m.acceptor.state == M.ACCEPTOR_SILENT else at
+        return min(at, m.acceptor.silent_until) if m.acceptor.state == M.ACCEPTOR_SILENT else at
 
     def watch_disk(self) -> None:
         """Step down if this master's disk is stalled while those of a majority make progress.

@@ -1,13 +1,13 @@
-"""Two histories: a disk was put back, no replica noticed, and a majority chose another value where one was known."""
+"""Log divergence: disks were rolled back unnoticed, and a majority chose another entry where one was chosen."""
 
 import pytest
 from tests.kit.hand import BEAT_US, CELL_ID, LEASE_US, Cell
 
 from fastpaxos_live.codec.frames import frame_encode
-from fastpaxos_live.spec.formats import HEARTBEAT, HistoryRecord, packing
+from fastpaxos_live.spec.formats import HEARTBEAT, HashRecord, packing
 from fastpaxos_live.spec.limits import SLOTS
 
-RECORD = packing(HistoryRecord)
+RECORD = packing(HashRecord)
 NONE = 0, 0
 
 
@@ -38,21 +38,21 @@ def fork(cell: Cell, known: int, others_know: int) -> int:
     return odd
 
 
-@pytest.mark.parametrize(("known", "others_know"), [(3, 3), (SLOTS + 10, 1), (3, SLOTS + 10)])
-def test_who_knows_another_history_finds_out(cell: Cell, known: int, others_know: int) -> None:
-    """Also if it has much more than the master, or much less; then it learns none of the others' old values."""
+@pytest.commit.parametrize(("known", "others_know"), [(3, 3), (SLOTS + 10, 1), (3, SLOTS + 10)])
+def test_a_replica_with_a_diverged_log_finds_out(cell: Cell, known: int, others_know: int) -> None:
+    """Also if it has much more than the master, or much less; then it learns none of the others' old entries."""
     odd = fork(cell, known, others_know)
     cell.boot(odd)
     had = cell.replicas[odd].status()["instance_applied"]
-    cell.until(lambda: cell.replicas[odd].other_history() != NONE, 2 * LEASE_US)
-    master, instance = cell.replicas[odd].other_history()
+    cell.until(lambda: cell.replicas[odd].log_divergence() != NONE, 2 * LEASE_US)
+    master, instance = cell.replicas[odd].log_divergence()
     assert cell.serving() == [master]
     applied = cell.replicas[odd].status()["instance_applied"]
     assert 0 < instance <= applied and (applied == had or others_know < SLOTS)
-    assert [cell.replicas[me].other_history() for me in cell.others(odd)] == [NONE, NONE]
+    assert [cell.replicas[me].log_divergence() for me in cell.others(odd)] == [NONE, NONE]
 
 
-def test_equal_histories_stay_equal(cell: Cell) -> None:
+def test_equal_logs_stay_equal(cell: Cell) -> None:
     """Through writes, restarts, other masters and catch-up."""
     for _ in range(3):
         master = cell.master()
@@ -64,10 +64,10 @@ def test_equal_histories_stay_equal(cell: Cell) -> None:
         cell.run(LEASE_US)
         last, _, _ = RECORD.unpack(cell.sent(HEARTBEAT)[-1].frame.payload)
         assert last == cell.replicas[master].status()["instance_applied"]
-        assert [cell.replicas[me].other_history() for me in cell.ids] == [NONE] * 3
+        assert [cell.replicas[me].log_divergence() for me in cell.ids] == [NONE] * 3
 
 
-def test_histories_are_compared_under_constant_load(cell: Cell) -> None:
+def test_logs_are_compared_under_constant_load(cell: Cell) -> None:
     master = cell.master()
     cell.settle()
     for _ in range(20 * BEAT_US // 1000):
@@ -89,7 +89,7 @@ def test_which_heartbeats_are_compared(cell: Cell) -> None:
 
     def compared(number: int, payload: bytes) -> bool:
         assert replica.feed_peer(other, 0, frame_encode(CELL_ID, HEARTBEAT, other, 1, number, payload=payload))
-        return bool(replica.other_history() != NONE)
+        return bool(replica.log_divergence() != NONE)
 
     wrong = RECORD.pack(applied, 1, 0)
     assert not compared(other << 16 | 1, wrong)
@@ -97,4 +97,4 @@ def test_which_heartbeats_are_compared(cell: Cell) -> None:
     assert not compared(newer, RECORD.pack(applied + 1, 1, 0))
     assert not compared(newer, RECORD.pack(0, 1, 0))
     assert compared(newer, wrong)
-    assert replica.other_history() == (other, applied)
+    assert replica.log_divergence() == (other, applied)
