@@ -196,6 +196,7 @@ MOVED = {
     "sim.witness": "sim.judge.witness",
     "sim.world": "sim.runs.simulation sim.judge.outcome",
     "smc.mutate": "mutants.spec_mutant",
+    "spec.formats": "spec.formats",
     "spec.mutants": "mutants.specification",
 }
 # For modules of MOVED: names of a release, and today's.
@@ -257,6 +258,11 @@ RENAMED = {
     "sim.cell.snapshots": {"Replaced": "Installed"},
     "sim.strength": {"Planted": "Mutant"},
     "sim.world": {"World": "Simulation"},
+    "spec.formats": {
+        "HistoryRecord": "HashRecord", "HISTORY_BYTES": "HASH_RECORD_BYTES", "HISTORY_KNOWN": "HASH_KNOWN",
+        "OF_LIFE": "OF_VOTERS", "WITH_SPAN": "WITH_LEASE", "FETCHED_GONE": "FETCHED_COMPACTED",
+        "FETCHED_DIFFERS": "FETCHED_DIVERGED",
+    },
 }  # fmt: skip
 
 

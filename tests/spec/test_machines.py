@@ -73,13 +73,13 @@ class Host:
     def stalled(self) -> bool:
         return self.hangs
 
-    def cramped(self) -> bool:
+    def low_on_space(self) -> bool:
         return self.hangs
 
-    def nameless(self) -> bool:
+    def needs_members(self) -> bool:
         return True
 
-    def changes(self, instance: int) -> bool:
+    def is_members_entry(self, instance: int) -> bool:
         return False
 
     def may_join(self, source: int) -> bool:
@@ -91,10 +91,10 @@ class Host:
     def jitter(self) -> int:
         return 1
 
-    def turn(self, source: int) -> int:
+    def stagger(self, source: int) -> int:
         return source
 
-    def courtesy(self) -> int:
+    def grace_period(self) -> int:
         return 2
 
     def above(self, number: int) -> int:

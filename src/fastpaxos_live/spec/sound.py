@@ -44,7 +44,7 @@ def _formats() -> Iterator[str]:
         (formats.ValueHead, formats.VALUE_BYTES), (formats.OperationHead, formats.OP_BYTES),
         (formats.ItemHead, formats.ITEM_BYTES), (formats.FieldRecord, formats.FIELD_BYTES),
         (formats.MemberRecord, formats.MEMBER_BYTES),
-        (formats.HistoryRecord, formats.HISTORY_BYTES), (formats.SnapshotHead, formats.SNAPSHOT_BYTES),
+        (formats.HashRecord, formats.HASH_RECORD_BYTES), (formats.SnapshotHead, formats.SNAPSHOT_BYTES),
         (formats.ChunkHead, formats.CHUNK_BYTES), (formats.StateRecord, formats.STATE_BYTES),
         (formats.CreatedRecord, formats.CREATED_BYTES), (formats.EntryRecord, formats.ENTRY_BYTES),
         (formats.SessionRecord, formats.SESSION_BYTES),

@@ -91,12 +91,12 @@ cdef class LogInterface:
         return log_needs_from(self.log, instance)
 
     def forget_log(self, uint64_t instance, uint64_t position):
-        if not log_begins(self.log) <= instance <= log_applied(self.log):
+        if not log_compacted(self.log) <= instance <= log_applied(self.log):
             raise ValueError("the instance must be applied, and not compacted yet")
-        log_forget(self.log, instance, position)
+        log_compact(self.log, instance, position)
 
     def lacks(self) -> list:
-        cdef uint32_t peer, peers = log_lacks(self.log)
+        cdef uint32_t peer, peers = log_snapshot_sources(self.log)
         return [peer for peer in range(1, log_replicas(self.log) + 1) if peers >> peer & 1]
 
     def reads_ahead(self) -> int:
@@ -130,13 +130,13 @@ cdef class LogInterface:
             buf_free(&value)
 
     def beyond(self) -> int:
-        return log_beyond(self.log)
+        return log_unconfigured_members(self.log)
 
     def incarnation(self) -> int:
-        return log_life(self.log)
+        return log_incarnation(self.log)
 
     def is_back(self) -> bool:
-        return bool(log_is_back(self.log))
+        return bool(log_votes_durably(self.log))
 
     def highest(self) -> int:
         return log_highest(self.log)
@@ -155,7 +155,7 @@ cdef class LogInterface:
 
     def log_divergence(self):
         cdef uint64_t instance
-        cdef uint32_t master = log_other_history(self.log, &instance)
+        cdef uint32_t master = log_diverged(self.log, &instance)
         return new_record(_api.Divergence, (master, instance))
 
     def is_taken(self, uint32_t peer, uint64_t disk_id) -> bool:
@@ -230,10 +230,10 @@ cdef class LogInterface:
         return log_read_done(self.log, position, <const char *>data, len(data))
 
     def lease_duration_wanted(self) -> int:
-        return log_span_wanted(self.log)
+        return log_lease_duration_wanted(self.log)
 
     def lease_duration_stored(self, uint64_t span_us):
-        log_span_kept(self.log, span_us)
+        log_lease_duration_stored(self.log, span_us)
 
     def rows(self) -> dict:
         cdef uint32_t i

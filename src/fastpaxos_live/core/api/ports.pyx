@@ -151,11 +151,11 @@ cdef Log *replica_log(ReplicaState *replica) noexcept nogil:
 
 
 cdef uint64_t replica_lease_duration_wanted(ReplicaState *replica) noexcept nogil:
-    return log_span_wanted(&replica.log)
+    return log_lease_duration_wanted(&replica.log)
 
 
 cdef uint32_t replica_log_divergence(ReplicaState *replica, uint64_t *instance) noexcept nogil:
-    return log_other_history(&replica.log, instance)
+    return log_diverged(&replica.log, instance)
 
 
 cdef bint replica_has_fault(ReplicaState *replica) noexcept nogil:

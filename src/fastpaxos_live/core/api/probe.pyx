@@ -93,7 +93,7 @@ cdef class LogSteps:
         with nogil:
             for i in range(1, n + 1):
                 m.now = m.sent = m.instance = i
-                m.mark = i - 1
+                m.commit = i - 1
                 out.count = 0
                 acceptor_step(&machines, &m, &out)
                 actions += out.count

@@ -263,7 +263,7 @@ cdef class Replica(LogInterface):
             "reads": replica.reads,
             "clients": replica.clients_count,
             "log_position": seen.position,
-            "log_begins": log_begins(&replica.log),
+            "log_begins": log_compacted(&replica.log),
             "snapshot_kept_percent": db_kept_percent(&replica.dbs),
             "disk_full": bool(seen.disk_full),
             "time_ms": replica.time_ms,
@@ -294,7 +294,7 @@ cdef class Replica(LogInterface):
         if not db_begin_snapshot(&state.dbs):
             return None
         return _api.SnapshotHandle(
-            log_applied(&state.log), log_history(&state.log), state.time_ms, state.dbs.shared.epoch, state.opened,
+            log_applied(&state.log), log_hash(&state.log), state.time_ms, state.dbs.shared.epoch, state.opened,
             db_entries(&state.dbs), db_state_sum(&state.dbs),
         )
 

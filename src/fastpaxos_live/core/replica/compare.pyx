@@ -123,7 +123,7 @@ cdef void compare_diverge(
     c.asked_at = replica.now
     c.own = own
     memset(c.hashes, 0, sizeof(c.hashes))
-    compare_count(replica, replica.settings.log.replica if log_life(&replica.log) else 0, own)
+    compare_count(replica, replica.settings.log.replica if log_incarnation(&replica.log) else 0, own)
     compare_count(replica, peer, hash)
     for other in range(1, replica.settings.log.replicas + 1):
         if other != replica.settings.log.replica:

@@ -38,21 +38,18 @@ class LogInterface:
         return self.log.needs_from(instance)
 
     def forget_log(self, instance: int, position: int) -> None:
-        if not self.log.begins() <= instance <= self.log.applied():
+        if not self.log.compacted() <= instance <= self.log.applied():
             raise ValueError("the instance must be applied, and not compacted yet")
-        self.log.forget(instance, position)
+        self.log.compact(instance, position)
 
     def lacks(self) -> list[int]:
-        return self.log.lacks()
+        return self.log.snapshot_sources()
 
     def reads_ahead(self) -> int:
         return self.log.reads_ahead()
 
     def drain_parts(self) -> list[_api.SnapshotFrame]:
-        return [
-            _api.SnapshotFrame(peer, frame.type, frame.instance, frame.extra, frame.sent, frame.payload)
-            for peer, frame in self.log.drain_parts()
-        ]
+        return self.log.drain_parts()
 
     def send_part(self, peer: int, type: int, instance: int, offset: int, size: int, part: bytes) -> bool:
         self.log.check(peer, 1)
@@ -62,16 +59,16 @@ class LogInterface:
             peer, 1, self.log.frame(type, instance=instance, extra=offset, sent=size, payload=part))
 
     def members(self) -> bytes:
-        return self.log.named()
+        return self.log.members_entry()
 
     def beyond(self) -> int:
-        return self.log.beyond()
+        return self.log.unconfigured_members()
 
     def incarnation(self) -> int:
-        return self.log.life()
+        return self.log.incarnation()
 
     def is_back(self) -> bool:
-        return self.log.is_back()
+        return self.log.votes_durably()
 
     def highest(self) -> int:
         return self.log.highest()
@@ -80,10 +77,10 @@ class LogInterface:
         return self.log.newest()
 
     def stored(self) -> list[_api.PeerDisk]:
-        return [_api.PeerDisk(*disk) for disk in self.log.stored()]
+        return self.log.stored()
 
     def log_divergence(self) -> _api.Divergence:
-        return _api.Divergence(*self.log.other_history())
+        return self.log.diverged()
 
     def is_taken(self, peer: int, disk_id: int) -> bool:
         self.log.check(peer, 0)
@@ -106,7 +103,7 @@ class LogInterface:
         return self.log.feed(peer, channel, data)
 
     def drain_peers(self) -> list[_api.Channel]:
-        return [_api.Channel(*output) for output in self.log.outputs()]
+        return self.log.outputs()
 
     def drain_peer(self, peer: int, channel: int) -> bytes:
         self.log.check(peer, channel)
@@ -116,10 +113,10 @@ class LogInterface:
         self.log.durable(position)
 
     def drain_disk(self) -> _api.DiskWrite | None:
-        return _api.DiskWrite(*group) if (group := self.log.drain()) else None
+        return self.log.drain()
 
     def drain_reads(self) -> list[_api.DiskRead]:
-        return [_api.DiskRead(*read) for read in self.log.reads()]
+        return self.log.reads()
 
     def limit_log(self, position: int, end: int = 0) -> None:
         self.log.limit(position, end)
@@ -128,10 +125,10 @@ class LogInterface:
         return self.log.read_done(position, data)
 
     def lease_duration_wanted(self) -> int:
-        return self.log.span_wanted()
+        return self.log.lease_duration_wanted()
 
     def lease_duration_stored(self, span_us: int) -> None:
-        self.log.span_kept(span_us)
+        self.log.lease_duration_stored(span_us)
 
     def rows(self) -> dict[str, int]:
         return dict(zip(ROWS, self.log.taken(), strict=True))

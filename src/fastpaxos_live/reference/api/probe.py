@@ -68,7 +68,7 @@ class LogSteps:
         )
         actions = 0
         for i in range(1, count + 1):
-            m = Message(M_ACCEPT, sender=1, now=i, number=1, instance=i, mark=i - 1, sent=i)
+            m = Message(M_ACCEPT, sender=1, now=i, number=1, instance=i, commit=i - 1, sent=i)
             out: list[Action] = []
             acceptor_step(machines, m, out)
             actions += len(out)

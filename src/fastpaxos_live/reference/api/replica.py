@@ -176,7 +176,7 @@ class Replica(LogInterface, ReplicaState):
         if not dbs.begin_snapshot():
             return None
         return _api.SnapshotHandle(
-            log.applied(), log.history_state(), self.times.time_ms, dbs.shared.epoch, self.batches.opened, dbs.all_keys,
+            log.applied(), log.hash(), self.times.time_ms, dbs.shared.epoch, self.batches.opened, dbs.all_keys,
             dbs.state_sum)
 
     def step_snapshot(self) -> _api.SnapshotStep:
@@ -258,7 +258,7 @@ def status(replica: ReplicaState) -> dict[str, Any]:
         "reads": replica.counters.reads,
         "clients": len(replica.clients.local),
         "log_position": seen.position,
-        "log_begins": replica.log.begins(),
+        "log_begins": replica.log.compacted(),
         "snapshot_kept_percent": replica.dbs.kept_percent(),
         "disk_full": seen.disk_full,
         "time_ms": replica.times.time_ms,

@@ -109,7 +109,7 @@ class Comparing:
             return
         self.diverged, self.asked_at, self.own = instance, self.clock.now, own
         self.hashes = {}
-        self._count(self.config["replica"] if self.log.life() else 0, own)
+        self._count(self.config["replica"] if self.log.incarnation() else 0, own)
         self._count(peer, hash)
         for other in range(1, self.config["replicas"] + 1):
             if other != self.config["replica"]:
