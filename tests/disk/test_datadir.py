@@ -199,7 +199,7 @@ def test_a_disk_that_is_full_gives_no_block_back(path, monkeypatch):
 
     monkeypatch.setattr(OsDirectory, "create", taken)
     for boots in range(2, 5):
-        here.keep_span(700_000 + boots)
+        here.record_lease(700_000 + boots)
         here.end()
         here.close()
         here = open_dir(path)
@@ -308,7 +308,7 @@ def test_a_replica_of_a_larger_cell_rebuilds_and_keeps_what_is_left(path):
     here.close()
     here = open_dir(path, replicas=3)
     assert (path / "lost.log.00000000").read_bytes() == log and not (path / "log.00000000").exists()
-    here.count()
+    here.mark_voting()
     assert (path / "lost.2.log.00000000").exists() and here.meta.incarnation == 1
     here.close()
 
@@ -339,14 +339,14 @@ def test_a_cell_that_was_renamed_keeps_its_data(path):
     assert not list(path.glob("lost.*"))
 
 
-def test_a_log_that_is_disowned_is_lost_at_the_next_start(path):
+def test_a_log_that_must_be_rebuilt_is_lost_at_the_next_start(path):
     with_log(path)
     here = open_dir(path, replicas=3)
-    here.disown()
+    here.require_rebuild()
     here.close()
     assert (path / "lost.log.00000000").exists() and not (path / "log.00000000").exists()
     here = open_dir(path)
-    here.disown()  # of a cell that can't give it back
+    here.require_rebuild()  # of a cell that can't give it back
     here.close()
 
 

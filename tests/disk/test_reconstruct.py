@@ -25,7 +25,7 @@ from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES, file_name, file_n
 from fastpaxos_live.disk.snapshots import load_snapshot, read_handle
 from fastpaxos_live.disk.startup import REFUSALS, start_up
 from fastpaxos_live.disk.storage import Storage
-from fastpaxos_live.disk.tools.recover import forgive, salvage
+from fastpaxos_live.disk.tools.recover import excuse_crash, salvage
 from fastpaxos_live.disk.tools.replay import Moment, replay_until, save
 from fastpaxos_live.disk.tools.survey import survey, survey_all
 from fastpaxos_live.disk.tools.verify import verify
@@ -86,7 +86,7 @@ def lived(saves, filler=b"v"):
         groups.append((position, data, highest))
     storage.sync()
     if len(handles) > 1:
-        data_dir.cut(beginning_after(replica, handles[0]))
+        data_dir.compact(beginning_after(replica, handles[0]))
         storage.drop_before(data_dir.meta.begins.position)
     data_dir.end()
     assert highest == max(states)
@@ -261,13 +261,13 @@ def test_a_log_is_recovered_without_any_file_that_names_its_owner():
     check_recovery(run, deepcopy(disk), disk, max(run.states))
 
 
-def test_a_torn_first_group_after_a_crash_that_was_forgiven():
+def test_a_torn_first_group_after_a_crash_that_was_excused():
     disk, (_, group, _) = Disk("r1"), next(group for group in lived(()).groups if len(group[1]) > 700)
     data_dir = opened(disk, new=True)
     Storage(disk, data_dir.segment_header(), fresh=True).write(512, group[512:])
     data_dir.begin("never", "before the crash", 1, 0)
     assert survey(disk, _core.Replica) is None
-    forgive(disk, 99, "boot")
+    excuse_crash(disk, 99, "boot")
     data_dir, started = start(disk, 3)
     assert not data_dir.lost and started.found.tail == "torn"
 
@@ -281,7 +281,7 @@ def test_an_interrupted_installation_proves_no_loss():
     first.put(name + ARRIVING, bytes(source.files[name].data))
     handle = read_handle(source, CELL_ID, snapshots(source)[0])
     begins, ends = Beginning(0, handle.instance, handle.history, handle.members.hex()), set()
-    for disk in interrupted(first, lambda disk: partial(opened(disk, 3).install, begins, counts=True), 5):
+    for disk in interrupted(first, lambda disk: partial(opened(disk, 3).install, begins, votes=True), 5):
         for _ in range(2):
             data_dir, started = start(disk, 3)
             assert not data_dir.lost and (name if started.snapshot else name + ARRIVING) in disk.files
@@ -294,11 +294,11 @@ def test_files_that_were_set_aside_stay_until_a_newer_snapshot():
     salvage(disk, survey(disk, _core.Replica), 99, "boot")
     data_dir, started = start(disk)
     data_dir.begin("always", "boot", 1, started.replica.highest())
-    data_dir.count()
+    data_dir.mark_voting()
     assert data_dir.keep_newest()
-    assert data_dir.cut(beginning_after(started.replica, read_handle(disk, CELL_ID, snapshots(disk)[0])))
+    assert data_dir.compact(beginning_after(started.replica, read_handle(disk, CELL_ID, snapshots(disk)[0])))
     assert any(map(is_aside, disk.files))
-    assert data_dir.cut(beginning_after(started.replica, save(started.replica, disk, CELL_ID)))
+    assert data_dir.compact(beginning_after(started.replica, save(started.replica, disk, CELL_ID)))
     assert not any(map(is_aside, disk.files))
 
 

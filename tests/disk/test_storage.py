@@ -15,7 +15,7 @@ import pytest
 from fastpaxos_live.disk.names import snapshot_name
 from fastpaxos_live.disk.recovery import Recovery
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES, SegmentHeader, encode_header, file_name
-from fastpaxos_live.disk.storage import SLICE_BYTES, NoRoom, Storage, StorageError
+from fastpaxos_live.disk.storage import SLICE_BYTES, NoSpace, Storage, StorageError
 from fastpaxos_live.server.files import OsDirectory
 
 SEGMENT = 8192
@@ -151,9 +151,9 @@ def test_a_full_disk_can_be_retried(storage, tmp_path, monkeypatch, operation, e
     fails = Fails(storage, monkeypatch)
     fails.operations[operation] = error
     for _ in range(2):
-        with pytest.raises(NoRoom):
+        with pytest.raises(NoSpace):
             storage.prepare(1)
-        with pytest.raises(NoRoom):
+        with pytest.raises(NoSpace):
             storage.write(SEGMENT - 64, pattern(64))
     assert storage.read(0, SEGMENT) == bytes(SEGMENT)
     assert storage.limit == SEGMENT - SEGMENT // 4
@@ -174,7 +174,7 @@ def test_other_errors_are_final(storage, monkeypatch, operation):
     Fails(storage, monkeypatch).operations[operation] = errno.EIO
     with pytest.raises(OSError, match="Input/output error") as raised:
         storage.prepare(1)
-    assert not isinstance(raised.value, NoRoom)
+    assert not isinstance(raised.value, NoSpace)
 
 
 def test_a_sync_that_failed_does_not_succeed_later(storage, monkeypatch):
@@ -192,7 +192,7 @@ def test_a_full_disk_in_a_write_is_final(storage, monkeypatch):
     Fails(storage, monkeypatch).operations["pwrite"] = errno.ENOSPC
     with pytest.raises(OSError, match="No space") as raised:
         storage.write(0, pattern(64))
-    assert not isinstance(raised.value, NoRoom)
+    assert not isinstance(raised.value, NoSpace)
 
 
 @pytest.mark.parametrize(("operation", "creates"), [("pwrite", 1), ("fdatasync", 2)])
@@ -202,7 +202,7 @@ def test_only_what_was_synced_is_not_written_again(tmp_path, monkeypatch, operat
     storage = open_storage(tmp_path, fresh=True, header=header)
     fails = Fails(storage, monkeypatch)
     fails.operations[operation], fails.passes = errno.ENOSPC, slices // 2 + (operation == "pwrite")  # and the header
-    with pytest.raises(NoRoom):
+    with pytest.raises(NoSpace):
         storage.prepare(1)
     fails.operations.clear()
     storage.prepare(1)

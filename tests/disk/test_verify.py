@@ -43,7 +43,7 @@ def cut() -> Disk:
     disk = written(cell, me)
     handle = save(replica, disk, CELL_ID)
     data_dir = opened(disk, me)
-    data_dir.cut(beginning_after(replica, handle))
+    data_dir.compact(beginning_after(replica, handle))
     disk.lose([file_name(0)])
     disk.release()
     assert data_dir.meta.begins.position >= SEGMENT

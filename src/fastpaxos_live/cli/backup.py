@@ -13,7 +13,7 @@ from typing import Annotated
 
 import typer
 
-from ..disk.files import LACKS, UNFINISHED
+from ..disk.files import EXHAUSTED, UNFINISHED
 from ..disk.snapshots import BadSnapshot, Handle, keys_in, snapshot_name
 from ..disk.tools.backup import OtherCell, check_download
 from ..server.files import OsDirectory
@@ -93,7 +93,7 @@ def fetched(address: Address, limit: float | None = None) -> Iterator[tuple[Path
         try:
             handle = fetch(take_for_copy(address), directory, limit)
         except (BadSnapshot, OSError) as error:
-            lacks = isinstance(error, OSError) and error.errno in LACKS
+            lacks = isinstance(error, OSError) and error.errno in EXHAUSTED
             place = f"{tempfile.gettempdir()} (TMPDIR can name another place)" if lacks else address
             raise CommandFailed(f"{place}: {getattr(error, 'strerror', None) or error}") from None
         finally:

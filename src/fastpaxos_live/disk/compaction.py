@@ -71,7 +71,7 @@ class Retention(NamedTuple):
     log_bytes: int = 0
 
 
-NOTHING = Retention()
+NO_RETENTION = Retention()
 
 
 class RecoveryPoint(NamedTuple):
@@ -83,7 +83,7 @@ class RecoveryPoint(NamedTuple):
 
 
 def readable_snapshots(directory: Directory, cell_id: int) -> list[Handle]:
-    """Return the handles of all snapshots that can be read, the oldest first. Raises OSError (PASSES)."""
+    """Return the handles of all snapshots that can be read, the oldest first. Raises OSError (TRANSIENT)."""
     found = []
     for instance in reversed(snapshots(directory)):
         try:

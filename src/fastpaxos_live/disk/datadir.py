@@ -20,7 +20,7 @@ from xxhash import xxh64_hexdigest
 from ..spec.formats import HEADER_BYTES
 from ..spec.limits import GROUP_ALIGN, MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX, SEGMENT_BYTES
 from .compaction import U64, Beginning
-from .files import ARRIVING, LACKS, PASSES, UNFINISHED, Directory, File, LostState
+from .files import ARRIVING, EXHAUSTED, TRANSIENT, UNFINISHED, Directory, File, LostState
 from .names import (
     FAULTS,
     LOCK,
@@ -47,7 +47,7 @@ from .removal import (
     set_single_aside,
 )
 from .segments import SEGMENT_HEADER_BYTES, BadSegment, SegmentHeader, file_name, file_number, read_header
-from .snapshots import BadSnapshot, cell_of, making_room, newest_sound, sync_log
+from .snapshots import BadSnapshot, cell_of, freeing_space, newest_sound, sync_log
 
 FORMAT = 4  # 1: the log names no members; 2: it always begins with the first instance; 3: epochs name no features
 
@@ -57,7 +57,7 @@ RUNS_MAX = 8  # process runs that meta.json remembers
 class DataDirError(Exception):
     """The directory can't be used; the text is one line for the operator."""
 
-class NoRoomToStart(DataDirError):
+class NoSpaceToStart(DataDirError):
     """The disk is too full for meta.json. Another start may succeed."""
 
 class UnknownOwner(DataDirError):
@@ -120,7 +120,7 @@ class DataDir:
         """Return the header of the log's first file."""
         return self.meta.segment_header()
 
-    def renew(self, lost: LostState) -> None:
+    def begin_rebuild(self, lost: LostState) -> None:
         """Set all files aside, and format the directory for a rebuild. Raises `lost` if there are no other replicas."""
         if self._rebuild_meta is None:
             raise lost
@@ -129,24 +129,24 @@ class DataDir:
         write_meta(self.directory, self.meta)
         self.lost, self.aside = str(lost), True
 
-    def disown(self) -> None:
+    def require_rebuild(self) -> None:
         """Record that the log has lost data, so that the next start rebuilds, if there are other replicas."""
         if self._rebuild_meta is not None:
             with self._saving:
-                disown(self.directory)
+                require_rebuild(self.directory)
 
-    def count(self) -> None:
+    def mark_voting(self) -> None:
         """Record that the replica votes again."""
         self._save(incarnation=1)
 
     def adopt(self, generation: int) -> None:
         """Record the generation of the cell that this disk belongs to.
 
-        Call this before the replica takes anything from others. It grants no leases yet, so `keep_span` is not called.
+        Call this before the replica takes anything from others. It grants no lease yet, so `record_lease` can't run.
         """
         self._save(generation=generation)
 
-    def cut(self, begins: Beginning) -> bool:
+    def compact(self, begins: Beginning) -> bool:
         """Record where the compacted log begins: no later start uses anything before that.
 
         Return False, and do nothing, if it begins there or later by now. Raises OSError, also if no snapshot has the
@@ -171,10 +171,10 @@ class DataDir:
                 discard(self.directory)
                 self.aside = False
 
-    def install(self, begins: Beginning, *, counts: bool) -> None:
+    def install(self, begins: Beginning, *, votes: bool) -> None:
         """Let the log begin after another replica's snapshot, which gets its name now.
 
-        A replica that does not vote (`counts`) must not start to just because its log is not empty. Raises OSError
+        A replica that does not vote (`votes`) must not start to just because its log is not empty. Raises OSError
         before anything has changed, and InstallFailed later: then the process must end.
         """
         name = snapshot_name(begins.instance)
@@ -188,7 +188,7 @@ class DataDir:
             self.directory.rename(name + ARRIVING, name)
             try:
                 self.directory.sync()
-                self._change(begins=begins, incarnation=self.meta.incarnation if counts else 0)
+                self._change(begins=begins, incarnation=self.meta.incarnation if votes else 0)
             except OSError as error:  # whether meta.json names it by now is unknown; a start finds out
                 raise InstallFailed(f"{META} can't be written: {error.strerror}") from None
 
@@ -215,7 +215,7 @@ class DataDir:
                     remove_replaced(self.directory, snapshot_name(instance))
         return sound > 0
 
-    def lives(self, highest: int) -> tuple[tuple[int, int], ...]:
+    def runs(self, highest: int) -> tuple[tuple[int, int], ...]:
         """Return the latest process runs, this one included, each with the last instance in the log at its start."""
         return *self.meta.lives[1 - RUNS_MAX :], (self.meta.boots + 1, highest)
 
@@ -255,18 +255,18 @@ class DataDir:
         `lease_us` is the shortest lease that this process grants. Grants of earlier processes may last longer.
         `highest` is the last instance in the log.
         """
-        with making_room(self.directory):
+        with freeing_space(self.directory):
             self._save(
-                format=FORMAT, fsync=fsync, boot_id=boot_id, clean=False, lives=self.lives(highest),
+                format=FORMAT, fsync=fsync, boot_id=boot_id, clean=False, lives=self.runs(highest),
                 boots=self.meta.boots + 1,
                 lease_us=max(lease_us, self.meta.lease_us),
             )
 
-    def amend(self, boot_id: str) -> None:
+    def mark_unclean(self, boot_id: str) -> None:
         """Record that the log is about to be written to before `begin`, so that a torn group is no loss."""
         self._save(clean=False, boot_id=boot_id)
 
-    def keep_span(self, lease_us: int) -> None:
+    def record_lease(self, lease_us: int) -> None:
         """Record that lease grants last at most `lease_us`. Never call this during `begin` or `end`."""
         self._save(lease_us=lease_us)
 
@@ -295,7 +295,7 @@ class DataDir:
         try:
             self._keep_reserve()
         except OSError as error:
-            if error.errno not in LACKS:
+            if error.errno not in EXHAUSTED:
                 raise
 
     def _exchange(self, meta: Meta) -> bool:
@@ -308,7 +308,7 @@ class DataDir:
             _fill(file, _text(meta), _RESERVE_BYTES, self.directory.size(RESERVE))
             file.sync()
         except OSError as error:
-            if error.errno in LACKS:  # the file system copies on write
+            if error.errno in EXHAUSTED:  # the file system copies on write
                 return False
             raise
         finally:
@@ -359,7 +359,7 @@ def open_data_dir(
             meta, lost = (fresh, "") if new else _resume(directory, identity, fresh, may_rebuild)
             on_error.pop_all()
     except OSError as error:
-        kind = NoRoomToStart if error.errno in LACKS else DataDirError
+        kind = NoSpaceToStart if error.errno in EXHAUSTED else DataDirError
         raise kind(f"data directory {directory.path}: {error.strerror or error}") from None
     return DataDir(directory, meta, fresh if may_rebuild else None, lost, replicas == 1, saving or nullcontext())
 
@@ -405,7 +405,7 @@ def _resume(directory: Directory, identity: Identity, fresh: Meta, may_rebuild: 
         if not may_rebuild or not (_has_log_of(directory, identity) or _has_only_snapshots_of(directory, identity)):
             raise
         _remove_leftovers(directory)
-        with making_room(directory):
+        with freeing_space(directory):
             set_aside(directory)
             write_meta(directory, fresh)
         return fresh, str(error)
@@ -415,10 +415,10 @@ def _resume(directory: Directory, identity: Identity, fresh: Meta, may_rebuild: 
 def _begin(directory: Directory, fresh: Meta) -> None:
     _remove_leftovers(directory)
     directory.claim()
-    with making_room(directory):
+    with freeing_space(directory):
         write_meta(directory, fresh)
 
-def disown(directory: Directory) -> None:
+def require_rebuild(directory: Directory) -> None:
     """Record that the log of a locked directory must not be used, so that its replica rebuilds."""
     try:
         meta = read_meta(directory)
@@ -488,7 +488,7 @@ def log_headers(directory: Directory) -> Iterator[tuple[str, SegmentHeader]]:
         except BadSegment:
             continue
         except OSError as error:
-            if error.errno in PASSES:
+            if error.errno in TRANSIENT:
                 raise
         finally:
             file.close()
@@ -539,7 +539,7 @@ def _fill(file: File, text: bytes, *sizes: int) -> None:
             file.pwrite(text.ljust(size), 0)
             return
         except OSError as error:
-            if error.errno not in LACKS:
+            if error.errno not in EXHAUSTED:
                 raise
     file.pwrite(text.ljust(sizes[-1]), 0)
 
@@ -561,7 +561,7 @@ def _read_json(directory: Directory, name: str, *, exactly: bool = False) -> dic
     try:
         text = file.pread(directory.size(name), 0)
     except OSError as error:
-        if error.errno in PASSES:
+        if error.errno in TRANSIENT:
             raise
         raise LostState(f"lost state: {where} can't be read: {error.strerror}") from None
     finally:

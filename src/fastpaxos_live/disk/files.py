@@ -7,11 +7,11 @@ were created, changed or removed are durable once `Directory.sync` has returned.
 from errno import EAGAIN, EDQUOT, EINTR, EMFILE, ENFILE, ENOMEM, ENOSPC
 from typing import Protocol
 
-LACKS = frozenset({ENOSPC, EDQUOT, EMFILE, ENFILE})  # out of space or descriptors, perhaps not for long
+EXHAUSTED = frozenset({ENOSPC, EDQUOT, EMFILE, ENFILE})  # out of space or descriptors, perhaps not for long
 UNFINISHED = ".new"  # suffix of a file while it is written; after a crash such a file is removed
 OBSOLETE = ".obsolete"  # suffix of a large file while it is removed in steps; a start removes the rest
 ARRIVING = ".part"  # suffix of another replica's snapshot while it is received; the next process resumes it
-PASSES = frozenset({ENOMEM, EMFILE, ENFILE, EINTR, EAGAIN})  # a read may succeed later; after any other error it won't
+TRANSIENT = frozenset({ENOMEM, EMFILE, ENFILE, EINTR, EAGAIN})  # a read may succeed later; after other errors not
 
 
 class LostState(Exception):

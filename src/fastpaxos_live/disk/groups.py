@@ -22,7 +22,7 @@ from ..codec.frames import (
 from ..spec.formats import ACCEPT, GROUP_MAGIC, HEADER_BYTES, LEARN, VERSION, GroupHead, packing
 from ..spec.limits import GROUP_ALIGN, GROUP_ALIGN_MAX, GROUP_BYTES_MAX, REPLICAS_MAX
 from .datadir import Meta
-from .files import PASSES, Directory, File
+from .files import TRANSIENT, Directory, File
 from .segments import pieces
 
 # One read: a multiple of GROUP_ALIGN, so that no group header is split. The allocator gives larger blocks back to the
@@ -110,7 +110,7 @@ def reader_of(
     """Return a function that reads a log from these files, by number.
 
     Missing and unreadable parts are zero. `missed` gets the file of each, the byte, and the reason. Reading raises
-    OSError for a temporary lack of resources (PASSES), which is no damage.
+    OSError for a temporary lack of resources (TRANSIENT), which is no damage.
     """
     def read(position: int, size: int) -> bytes:
         parts = []
@@ -134,7 +134,7 @@ def _read_around(file: File, offset: int, size: int, missed: Callable[[int, str]
     try:
         part = file.pread(size, offset)
     except OSError as error:
-        if error.errno in PASSES:
+        if error.errno in TRANSIENT:
             raise
         block = offset - offset % BLOCK_BYTES
         ends = range(block + BLOCK_BYTES, offset + size, BLOCK_BYTES)

@@ -51,7 +51,7 @@ def grow(replica: Grows, data_dir: DataDir, storage: Storage, found: Recovery, b
     group = learned_group(meta, replica.life(), found.position, replica.newest(), [(replica.highest() + 1, value)])
     if replica.feed_log(group) != len(group):
         raise foreign_log(data_dir.directory, found.position)
-    data_dir.amend(boot_id)
+    data_dir.mark_unclean(boot_id)
     storage.write(found.position, group)
     storage.sync()
     end = found.position + len(group)

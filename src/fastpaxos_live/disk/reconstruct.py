@@ -145,7 +145,7 @@ def reconstruct(
 
     Only the `usable` snapshots are loaded; by default all. A start has no use for a damaged log: it passes a `strict`
     reader, and the first damage raises LostState. Raises LostState, too, if the files lead to no state at all, and
-    OSError for a temporary lack of resources (PASSES).
+    OSError for a temporary lack of resources (TRANSIENT).
     """
     known = sorted(files.snapshots if usable is None else usable, reverse=True)
     return _Search(directory, files, make, load, progress, strict).best(known)
@@ -163,7 +163,7 @@ def restore(
     """Return a replica made from the first of the `known` snapshots that can be used, and from the log.
 
     `load` returns the check that the log leads to the snapshot, for after `feed`. Raises LostState if there is no such
-    snapshot, and the log begins too late to do without, and OSError for a temporary lack of resources (PASSES).
+    snapshot, and the log begins too late to do without, and OSError for a temporary lack of resources (TRANSIENT).
     """
     unused = []
     for instance in (*(instance for instance in known if instance >= begins.instance), 0):

@@ -68,11 +68,11 @@ def judge(read: Read, position: int, end: int, cell_id: int, replica_id: int) ->
             f"log corrupt at position {position} of replica {replica_id}: a whole group there can't be replayed, "
             "which no replica of this version writes"
         )
-    dirty, witness = _scan(read, position, end, cell_id, replica_id)
-    if witness is not None:
+    dirty, later = _scan(read, position, end, cell_id, replica_id)
+    if later is not None:
         raise LogCorrupt(
             f"log corrupt at position {position} of replica {replica_id}: no valid group there; "
-            f"a later group at {witness.position} says it was durable up to {witness.durable}"
+            f"a later group at {later.position} says it was durable up to {later.durable}"
         )
     if dirty == position:
         return dirty, "clean"

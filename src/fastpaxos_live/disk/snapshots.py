@@ -35,7 +35,7 @@ from ..spec.formats import (
     packing,
 )
 from ..spec.limits import FRAME_BYTES_MAX, SESSIONS_AT, SNAPSHOT_CHUNK_BYTES, STORES_MAX
-from .files import ARRIVING, LACKS, PASSES, UNFINISHED, Directory, File, Readable
+from .files import ARRIVING, EXHAUSTED, TRANSIENT, UNFINISHED, Directory, File, Readable
 from .names import arriving_instance, snapshot_name, snapshots
 from .names import snapshot_instance as snapshot_instance
 from .removal import remove_replaced, remove_unfinished, set_single_aside
@@ -109,12 +109,12 @@ def drop_snapshots(
 
 
 @contextmanager
-def making_room(directory: Directory) -> Iterator[None]:
+def freeing_space(directory: Directory) -> Iterator[None]:
     """Remove a partly received snapshot if the work fails on a full disk: it can be fetched again."""
     try:
         yield
     except OSError as error:
-        if error.errno in LACKS - PASSES:
+        if error.errno in EXHAUSTED - TRANSIENT:
             with suppress(OSError):
                 for name in directory.names():
                     if arriving_instance(name) is not None:
@@ -125,7 +125,7 @@ def making_room(directory: Directory) -> Iterator[None]:
 def newest_sound(directory: Directory, cell_id: int) -> int:
     """Return the instance of the newest snapshot that can be read to its end, 0: there is no such snapshot.
 
-    Raises OSError for a temporary lack of resources (PASSES).
+    Raises OSError for a temporary lack of resources (TRANSIENT).
     """
     for instance in snapshots(directory):
         try:
@@ -356,7 +356,7 @@ def _opened(directory: Directory, name: str) -> Iterator[File]:
     except MemoryError:
         raise OSError(ENOMEM, "Cannot allocate memory") from None
     except OSError as error:
-        if error.errno in PASSES:
+        if error.errno in TRANSIENT:
             raise
         raise BadSnapshot(f"it can't be read: {error.strerror or error}") from None
 
@@ -364,7 +364,7 @@ def _opened(directory: Directory, name: str) -> Iterator[File]:
 def read_handle(directory: Directory, cell_id: int, instance: int, prefix: str = "") -> Handle:
     """Return the handle of a snapshot whose name begins with `prefix`.
 
-    Raises BadSnapshot, and OSError for a temporary lack of resources (PASSES).
+    Raises BadSnapshot, and OSError for a temporary lack of resources (TRANSIENT).
     """
     with _opened(directory, prefix + snapshot_name(instance)) as file:
         handle = _handle(file, cell_id)
@@ -440,7 +440,7 @@ def entries_in(file: Readable, cell_id: int) -> Iterator[Entry]:
 def data_in(directory: Directory, cell_id: int, handle: Handle) -> Iterator[bytes]:
     """Yield a program's data in the snapshot with this handle, in parts.
 
-    Raises BadSnapshot, and OSError for a temporary lack of resources (PASSES).
+    Raises BadSnapshot, and OSError for a temporary lack of resources (TRANSIENT).
     """
     with _opened(directory, snapshot_name(handle.instance)) as file:
         for chunk in _chunks(file, cell_id, handle, OF_PROGRAM):
@@ -500,7 +500,7 @@ def load_snapshot(
     """Load a snapshot into a new replica; return the check that the log leads to it, for after the replay.
 
     The sum over the state is not compared: it depends on the cell's secret, which may be another one by now. Raises
-    BadSnapshot, and OSError for a temporary lack of resources (PASSES). If the check fails, or after an error, the
+    BadSnapshot, and OSError for a temporary lack of resources (TRANSIENT). If the check fails, or after an error, the
     replica can't be used.
     """
     with _opened(directory, prefix + snapshot_name(instance)) as file:

@@ -6,9 +6,9 @@ metadata. A file under preparation has another name, so every `log.*` is complet
 `write` creates the next file before it writes a group that reaches the end of a file. So a log that ends where its last
 file ends has lost a file. Only the last two files written to may hold data that was not synced.
 
-If there is no space or no descriptor for the next file (NoRoom), nothing was written to the log, and the caller may try
-again. All other errors are final. `limit` is where the log should end in that case. A prepared file stays open until it
-is written to, since there may be no descriptor left by then.
+If there is no space or no descriptor for the next file (NoSpace), nothing was written to the log, and the caller may
+try again. All other errors are final. `limit` is where the log should end in that case. A prepared file stays open
+until it is written to, since there may be no descriptor left by then.
 
 Appending (`write`, `sync`) and reading (`read`) may run in two threads, but each in only one thread at a time.
 """
@@ -18,7 +18,7 @@ from contextlib import AbstractContextManager, closing, nullcontext
 from errno import EAGAIN, ENOMEM, ENOSPC
 from math import inf
 
-from .files import LACKS, PASSES, UNFINISHED, Directory, File, LostState
+from .files import EXHAUSTED, TRANSIENT, UNFINISHED, Directory, File, LostState
 from .recovery import Recovery
 from .removal import remove_replaced, remove_unfinished, remove_unused
 from .segments import (
@@ -50,12 +50,12 @@ class SyncFailed(OSError):
     """The sync of a new file failed."""
 
 
-class NoRoom(OSError):
+class NoSpace(OSError):
     """The next file can't be prepared for now."""
 
 
 class Storage:
-    """The log's files. Every operation that fails raises OSError, which must end the process, except for NoRoom."""
+    """The log's files. Every operation that fails raises OSError, which must end the process, except for NoSpace."""
 
     def __init__(
         self, directory: Directory, header: SegmentHeader, *, fresh: bool,
@@ -114,7 +114,7 @@ class Storage:
             except BadSegment as error:
                 raise StorageError(f"log corrupt: {path}: {error}") from None
             except OSError as error:
-                if error.errno in PASSES:
+                if error.errno in TRANSIENT:
                     raise
                 raise StorageError(f"lost state: {path} can't be read: {error.strerror}") from None
             finally:
@@ -134,7 +134,7 @@ class Storage:
     def read(self, position: int, size: int) -> bytes:
         """Return exactly these bytes of the log.
 
-        Raises OSError for a temporary lack of resources (PASSES), and for a part that was compacted. Raises
+        Raises OSError for a temporary lack of resources (TRANSIENT), and for a part that was compacted. Raises
         StorageError if a file is missing, too short or unreadable: then no other replica can rely on this one.
         """
         try:
@@ -151,7 +151,7 @@ class Storage:
             finally:
                 self._reading[piece.number] = file
         except OSError as error:
-            if error.errno in PASSES:
+            if error.errno in TRANSIENT:
                 raise
             raise StorageError(f"lost state: {path} can't be read: {error.strerror or error}") from None
         if len(data) != piece.size:
@@ -173,7 +173,7 @@ class Storage:
         return file
 
     def write(self, position: int, data: bytes) -> None:
-        """Write all of `data` at `position`; `sync` makes it durable. After NoRoom nothing has been written."""
+        """Write all of `data` at `position`; `sync` makes it durable. After NoSpace nothing has been written."""
         if (position + len(data)) // self.segment_bytes >= self.files:
             self.prepare((position + len(data)) // self.segment_bytes)
         parts = pieces(position, len(data), self.segment_bytes)
@@ -207,14 +207,14 @@ class Storage:
         return self._open[number]
 
     def prepare(self, number: int) -> None:
-        """Create the missing files up to that number, each complete and durable. Raises NoRoom."""
+        """Create the missing files up to that number, each complete and durable. Raises NoSpace."""
         with self._preparing:
             while self.files <= number:
                 try:
                     self._made[self.files] = self._make(self.files)
                 except OSError as error:
-                    if error.errno in LACKS:
-                        raise NoRoom(error.errno, error.strerror) from None
+                    if error.errno in EXHAUSTED:
+                        raise NoSpace(error.errno, error.strerror) from None
                     raise
                 self.files += 1
 

@@ -127,7 +127,7 @@ def _write(directory: Directory, name: str, data: bytes, target: str) -> None:
     directory.sync()
 
 
-def forgive(directory: Directory, generation: int, boot_id: str = "") -> None:
+def excuse_crash(directory: Directory, generation: int, boot_id: str = "") -> None:
     """Let the replica of a locked directory keep its vote after a crash of its machine, in a new generation.
 
     This is right only if no log of the cell has any entries: promises are synced under each policy. With the kernel's
