@@ -14,7 +14,7 @@ from tests.kit.hand import CELL_ID, config
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.disk.compaction import Beginning
-from fastpaxos_live.disk.datadir import InstallFailed, NoRoomToStart, read_meta
+from fastpaxos_live.disk.datadir import InstallFailed, NoSpaceToStart, read_meta
 from fastpaxos_live.disk.files import ARRIVING
 from fastpaxos_live.disk.snapshots import BadSnapshot, Handle, load_snapshot, snapshot_name, snapshots
 from fastpaxos_live.disk.startup import start_up
@@ -209,10 +209,10 @@ def test_the_log_never_begins_after_a_snapshot_that_is_gone() -> None:
     take(disk, 9)
     data_dir.keep_newest()
     with pytest.raises(OSError, match="is gone"):
-        data_dir.cut(Beginning(0, 7, 5, MEMBERS.hex()))
+        data_dir.compact(Beginning(0, 7, 5, MEMBERS.hex()))
     assert not read_meta(disk).begins.instance
-    data_dir.cut(Beginning(0, 9, 5, MEMBERS.hex()))
-    data_dir.cut(Beginning(0, 7, 5, MEMBERS.hex()))
+    data_dir.compact(Beginning(0, 9, 5, MEMBERS.hex()))
+    data_dir.compact(Beginning(0, 7, 5, MEMBERS.hex()))
     assert read_meta(disk).begins.instance == 9
 
 
@@ -221,7 +221,7 @@ def test_a_snapshot_makes_no_replica_vote(sources: dict[int, Disk], counts: bool
     disk = Disk("r3")
     data_dir = opened(disk, 3, new=True)
     handle = receive(Receiver(disk, CELL_ID), sources)
-    data_dir.install(Beginning(0, handle.instance, handle.history, handle.members.hex()), counts=counts)
+    data_dir.install(Beginning(0, handle.instance, handle.history, handle.members.hex()), votes=counts)
     meta = read_meta(disk)
     assert (meta.begins.instance, meta.incarnation, snapshots(disk)) == (7, int(counts), [7])
 
@@ -243,7 +243,7 @@ def test_a_log_is_synced_before_it_begins_later() -> None:
     storage = Storage(disk, data_dir.segment_header(), fresh=True)
     take(disk, 7)
     storage.write(0, b"x" * 4096)
-    data_dir.cut(Beginning(0, 7, 5, MEMBERS.hex()))
+    data_dir.compact(Beginning(0, 7, 5, MEMBERS.hex()))
     for seed in range(5):
         disk.power_cut(Random(seed))
     assert storage.read(0, 4096) == b"x" * 4096
@@ -301,7 +301,7 @@ def test_a_start_copes_with_an_installation_that_failed(sources: dict[int, Disk]
 
     disk.trouble = trouble
     with pytest.raises((OSError, InstallFailed)):
-        data_dir.install(Beginning(0, handle.instance, handle.history, handle.members.hex()), counts=True)
+        data_dir.install(Beginning(0, handle.instance, handle.history, handle.members.hex()), votes=True)
     disk.trouble = None
     disk.release()
     data_dir = opened(disk, 3)
@@ -333,7 +333,7 @@ def test_a_start_takes_the_space_of_a_snapshot_that_has_come_in_part(damaged: st
         data_dir.begin("always", "boot", 1, 0)
 
     disk.trouble = trouble
-    with pytest.raises((OSError, NoRoomToStart), match="No space left"):
+    with pytest.raises((OSError, NoSpaceToStart), match="No space left"):
         start()
     disk.release()
     start()

@@ -15,11 +15,20 @@ from pathlib import Path
 
 import tomli_w
 
-from ..disk.datadir import DataDirError, Identity, check_owner, disown, has_crashed, lock, open_data_dir, read_meta
+from ..disk.datadir import (
+    DataDirError,
+    Identity,
+    check_owner,
+    has_crashed,
+    lock,
+    open_data_dir,
+    read_meta,
+    require_rebuild,
+)
 from ..disk.files import LostState
 from ..disk.names import is_of_volume
 from ..disk.removal import remove_restored
-from ..disk.tools.recover import forgive
+from ..disk.tools.recover import excuse_crash
 from ..server.access.secret import make_secret
 from ..server.config import CellConfig, ConfigError, FsyncPolicy, config_file_text, load_config
 from ..server.files import OsDirectory, kernel_boot_id
@@ -129,7 +138,7 @@ def repair_directories(cell: CellConfig) -> None:
                 raise CommandFailed(f"{lost}; no other replica has any entry")
             generation = later_generation()
             for directory in directories:
-                forgive(directory, generation, kernel_boot_id())
+                excuse_crash(directory, generation, kernel_boot_id())
             print(f"the machine crashed with fsync {cell.fsync}, and no log has an entry that can be read: "
                   "the cell starts empty", flush=True)
             return
@@ -137,7 +146,7 @@ def repair_directories(cell: CellConfig) -> None:
         go_on(chosen, newest)
         for directory in directories:
             if directory is not chosen:
-                disown(directory)  # without the chosen one, the others could still be a majority
+                require_rebuild(directory)  # without the chosen one, the others could still be a majority
     described = describe(newest)
     print(f"the machine crashed with fsync {cell.fsync}: the cell resumes from the log of {described['replica']}, "
           f"up to {described['time']}", flush=True)

@@ -10,7 +10,7 @@ from .groups import Progress
 from .growth import Grows, grow
 from .reconstruct import files_in_use, reconstruct
 from .recovery import Recovery
-from .snapshots import drop_unused, making_room
+from .snapshots import drop_unused, freeing_space
 from .storage import Storage
 
 REFUSALS = (DataDirError, LostState)  # the replica must not start, and trying again does not help
@@ -77,11 +77,11 @@ def start_up(
             raise
         return Started(storage, proof.replica, found, proof.snapshot, proof.unused)
 
-    with making_room(data_dir.directory):
+    with freeing_space(data_dir.directory):
         try:
             return start()
         except LostState as lost:
-            data_dir.renew(lost)
+            data_dir.begin_rebuild(lost)
         return start()
 
 

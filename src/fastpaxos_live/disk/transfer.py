@@ -13,7 +13,7 @@ from errno import ENOSPC
 from typing import NamedTuple
 
 from ..spec.limits import BATCH_BYTES, SNAPSHOT_PART_BYTES
-from .files import ARRIVING, PASSES, Directory, File
+from .files import ARRIVING, TRANSIENT, Directory, File
 from .snapshots import (
     BadSnapshot,
     Handle,
@@ -52,7 +52,7 @@ def read_part(directory: Directory, wanted: Part, size: int = SNAPSHOT_PART_BYTE
         try:
             return _part(directory, instance, offset, size)
         except OSError as error:
-            if error.errno in PASSES:
+            if error.errno in TRANSIENT:
                 raise
             failed = failed or error
     if failed is not None:

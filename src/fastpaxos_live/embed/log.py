@@ -285,7 +285,7 @@ class Log:
 
         hooks = Hooks(
             lambda *_: (b"",), _ignore, _ignore, partial(self._lost, links), host.fail, on_divergence, _ignore,
-            host.on_disk_full, _ignore, host.on_parts, host.data_dir.keep_span, host.catch_up.begins_at,
+            host.on_disk_full, _ignore, host.on_parts, host.data_dir.record_lease, host.catch_up.begins_at,
         )
         self._edge = Edge(
             loop, cast(Replica, driven), len(config.replicas), me.id, storage, found.position, config.fsync, hooks)

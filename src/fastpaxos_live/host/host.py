@@ -142,7 +142,7 @@ class Host:
     def on_state_lost(self, what: str) -> None:
         """End, since a peer knows that this disk has lost something. The next start rebuilds the replica."""
         try:
-            self.data_dir.disown()
+            self.data_dir.require_rebuild()
         except OSError as error:
             self.fail(self.disk_failed(error))
         else:

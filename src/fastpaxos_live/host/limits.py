@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from ..disk.compaction import NOTHING, Retention
+from ..disk.compaction import NO_RETENTION, Retention
 from ..disk.snapshots import KEPT, SYNC_BYTES
 from ..spec.limits import FETCH_BYTES, SNAPSHOT_PART_BYTES
 
@@ -14,7 +14,7 @@ class HostLimits:
     # --- when a snapshot is taken
     snapshot_log_bytes: int = 0  # after this much log, or as much work; 0: the size of the log does not count
     snapshot_period_s: float = 0  # after this time, if the data has changed; 0: time does not count
-    retention: Retention = NOTHING  # for point-in-time recovery
+    retention: Retention = NO_RETENTION  # for point-in-time recovery
     snapshots_kept: int = KEPT  # fewer: compact as on a full disk
     snapshot_check_s: float = 1.0  # between two checks whether one is due
     retry_s: float = 300.0  # after a failure, until one is due for any reason but more log ...

@@ -14,7 +14,7 @@ def load_notes(context: Context) -> Notes:
     if known is None:
         context.log.warning("the notes about the peers' disks are damaged, and were discarded")
     notes = tuple((peer, Note(*note)) for peer, note in (known or {}).items())
-    past = Past(data_dir.meta.generation, data_dir.lives(replica.highest()), context.runtime.random_id(), notes)
+    past = Past(data_dir.meta.generation, data_dir.runs(replica.highest()), context.runtime.random_id(), notes)
     return Notes(data_dir.meta.disk_id, past, replica, data_dir.adopt)
 
 
@@ -51,7 +51,7 @@ async def watch_rebuild(context: Context) -> None:
             logged_at = context.now()
             context.log.info("rebuilding from the peers", instance=context.replica.highest())
     try:
-        await context.run(context.data_dir.count)
+        await context.run(context.data_dir.mark_voting)
     except OSError as error:
         context.log.warning("meta.json can't be written", reason=error.strerror)
     else:

@@ -253,7 +253,7 @@ class SnapshotFiles:
             handle = await self.run(next_compaction, data_dir.directory, meta.cell_id, meta.begins, keep, since)
             if handle is not None and handle.instance <= replica.delivered():
                 begins = beginning_after(replica, handle)
-                if await self.run(data_dir.cut, begins):
+                if await self.run(data_dir.compact, begins):
                     replica.forget_log(begins.instance, begins.position)
                     remove = None if at_once else self._retire
                     await self.run(self._context.storage.drop_before, begins.position, remove)

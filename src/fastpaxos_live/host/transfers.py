@@ -205,7 +205,7 @@ class Transfers:
             return
         begins, votes = beginning_after(replica, handle), replica.incarnation() > 0
         try:
-            await self._run(lambda: context.data_dir.install(begins, counts=votes))
+            await self._run(lambda: context.data_dir.install(begins, votes=votes))
         except InstallFailed as error:
             context.fail(Fatal(str(error)))
         else:

@@ -18,8 +18,8 @@ from msgspec import structs
 from .._api import Config, Replica
 from .._select import load_core
 from ..disk.compaction import Retention
-from ..disk.datadir import Identity, NoRoomToStart
-from ..disk.files import LACKS, PASSES, LostState
+from ..disk.datadir import Identity, NoSpaceToStart
+from ..disk.files import EXHAUSTED, TRANSIENT, LostState
 from ..disk.snapshots import load_snapshot
 from ..disk.startup import REFUSALS
 from ..host.exits import AGAIN, Fatal, LogDiverged
@@ -100,7 +100,7 @@ def run(config: CellConfig, name: str, *, new: bool, core: str, log_level: str =
     except (ServeError, *REFUSALS) as error:
         advice = "; `fastpaxos-live recover` shows how much is left" if isinstance(error, LostState) else ""
         print(f"fastpaxos-live: {escape(str(error))}{advice}", file=sys.stderr)
-        return AGAIN if isinstance(error, NoRoomToStart) else 1
+        return AGAIN if isinstance(error, NoSpaceToStart) else 1
     return 0
 
 
@@ -193,7 +193,7 @@ class Process:
                 make_replica, load_snapshot, beat_us=config.lease.beat_ms * 1000, touch=lambda: self.edge.touch(),
                 on_end=lambda _: self.ended.set(), progress=replay_progress(stop))
         except OSError as error:
-            kind = NoRoomToStart if error.errno in LACKS | PASSES else ServeError
+            kind = NoSpaceToStart if error.errno in EXHAUSTED | TRANSIENT else ServeError
             raise kind(f"the log can't be opened: {error}") from None
         self.clients_max = raise_file_limit(config.limits.clients_max)
         config = replace(config, limits=structs.replace(config.limits, clients_max=self.clients_max))
@@ -218,7 +218,7 @@ class Process:
         hooks = Hooks(
             self.commands.handle, self.commands.on_open, self.commands.on_close, self.links.lost, host.fail,
             on_divergence, host.faults.found, host.on_disk_full, DisconnectLog(self._address).tell, host.on_parts,
-            host.data_dir.keep_span, host.catch_up.begins_at,
+            host.data_dir.record_lease, host.catch_up.begins_at,
         )
         self.edge = load_edge(core)(self.loop, replica, len(peers), me.id, storage, found.position, config.fsync, hooks)
 

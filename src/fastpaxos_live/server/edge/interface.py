@@ -9,7 +9,7 @@ from socket import IPPROTO_TCP, TCP_NOTSENT_LOWAT, socket
 from typing import Any, NamedTuple, Protocol
 
 from ..._api import MemoryFault, ReplicaDriver, SnapshotFrame
-from ...disk.files import LACKS
+from ...disk.files import EXHAUSTED
 from ...host.exits import Fatal
 from ...spec.limits import BULK_WAITING_BYTES
 
@@ -100,7 +100,7 @@ class LeaseDurationWriter:
             await self._loop.run_in_executor(None, self._hooks.store_lease_duration, duration_us)
         except Exception as error:
             # Nothing is granted meanwhile. A shortage, even of threads, may be temporary.
-            if isinstance(error, RuntimeError) or isinstance(error, OSError) and error.errno in LACKS:
+            if isinstance(error, RuntimeError) or isinstance(error, OSError) and error.errno in EXHAUSTED:
                 self._writing = self._loop.create_task(self._retry())
                 return
             self._failed(f"the lease duration can't be written: {getattr(error, 'strerror', None) or error!r}")

@@ -20,7 +20,7 @@ from socket import socket
 from typing import Any
 
 from ..._api import DiskWrite, ReplicaDriver
-from ...disk.storage import NoRoom, Storage, StorageError, log_damaged
+from ...disk.storage import NoSpace, Storage, StorageError, log_damaged
 from ...peers.handshake import CHANNELS
 from ...spec.limits import BULK_WAITING_BYTES
 from ..config import FsyncPolicy
@@ -423,7 +423,7 @@ class Peer(Connection):
 
 
 class Disk:
-    """Writes in one thread; reads and prepares files in another. All errors except for NoRoom are fatal."""
+    """Writes in one thread; reads and prepares files in another. All errors except for NoSpace are fatal."""
 
     def __init__(self, edge: Edge, storage: Storage, fsync: FsyncPolicy) -> None:
         self.edge = edge
@@ -485,7 +485,7 @@ class Disk:
         self._preparing = False
         self._report_space(None)
 
-    def _report_space(self, error: NoRoom | None) -> None:
+    def _report_space(self, error: NoSpace | None) -> None:
         # Report the result of an attempt to prepare the next file.
         if self.edge.halted or (error is None and not self._disk_full):
             return
@@ -539,7 +539,7 @@ class Disk:
     ) -> None:
         if (error := finished.exception()) is None:
             then(finished.result())
-        elif isinstance(error, NoRoom) and again is not None:
+        elif isinstance(error, NoSpace) and again is not None:
             self._report_space(error)
             if not self.edge.halted:
                 self._retries = {retry for retry in self._retries if retry.when() > self.edge.loop.time()}
@@ -556,7 +556,7 @@ class Disk:
                 later.cancel()
         loop = self.edge.loop
         try:
-            with suppress(NoRoom):  # drop a group without disk space: no client or peer was notified of it
+            with suppress(NoSpace):  # drop a group without disk space: no client or peer was notified of it
                 if self._writing is not None:
                     await self._writing
                 while (group := self.edge.replica.drain_disk()) is not None:

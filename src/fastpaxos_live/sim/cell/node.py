@@ -12,7 +12,7 @@ from typing import Any, Protocol
 
 from ..._api import COMPLAINTS, Config
 from ...disk.compaction import Beginning
-from ...disk.datadir import DataDir, Identity, NoRoomToStart, open_data_dir
+from ...disk.datadir import DataDir, Identity, NoSpaceToStart, open_data_dir
 from ...disk.recovery import Recovery
 from ...disk.segments import file_number
 from ...disk.snapshots import load_snapshot
@@ -287,7 +287,7 @@ class Node:
         world = self.world
         try:
             started = self._start_host()
-        except (OSError, Died, NoRoomToStart) as error:
+        except (OSError, Died, NoSpaceToStart) as error:
             self._event(t.CRASH, 0, 0, f"while it starts: {error!r}".encode())
             world.count("start_fails")
             world.after(world.plan.lease_us // 2, self.start)

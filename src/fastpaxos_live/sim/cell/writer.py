@@ -3,7 +3,7 @@
 
 from collections.abc import Callable
 
-from ...disk.storage import NoRoom, StorageError
+from ...disk.storage import NoSpace, StorageError
 from ...spec.limits import SECTOR_BYTES
 from ..judge import trace as t
 from ..judge.invariants import Violation
@@ -102,7 +102,7 @@ class Writer:
         host, files = self.node.host, self.node.storage.files
         try:
             self.node.storage.prepare(number)
-        except NoRoom as error:
+        except NoSpace as error:
             self.world.count("no_room")
             if not host.transfers.is_disk_full:
                 host.on_disk_full(str(error))
@@ -137,7 +137,7 @@ class Writer:
             self.world.at(self.node.disk_hangs_until, self._store_lease_duration, boots, duration_us)
             return
         try:
-            self.node.data_dir.keep_span(duration_us)
+            self.node.data_dir.record_lease(duration_us)
         except (OSError, Died) as error:
             self.node.fail(error)
             return
