@@ -179,15 +179,15 @@ BAD = {
 }
 
 
-@pytest.commit.sample(12)
-@pytest.commit.parametrize("good", GOOD, ids=range(len(GOOD)))
-@pytest.commit.parametrize(("kind", "owner"), [(ACCEPT, PEER), (LEARN, THIRD), (ENTRY, ME)])
+@pytest.mark.sample(12)
+@pytest.mark.parametrize("good", GOOD, ids=range(len(GOOD)))
+@pytest.mark.parametrize(("kind", "owner"), [(ACCEPT, PEER), (LEARN, THIRD), (ENTRY, ME)])
 def test_a_valid_entry_is_accepted(core: str, kind: int, owner: int, good: bytes) -> None:
     assert feed(core, kind, number=number(owner), instance=1, payload=good)[0]
 
 
-@pytest.commit.parametrize("bad", BAD.values(), ids=BAD)
-@pytest.commit.parametrize(("kind", "owner"), [(ACCEPT, PEER), (LEARN, THIRD), (ENTRY, ME)])
+@pytest.mark.parametrize("bad", BAD.values(), ids=BAD)
+@pytest.mark.parametrize(("kind", "owner"), [(ACCEPT, PEER), (LEARN, THIRD), (ENTRY, ME)])
 def test_an_invalid_entry_is_refused(core: str, kind: int, owner: int, bad: bytes) -> None:
     assert feed(core, kind, number=number(owner), instance=1, payload=bad) == (False, 0)
 
@@ -198,7 +198,7 @@ OWNERS = {
 }  # fmt: skip
 
 
-@pytest.commit.parametrize("kind", OWNERS)
+@pytest.mark.parametrize("kind", OWNERS)
 def test_a_number_has_one_owner(core: str, kind: int) -> None:
     fields = {"instance": 1, "payload": value() if kind in (ACCEPT, ENTRY) else b""}
     for owner in (0, ME, PEER, THIRD, 200):
@@ -207,7 +207,7 @@ def test_a_number_has_one_owner(core: str, kind: int) -> None:
         assert good or not promised
 
 
-@pytest.commit.parametrize("kind", OWNERS)
+@pytest.mark.parametrize("kind", OWNERS)
 def test_a_number_out_of_reach_is_refused(core: str, kind: int) -> None:
     """If a majority accepted one, no election could ever succeed again."""
     fields = {"instance": 1, "payload": value() if kind in (ACCEPT, ENTRY) else b""}
@@ -216,15 +216,15 @@ def test_a_number_out_of_reach_is_refused(core: str, kind: int) -> None:
         assert feed(core, kind, number=number(OWNERS[kind], round), **fields) == (False, 0)
 
 
-@pytest.commit.parametrize("kind", [PREVOTE_REPLY, REJECT, ENTRY])
+@pytest.mark.parametrize("kind", [PREVOTE_REPLY, REJECT, ENTRY])
 def test_a_reported_number_out_of_reach_is_refused(core: str, kind: int) -> None:
     fields = {"number": number(ME), "instance": 1, "payload": value() if kind == ENTRY else b""}
     assert feed(core, kind, extra=number(THIRD, ROUNDS_AHEAD_MAX), **fields)[0]
     assert not feed(core, kind, extra=number(THIRD, ROUNDS_AHEAD_MAX + 1), **fields)[0]
 
 
-@pytest.commit.parametrize("kind", OWNERS)
-@pytest.commit.parametrize("field", ["instance", "commit"])
+@pytest.mark.parametrize("kind", OWNERS)
+@pytest.mark.parametrize("field", ["instance", "commit"])
 def test_an_instance_beyond_any_log_is_refused(core: str, kind: int, field: str) -> None:
     fields = {"number": number(OWNERS[kind]), "instance": 1, "payload": value() if kind in (ACCEPT, ENTRY) else b""}
     assert feed(core, kind, **{**fields, field: INSTANCE_MAX})[0]
@@ -236,7 +236,7 @@ def test_no_entry_has_the_instance_0(core: str) -> None:
     assert not feed(core, ACCEPT, number=number(PEER), instance=0, payload=value())[0]
 
 
-@pytest.commit.parametrize("kind", [ACK, HEARTBEAT_ACK])
+@pytest.mark.parametrize("kind", [ACK, HEARTBEAT_ACK])
 def test_a_reply_from_the_future_renews_no_lease(core: str, kind: int) -> None:
     cell = Cell(core).start()
     master = cell.master()

@@ -33,7 +33,7 @@ def limit(cell: Cell, *ids: int, free: int = FREE) -> dict[int, int]:
     return limits
 
 
-@pytest.commit.parametrize("where", ["master", "follower"])
+@pytest.mark.parametrize("where", ["master", "follower"])
 def test_writes_are_refused_in_time(cell: Cell, where: str) -> None:
     master = cell.master()
     me = master if where == "master" else cell.others(master)[0]
@@ -130,8 +130,8 @@ class Files(Cell):
             super().finish_disk(me)
 
 
-@pytest.commit.parametrize("size", [700, 3000, 9000, 18_000])
-@pytest.commit.parametrize("core", CORES)
+@pytest.mark.parametrize("size", [700, 3000, 9000, 18_000])
+@pytest.mark.parametrize("core", CORES)
 def test_the_last_entry_can_be_proposed_again(core: str, size: int) -> None:
     """Whatever space the last refused write left, the cell starts after a stop, or a crash with a write in flight."""
     cell = Files(core, redirect=2).start()
@@ -153,7 +153,7 @@ def test_the_last_entry_can_be_proposed_again(core: str, size: int) -> None:
         assert cell.ask(master, b"STRLEN k") == b":%d\r\n" % size
 
 
-@pytest.commit.parametrize("core", CORES)
+@pytest.mark.parametrize("core", CORES)
 def test_a_master_with_a_full_disk_does_not_boost(core: str) -> None:
     cell = Cell(core, boost_us=2_000_000).start()
     master = cell.master()
@@ -259,7 +259,7 @@ def test_what_does_not_fit_into_the_files_is_dropped(cell: Cell) -> None:
     assert cell.master(*cell.others(master))
 
 
-@pytest.commit.parametrize("core", CORES)
+@pytest.mark.parametrize("core", CORES)
 def test_a_full_replica_that_missed_an_election_follows(core: str) -> None:
     """It can't catch up, and no master takes a higher number for it."""
     cell = Cell(core, boost_us=5_000_000, wait_master_us=500_000).start()
@@ -279,8 +279,8 @@ def test_a_full_replica_that_missed_an_election_follows(core: str) -> None:
     assert cell.ask(full, b"GET a") == b"$1\r\n1\r\n"
 
 
-@pytest.commit.parametrize("core", CORES)
-@pytest.commit.parametrize("size", [1, pytest.param(100, marks=pytest.commit.long)])
+@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("size", [1, pytest.param(100, marks=pytest.mark.long)])
 def test_a_full_disk_leaves_no_write_unanswered(core: str, size: int) -> None:
     """Either the others' logs or the master's end first: concurrent writes are done or refused."""
     for ahead in (-300, 128, 300, 900):
@@ -318,7 +318,7 @@ def test_a_follower_without_space_to_catch_up_counts_as_full(cell: Cell) -> None
     assert cell.ask(master, b"SET a 2") == b"+OK\r\n"
 
 
-@pytest.commit.parametrize("core", CORES)
+@pytest.mark.parametrize("core", CORES)
 def test_reads_behind_refused_writes_are_answered(core: str) -> None:
     """There was free space when they came, but none when the window opened for them."""
     cell = Cell(core, window=1).start()

@@ -38,7 +38,7 @@ def fork(cell: Cell, known: int, others_know: int) -> int:
     return odd
 
 
-@pytest.commit.parametrize(("known", "others_know"), [(3, 3), (SLOTS + 10, 1), (3, SLOTS + 10)])
+@pytest.mark.parametrize(("known", "others_know"), [(3, 3), (SLOTS + 10, 1), (3, SLOTS + 10)])
 def test_a_replica_with_a_diverged_log_finds_out(cell: Cell, known: int, others_know: int) -> None:
     """Also if it has much more than the master, or much less; then it learns none of the others' old entries."""
     odd = fork(cell, known, others_know)

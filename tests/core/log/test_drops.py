@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from tests.kit.hand import BEAT_US, CELL_ID, LEASE_US, WALL_MS, Cell, config
 
-from fastpaxos_live._api import Face
+from fastpaxos_live._api import LogInterface
 from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import frame_encode, value_encode
 from fastpaxos_live.spec.drops import DROPS
@@ -31,7 +31,7 @@ ME, PEER, THIRD = 1, 2, 3
 NOW_US = 1_000_000 + LEASE_US
 OWN, ITS = 1 << 24 | ME << 16 | 1, 1 << 24 | PEER << 16 | 1  # sequence numbers
 
-Scene = Iterator[Face]  # yields a log that is about to drop a frame, and then makes it do so
+Scene = Iterator[LogInterface]  # yields a log that is about to drop a frame, and then makes it do so
 
 
 def member(core: str) -> Any:
@@ -156,7 +156,7 @@ def test_each_reason_is_provoked() -> None:
     assert SCENES.keys() == DROPS.keys()
 
 
-@pytest.commit.parametrize("reason", SCENES)
+@pytest.mark.parametrize("reason", SCENES)
 def test_a_frame_that_is_dropped_is_counted_once(core: str, reason: str) -> None:
     scene = SCENES[reason](core)
     made = next(scene)
@@ -165,7 +165,7 @@ def test_a_frame_that_is_dropped_is_counted_once(core: str, reason: str) -> None
     assert {name: count - before[name] for name, count in made.drops().items() if count != before[name]} == {reason: 1}
 
 
-@pytest.commit.parametrize("kind", [ENTRY, PROMISE, HEARTBEAT_ACK, NACK, LEARN, FETCHED])
+@pytest.mark.parametrize("kind", [ENTRY, PROMISE, HEARTBEAT_ACK, NACK, LEARN, FETCHED])
 def test_answers_that_nobody_waits_for_are_needless(core: str, kind: int) -> None:
     made = member(core)
     hear(made, kind, number=OWN, instance=2, payload=value() if kind in (ENTRY, LEARN) else b"")

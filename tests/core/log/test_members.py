@@ -94,7 +94,7 @@ def test_members_that_are_not_in_the_configuration(core: str) -> None:
         assert replica.beyond() == beyond
 
 
-@pytest.commit.parametrize("wrong", [["one"], ["x" * (MEMBER_TEXT_BYTES_MAX + 1)] * 3, []])
+@pytest.mark.parametrize("wrong", [["one"], ["x" * (MEMBER_TEXT_BYTES_MAX + 1)] * 3, []])
 def test_texts_that_do_not_fit_the_log(core: str, wrong: list[str]) -> None:
     with pytest.raises(ValueError, match="a text"):
         load_core(core).Replica(config(1, texts=wrong))
@@ -127,8 +127,8 @@ def test_a_disk_that_is_lost_before_all_were_named(core: str) -> None:
     cell.until(lambda: named(cell)[-1] == (5, 2, 1005))
 
 
-@pytest.commit.sample(1)
-@pytest.commit.parametrize("incarnation", [0, 1])
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("incarnation", [0, 1])
 def test_a_replica_that_lost_its_disk_votes_again(cell: Cell, incarnation: int) -> None:
     """Incarnation 1: it was started like one of a new cell."""
     master = cell.master()
@@ -159,7 +159,7 @@ def test_a_disk_is_not_replaced_while_it_may_still_answer(cell: Cell) -> None:
     assert 3 * LEASE_US < cell.now_us - stopped < 6 * LEASE_US
 
 
-@pytest.commit.sample(1)
+@pytest.mark.sample(1)
 def test_a_peer_that_missed_the_naming_elects_nobody_with_a_new_disk(cell: Cell) -> None:
     """The disk was formatted for a new cell by mistake."""
     master = cell.master()
@@ -192,7 +192,7 @@ def test_a_replica_learns_without_a_master_that_its_disk_is_named(cell: Cell) ->
     write(cell, cell.master(), b"other")
 
 
-@pytest.commit.sample(1)
+@pytest.mark.sample(1)
 def test_a_disk_that_is_not_named_elects_nobody(cell: Cell) -> None:
     master = cell.master()
     write(cell, master, b"key")
@@ -209,7 +209,7 @@ def test_a_disk_that_is_not_named_elects_nobody(cell: Cell) -> None:
     cell.until(lambda: votes(cell, lost), PATIENCE)
 
 
-@pytest.commit.sample(1)
+@pytest.mark.sample(1)
 def test_a_disk_that_was_replaced_elects_nobody(cell: Cell) -> None:
     """It comes back while the new one, which has more, is away."""
     master = cell.master()
@@ -234,7 +234,7 @@ def test_a_disk_that_was_replaced_elects_nobody(cell: Cell) -> None:
     cell.until(lambda: votes(cell, lost) and cell.get(lost, b"later") == b"value", PATIENCE)
 
 
-@pytest.commit.parametrize(
+@pytest.mark.parametrize(
     "records",
     [
         [], [(2, 0, 1, 0, 5)], [(1, 0, 0, 0, 5)], [(1, 2, 1, 0, 5)], [(1, 0, 1, 2, 5)],
@@ -252,7 +252,7 @@ def test_an_invalid_members_entry_is_refused(core: str, records: list[tuple[int,
         assert not made.feed_peer(2, 0, frame_encode(CELL_ID, ACCEPT, 2, 1, 1 << 24 | 2 << 16 | 1, 1, payload=value))
 
 
-@pytest.commit.sample(1)
+@pytest.mark.sample(1)
 def test_a_distant_replica_votes_again_under_steady_writes(core: str) -> None:
     """Its answers are late, so it always seems to lack the newest writes."""
     cell = with_disk_ids(Cell(core, window=64, batch_bytes=1))

@@ -256,7 +256,7 @@ def test_52_a_replica_that_restarts_promises_nobody_for_a_lease(cell: Cell) -> N
     assert cell.replicas[other].status()["voting"]
 
 
-@pytest.commit.sample(1)
+@pytest.mark.sample(1)
 def test_52_a_replica_that_was_cut_off_disturbs_nobody(cell: Cell) -> None:
     """PML 5.2: a replica that comes and goes causes no churn of masters."""
     master = cell.master()
@@ -314,7 +314,7 @@ def test_52_the_masters_lease_ends_before_the_grants(cell: Cell) -> None:
     cell.until(lambda: any(me != master for me in cell.serving()))
 
 
-@pytest.commit.sample(1)
+@pytest.mark.sample(1)
 def test_52_a_lease_is_renewed_for_as_long_as_the_master_lives(cell: Cell) -> None:
     """PML 5.2: heartbeats renew the lease even without writes; masters stay for days (here: a minute)."""
     master = cell.master()

@@ -74,8 +74,8 @@ def test_the_stores_hash_has_a_seed_of_its_own(core: str) -> None:
 # --- the time of the log
 
 
-@pytest.commit.parametrize("replicas", [7, 9])
-@pytest.commit.parametrize("copies", [10, 14])
+@pytest.mark.parametrize("replicas", [7, 9])
+@pytest.mark.parametrize("copies", [10, 14])
 def test_a_promise_that_comes_again_counts_its_clock_once(core: str, replicas: int, copies: int) -> None:
     cell = Cell(core, replicas)
     cell.copies[PROMISE] = copies
@@ -85,8 +85,8 @@ def test_a_promise_that_comes_again_counts_its_clock_once(core: str, replicas: i
     assert cell.ask(1, b"SET key value") == b"+OK\r\n"
 
 
-@pytest.commit.parametrize("replicas", [2, 3, 5, 7])
-@pytest.commit.parametrize("who", ["candidate", "another"])
+@pytest.mark.parametrize("replicas", [2, 3, 5, 7])
+@pytest.mark.parametrize("who", ["candidate", "another"])
 def test_a_minority_of_clocks_does_not_move_the_time_of_the_log(core: str, replicas: int, who: str) -> None:
     """A minority of the clocks is a year ahead, with or without the clock of the new master."""
     minority = (replicas - 1) // 2 or 1
@@ -130,7 +130,7 @@ def test_a_clock_that_is_behind_does_not_take_the_time_back(core: str) -> None:
     assert cell.ask(then, b"GET key") == b"$5\r\nvalue\r\n"
 
 
-@pytest.commit.parametrize("replicas", [1, 2, 3, 5])
+@pytest.mark.parametrize("replicas", [1, 2, 3, 5])
 def test_after_a_long_time_down_all_clocks_agree_and_the_time_goes_on(core: str, replicas: int) -> None:
     cell = Cell(core, replicas)
     elect(cell, 1)
@@ -191,7 +191,7 @@ def test_a_grant_lasts_as_long_as_its_master_counts_on_it(core: str) -> None:
     assert not reads_stale(cell)
 
 
-@pytest.commit.parametrize(("restarts", "pause_us"), [(1, 0), (4, LEASE_US // 2)])
+@pytest.mark.parametrize(("restarts", "pause_us"), [(1, 0), (4, LEASE_US // 2)])
 def test_restarts_with_a_shorter_lease_do_not_shorten_earlier_grants(core: str, restarts: int, pause_us: int) -> None:
     cell = founded(core, long=(1, 2, 3))
     cell.until(lambda: cell.replicas[1].status()["lease_us_left"] > 4_000_000)
@@ -350,8 +350,8 @@ def requests(cell: Cell, me: int, sizes: list[int]) -> None:
         cell.step()
 
 
-@pytest.commit.sample(1)
-@pytest.commit.parametrize("sizes", [[16_000_000, 20_000_000], [9 << 20, 9 << 20, 1], [33_000_000, 1000]])
+@pytest.mark.sample(1)
+@pytest.mark.parametrize("sizes", [[16_000_000, 20_000_000], [9 << 20, 9 << 20, 1], [33_000_000, 1000]])
 def test_entries_in_flight_fit_into_a_promise(core: str, sizes: list[int]) -> None:
     """The followers' acknowledgements are lost, then the master: another one takes over all values in flight."""
     cell = Cell(core, value_bytes_max=33_000_000)
@@ -364,7 +364,7 @@ def test_entries_in_flight_fit_into_a_promise(core: str, sizes: list[int]) -> No
     cell.master(2, 3)
 
 
-@pytest.commit.long
+@pytest.mark.long
 def test_an_epoch_behind_the_largest_value_fits_into_a_promise(core: str) -> None:
     """A new master proposes such a value again and its epoch after it, and is gone before either is known as chosen."""
     size = 32 << 20
@@ -401,7 +401,7 @@ def test_a_long_frame_does_not_keep_out_heartbeats(core: str) -> None:
     assert [frame.type for frame in waiting if frame.type in (ACCEPT, HEARTBEAT)][-3:] == [ACCEPT, HEARTBEAT, HEARTBEAT]
 
 
-@pytest.commit.parametrize("sizes", [[3_000_000], [1_000_000] * 3])
+@pytest.mark.parametrize("sizes", [[3_000_000], [1_000_000] * 3])
 def test_a_promise_whose_entries_take_longer_than_a_lease_is_waited_for(core: str, sizes: list[int]) -> None:
     cell = Cell(core)
     elect(cell, 1)

@@ -61,7 +61,7 @@ BAD = {
 }
 
 
-@pytest.commit.parametrize("name", BAD)
+@pytest.mark.parametrize("name", BAD)
 def test_none_of_it_is_replayed(core: str, name: str) -> None:
     replica = load_core(core).Replica(config(ME))
     log = FIRST + group(len(FIRST), record(ACCEPT, 3, value()) + BAD[name][0], BAD[name][1])
@@ -80,7 +80,7 @@ def test_a_valid_group_is_replayed(core: str) -> None:
     assert replica.status()["instance_applied"] == 3 + SLOTS - 1
 
 
-@pytest.commit.parametrize("name", BAD)
+@pytest.mark.parametrize("name", BAD)
 def test_a_replica_with_such_a_log_does_not_start(core: str, name: str) -> None:
     log = FIRST + group(len(FIRST), BAD[name][0], BAD[name][1]) + bytes(4096)
     with pytest.raises(LogCorrupt, match=f"at position {len(FIRST)} of replica 1: a whole group .* can't be replayed"):
@@ -109,7 +109,7 @@ def test_compaction_keeps_a_durable_group(core: str) -> None:
     assert len(begins) > 2
 
 
-@pytest.commit.parametrize("writes", [1, 60])
+@pytest.mark.parametrize("writes", [1, 60])
 def test_a_log_keeps_the_record_with_which_it_acknowledged(core: str, writes: int) -> None:
     """A follower acknowledged an entry. While the next master's copy is on its way to the disk, the old one counts."""
     cell = Cell(core, segment_bytes=1 << 14).start()

@@ -78,7 +78,7 @@ def level() -> Iterator[logging.Logger]:
     root.setLevel(before)
 
 
-@pytest.commit.parametrize("debug", [True, False])
+@pytest.mark.parametrize("debug", [True, False])
 def test_the_server_logs_rows_at_debug_only(
     replica: Replica, level: logging.Logger, debug: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:

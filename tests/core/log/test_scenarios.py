@@ -13,8 +13,8 @@ SCENARIOS = [(path, title) for path in FILES for title, _ in scenarios(path.read
 assert len(set(SCENARIOS)) == len(SCENARIOS) > 0  # a title identifies its scenario
 
 
-@pytest.commit.parametrize("core", CORES)
-@pytest.commit.parametrize(("path", "title"), SCENARIOS, ids=lambda one: one if isinstance(one, str) else one.stem)
+@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize(("path", "title"), SCENARIOS, ids=lambda one: one if isinstance(one, str) else one.stem)
 def test_scenario(path: Path, title: str, core: str) -> None:
     """Play a scenario; FPL_REWRITE=1 writes its lines anew, as the compiled core shows them."""
     text = dict(scenarios(path.read_text()))[title]

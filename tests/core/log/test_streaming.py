@@ -35,11 +35,11 @@ def restarted(cell: DistantCell, size: int, each_us: int, away_us: int) -> None:
     cell.boot(FAR)
 
 
-@pytest.commit.parametrize(("core", "round_trip_ms", "link"), [
+@pytest.mark.parametrize(("core", "round_trip_ms", "link"), [
     ("cython", 100, 200 * MB),  # one part for each round trip would be less than the load
     ("python", 100, 22 * MB),  # the link has no room for the load twice
-    pytest.param("cython", 400, 30 * MB, marks=pytest.commit.long),
-    pytest.param("cython", 10, 22 * MB, marks=pytest.commit.long),
+    pytest.param("cython", 400, 30 * MB, marks=pytest.mark.long),
+    pytest.param("cython", 10, 22 * MB, marks=pytest.mark.long),
 ])  # fmt: skip
 def test_a_distant_replica_catches_up_under_load(core: str, round_trip_ms: int, link: int) -> None:
     size, each_us = 300_000, 20_000
@@ -81,7 +81,7 @@ def test_a_follower_that_lags_adds_no_fault_tolerance(core: str) -> None:
     assert cell.lag() <= 1
 
 
-@pytest.commit.long
+@pytest.mark.long
 def test_learned_entries_wait_for_a_slow_disk_and_none_comes_twice(core: str) -> None:
     cell = DistantCell(core, 10_000, 1000 * MB).start()
     cell.stop(FAR)
@@ -183,14 +183,14 @@ def transfer_s(parts: int, round_trip_s: float, part_s: float) -> tuple[float, i
     return now, most
 
 
-@pytest.commit.parametrize(("round_trip_s", "part_s"), [(0.1, 0.002), (0.1, 0.02), (0.0002, 0.002), (0.02, 0.5)])
+@pytest.mark.parametrize(("round_trip_s", "part_s"), [(0.1, 0.002), (0.1, 0.02), (0.0002, 0.002), (0.02, 0.5)])
 def test_a_snapshot_fills_its_link_and_no_long_queue(round_trip_s: float, part_s: float) -> None:
     took_s, most = transfer_s(4000, round_trip_s, part_s)
     assert took_s < 1.2 * 4000 * part_s
     assert most <= min(PARTS_MAX, 5 * (1 + round_trip_s / part_s))
 
 
-@pytest.commit.parametrize("delay_ms", [0, 40, 100])
+@pytest.mark.parametrize("delay_ms", [0, 40, 100])
 def test_a_master_is_elected_over_any_distance_that_its_lease_outlasts(core: str, delay_ms: int) -> None:
     cell = cells.Cell(core)  # a heartbeat every 50 ms
     cell.delay_us = delay_ms * 1000
@@ -203,7 +203,7 @@ def test_a_master_is_elected_over_any_distance_that_its_lease_outlasts(core: str
     assert cell[master].status()["serving"] and cell[master].status()["elections"] == before
 
 
-@pytest.commit.parametrize("core", ["cython", pytest.param("python", marks=pytest.commit.long)])
+@pytest.mark.parametrize("core", ["cython", pytest.param("python", marks=pytest.mark.long)])
 def test_a_follower_that_never_reaches_the_master_is_compared(core: str) -> None:
     """Its snapshots wait for that comparison."""
     cell = DistantCell(core, 100_000, 200_000_000, step_us=1000).start()
