@@ -96,7 +96,7 @@ def test_members_that_are_not_in_the_configuration(core: str) -> None:
 
 @pytest.mark.parametrize("wrong", [["one"], ["x" * (MEMBER_TEXT_BYTES_MAX + 1)] * 3, []])
 def test_texts_that_do_not_fit_the_log(core: str, wrong: list[str]) -> None:
-    with pytest.raises(ValueError, match="a text"):
+    with pytest.raises(ValueError, match="one entry for each replica"):
         load_core(core).Replica(config(1, texts=wrong))
 
 

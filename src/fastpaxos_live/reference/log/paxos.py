@@ -71,7 +71,7 @@ def _machines(s: LogSettings) -> M.Machines:
 def _peers(s: LogSettings, texts: list[str], dropped: list[int]) -> list[Peer]:
     peers = [Peer((Link(dropped), Link(dropped)), text.encode()) for text in ("", *texts)]
     if len(texts) != s.replicas or any(len(peer.text) > MEMBER_TEXT_BYTES_MAX for peer in peers):
-        raise ValueError("each replica has a text, which is not too long for the log")
+        raise ValueError("texts must have one entry for each replica, of at most MEMBER_TEXT_BYTES_MAX bytes")
     own = peers[s.replica]
     own.disk_id, own.responded, own.responded_as_voter = s.disk_id, True, True
     return peers
