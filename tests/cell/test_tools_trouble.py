@@ -337,7 +337,7 @@ def test_no_backup_of_another_cell(
             (target if field == "client" else other).client(1).set("key", number)
         other.client(1).save()
         said = asked(capsys, "backup", f"{HOST}:{target.ports[1]}", tmp_path / "backup", code=1)
-    assert ("no master" if field == "client" else "another cell") in said
+    assert ("no replica serves as master" if field == "client" else "another cell") in said
     assert not (tmp_path / "backup").exists()
 
 
