@@ -82,7 +82,7 @@ def replies(command: bytes, count: int) -> bytes:
 
 
 def operations(count: int) -> bytes:
-    """Return `count` SETs, encoded as in a value."""
+    """Return `count` SETs, encoded as in a log entry."""
     return b"".join(ops.op_encode(OP_SET, 0, 0, [(key(n), VALUE)]) for n in range(count))
 
 
@@ -248,7 +248,7 @@ def test_whole_replica(measure: Measure, core: str, command: bytes, depth: int) 
 
 
 def accepts(value: bytes) -> Iterator[tuple[bytes]]:
-    """Yield frames of a reign of replica 1, FRAMES at a time. Each marks all earlier instances as chosen."""
+    """Yield frames of replica 1 as master, FRAMES at a time. Each commits all earlier instances."""
     number = 1 << 24 | 1 << 16 | 1
     for first in count_from(1, FRAMES):
         yield (

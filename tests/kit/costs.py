@@ -148,7 +148,7 @@ class Alone(Cell):
         self.replicas[1].feed_client(CLIENT, last)
         self.until(lambda: self.replies[1])
         self.step()
-        self.replicas[1].status()  # as a heartbeat does, this brings the sum over the state up to date
+        self.replicas[1].status()  # as a heartbeat does, this brings the state checksum up to date
         return self.replies[1], thread_time() - began
 
 

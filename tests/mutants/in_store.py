@@ -20,11 +20,11 @@ MUTANTS = (
     ),
     Mutant(
         "count the memory of values that were replaced", "reference/store/store",
-        "        self._weigh(-entry_memory(key, entry))\n", "", "relay",
+        "        self._account(-entry_memory(key, entry))\n", "", "relay",
     ),
     Mutant(
         "read values without a check", "reference/store/store",
-        "            self._compare_short(key, entry)\n", "            pass\n", "memory",
+        "            self._verify_short(key, entry)\n", "            pass\n", "memory",
     ),
     Mutant(
         "leave out entries with a deadline when all are checked", "reference/store/scrub",
@@ -39,7 +39,7 @@ MUTANTS = (
     ),
     Mutant(
         "write a snapshot of whatever the memory has", "reference/store/snapshot",
-        "        self._compare(key, entry)\n", "",
+        "        self._verify(key, entry)\n", "",
         "memory",
     ),
     Mutant(

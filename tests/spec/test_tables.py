@@ -16,19 +16,19 @@ def test_nothing_is_wrong() -> None:
 @pytest.mark.parametrize(
     ("table", "name", "value", "said"),
     [
-        (operations, "OP_NEW", OP_GET, "opcode 1 is there 2 times"),
+        (operations, "OP_NEW", OP_GET, "opcode 1 is defined 2 times"),
         (operations, "OP_NEW", 99, "OP_NEW must be in READS or in WRITES"),
         (operations, "OP_NEW", 256, "OP_NEW does not fit"),
-        (operations, "FLAG_NEW", 3, "FLAG_NEW is no bit"),
-        (operations, "FLAG_NEW", 256, "FLAG_NEW is no bit"),
-        (formats, "HEARTBEAT_ACK", 3, "type of frame 3 is there 2 times"),
+        (operations, "FLAG_NEW", 3, "FLAG_NEW is not a single bit"),
+        (operations, "FLAG_NEW", 256, "FLAG_NEW is not a single bit"),
+        (formats, "HEARTBEAT_ACK", 3, "type of frame 3 is defined 2 times"),
         (formats, "HEADER_BYTES", 60, "Head takes 64 bytes, its constant says 60"),
         (formats, "OP_BYTES", 24, "OperationHead takes 20 bytes"),
         (drops, "DROP_NEW", 3, "the reasons must be 0 to"),
         (drops, "DROP_FAR", 99, "the reasons must be 0 to"),
         (limits, "FRAME_BYTES_MAX", 8 << 30, "FRAME_BYTES_MAX must be below"),
-        (limits, "SLOTS_OF_STORE_MIN", 10, "SLOTS_OF_STORE_MIN is no power of two"),
-        (limits, "GROUP_ALIGN", 96, "GROUP_ALIGN is no power of two"),
+        (limits, "SLOTS_OF_STORE_MIN", 10, "SLOTS_OF_STORE_MIN is not a power of two"),
+        (limits, "GROUP_ALIGN", 96, "GROUP_ALIGN is not a power of two"),
         (limits, "REPLICAS_MAX", 16, "REPLICAS_MAX must be below 16"),
     ],
 )
@@ -40,15 +40,15 @@ def test_a_wrong_constant(monkeypatch: pytest.MonkeyPatch, table, name: str, val
 @pytest.mark.parametrize(
     ("name", "syntax", "core", "said"),
     [
-        ("get", "key", ("keys", OP_GET), "command get is there 2 times"),
+        ("get", "key", ("keys", OP_GET), "command get is defined 2 times"),
         ("a-name-of-17-byte", "key", ("keys", OP_GET), "a name of more than 16 bytes"),
         ("new", "key", ("keys",), "has no opcode for keys"),
         ("new", "key", ("keys", 99), "has no opcode for keys"),
-        ("new", "key", ("keys", OP_GETDEL), "is readonly, and its opcode a write's"),
+        ("new", "key", ("keys", OP_GETDEL), "must be readonly if and only if"),
         ("new", "key", ("keys", OP_TTL), "has no unit of time"),
         ("new", "key", ("keys", OP_GET, 256), "flags that do not fit"),
-        ("new", "key...", ("keys", OP_GETDEL), "takes several keys, against SEVERAL_ITEMS"),
-        ("new", "key", ("keys", OP_MGET), "takes one key, against SEVERAL_ITEMS"),
+        ("new", "key...", ("keys", OP_GETDEL), "takes several keys, which contradicts SEVERAL_ITEMS"),
+        ("new", "key", ("keys", OP_MGET), "takes one key, which contradicts SEVERAL_ITEMS"),
     ],
 )
 def test_a_wrong_row(monkeypatch: pytest.MonkeyPatch, name: str, syntax: str, core: tuple, said: str) -> None:

@@ -55,7 +55,7 @@ class Glob:
             if not elements[i] >> name[end + i - last] & 1:
                 return False
         i = at = 0
-        first = begin = 0  # the part under way: its first element (0: no star came yet), and its place in the name
+        first = begin = 0  # the part in progress: its first element (0: no star came yet), and its place in the name
         while i < last - 1:
             if elements[i] == STAR:
                 i += 1

@@ -58,7 +58,7 @@ def _add_length(length: int) -> bytes:
 
 
 def unpack(payload: bytes, size_max: int) -> tuple[int, bytes]:
-    """Return the mistake in a payload or 0, and the value in it."""
+    """Return the error in a payload (MISTAKE_DUMP and so on) or 0, and the value in it."""
     if len(payload) < RDB_END_BYTES:
         return MISTAKE_DUMP, b""
     version, checksum = _END.unpack_from(payload, len(payload) - RDB_END_BYTES)

@@ -1,4 +1,4 @@
-"""The definitions that both cores share, each in one place: the protocol as state machines, their words, and tables."""
+"""The definitions that both cores share: the protocol as state machines, their messages, and tables."""
 
 from pathlib import Path
 

@@ -24,7 +24,7 @@ VARYING = "nondeterministic_output"
 
 TIMES = "EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds"
 
-ALONE = 1  # a flag in the tables of both cores, for a command that Python answers: it can't be a part of a transaction
+ALONE = 1  # in Core.flags of a command that Python answers: it is not allowed inside a transaction
 
 
 class Core(NamedTuple):
@@ -46,7 +46,7 @@ class Command(NamedTuple):
     summary: str
     core: Core | None = None
     complexity: str = ""  # of a command on data; docs/commands.md explains the letters
-    key_flags: str = ""  # its use of the keys; after a | that of the next ones
+    key_flags: str = ""  # how it uses its first keys; after a |, how it uses the others
     acl: str | None = None  # categories in addition to those of the flags; None: that of its group
     tips: str = ""
     subcommands: tuple["Command", ...] = ()
@@ -67,7 +67,7 @@ class Command(NamedTuple):
         return -1, Core("call")  # Python checks the arity
 
     def key_positions(self, count: int) -> range:
-        """Return the places of the keys in a request of `count` arguments."""
+        """Return the indexes of the keys in a request of `count` arguments."""
         first, last, step = self.keys
         if not first:
             return range(0)
@@ -119,14 +119,14 @@ GROUPS["string"] = [
         "incrby", "key increment", WRITE, "1.0.0", "Adds a number to an integer.", Core("number", OP_INCRBY, 0, 1),
         "O(1)", key_flags="RW access update"),
     Command(
-        "incrbyfloat", "key increment:double", WRITE, "2.6.0", "Adds a number with a fraction.",
+        "incrbyfloat", "key increment:double", WRITE, "2.6.0", "Adds a floating-point number.",
         Core("incrbyfloat", OP_INCRBYFLOAT), "O(1)", key_flags="RW access update"),
     Command(
         "lcs", "key1:key key2:key [LEN] [IDX] [MINMATCHLEN len:integer] [WITHMATCHLEN]", "readonly", "7.0.0",
         "Returns the longest common subsequence of two values.", Core("lcs", OP_LCS), "O(V * V)",
         key_flags="RO access"),
     Command(
-        "mget", "key...", READ, "1.0.0", "Returns the values of several keys at one moment.", Core("keys", OP_MGET),
+        "mget", "key...", READ, "1.0.0", "Returns the values of several keys atomically.", Core("keys", OP_MGET),
         "O(A + V)", key_flags="RO access", tips="request_policy:multi_shard"),
     Command(
         "mset", "<key value>...", "write denyoom", "1.0.1", "Sets several keys at once.", Core("pairs", OP_MSET),
@@ -136,13 +136,13 @@ GROUPS["string"] = [
         Core("pairs", OP_MSETNX), "O(A + V)", key_flags="OW insert",
         tips="request_policy:multi_shard response_policy:agg_min"),
     Command(
-        "psetex", "key milliseconds value", "write denyoom", "2.6.0", "Sets a value and its time in milliseconds.",
+        "psetex", "key milliseconds value", "write denyoom", "2.6.0", "Sets a value and its TTL in milliseconds.",
         Core("setex", OP_SET, 0, 1), "O(V)", key_flags="OW update"),
     Command(
         "set", f"key value [condition=NX|XX] [GET] [expiration={TIMES}|KEEPTTL]", "write denyoom", "1.0.0",
         "Sets the value of a key.", Core("set", OP_SET), "O(V)", key_flags="RW access update variable_flags"),
     Command(
-        "setex", "key seconds value", "write denyoom", "2.0.0", "Sets a value and its time in seconds.",
+        "setex", "key seconds value", "write denyoom", "2.0.0", "Sets a value and its TTL in seconds.",
         Core("setex", OP_SET, 0, 1000), "O(V)", key_flags="OW update"),
     Command(
         "setnx", "key value", WRITE, "1.0.0", "Sets a value if the key does not exist.", Core("pairs", OP_SETNX),
@@ -178,7 +178,7 @@ GROUPS["bitmap"] = [
         key_flags="OW update|RO access"),
     Command(
         "bitpos", f"key bit [index=start [end_index=end [{UNIT}]]]", "readonly", "2.8.7",
-        "Returns the place of the first bit that is 0, or 1.", Core("bitpos", OP_BITPOS), "O(R)",
+        "Returns the position of the first bit that is 0, or 1.", Core("bitpos", OP_BITPOS), "O(R)",
         key_flags="RO access"),
     Command(
         "getbit", "key offset", READ, "2.2.0", "Returns a bit of a value.", Core("bit", OP_BITFIELD_RO), "O(1)",
@@ -235,7 +235,7 @@ GROUPS["generic"] = [
             Core("object"), key_flags="RO", tips=VARYING),
         acl="", core=Core("object"), help_since="6.2.0", complexity="O(1)"),
     Command(
-        "persist", "key", DELETE, "2.2.0", "Takes the time to live from a key.", Core("keys", OP_PERSIST), "O(1)",
+        "persist", "key", DELETE, "2.2.0", "Removes the time to live of a key.", Core("keys", OP_PERSIST), "O(1)",
         key_flags="RW update"),
     Command(
         "pexpire", "key milliseconds [condition=NX|XX|GT|LT]", DELETE, "2.6.0",
@@ -252,13 +252,13 @@ GROUPS["generic"] = [
         "pttl", "key", READ, "2.6.0", "Returns the time to live in milliseconds.", Core("keys", OP_TTL, 0, 1), "O(1)",
         key_flags="RO access", tips=VARYING),
     Command(
-        "randomkey", "", "readonly", "1.0.0", "Returns any key.", Core("keys", OP_RANDOMKEY), "O(1)",
+        "randomkey", "", "readonly", "1.0.0", "Returns a random key.", Core("keys", OP_RANDOMKEY), "O(1)",
         tips=f"request_policy:all_shards {VARYING}"),
     Command(
-        "rename", "key newkey:key", "write", "1.0.0", "Gives a key another name.", Core("keys", OP_RENAME), "O(V)",
+        "rename", "key newkey:key", "write", "1.0.0", "Renames a key.", Core("keys", OP_RENAME), "O(V)",
         key_flags="RW access delete|OW update"),
     Command(
-        "renamenx", "key newkey:key", DELETE, "1.0.0", "Gives a key another name that no key has.",
+        "renamenx", "key newkey:key", DELETE, "1.0.0", "Renames a key if the new name is unused.",
         Core("keys", OP_RENAME, FLAG_NX), "O(V)", key_flags="RW access delete|OW insert"),
     Command(
         "restore", "key ttl:integer serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency:integer]",
@@ -281,17 +281,17 @@ GROUPS["generic"] = [
         tips=SUM),
     Command(
         "wait", "numreplicas timeout", "blocking", "3.0.0",
-        "Returns on how many other replicas the writes before it are, at least.", acl="@connection",
+        "Returns how many other replicas are known to have the earlier writes.", acl="@connection",
         tips="request_policy:all_shards response_policy:agg_min"),
 ]
 
 GROUPS["server"] = [
     Command(
         "bgrewriteaof", "", "admin noscript no_async_loading", "1.0.0",
-        "Has this replica take a snapshot, after which its log begins later.", acl="@dangerous"),
+        "Takes a snapshot at this replica, and compacts its log.", acl="@dangerous"),
     Command(
         "bgsave", "[SCHEDULE]", "admin noscript no_async_loading", "1.0.0",
-        "Has this replica take a snapshot; with CANCEL it gives one up.", acl="@dangerous"),
+        "Takes a snapshot at this replica; CANCEL aborts one.", acl="@dangerous"),
     container(
         "command", "2.8.13", "Describes the commands.",
         Command("count", "", "loading stale", "2.8.13", "Returns the number of commands.", acl="@connection"),
@@ -312,10 +312,10 @@ GROUPS["server"] = [
             "7.0.0", "Returns the names of commands.", acl="@connection", tips=UNORDERED),
         acl="@connection", tips=UNORDERED, alone=True),
     container(
-        "config", "2.0.0", "Shows settings in the words of Redis.",
+        "config", "2.0.0", "Shows settings under their Redis names.",
         Command("get", "<parameter=parameter>...", ADMIN, "2.0.0", "Returns the settings whose names match."),
         Command("resetstat", "", ADMIN, "2.0.0", "Sets the counters of INFO to zero."),
-        Command("rewrite", "", ADMIN, "2.8.0", "Is refused: the cell's file is the operator's."),
+        Command("rewrite", "", ADMIN, "2.8.0", "Is refused: replicas never write cell.toml."),
         Command(
             "set", "<parameter value>...", ADMIN, "2.0.0",
             "Changes a few settings; of all others it accepts only the present value.",
@@ -350,7 +350,7 @@ GROUPS["server"] = [
         acl="@admin @dangerous"),
     Command(
         "save", "", "admin noscript no_async_loading no_multi", "1.0.0",
-        "Has this replica take a snapshot, and waits for it.", acl="@dangerous"),
+        "Takes a snapshot at this replica, and waits for it.", acl="@dangerous"),
     Command(
         "swapdb", "index1:integer index2:integer", DELETE, "4.0.0", "Swaps two databases.", Core("swapdb", OP_SWAPDB),
         "O(1)", acl="@keyspace @dangerous"),
@@ -373,34 +373,34 @@ GROUPS["scripting"] = [
 # Redis does not have those that begin with FPL.; their `since` is the version of this program.
 GROUPS["transactions"] = [
     Command(
-        "discard", "", f"{CONNECTION} allow_busy", "2.0.0", "Forgets all requests since MULTI, and all watched keys.",
+        "discard", "", f"{CONNECTION} allow_busy", "2.0.0", "Drops all requests since MULTI, and all watched keys.",
         Core("discard")),
     Command(
         "exec", "", "noscript loading stale skip_slowlog", "1.2.0", "Executes all requests since MULTI, or none.",
         Core("exec"), "that of its parts"),
     Command(
-        "multi", "", f"{CONNECTION} allow_busy", "1.2.0", "Has the next requests wait for EXEC.", Core("multi")),
+        "multi", "", f"{CONNECTION} allow_busy", "1.2.0", "Queues the next requests until EXEC.", Core("multi")),
     Command(
         "unwatch", "", f"{CONNECTION} allow_busy", "2.2.0", "Forgets all watched keys.", Core("unwatch")),
     Command(
-        "watch", "key...", f"{CONNECTION} allow_busy", "2.2.0", "Has EXEC do nothing if one of the keys has changed.",
+        "watch", "key...", f"{CONNECTION} allow_busy", "2.2.0", "Makes EXEC fail if one of the keys has changed.",
         Core("watch"), "O(A)", key_flags="RO"),
     Command(
-        "fpl.epoch", "", READ, "0.1.0", "Returns the number of the mastership.", Core("keys", OP_EPOCH), "O(1)",
+        "fpl.epoch", "", READ, "0.1.0", "Returns the epoch of the master.", Core("keys", OP_EPOCH), "O(1)",
         acl="@keyspace"),
     Command(
         "fpl.multiop",
         "[test=IF <condition=ABSENT key|PRESENT key|VALUE key relation value|VERSION key relation version:integer|"
         "EPOCH relation epoch:integer>]... [then=THEN numargs:integer command [arg...]]... "
         "[otherwise=ELSE numargs:integer command [arg...]]...", "write denyoom", "0.1.0",
-        "Makes tests, and then executes commands that depend on them, all at one moment.", Core("multiop"),
+        "Evaluates tests, and executes the commands for their outcome, atomically.", Core("multiop"),
         "that of its parts", acl="@keyspace"),
     Command(
         "fpl.session", "<OPEN|CLOSE session|session number command [arg...]>", "write denyoom", "0.1.0",
         "Executes a request exactly once, however often it is repeated.", Core("session"), "that of its parts",
         acl="@keyspace"),
     Command(
-        "fpl.version", "key", READ, "0.1.0", "Returns the version of a key, another one after each change; 0: no key.",
+        "fpl.version", "key", READ, "0.1.0", "Returns the version of a key, which each write changes; 0: no key.",
         Core("keys", OP_VERSION), "O(V)", key_flags="RO", acl="@keyspace"),
 ]
 
@@ -436,7 +436,7 @@ GROUPS["connection"] = [
         f"{CONNECTION} no_auth allow_busy", "6.0.0", "Chooses the version of RESP."),
     Command("ping", "[message]", "fast", "1.0.0", "Answers PONG, or its argument.", Core("ping"), tips=ALL),
     Command("quit", "[ignored...]", f"{CONNECTION} no_auth allow_busy", "1.0.0", "Closes the connection."),
-    Command("reset", "", f"{CONNECTION} no_auth allow_busy", "6.2.0", "Makes the connection like a new one.",
+    Command("reset", "", f"{CONNECTION} no_auth allow_busy", "6.2.0", "Resets the state of the connection.",
         Core("call")),
     Command("select", "index", "loading stale fast", "1.0.0", "Chooses a database, 0 to 15.", Core("select")),
 ]
@@ -452,7 +452,7 @@ GROUPS["cluster"] = [
         Command("shards", "", "stale", "7.0.0", "Returns the one shard and its nodes.", tips=VARYING),
         Command("slots", "", "stale", "3.0.0", "Maps all slots to the master and the other replicas.", tips=VARYING)),
     Command(
-        "readonly", "", "loading stale fast", "3.0.0", "Has reads answered at any replica, writes redirected.",
+        "readonly", "", "loading stale fast", "3.0.0", "Lets any replica answer reads; writes are redirected.",
         acl="@connection"),
     Command("readwrite", "", "loading stale fast", "3.0.0", "Asks for redirects to the master.", acl="@connection"),
 ]
@@ -482,7 +482,7 @@ HINTS = {
         "values are strings: encode other types in them; redis-benchmark needs -t set,get,incr,mset"
     ),
     "EVAL EVALSHA SCRIPT FCALL": "there are no scripts: SET with NX, XX or GET, GETDEL and INCR are atomic",
-    "SUBSCRIBE PSUBSCRIBE SSUBSCRIBE PUBLISH SPUBLISH": "there is no publishing: ask again for the value of a key",
+    "SUBSCRIBE PSUBSCRIBE SSUBSCRIBE PUBLISH SPUBLISH": "there is no pub/sub: poll the value of a key instead",
     "MONITOR SLOWLOG LATENCY": "requests are not recorded: use INFO, and fastpaxos-live profile",
-    "ACL": "there is one user, who needs no password: let only those reach the port who may",
+    "ACL": "there is one user, without a password: restrict who can reach the port",
 }

@@ -138,8 +138,8 @@ CONTAINERS = MULTIOPS | {OP_SESSION}
 PARTS = (READS | WRITES) - CONTAINERS - SESSIONS - TESTS  # allowed in the two lists of a MultiOp
 IN_SESSION = WRITES - SESSIONS
 
-# The `arg` of OP_GET, OP_BITCOUNT and OP_BITPOS: an error in the request, which is reported only if the key exists.
-# OP_MISTAKE always reports it, except that with FLAG_NX a key that exists is the error.
+# The `arg` of OP_GET, OP_BITCOUNT and OP_BITPOS: a deferred error in the request, which is reported only if the key
+# exists. OP_MISTAKE always reports it, except that with FLAG_NX a key that exists is the error.
 MISTAKE_INTEGER = 1
 MISTAKE_TIME = 2
 MISTAKE_SYNTAX = 3
@@ -154,7 +154,7 @@ FLAG_GT = 4  # EXPIRE: only to a later deadline
 FLAG_LT = 8  # EXPIRE: only to an earlier deadline
 FLAG_GET = 16  # SET: reply with the old value
 FLAG_KEEP = 32  # SET: keep the deadline
-FLAG_RELATIVE = 64  # `arg` is a time to live in ms from the time in force when it is applied
+FLAG_RELATIVE = 64  # `arg` is a time to live in ms from the log time when it is applied
 FLAG_ABSOLUTE = 128  # `arg` is a deadline in wall clock ms. TTL: the reply is the deadline, not the time left
 
 # Other flags of single operations.
@@ -182,7 +182,7 @@ OBJECT_LENGTHS = 6  # DEBUG SDSLEN
 SESSION_RESP3 = 1  # SESSION: the reply is one of RESP3, not of RESP2
 MULTIOP_PLAIN = 1  # MULTIOP: reply as EXEC does: only what the operations reply, or null if a test failed
 
-# The flags of TEST: the results that are right, if the value of a key is compared with that of the item, or ...
+# The flags of TEST: the results that pass when the value of a key is compared with that of the item, or ...
 TEST_LESS = 1
 TEST_EQUAL = 2
 TEST_GREATER = 4
@@ -201,10 +201,10 @@ FORM_SET = 0  # as a number if it looks like one, else by its length
 FORM_TEXT = 1  # by its length: INCRBYFLOAT
 FORM_RAW = 2  # as a separate string: APPEND, SETRANGE, SETBIT, BITFIELD and BITOP
 
-# The `arg` of SCAN: a place in the order of the keys. Its lowest bits are the COUNT.
+# The `arg` of SCAN: a cursor. Its lowest bits are the COUNT.
 SCAN_COUNT_BITS = 16
 
-# What a step of BITFIELD does, and with a number that does not fit.
+# The action of a step of BITFIELD, and its overflow mode.
 FIELD_GET = 0
 FIELD_SET = 1
 FIELD_INCRBY = 2
@@ -220,13 +220,13 @@ PARTS_BYTES_MAX = 32 << 20  # of a MULTIOP: with a full batch before it, it must
 # A MULTIOP does nothing if its parts would return and copy more bytes of values: nothing else runs meanwhile.
 # All replicas must agree on this, and on what counts.
 HANDLED_BYTES_MAX = 64 << 20
-HANDLED_SHARE = 16  # bytes that count as one if they are only read, if only for a checksum
+HANDLED_SHARE = 16  # bytes that count as one if they are only read, as for a checksum
 HANDLED_KEYS = 16 << 20  # KEYS, ...
 HANDLED_SCAN = 1 << 20  # ... SCAN, ...
 HANDLED_RANDOMKEY = 64 << 10  # ... and RANDOMKEY always count the same, since the replicas' tables differ
 
 # The cost of a request: about the nanoseconds for which it holds up each replica, on the machine of
-# docs/performance.md. Only the master adds it up, before the log, so replicas need not agree on these numbers.
+# docs/performance.md. Only the master computes it, at admission, so replicas need not agree on these numbers.
 # tests/cell/test_costs.py compares them with the clock.
 COST_MAX = 200_000_000  # a third of the time after which other replicas run for election
 COST_BYTE = 3  # for each byte of the operation: it is copied into the batch, the log and the frames

@@ -1,4 +1,4 @@
-"""The rules within the tables and between them. The build checks them, and stops if one is broken."""
+"""Consistency rules for the tables of spec/. The build checks them, and stops if one is broken."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
@@ -19,7 +19,7 @@ def troubles() -> Iterator[str]:
 
 
 def _twice(what: str, values: Iterable[object]) -> Iterator[str]:
-    return (f"{what} {value} is there {count} times" for value, count in Counter(values).items() if count > 1)
+    return (f"{what} {value} is defined {count} times" for value, count in Counter(values).items() if count > 1)
 
 
 def _operations() -> Iterator[str]:
@@ -31,7 +31,7 @@ def _operations() -> Iterator[str]:
     flags = {name: bit for name, bit in vars(operations).items() if name.startswith("FLAG_")}
     yield from _twice("operations.py: flag", flags.values())
     yield from (
-        f"operations.py: {name} is no bit of a byte" for name, bit in flags.items()
+        f"operations.py: {name} is not a single bit of a byte" for name, bit in flags.items()
         if bit.bit_count() != 1 or not 0 < bit < 256
     )  # fmt: skip
 
@@ -62,9 +62,9 @@ def _drops() -> Iterator[str]:
 def _limits() -> Iterator[str]:
     for name in ("SLOTS", "SLOTS_OF_STORE_MIN", "CREATED_PLACES", "GROUP_ALIGN", "GROUP_ALIGN_MAX", "GROWN_PLACES"):
         if getattr(limits, name).bit_count() != 1:
-            yield f"limits.py: {name} is no power of two"
+            yield f"limits.py: {name} is not a power of two"
     if not limits.REPLICAS_MAX < 16:
-        yield "limits.py: REPLICAS_MAX must be below 16, as sets of replicas are"
+        yield "limits.py: REPLICAS_MAX must be below 16: a set of replicas has 16 bits"
     if not limits.DATABASES_MAX <= 16:
         yield "limits.py: DATABASES_MAX must be at most 16: a frame of a forwarded client has half a byte for it"
     if 2 * limits.WINDOW_MAX > limits.SLOTS:
@@ -95,11 +95,11 @@ def _core(command: Command) -> Iterator[str]:
     if opcode not in operations.NAMES:
         yield f"has no opcode for {encoder}"
     elif ("readonly" in command.flags.split()) != (opcode in operations.READS):
-        yield "is readonly, and its opcode a write's, or the other way round"
+        yield "must be readonly if and only if its opcode is in READS"
     if ("denyoom" in command.flags.split()) != (opcode in operations.NEEDS_MEMORY):
-        yield "is refused when the memory is full, against NEEDS_MEMORY, or the other way round"
+        yield "must be denyoom if and only if its opcode is in NEEDS_MEMORY"
     if opcode in WITH_UNIT and not arg:
         yield "has no unit of time as its arg"
     several = command.keys[1] != command.keys[0]
     if several != (opcode in operations.SEVERAL_ITEMS):
-        yield f"takes {'several keys' if several else 'one key'}, against SEVERAL_ITEMS"
+        yield f"takes {'several keys' if several else 'one key'}, which contradicts SEVERAL_ITEMS"

@@ -47,7 +47,7 @@ def part_of(random: Random) -> list[bytes]:
 
 
 def multiop(random: Random) -> list[bytes]:
-    """Return arguments of FPL.MULTIOP, most of which make sense."""
+    """Return arguments of FPL.MULTIOP, most of which are valid."""
     args = [word for _ in range(random.choice([0, 1, 1, 2])) for word in (b"IF", *test_of(random))]
     for word in [b"THEN"] * random.randrange(4) + [b"else"] * random.randrange(3):
         command = part_of(random)
@@ -56,7 +56,7 @@ def multiop(random: Random) -> list[bytes]:
 
 
 def wild(random: Random) -> list[bytes]:
-    """Return arguments that make sense now and then."""
+    """Return arguments that are sometimes valid."""
     if random.random() < 0.04:
         return [b"FPL.MULTIOP", *multiop(random)]
     name = random.choice([*NAMES, b"HELLO", b"FPL.CELL", b"nosuch", b"get\0", b"N" * 200])
@@ -86,7 +86,7 @@ class Sensible:
 
     @staticmethod
     def is_time(args: list[bytes]) -> bool:
-        """Return whether the request asks for the remaining life of a key."""
+        """Return whether the request asks for the time to live of a key."""
         return args[0].upper() in (b"TTL", b"PTTL", b"EXPIRETIME", b"PEXPIRETIME")
 
     def args(self) -> list[bytes]:

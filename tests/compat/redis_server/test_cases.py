@@ -46,7 +46,7 @@ INFO = [b"INFO", b"stats", b"persistence"]
 COUNTERS = [b"total_error_replies", b"rdb_changes_since_last_save", b"keyspace_hits", b"keyspace_misses"]
 AT_ANY_REPLICA = slice(1, 2)  # the others count where the reply is made
 # Redis reads the type of each key for SCAN with TYPE. It counts no read for a SETRANGE without a value, no change for a
-# RESTORE of a value that is due, and no error for DEBUG ERROR.
+# RESTORE of a value that is expired, and no error for DEBUG ERROR.
 COUNTED_OTHERWISE = re.compile(
     'SCAN .*TYPE|SETRANGE .* ""|RESTORE .* ABSTTL|FUNCTION|CONFIG|DEBUG (RELOAD|POPULATE|ERROR)')
 

@@ -44,7 +44,7 @@ def test_random_requests(make, resp: int, seed: int, redis: Redis) -> None:
 
 
 def number(random: Random) -> bytes:
-    """Return a number with a fraction, most of them at the limits of the precision."""
+    """Return a floating-point number, most of them at the limits of the precision."""
     digits = b"%d" % random.getrandbits(random.choice([1, 10, 60, 64, 65, 70, 400]))
     zeros = b"0" * random.choice([0, 0, 0, 5, 18, 40])
     exponent = b"e%d" % random.randrange(-60, 60) if random.random() < 0.3 else b""
@@ -54,7 +54,7 @@ def number(random: Random) -> bytes:
 
 @PROBES
 @pytest.mark.parametrize("seed", range(2))
-def test_sums_of_numbers_with_a_fraction(make, seed: int, redis: Redis) -> None:
+def test_sums_of_floating_point_numbers(make, seed: int, redis: Redis) -> None:
     random = Random(seed)
     probe = make(1, VALUE_BYTES_MAX, 2)
     for _ in range(1500):

@@ -12,7 +12,7 @@ from tests.compat.redis_server.witness import Reader, Redis, shown
 
 from fastpaxos_live.testing import request
 
-PAUSE = "pause"  # until a key with PX 1 is due
+PAUSE = "pause"  # until a key with PX 1 is expired
 PAUSE_MS = 10
 
 # Requests of the clients a, b and c, in this order.

@@ -19,7 +19,7 @@ def line(text: str) -> bytes:
     "command",
     ["SET k v PX 1500", "PSETEX k 1500 v", "SET k v|PEXPIRE k 1500", "SET k v|GETEX k PX 1500"],
 )
-def test_a_time_to_live_counts_from_the_time_in_force(make, command: str) -> None:
+def test_a_time_to_live_counts_from_the_log_time(make, command: str) -> None:
     probe = make(1, 1000, 2)
     for part in command.split("|"):
         probe.feed(line(part), T)
@@ -55,7 +55,7 @@ def test_a_deadline_that_has_come_already(make, commands, ms: int, keys: int) ->
 
 @PROBES
 def test_reads_expire_nothing(make) -> None:
-    """The time in force advances only with writes, and is the same on every replica."""
+    """The log time advances only with writes, and is the same on every replica."""
     probe = make(1, 1000, 2)
     probe.feed(line("SET k v PX 100"), T)
     assert probe.feed(line("EXISTS k"), T + 5000) == b":1\r\n"
@@ -77,12 +77,12 @@ def test_reads_expire_nothing(make) -> None:
         ("STRLEN k", True),
     ],
 )
-def test_is_due(make, command: str, due: bool) -> None:
+def test_reads_expired(make, command: str, due: bool) -> None:
     probe = make(1, 1000, 2)
     probe.feed(line("MSET k v other v") + line("PEXPIREAT k 5000") + line("SET later v PXAT 5001"), 1)
     _, operation = probe.encode(line(command))
-    assert not probe.is_due(operation, 4999)
-    assert probe.is_due(operation, 5000) is due
+    assert not probe.reads_expired(operation, 4999)
+    assert probe.reads_expired(operation, 5000) is due
 
 
 @PROBES

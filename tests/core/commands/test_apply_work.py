@@ -83,7 +83,7 @@ def test_catch_up_ends_its_turn_by_work_and_the_follower_answers(core: str) -> N
     assert longest_turn(cell, master, late) <= 2 * TURN
 
 
-def test_values_that_come_at_once_after_a_pause_are_applied_in_turns(core: str) -> None:
+def test_log_entries_that_come_at_once_after_a_pause_are_applied_in_turns(core: str) -> None:
     cell = Cell(core, apply_work_max=TURN).start()
     master = cell.master()
     late = cell.others(master)[0]

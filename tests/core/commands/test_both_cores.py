@@ -101,7 +101,7 @@ def test_operations(name: bytes, args: list[bytes], resp: int) -> None:
         for probe in (reference, compiled):
             probe.feed(setup, 1)
         for clock_ms in (1, 4999, 5000):
-            assert compiled.is_due(operation, clock_ms) == reference.is_due(operation, clock_ms)
+            assert compiled.reads_expired(operation, clock_ms) == reference.reads_expired(operation, clock_ms)
         key = args[0] if args else b"a"
         for before in (
             b"", ops.op_encode(operations.OP_SETRANGE, 0, 5000, [(key, b"x")]),
@@ -130,8 +130,8 @@ def test_multiops(seed: int) -> None:
         assert compiled.encode(data) == (kind, operation)
         if kind == REPLY:
             continue
-        for question in ("bound", "is_due", "slot"):
-            arguments = {"bound": [before], "is_due": [time_ms + 50], "slot": []}[question]
+        for question in ("bound", "reads_expired", "slot"):
+            arguments = {"bound": [before], "reads_expired": [time_ms + 50], "slot": []}[question]
             answers = [getattr(probe, question)(operation, *arguments) for probe in probes]
             assert answers[0] == answers[1], (question, data)
         bound = reference.bound(operation, before)

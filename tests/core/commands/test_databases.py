@@ -67,13 +67,13 @@ def test_commands_on_databases(make: Any, talked: str) -> None:
 
 @PROBES
 @pytest.mark.parametrize("refused", REFUSED)
-def test_a_database_that_makes_no_sense(make: Any, refused: str) -> None:
+def test_a_database_that_is_invalid(make: Any, refused: str) -> None:
     probe = make(SEED, 1000, 2)
     assert talk(probe, f"SET k v; {refused}; GET k") == ["+OK", f"-ERR {REFUSED[refused]}", "$1\r\nv"]
 
 
 @PROBES
-def test_the_sum_tells_where_a_key_is(make: Any) -> None:
+def test_the_checksum_tells_where_a_key_is(make: Any) -> None:
     sums = set()
     for database in range(DATABASES_MAX):
         probe = make(SEED, 1000, 2)
@@ -85,7 +85,7 @@ def test_the_sum_tells_where_a_key_is(make: Any) -> None:
 
 
 @PROBES
-def test_the_bounds_of_a_value_are_for_all_databases_together(make: Any) -> None:
+def test_the_bounds_of_a_log_entry_are_for_all_databases_together(make: Any) -> None:
     probe = make(SEED, 1000, 2)
     keys = range(REMOVED_KEYS)
     for database in (0, 1, 15):
@@ -100,7 +100,7 @@ def test_the_bounds_of_a_value_are_for_all_databases_together(make: Any) -> None
 
 @PROBES
 def test_keys_that_move_do_not_accumulate(make: Any) -> None:
-    """A write removes due keys from each database to which it adds one."""
+    """A write removes expired keys from each database to which it adds one."""
     probe = make(SEED, 1000, 2)
     for number in range(4):
         names = [b"%d" % key for key in range(3000 * number, 3000 * (number + 1))]

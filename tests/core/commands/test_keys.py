@@ -91,7 +91,7 @@ def test_a_follower_waits_longer_than_for_a_write(core: str) -> None:
     assert cell.keys(me) == [LONG[3]]
 
 
-def test_a_key_that_is_due_is_not_listed(core: str) -> None:
+def test_a_key_that_has_expired_is_not_listed(core: str) -> None:
     cell = Listed(core)
     talk(cell, cell.at, "SET due 1 PX 10", "SET stays 1")
     cell.now_us += 20_000

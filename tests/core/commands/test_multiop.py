@@ -83,7 +83,7 @@ def test_what_a_multiop_does(make: Any, talked: str) -> None:
 
 @PROBES
 @pytest.mark.parametrize("refused", REFUSED)
-def test_a_multiop_that_makes_no_sense_does_nothing(make: Any, refused: str) -> None:
+def test_a_multiop_that_is_invalid_does_nothing(make: Any, refused: str) -> None:
     probe = make(SEED, 1000, 2)
     assert talk(probe, f"{refused}; DBSIZE") == [f"-ERR {REFUSED[refused]}", ":0"]
 
@@ -177,14 +177,14 @@ def test_replies_with_long_keys_have_a_bound_together(make: Any) -> None:
 
 
 @PROBES
-def test_whether_many_scans_find_a_key_that_is_due_is_not_looked_up(make: Any) -> None:
+def test_whether_many_scans_find_a_key_that_has_expired_is_not_looked_up(make: Any) -> None:
     """It would take a minute, before anything is counted. So each such key of the database counts."""
     probe = make(SEED, MIB, 2)
     apply(probe, T, operations("100 SET {n} 1; 1 SET due 1 PXAT 2000000"))
     scans = [encode([b"SCAN", b"%d" % cursor, b"COUNT", b"1"], 2, MIB)[1] for cursor in range(3)]
-    assert not any(probe.is_due(scan, 2 * T) for scan in scans)
-    assert probe.is_due(op_multiop([], scans, []), 2 * T)
-    assert not probe.is_due(op_multiop([], scans, []), 2 * T - 1)
+    assert not any(probe.reads_expired(scan, 2 * T) for scan in scans)
+    assert probe.reads_expired(op_multiop([], scans, []), 2 * T)
+    assert not probe.reads_expired(op_multiop([], scans, []), 2 * T - 1)
 
 
 @pytest.mark.sample(1)
@@ -233,7 +233,7 @@ def test_reads_together_need_no_disk(core: str) -> None:
     assert told(cell.ask(master, asked).decode()) == "[[1 1] [v -1]]"
 
 
-def test_reads_together_find_no_key_that_is_due(core: str) -> None:
+def test_reads_together_find_no_key_that_has_expired(core: str) -> None:
     cell = Cell(core).start()
     master = cell.master()
     assert cell.ask(master, b"SET k v PX 300") == b"+OK\r\n"

@@ -91,7 +91,7 @@ def test_the_store_gives_what_was_put(keys: list[bytes], others: list[bytes], da
 
 @settings(deadline=None)
 @given(KEYS, KEYS)
-def test_a_value_is_applied(keys: list[bytes], gone: list[bytes]) -> None:
+def test_a_log_entry_is_applied(keys: list[bytes], gone: list[bytes]) -> None:
     operations = [op_encode(OP_SET, 0, 0, [(key, b"1")]) for key in keys]
     operations += [op_encode(OP_DEL, 0, 0, [(key, b"")]) for key in gone]
     probes = pair(SEED, 1000)

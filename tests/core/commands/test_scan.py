@@ -24,7 +24,7 @@ from fastpaxos_live.testing import request
 
 
 def new(make: Any, keys: int = 0) -> Any:
-    """Return a store whose table has room for that many keys."""
+    """Return a store whose table is sized for that many keys."""
     probe = make(SEED, 9 * MIB, 2)
     assert probe.load(SECTION_STATE, 1, 0, 0, state_encode(1, [keys]))
     return probe
@@ -114,11 +114,11 @@ def test_both_cores_reply_alike() -> None:
 
 
 @PROBES
-def test_keys_that_are_due_are_not_listed(make: Any) -> None:
+def test_keys_that_have_expired_are_not_listed(make: Any) -> None:
     probe = new(make)
     for i in range(3000):
         probe.feed(request(b"SET", b"%d" % i, b"", b"PXAT", b"%d" % (T + 1 + i % 2)), T)
-    probe.expire(T + 1)  # more than one value removes
+    probe.expire(T + 1)  # more than one log entry removes
     even = sorted(b"%d" % i for i in range(1, 3000, 2))
     assert sorted(listed(probe)) == sorted(ask(probe, b"KEYS", b"*")) == even
     assert all(int(ask(probe, b"RANDOMKEY")) % 2 for _ in range(100))
@@ -128,20 +128,20 @@ def test_keys_that_are_due_are_not_listed(make: Any) -> None:
 
 
 @PROBES
-def test_a_read_waits_for_the_time_if_it_would_show_a_key_that_is_due(make: Any) -> None:
+def test_a_read_waits_for_the_time_if_it_would_show_a_key_that_has_expired(make: Any) -> None:
     probe = new(make)
     probe.put([b"%d" % i for i in range(100)], b"")
     probe.feed(request(b"PEXPIREAT", listed(probe)[50], b"%d" % (T + 5)), T)
 
     def waits(*args: bytes) -> bool:
-        return bool(probe.is_due(probe.encode(request(*args))[1], T + 5))
+        return bool(probe.reads_expired(probe.encode(request(*args))[1], T + 5))
 
     cursors = [b"0"]
     while (cursor := step(probe, cursors[-1])[0]) != b"0":
         cursors.append(cursor)
     assert [waits(b"SCAN", cursor) for cursor in cursors] == [False] * 5 + [True] + [False] * 4
     assert waits(b"KEYS", b"nosuch") and waits(b"RANDOMKEY") and waits(b"DBSIZE")
-    assert not probe.is_due(probe.encode(request(b"SCAN", cursors[5]))[1], T + 4)
+    assert not probe.reads_expired(probe.encode(request(b"SCAN", cursors[5]))[1], T + 4)
 
 
 @PROBES
@@ -163,7 +163,7 @@ def test_each_database_has_its_keys(make: Any) -> None:
     for database in keys:
         ask(probe, b"SELECT", b"%d" % database)
         for args in ([b"SCAN", b"0"], [b"KEYS", b"*"], [b"RANDOMKEY"], [b"DBSIZE"]):
-            assert probe.is_due(probe.encode(request(*args))[1], T + 5) == (database == 15), args
+            assert probe.reads_expired(probe.encode(request(*args))[1], T + 5) == (database == 15), args
 
 
 @PROBES
@@ -207,7 +207,7 @@ def test_a_scan_lists_each_key_that_stays_while_the_table_shrinks(make: Any, see
 
 @PROBES
 def test_few_keys_of_many_are_soon_found(make: Any) -> None:
-    """The table shrinks, in parts: that is no work for a single value."""
+    """The table shrinks, in parts: that is too much for a single log entry."""
     probe = new(make)
     keys = [b"%d" % i for i in range(3000)]
     probe.put(keys, b"")

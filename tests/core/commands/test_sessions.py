@@ -90,7 +90,7 @@ def test_what_a_session_does(make: Any, talked: str, resp: int) -> None:
 
 @PROBES
 @pytest.mark.parametrize("refused", REFUSED)
-def test_a_request_that_makes_no_sense_does_not_count(make: Any, refused: str) -> None:
+def test_a_request_that_is_invalid_does_not_count(make: Any, refused: str) -> None:
     assert session(make, f"{refused}; DBSIZE; S 1 INCR n") == [f"-ERR {REFUSED[refused]}", ":0", ":1"]
 
 
@@ -184,7 +184,7 @@ def opened(cell: Cell, master: int) -> bytes:
 
 @pytest.mark.parametrize("arrives", [False, True])
 def test_a_request_is_repeated_after_a_failover(core: str, arrives: bool) -> None:
-    """The first master gets no acknowledgements; its value reaches the others, or not."""
+    """The first master gets no acknowledgements; its log entry reaches the others, or not."""
     cell = Cell(core).start()
     first = cell.master()
     incr = opened(cell, first) + b"1 INCR n"

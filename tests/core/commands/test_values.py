@@ -1,4 +1,4 @@
-"""Operations on parts of values, on their bits and on numbers with a fraction, on both cores."""
+"""Operations on parts of values, on their bits and on floating-point numbers, on both cores."""
 
 
 import pytest
@@ -149,7 +149,7 @@ NUMBERS = [  # as redis-server 7.0 adds them on x86
 
 @PROBES
 @pytest.mark.parametrize(("old", "more", "total"), NUMBERS)
-def test_numbers_with_a_fraction(make, old: str, more: str, total: str | None) -> None:
+def test_floating_point_numbers(make, old: str, more: str, total: str | None) -> None:
     probe = make(1, LIMIT, 2)
     for a, b in ((old, more), (more, old)):
         ask(probe, f"SET k {a}")

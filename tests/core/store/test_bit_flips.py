@@ -1,4 +1,4 @@
-"""Memory that changes by itself (PML 6.2): it is found before anything is answered, and the right replica ends."""
+"""Memory corruption (PML 6.2): it is found before anything is answered, and the affected replica exits."""
 
 import ctypes
 import re
@@ -108,7 +108,7 @@ def test_each_use_of_a_version_checks_it(core: str, size: int, command: bytes) -
 
 
 @pytest.mark.parametrize("core", KINDS)
-def test_a_due_key_whose_deadline_has_changed_is_missed(core: str) -> None:
+def test_an_expired_key_whose_deadline_has_changed_is_missed(core: str) -> None:
     probe = KINDS[core](3, 1 << 20, 2)
     probe.feed(b"SET key 1 PX 50\r\n", T)
     assert probe.flip_fact(0, 0, 39) == b"key"
@@ -118,7 +118,7 @@ def test_a_due_key_whose_deadline_has_changed_is_missed(core: str) -> None:
 
 
 @pytest.mark.parametrize("core", KINDS)
-def test_values_of_due_keys_are_not_read(core: str) -> None:
+def test_values_of_expired_keys_are_not_read(core: str) -> None:
     probe = KINDS[core](3, 1 << 20, 2)
     probe.feed(b"SET key value PX 50\r\n", T)
     probe.flip(0, 0, 3)
@@ -213,7 +213,7 @@ def test_a_long_key_that_changed_is_not_listed(use: str) -> None:
 
 
 def filled(core: str, keys: int, value_bytes: int, databases: int = 1) -> Any:
-    """Return a probe with many keys; every third one has a deadline, and some of these are due and not removed."""
+    """Return a probe with many keys; every third one has a deadline, and some of these are expired and not removed."""
     random = Random(keys)
     probe = KINDS[core](keys, 1 << 20, 2)
     for number in range(keys):
@@ -341,7 +341,7 @@ def test_equal_states_stay_equal(core: str) -> None:
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("replicas", [3, 5])
 @pytest.mark.parametrize("is_master", [False, True])
-def test_who_differs_from_a_majority_ends(core: str, replicas: int, is_master: bool) -> None:
+def test_a_replica_that_diverges_from_a_majority_exits(core: str, replicas: int, is_master: bool) -> None:
     cell = cell_of(core, replicas)
     master = cell.master()
     odd = master if is_master else cell.others(master)[-1]
@@ -430,7 +430,7 @@ def test_a_master_that_no_follower_confirms_is_not_right(core: str) -> None:
 
 
 @pytest.mark.sample(1)
-def test_a_doubt_ends_with_its_reason(core: str) -> None:
+def test_a_suspicion_ends_when_the_states_agree_again(core: str) -> None:
     cell = cell_of(core)
     master = cell.master()
     odd, away = cell.others(master)

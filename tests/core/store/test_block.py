@@ -51,7 +51,7 @@ def operations(probe: Any, commands: list[str]) -> list[bytes]:
 @PLAIN_ALLOCATOR
 @pytest.mark.parametrize("load", LOADS)
 def test_no_load_takes_memory_that_is_not_counted(load: str) -> None:
-    """Values are applied as in a replay or a catch-up: many operations each, and no turn between them."""
+    """Log entries are applied as in a replay or a catch-up: many operations each, and no turn between them."""
     probe = _probe.Probe(SEED, 8 * MIB, 2)
     probe.put([b"source"], b"s" * MIB)
     value = operations(probe, LOADS[load].split("|")) * 20

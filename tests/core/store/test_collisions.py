@@ -68,7 +68,7 @@ def test_any_number_of_equal_deadlines(order: int) -> None:
 
 @pytest.mark.parametrize("trial", range(12))
 def test_the_order_of_removal_does_not_depend_on_where_a_key_lies(trial: int) -> None:
-    """One compiled store has all its work done after each value; the other one works only when new keys come."""
+    """One compiled store has all its work done after each log entry; the other one works only when new keys come."""
     random = Random(trial)
     pair = colliding_keys(1, 2)[:2]
     random.shuffle(pair)
@@ -84,7 +84,7 @@ def test_the_order_of_removal_does_not_depend_on_where_a_key_lies(trial: int) ->
                 apply(probe, 1, [set_operation(pair[1], b"second", T)])
             while probe is idle and probe.tidy():
                 pass
-        # As many other keys are due earlier, so that the limit of one value lies between the two.
+        # As many other keys are expired earlier, so that the limit of one log entry lies between the two.
         apply(probe, 1, [set_operation(b"before %d" % i, b"", T - 1) for i in range(1023)])
         while probe is idle and probe.tidy():
             pass

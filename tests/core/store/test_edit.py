@@ -144,7 +144,7 @@ def test_the_work_for_a_sum_has_a_bound() -> None:
     assert 0 < probe.hashed() - before <= 2 * 64 * MIB
 
 
-# --- faults of the memory
+# --- memory corruption
 SIZE = 10 * PIECE + 100
 
 

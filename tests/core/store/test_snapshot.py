@@ -89,7 +89,7 @@ def do(probe: Any, what: str, data: Any) -> None:
 
 
 def rest(probe: Any) -> list[Chunk]:
-    """Take the snapshot under way to its end."""
+    """Take the snapshot in progress to its end."""
     chunks = []
     state = SNAPSHOT_MORE
     while state == SNAPSHOT_MORE:
@@ -269,7 +269,7 @@ def test_an_entry_is_kept_whatever_happens_to_it(core: str, size: int, ending: s
 
 
 @pytest.mark.parametrize("core", KINDS)
-def test_one_value_may_change_any_number_of_large_entries(core: str) -> None:
+def test_one_log_entry_may_change_any_number_of_large_entries(core: str) -> None:
     probe, count, size = new(core), 4, 4 << 20
     for way in (0, 4, 7):
         for key in range(count):
@@ -283,7 +283,7 @@ def test_one_value_may_change_any_number_of_large_entries(core: str) -> None:
 
 
 @pytest.mark.parametrize("core", KINDS)
-def test_a_chunk_that_makes_no_sense_is_refused(core: str) -> None:
+def test_a_chunk_that_is_invalid_is_refused(core: str) -> None:
     source = new(core)
     for i in range(10):
         source.run(op_encode(OP_SET, 0, 0, [(b"key %d" % i, b"value")]), T)

@@ -43,7 +43,7 @@ def new_keys(operation: bytes) -> int:
 
 
 def excess(probe: Any, values: Values) -> str | None:
-    """Apply the values; return a description of the first that took more work than allowed, or None."""
+    """Apply the log entries; return a description of the first that took more work than allowed, or None."""
     before = probe.work()
     for time_ms, operations in values:
         apply(probe, time_ms, operations)
@@ -51,7 +51,7 @@ def excess(probe: Any, values: Values) -> str | None:
         _, moved, swept, removed, size = (b - a for a, b in zip(before, now, strict=True))
         keys = sum(map(new_keys, operations))
         flushes = sum(not new_keys(operation) for operation in operations)
-        steps = 1 + len(operations)  # each step removes due keys
+        steps = 1 + len(operations)  # each step removes expired keys
         if moved > limits.MOVED_SLOTS * keys:
             return f"{moved} slots moved for {keys} new keys"
         if swept > limits.SWEPT_SLOTS * keys + limits.FLUSHED_SLOTS * flushes:
@@ -86,7 +86,7 @@ FLUSHES: Steps = [("keys", 0, 3000, 0), ("flush", 0, 1, 0), ("keys", 0, 20, 0), 
 
 
 def values_of(steps: Steps) -> Iterator[tuple[str, Values]]:
-    """Yield the values of each step; a step that sets keys has a value with a single key, then one for each 500."""
+    """Yield the log entries of each step; new keys come first one alone, then 500 in each entry."""
     time_ms = 1
     for what, first, count, deadline_ms in steps:
         values: Values = []
@@ -121,7 +121,7 @@ def run(probe: Any, steps: Steps) -> str | None:
 @example(FLUSHES)
 @example(SHRINKS)
 @example([*SHRINKS[:3], ("time", 0, 4, 0), ("keys", 5000, 50, 0)])
-def test_each_value_does_a_bounded_part_in_both_cores(steps: Steps) -> None:
+def test_each_log_entry_does_a_bounded_part_in_both_cores(steps: Steps) -> None:
     probes = pair(SEED, 1000)
     found = [run(probe, steps) for probe in probes]
     assert found == [None, None]
@@ -137,20 +137,20 @@ PLANTED = {
     "grow at once": (
         "reference/store/store",
         "shared.moved += self.move(MOVED_SLOTS)", "shared.moved += self.move(self.old_slots)", GROWTH),
-    "remove all that is due at once": (
+    "remove all that is expired at once": (
         "reference/store/store",
         "while keys and room > 0 and 0 < self.next_deadline", "while 0 < self.next_deadline", DUE),
     "finish clearing at once when the next clear comes": (
         "reference/store/table",
-        "self.swept += self.sweep(FLUSHED_SLOTS)", "self.swept += self.sweep(self.junk)", FLUSHES),
+        "self.swept += self.sweep(FLUSHED_SLOTS)", "self.swept += self.sweep(self.garbage)", FLUSHES),
     "clear at once": (
-        "reference/store/table", "self._shared.junk += self.slots", "self._shared.swept += self.slots", FLUSHES),
+        "reference/store/table", "self._shared.garbage += self.slots", "self._shared.swept += self.slots", FLUSHES),
     "finish sweeping with the next new key": (
         "reference/store/store",
-        "shared.swept += shared.sweep(SWEPT_SLOTS)", "shared.swept += shared.sweep(shared.junk)",
+        "shared.swept += shared.sweep(SWEPT_SLOTS)", "shared.swept += shared.sweep(shared.garbage)",
         FLUSHES[:3]),
     "remove as much with each write as with each value": (
-        "reference/store/store", "self.remove_due(REMOVED_KEYS_EACH,", "self.remove_due(1024,",
+        "reference/store/store", "self.remove_expired(REMOVED_KEYS_EACH,", "self.remove_expired(1024,",
         [("keys", 0, 6000, T), ("time", 0, 0, 0), ("keys", 9000, 2, 0)]),
 }  # fmt: skip
 
@@ -178,7 +178,7 @@ def test_large_values_are_removed_by_their_bytes(make: Any) -> None:
 
 
 @PROBES
-def test_more_than_comes_due_is_removed(make: Any) -> None:
+def test_expired_keys_are_removed_as_fast_as_they_come(make: Any) -> None:
     """A cell that is never idle removes keys as fast as it gets them."""
     probe = make(SEED, 1000, 2)
     for i in range(4):
@@ -193,7 +193,7 @@ HIDDEN = 1400
 
 
 def with_hidden(make: Any) -> Any:
-    """Return a probe with more due keys than one value removes, and with keys that are still valid."""
+    """Return a probe with more expired keys than one log entry removes, and with keys that are still valid."""
     probe = make(SEED, 1000, 2)
     apply(probe, 1, [set_operation(b"%d" % key, b"v", T) for key in range(HIDDEN)])
     apply(probe, 1, [*(set_operation(key, b"v", T + 1) for key in (b"stays", b"last")), set_operation(b"plain")])
@@ -216,10 +216,10 @@ def test_hidden_keys_are_not_there(make: Any) -> None:
         assert ask(probe, OP_GET, key) == b"$-1\r\n"
         assert ask(probe, OP_EXISTS, key, b"stays") == b":1\r\n"
         assert ask(probe, OP_TTL, key, arg=1) == b":-2\r\n"
-    assert not probe.is_due(op_encode(OP_DBSIZE, 0, 0, []), T)
-    assert probe.is_due(op_encode(OP_DBSIZE, 0, 0, []), T + 1)
-    assert not probe.is_due(op_encode(OP_GET, 0, 0, [(b"7", b"")]), T + 1)
-    assert probe.is_due(op_encode(OP_GET, 0, 0, [(b"stays", b"")]), T + 1)
+    assert not probe.reads_expired(op_encode(OP_DBSIZE, 0, 0, []), T)
+    assert probe.reads_expired(op_encode(OP_DBSIZE, 0, 0, []), T + 1)
+    assert not probe.reads_expired(op_encode(OP_GET, 0, 0, [(b"7", b"")]), T + 1)
+    assert probe.reads_expired(op_encode(OP_GET, 0, 0, [(b"stays", b"")]), T + 1)
 
 
 @PROBES
@@ -233,7 +233,7 @@ def test_hidden_keys_are_not_there(make: Any) -> None:
         (OP_SET, FLAG_KEEP, 0, b"new", b"+OK\r\n"),
     ],
 )
-def test_a_write_to_a_hidden_key_begins_anew(
+def test_a_write_to_a_hidden_key_creates_a_new_one(
     make: Any, opcode: int, flags: int, arg: int, value: bytes, reply: bytes
 ) -> None:
     probe = with_hidden(make)
@@ -358,8 +358,8 @@ def test_small_blocks_are_joined_one_by_one() -> None:
 
 
 @PROBES
-def test_other_effects_of_values_have_another_number(make: Any) -> None:
-    """Replicas with different effects would differ, and end. If this fails, `RULES` must grow, with a new sum here."""
+def test_a_change_in_the_effect_of_log_entries_needs_new_rules(make: Any) -> None:
+    """Replicas with different effects would diverge, and exit. If this fails, raise `RULES`, and add its sum here."""
     sums = {1: 6210030151262190589}
     probe = make(SEED, limits.VALUE_BYTES_MAX, 2)
     apply(probe, T, [set_operation(b"large %d" % number, b"v" * 4 * MIB, T + 1) for number in range(8)])

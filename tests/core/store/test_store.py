@@ -49,7 +49,7 @@ class Model(dict[bytes, tuple[bytes, int]]):
 
     def store(self, key: bytes, value: bytes, deadline_ms: int) -> None:
         if 0 < deadline_ms <= self.time_ms:
-            self.pop(key, None)  # a value that is due already is not kept
+            self.pop(key, None)  # a value that is expired already is not kept
         else:
             self[key] = value, deadline_ms
 
@@ -125,7 +125,7 @@ def test_many_keys_come_and_go(make) -> None:
         for i in random.sample(range(20_000), 15_000):
             step(probe, model, "delete", b"%d" % i, b"", 0)
         step(probe, model, "expire", b"", b"", 100_000 * turn + 12_000)
-        while 0 < probe.state()[3] <= model.time_ms:  # there are more due keys than one value removes
+        while 0 < probe.state()[3] <= model.time_ms:  # there are more expired keys than one log entry removes
             probe.expire(model.time_ms)
         check(probe, model)
 
@@ -192,7 +192,7 @@ def test_values_that_move_keep_their_deadlines(make) -> None:
 
 
 @PROBES
-def test_the_sum_tells_states_apart(make) -> None:
+def test_the_checksum_tells_states_apart(make) -> None:
     states: list[Model] = [
         {},
         {b"a": (b"", 0)},
@@ -214,7 +214,7 @@ def test_the_sum_tells_states_apart(make) -> None:
 
 
 @PROBES
-def test_the_sum_depends_on_the_seed(make) -> None:
+def test_the_checksum_depends_on_the_seed(make) -> None:
     sums = set()
     for seed in (1, 2, 2**64 - 1):
         probe = make(seed, 1000, 2)

@@ -1,6 +1,6 @@
 # The path of a request through the lower layers, without a replica, for tests and small benchmarks. The class matches
-# reference/api/probe.py. Steps that benchmarks time loop in C: `count` repetitions a call, each on other input, so that the
-# compiler can't hoist them.
+# reference/api/probe.py. Steps that benchmarks time loop in C: `count` repetitions a call, each on other input, so that
+# the compiler can't hoist them.
 
 cdef class LogSteps:
     """The single steps of the log."""
@@ -100,7 +100,7 @@ cdef class LogSteps:
         return machines.acceptor.last, machines.acceptor.chosen, actions
 
     def seal(self, operations: bytes, count: int) -> int:
-        """Return the sum of the checksums of values with these operations, sealed at times from 0 ms on."""
+        """Return the sum of the checksums of log entries with these operations, sealed at times from 0 ms on."""
         cdef uint64_t total = 0, n = count, i
         cdef ValueHead v
         memset(&v, 0, sizeof(v))
@@ -141,7 +141,7 @@ cdef class Probe(LogSteps):
         buf_free(&self.op)
 
     def feed(self, data: bytes, time_ms: int) -> bytes:
-        """Return the replies to all requests that `data` completes, with `time_ms` as the time in force."""
+        """Return the replies to all requests that `data` completes, with `time_ms` as the log time."""
         cdef uint64_t time = time_ms
         buf_clear(&self.out)
         buf_add(&self.data, <const char *>data, len(data))
@@ -213,12 +213,12 @@ cdef class Probe(LogSteps):
         return self.out.data[self.out.start:self.out.end] if buf_size(&self.out) else b""
 
     def expire(self, time_ms: int) -> None:
-        """Apply the time of a value: every key whose deadline is at or before it is gone."""
+        """Apply the time of a log entry: every key whose deadline is at or before it is gone."""
         db_expire(&self.dbs, time_ms)
 
-    def is_due(self, operation: bytes, clock_ms: int) -> bool:
+    def reads_expired(self, operation: bytes, clock_ms: int) -> bool:
         """Return whether this read touches a key whose deadline the clock has reached."""
-        return db_is_due(&self.dbs, operation, clock_ms)
+        return db_reads_expired(&self.dbs, operation, clock_ms)
 
     def bound(self, operation: bytes, before: bytes = b"") -> int:
         """Return an upper bound for the operation's reply and its time, even if those writes are applied before."""
@@ -242,18 +242,18 @@ cdef class Probe(LogSteps):
         return resp_slot(operation)
 
     def state(self) -> tuple:
-        """Return (keys, keys with a deadline, sum over the state, next deadline)."""
+        """Return (keys, keys with a deadline, state checksum, next deadline)."""
         sizes = db_sizes(&self.dbs).values()
         keys, expiring = sum([keys for keys, _ in sizes]), sum([expiring for _, expiring in sizes])
         return keys, expiring, db_state_sum(&self.dbs), db_next_deadline(&self.dbs)
 
     def work(self) -> tuple:
-        """Return the work of writes: (new keys, slots moved, cleared slots swept, due keys removed, their bytes)."""
+        """Return (new keys, slots moved, cleared slots swept, expired keys removed, their bytes), by writes."""
         cdef Work *work = &self.dbs.shared.work
         return work.added, work.moved, work.swept, work.removed, work.bytes
 
     def tidy(self) -> bool:
-        """Do a turn's share of the work that needs no place in the log; return whether some is left."""
+        """Do a turn's share of the background work; return whether some is left."""
         db_tidy(&self.dbs)
         return bool(db_untidy(&self.dbs))
 
@@ -302,7 +302,7 @@ cdef class Probe(LogSteps):
             db_put(self.dbs.of[0], key, len(key), data, size, 0, FORM_SET)
 
     def apply(self, value: bytes) -> int:
-        """Apply a value as a follower does, without replies; return the number of its operations."""
+        """Apply a log entry as a follower does, without replies; return the number of its operations."""
         cdef const char *data = value
         cdef size_t at = VALUE_BYTES, end = len(value)
         cdef ValueHead v
@@ -318,7 +318,7 @@ cdef class Probe(LogSteps):
         return v.count
 
     def is_sound(self, value: bytes) -> bool:
-        """Return whether this value from a peer can be applied."""
+        """Return whether this log entry from a peer is valid."""
         return db_value_is_sound(self.seed, value, len(value))
 
     def reply(self, value: bytes, count: int) -> int:

@@ -13,7 +13,7 @@ cdef struct Buf:
 cdef void buf_reserve(Buf *b, size_t room) noexcept nogil:
     # Make room for at least `room` bytes at data + end.
     cdef size_t size, capacity
-    debug_expect(b.start <= b.end <= b.capacity, b"a buffer ends behind its room")
+    debug_expect(b.start <= b.end <= b.capacity, b"buffer: start <= end <= capacity must hold")
     if b.capacity - b.end >= room:
         return
     size = b.end - b.start
@@ -45,7 +45,7 @@ cdef inline size_t buf_size(const Buf *b) noexcept nogil:
 
 
 cdef inline void buf_take(Buf *b, size_t size) noexcept nogil:
-    debug_expect(size <= buf_size(b), b"more is taken from a buffer than it holds")
+    debug_expect(size <= buf_size(b), b"buffer: can't take more bytes than it holds")
     b.start += size
     if b.start == b.end:
         b.start = b.end = 0

@@ -21,7 +21,8 @@ cdef void fatal_at_alarm(int number) noexcept nogil:
 
 
 cdef void fatal(const char *what) noexcept nogil:
-    # End the process. The line may wait for two seconds: if stderr is not read, nothing would start the replica again.
+    # End the process. Writing the line may block for two seconds at most: with a full stderr pipe the replica would
+    # otherwise hang instead of being restarted.
     set_signal_handler(SIGALRM, fatal_at_alarm)
     alarm(2)
     fprintf(stderr, "FATAL fastpaxos_live: %s\n", what)

@@ -41,7 +41,7 @@ cdef void hashes_grow(Hashes *map) noexcept nogil:
 cdef void hashes_put(Hashes *map, uint64_t hash, uint64_t number, uint64_t seed) noexcept nogil:
     # Set the number of a hash. `seed` is the same each time.
     cdef Hashed *slot
-    debug_expect(number > 0, b"a number looks like an empty slot")
+    debug_expect(number > 0, b"hash map: a number must be above 0")
     map.seed = seed
     if 2 * (<size_t>map.count + 1) > <size_t>1 << map.bits:
         hashes_grow(map)

@@ -7,7 +7,7 @@ cdef size_t page_bytes = <size_t>sysconf(_SC_PAGESIZE)
 
 
 cdef void memory_lacking(size_t size) noexcept nogil:
-    # End the process: no answer of a replica without memory would be reliable.
+    # End the process: a replica can't answer reliably after a failed allocation.
     cdef char[160] text
     snprintf(
         text, sizeof(text), "out of memory: the system refused %zu bytes. Give the process more memory, "

@@ -115,7 +115,7 @@ cdef inline bint glob_takes(const Glob *g, uint32_t element, char byte) noexcept
 cdef bint glob_matches(Glob *g, const char *name, size_t size) noexcept nogil:
     cdef const uint32_t *elements = <const uint32_t *>g.elements.data
     cdef size_t end = size - (g.count - g.last), i
-    cdef size_t at = 0, first = 0, begin = 0  # the part under way: its first element (0: no star came yet), its place
+    cdef size_t at = 0, first = 0, begin = 0  # the current part: its first element (0: before any star), its offset
     if not size:
         return g.nothing
     if size < g.least or (not g.last and end):

@@ -141,7 +141,7 @@ cdef int64_t rdb_unpack_lzf(RdbInput *from_, size_t size_max, Buf *value) noexce
         return MISTAKE_DATA
     if size > size_max:
         return MISTAKE_LENGTH
-    if not lzf_unpack(from_.at, packed, NULL, size):   # a short payload must not make much work that no value shows
+    if not lzf_unpack(from_.at, packed, NULL, size):   # validate first: a short invalid payload must not allocate much
         return MISTAKE_DATA
     buf_reserve(value, size)
     lzf_unpack(from_.at, packed, value.data + value.end, size)
@@ -162,7 +162,7 @@ cdef int64_t rdb_unpack_number(RdbInput *from_, int kind, Buf *value) noexcept n
 
 
 cdef int64_t rdb_unpack(const char *payload, size_t size, size_t size_max, Buf *value) noexcept nogil:
-    # Add the value in a payload to an empty buffer. Return 0, or the mistake in the payload.
+    # Add the value in a payload to an empty buffer. Return 0, or the error (MISTAKE_DUMP and so on).
     cdef RdbInput from_
     cdef const char *end = payload + size
     cdef uint64_t length

@@ -1,4 +1,4 @@
-# Numbers with a fraction, as Redis adds them: with 64 significant bits, and 17 decimals at most.
+# Floating-point numbers, as Redis adds them: with 64 significant bits, and 17 decimals at most.
 #
 # Redis uses the `long double` of the processor and the functions of the C library, which differ between systems. All
 # replicas must find the same sum, so this is exact arithmetic with the rounding of an x86 processor. A number is an

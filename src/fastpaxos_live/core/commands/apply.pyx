@@ -55,7 +55,7 @@ cdef void db_run(Databases *all, const char *op, uint64_t time_ms, int resp, Buf
 
 
 # Questions about a read.
-cdef bint db_is_left_time(Databases *all, const char *op) noexcept nogil:
+cdef bint db_shows_time_left(Databases *all, const char *op) noexcept nogil:
     # Whether this read asks how much time a key has left, and the key has a deadline.
     cdef Parts parts
     cdef const char *part
@@ -73,22 +73,22 @@ cdef bint db_is_left_time(Databases *all, const char *op) noexcept nogil:
     return False
 
 
-cdef inline bint db_is_due(Databases *all, const char *op, uint64_t clock_ms) noexcept nogil:
+cdef inline bint db_reads_expired(Databases *all, const char *op, uint64_t clock_ms) noexcept nogil:
     # Whether this read touches a key that is still visible, but whose deadline the clock has reached. For a MultiOp
     # with a SCAN, any such key of the database counts: to list the keys of each SCAN would take too long.
     cdef Parts parts
     cdef const char *part
     if not CONTAINERS[db_op_code(op)]:
-        return db_part_is_due(all, op, clock_ms) and (
-            db_op_code(op) != OP_SCAN or db_scan_is_due(db_of(all, op), op, clock_ms))
+        return db_part_reads_expired(all, op, clock_ms) and (
+            db_op_code(op) != OP_SCAN or db_scan_reads_expired(db_of(all, op), op, clock_ms))
     db_parts(op, &parts)
     part = db_next_part(&parts)
-    while part != NULL and not db_part_is_due(all, part, clock_ms):
+    while part != NULL and not db_part_reads_expired(all, part, clock_ms):
         part = db_next_part(&parts)
     return part != NULL
 
 
-cdef bint db_part_is_due(Databases *all, const char *op, uint64_t clock_ms) noexcept nogil:
+cdef bint db_part_reads_expired(Databases *all, const char *op, uint64_t clock_ms) noexcept nogil:
     cdef Store *s = db_of(all, op)
     cdef Item item
     cdef const Entry *entry
@@ -97,7 +97,7 @@ cdef bint db_part_is_due(Databases *all, const char *op, uint64_t clock_ms) noex
     if not s.expiring or s.next_deadline > clock_ms:
         return False
     if ON_ALL_KEYS[db_op_code(op)]:
-        return db_due_count(s, clock_ms) > db_due_count(s, s.shared.time_ms)
+        return db_expired_count(s, clock_ms) > db_expired_count(s, s.shared.time_ms)
     db_items(&items, s, op + OP_BYTES, db_op_count(op))
     for _ in range(db_op_count(op)):
         db_next_item(&items, &item)

@@ -107,7 +107,7 @@ cdef inline bint bits_are_all(const char *words, uint64_t word) noexcept nogil:
 
 
 cdef uint64_t bits_find(const char *value, uint64_t at, uint64_t end, bint one) noexcept nogil:
-    # Return the place of the first bit like that, or `end`.
+    # Return the offset of the first such bit, or `end`.
     cdef uint64_t others = 0 if one else <uint64_t>-1
     while at < end and at & 7 and bits_at(value, at) != one:
         at += 1
@@ -209,7 +209,7 @@ cdef void bits_combine_all(DbCall *call, const char *at, char *result, size_t si
         at = db_item(at, &item)
         entry = db_entry(call.store, item.key, item.key_size)
         if entry != NULL:
-            db_compare_long(call.store, entry)
+            db_verify_long(call.store, entry)
         if call.flags != BITOP_NOT or i == 1:
             bits_combine(result, size, entry, call.flags)
 

@@ -11,16 +11,16 @@ cdef struct Grown:
     uint32_t made      # bytes of the longest value that is made, if it is long
     uint32_t appended  # bytes that are appended
 
-# What some writes may do.
+# What a set of pending writes can do to the store.
 cdef struct Growth:
     uint64_t memory   # bytes that the store may need more, if no value is replaced
     uint64_t largest  # bytes of the longest operation, so no key and no short value is longer
     bint swaps        # a database may get the keys of another one
     Grown *places     # GROWN_PLACES of them, by the hashes of the keys; NULL: there is nothing to note
 
-# All that may be applied before an operation.
+# The growth of all writes that can be applied before an operation.
 cdef struct Growths:
-    const Growth *items[SLOTS + 3]  # of the values in flight, and some more
+    const Growth *items[SLOTS + 3]  # of the batches in flight, and some more
     uint32_t count                  # of `items`
 
 cdef Growths NO_GROWTHS
@@ -31,7 +31,7 @@ cdef struct Costing:
     Growths before  # only that
     bint fills      # some part is one of FILLS. Only then the next two are noted
     Hashes least    # by hash plus database: 1 + the length that a value has at least, if a part has written it
-    bint emptied    # any other value may be gone
+    bint emptied    # a part may have removed any other value
     Hashes changed  # by hash plus database: 1 if a part has changed that long value in place
 
 
@@ -48,7 +48,7 @@ cdef inline void db_growth_free(Growth *growth) noexcept nogil:
 
 
 cdef inline Grown *db_grown(Growth *growth, uint64_t place) noexcept nogil:
-    # Return the place to change it.
+    # Return a bucket for writing.
     if growth.places == NULL:
         growth.places = <Grown *>memory_zeroed(GROWN_PLACES * sizeof(Grown))
     return &growth.places[place]
@@ -67,7 +67,7 @@ cdef inline uint64_t db_place(const Item *item) noexcept nogil:
 
 
 cdef void db_growth_join(Growth *to, const Growth *more) noexcept nogil:
-    # Add what other writes may do.
+    # Add the growth of other writes.
     cdef size_t i
     to.memory += more.memory
     to.largest = u64_max(to.largest, more.largest)
@@ -89,8 +89,8 @@ cdef inline uint64_t db_length(Store *s, const Item *item, uint64_t hash) noexce
 
 
 cdef uint64_t db_longest(Databases *all, const char *part, const Item *item, const Growths *growths) noexcept nogil:
-    # Return an upper bound for the length of the value that this operation finds under a key, if `growths` has all that
-    # may be applied before.
+    # Return an upper bound for the length of the value that this operation finds under a key, if `growths` covers all
+    # writes that can be applied before.
     cdef uint64_t hash = db_hash(all.of[0], item.key, item.key_size)
     cdef uint64_t size = db_length(db_of(all, part), item, hash), appended = 0
     cdef bint swaps = False
@@ -126,7 +126,7 @@ cdef void db_lengths(Databases *all, const char *part, const Growths *growths, L
 
 
 cdef void db_growth_note(Databases *all, const char *op, Growth *growth, const Growths *growths) noexcept nogil:
-    # Note a write. `growths` has all that may be applied before, with this growth.
+    # Note a write. `growths` covers all writes that can be applied before it, and includes `growth`.
     cdef Parts parts
     cdef const char *part
     cdef Item request
@@ -170,7 +170,8 @@ cdef void db_growth_note_long(Databases *all, const char *part, Growth *growth, 
 
 
 cdef uint64_t db_kept_bound(Databases *all, const Item *request, const Growths *growths) noexcept nogil:
-    # Return an upper bound for the reply that a session keeps, if `growths` has all that may be applied before.
+    # Return an upper bound for the reply that a session keeps, if `growths` covers all writes that can be applied
+    # before.
     cdef Entry *entry = db_entry(all.of[SESSIONS_AT], request.key, request.key_size)
     cdef uint64_t size = entry.value_size if entry != NULL else 0
     cdef uint32_t i
@@ -257,7 +258,7 @@ cdef uint64_t db_session_bound(Databases *all, const char *op, const Growths *gr
 
 cdef uint64_t db_reply_bound(Databases *all, const char *op, const Growths *growths) noexcept nogil:
     # Return an upper bound for the reply to this operation, plus the cost of its look-ups, and of all other work that
-    # grows with the values. `growths` has all that may be applied before.
+    # grows with the values. `growths` covers all writes that can be applied before.
     cdef uint8_t opcode = db_op_code(op)
     cdef uint64_t bound = REPLY_SHORT + <uint64_t>LOOKUP_BYTES * db_op_count(op), largest = 0, read
     cdef uint32_t i
@@ -278,7 +279,7 @@ cdef uint64_t db_reply_bound(Databases *all, const char *op, const Growths *grow
 cdef inline void db_note_work(Databases *all, const char *op) noexcept nogil:
     # Run this before a write, or a part of one.
     cdef uint8_t opcode = db_op_code(op)
-    if db_seldom(TAKES_LONG[opcode] or GIVES_VALUE[opcode] or db_gives_value(op)) and not CONTAINERS[opcode]:
+    if db_unlikely(TAKES_LONG[opcode] or GIVES_VALUE[opcode] or db_gives_value(op)) and not CONTAINERS[opcode]:
         if LENGTHENS[opcode] and not COPIES[opcode]:
             all.handled += db_work_in_place(all, op)
         else:
@@ -361,7 +362,7 @@ cdef uint64_t cost_of_list(Databases *all, Parts *parts, uint32_t count, uint64_
 
 
 cdef uint64_t cost_of_keys(Databases *all, const char *part, const Costing *costing) noexcept nogil:
-    # Return the cost of the look-ups, which needs none.
+    # Return the cost of the look-ups, without making any.
     cdef uint64_t each = COST_READ_KEY if READS[db_op_code(part)] else COST_WRITTEN_KEY
     cdef uint32_t i
     for i in range(DATABASES_MAX if costing.growth.swaps else 0):

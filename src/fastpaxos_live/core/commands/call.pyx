@@ -7,7 +7,7 @@ cdef struct DbCall:
     uint32_t count     # number of items
     uint8_t flags      # see spec/operations.py
     int64_t arg        # argument of the operation
-    int64_t time_ms    # the time in force
+    int64_t time_ms    # the log time
     int resp           # RESP version of the reply
     Buf *out           # where the reply goes; NULL: no client waits for it
 
@@ -33,19 +33,19 @@ cdef uint64_t (*db_cost_of[256])(Store *s, const Lengths *lengths, uint64_t usua
 cdef inline Store *db_of(Databases *all, const char *op) noexcept nogil:
     # Return the database of the operation's keys. The processor guesses the usual one before it knows the number.
     cdef uint32_t database = db_op_database(op)
-    return all.of[database] if db_seldom(database) else all.of[0]
+    return all.of[database] if db_unlikely(database) else all.of[0]
 
 
 cdef void db_reply_value(DbCall *call, Entry *entry) noexcept nogil:
     if entry == NULL:
         reply_null(call.out, call.resp)
     elif call.out != NULL or entry.value_size <= EDITED_BYTES:   # otherwise the check would be all the work
-        db_compare_long(call.store, entry)
+        db_verify_long(call.store, entry)
         reply_bulk(call.out, db_value(entry), entry.value_size)
 
 
 cdef const char *db_mistake(int64_t arg) noexcept nogil:
-    # Return the error in a request that the `arg` of an operation names.
+    # Return the deferred error (MISTAKE_INTEGER and so on) in the `arg` of an operation.
     if arg == MISTAKE_INTEGER:
         return REPLY_ERR_INTEGER
     if arg == MISTAKE_TIME:

@@ -184,7 +184,7 @@ cdef void db_run_digest(DbCall *call) noexcept nogil:
         entry = db_entry(call.store, item.key, item.key_size)
         sum = 0   # of no key
         if entry != NULL:
-            db_compare_long(call.store, entry)
+            db_verify_long(call.store, entry)
             sum = ~crc64(db_value(entry), entry.value_size)
         snprintf(text, sizeof(text), b"%040llx", <unsigned long long>sum)
         reply_line(call.out, text)

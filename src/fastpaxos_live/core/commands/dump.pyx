@@ -7,7 +7,7 @@ cdef void db_run_dump(DbCall *call) noexcept nogil:
     if entry == NULL:
         reply_null(call.out, call.resp)
     elif call.out != NULL:
-        db_compare_long(call.store, entry)
+        db_verify_long(call.store, entry)
         memset(&payload, 0, sizeof(payload))
         rdb_pack(&payload, db_value(entry), entry.value_size)
         reply_bulk(call.out, payload.data + payload.start, buf_size(&payload))

@@ -156,7 +156,7 @@ cdef bint db_copy(DbCall *call, Entry *entry, Store *store, const Item *to) noex
     if call.flags & FLAG_NX and other != NULL:
         return False
     if other != entry:
-        db_compare_long(call.store, entry)
+        db_verify_long(call.store, entry)
         db_put(
             store, to.key, to.key_size, db_value(entry), entry.value_size, db_deadline_of(entry), db_form(entry))
     db_changed(call, 1)

@@ -10,7 +10,7 @@ cdef enum:
 
     RESP_TLS_HANDSHAKE = 0x16
     RESP_TLS_MAJOR = 3
-    RESP_ARGS_KEPT = 1024  # room for more arguments than this is freed with the next request
+    RESP_ARGS_KEPT = 1024  # an array for more arguments than this is freed with the next request
     RESP_GO_ON = -1        # of a step: nothing to report yet
     NAME_BYTES_MAX = 16    # of a RespName
 
@@ -24,7 +24,7 @@ cdef struct RespParser:
     size_t consumed           # bytes of the input that the owner may drop now
     const char *error         # the error after RESP_BROKEN; NULL: the peer is no Redis client and gets no reply
     const char *base          # start of all offsets; NULL: the input
-    uint32_t args_capacity    # room in `args`
+    uint32_t args_capacity    # of `args`
     size_t value_bytes_max    # of an argument
     size_t request_bytes_max  # of a request, as received
     size_t at                 # where parsing continues
@@ -134,7 +134,7 @@ cdef void resp_args_reset(RespParser *p) noexcept nogil:
 
 cdef inline void resp_args_add(RespParser *p, size_t offset, size_t size) noexcept nogil:
     if p.argc == p.args_capacity:
-        # A large table grows by a quarter only, since a client is charged for its arguments, not for their room.
+        # A large table grows by a quarter only, since a client is charged for its arguments, not for the capacity.
         p.args_capacity += p.args_capacity // 4 if p.args_capacity > RESP_ARGS_KEPT else p.args_capacity
         if not p.args_capacity:
             p.args_capacity = 8

@@ -10,7 +10,7 @@ cdef enum:
     RESP_REPLY = 2
     RESP_SELECT = 3    # the connection's next requests are for the database in the byte after it
     RESP_CALL = 4
-    RESP_ALIEN = 5     # no Redis client sends this
+    RESP_ALIEN = 5     # HTTP: no Redis client sends this
     RESP_MULTI = 6     # the effect of these depends on earlier requests of the connection
     RESP_EXEC = 7
     RESP_DISCARD = 8
@@ -47,7 +47,7 @@ cdef struct RespCommand:
     uint8_t opcode  # of the operation
     uint8_t flags   # of the operation
     int64_t arg     # of the operation; or its unit of time in ms, or the sign of its number
-    uint8_t number  # by which replicas name the command to each other: its place in spec/commands.py
+    uint8_t number  # identifies the command between replicas: its index in COMMANDS of spec/commands.py
 
 
 # Arguments.
@@ -75,7 +75,7 @@ cdef inline bint resp_integer(const RespRequest *q, uint32_t i, int64_t *number)
 cdef int64_t resp_time_mistake(
     const RespRequest *q, uint32_t i, int64_t unit, uint8_t flag, int64_t least, int64_t *ms
 ) noexcept nogil:
-    # Read the time in argument i, in ms. Return 0, or the mistake in it.
+    # Read the time in argument i, in ms. Return 0, or the error (MISTAKE_INTEGER or MISTAKE_TIME).
     cdef int64_t number
     cdef int64_t most = RESP_TTL_MS_MAX if flag == FLAG_RELATIVE else INTEGER_MAX
     if not integer_parse(resp_text(q, i), resp_size(q, i), &number):

@@ -3,45 +3,45 @@
 cdef enum:
     CURSOR_BITS = 48  # few enough for clients that read a cursor as a 64-bit floating point number
     SCAN_COUNT = 10   # without COUNT
-    VEIL_ROUNDS = 4
-    VEIL_HALF = (64 - SCAN_COUNT_BITS) // 2   # bits
+    FEISTEL_ROUNDS = 4
+    FEISTEL_HALF = (64 - SCAN_COUNT_BITS) // 2   # bits
 
 
 # Cursors.
-cdef inline uint64_t veil_round(uint64_t half, uint64_t seed, int round) noexcept nogil:
-    return xxh64(&half, sizeof(half), ~seed + <uint64_t>round) >> (64 - VEIL_HALF)
+cdef inline uint64_t feistel_round(uint64_t half, uint64_t seed, int round) noexcept nogil:
+    return xxh64(&half, sizeof(half), ~seed + <uint64_t>round) >> (64 - FEISTEL_HALF)
 
 
-cdef uint64_t veil(uint64_t seed, uint64_t place) noexcept nogil:
-    # Encrypt the visible part of a place: it is a part of a hash, and two such parts would give the seed away. This is
+cdef uint64_t cursor_encrypt(uint64_t seed, uint64_t place) noexcept nogil:
+    # Encrypt a position for a cursor: it is a part of a hash, and two such parts would reveal the seed. This is
     # a Feistel network.
-    cdef uint64_t left = place >> VEIL_HALF, right = place & ((1 << VEIL_HALF) - 1), next
+    cdef uint64_t left = place >> FEISTEL_HALF, right = place & ((1 << FEISTEL_HALF) - 1), next
     cdef int round
-    for round in range(VEIL_ROUNDS):
-        next = left ^ veil_round(right, seed, round)
+    for round in range(FEISTEL_ROUNDS):
+        next = left ^ feistel_round(right, seed, round)
         left, right = right, next
-    return left << VEIL_HALF | right
+    return left << FEISTEL_HALF | right
 
 
-cdef uint64_t unveil(uint64_t seed, uint64_t cursor) noexcept nogil:
-    cdef uint64_t left = cursor >> VEIL_HALF, right = cursor & ((1 << VEIL_HALF) - 1), next
-    cdef int round = VEIL_ROUNDS
+cdef uint64_t cursor_decrypt(uint64_t seed, uint64_t cursor) noexcept nogil:
+    cdef uint64_t left = cursor >> FEISTEL_HALF, right = cursor & ((1 << FEISTEL_HALF) - 1), next
+    cdef int round = FEISTEL_ROUNDS
     while round:
         round -= 1
-        next = right ^ veil_round(left, seed, round)
+        next = right ^ feistel_round(left, seed, round)
         right, left = left, next
-    return left << VEIL_HALF | right
+    return left << FEISTEL_HALF | right
 
 
 cdef inline uint64_t cursor_of(uint64_t seed, uint64_t place) noexcept nogil:
-    # Only the first place has cursor 0. Another one that would get it gets the one that the first place left free.
-    cdef uint64_t cursor = veil(seed, place) if place else 0
-    return cursor if cursor or not place else veil(seed, 0)
+    # Only the first position has cursor 0. The position that encrypts to 0 swaps its cursor with that one.
+    cdef uint64_t cursor = cursor_encrypt(seed, place) if place else 0
+    return cursor if cursor or not place else cursor_encrypt(seed, 0)
 
 
-cdef inline uint64_t place_of(uint64_t seed, uint64_t cursor) noexcept nogil:
-    cdef uint64_t place = unveil(seed, cursor) if cursor else 0
-    return place if place or not cursor else unveil(seed, 0)
+cdef inline uint64_t position_of(uint64_t seed, uint64_t cursor) noexcept nogil:
+    cdef uint64_t place = cursor_decrypt(seed, cursor) if cursor else 0
+    return place if place or not cursor else cursor_decrypt(seed, 0)
 
 
 cdef bint resp_cursor(const RespRequest *q, uint32_t i, uint64_t *cursor) noexcept nogil:
@@ -110,7 +110,7 @@ cdef inline uint64_t scan_count(int64_t arg) noexcept nogil:
 
 cdef void scan_run(Store *s, Scan *scan, int64_t arg) noexcept nogil:
     # List the keys that a SCAN asks for.
-    cdef uint64_t first = place_of(s.seed, <uint64_t>arg >> SCAN_COUNT_BITS) << SCAN_COUNT_BITS
+    cdef uint64_t first = position_of(s.seed, <uint64_t>arg >> SCAN_COUNT_BITS) << SCAN_COUNT_BITS
     cdef uint64_t count = scan_count(arg)
     memset(scan, 0, sizeof(Scan))
     db_scan(s, scan, first, count, SCAN_BYTES_MAX, scan_slots(s, count, SCAN_SLOTS_MAX))
@@ -175,7 +175,7 @@ cdef void db_run_scan(DbCall *call) noexcept nogil:
     glob_free(&glob)
 
 
-cdef bint db_scan_is_due(Store *s, const char *op, uint64_t clock_ms) noexcept nogil:
+cdef bint db_scan_reads_expired(Store *s, const char *op, uint64_t clock_ms) noexcept nogil:
     # Whether a SCAN would list a key whose deadline the clock has reached.
     cdef Scan scan
     cdef bint due = False
@@ -195,7 +195,7 @@ cdef inline bint db_lists_at_once(const Store *s) noexcept nogil:
 cdef const char *db_list(
     Store *s, const char *op, uint64_t *next, uint64_t *count, Buf *keys, uint64_t *work
 ) noexcept nogil:
-    # Take a step of KEYS from the place `next` on, which is 0 after the last step. A small table needs only one. Add
+    # Take a step of KEYS from the position `next` on, which is 0 after the last step. A small table needs only one. Add
     # the matching keys to `keys` and to `count`, and set `work`. Return an error, or NULL. `op` may lie in `keys`.
     cdef const char *error = NULL
     cdef Item pattern
@@ -251,7 +251,7 @@ cdef void db_run_keys(DbCall *call) noexcept nogil:
 
 
 cdef void db_run_randomkey(DbCall *call) noexcept nogil:
-    # Choose one of some neighbours. Their place follows from the number of choices so far, and so does the choice.
+    # Choose one of some neighbours. Their position follows from the number of choices so far, and so does the choice.
     cdef Store *s = call.store
     cdef Scan scan
     cdef const Entry *entry

@@ -1,8 +1,9 @@
 # Sessions: requests of clients that are executed exactly once, however often they arrive.
 #
 # A session is an entry of a database that no client can select. Its value is the number of the last request, and the
-# reply to it. So snapshots, sums, expiry by the time in force and the check of all entries work as for keys. Whether a
-# request was executed is decided here, where values are applied: two copies of it may be under way at the same time.
+# reply to it. So snapshots, checksums, expiry and the scrubber work as for keys. Whether a
+# request was executed is decided here, where log entries are applied: two copies of it may be in flight at the same
+# time.
 
 cdef int resp_session(const RespRequest *q, const RespCommand *row) noexcept nogil:
     # Encode `OPEN`, `CLOSE session`, or `session number command...`.
@@ -21,7 +22,7 @@ cdef int resp_session(const RespRequest *q, const RespCommand *row) noexcept nog
         return resp_error(q, REPLY_ERR_SYNTAX)
     if not resp_integer(q, 2, &number) or number <= 0:
         return resp_error(q, b"the number of a request must be an integer above 0")
-    if resp_size(q, 1) > SESSION_ID_BYTES_MAX:   # no session has such a one
+    if resp_size(q, 1) > SESSION_ID_BYTES_MAX:   # no session has such an id
         return resp_error(q, REPLY_ERR_NO_SESSION)
     words.args += 3
     words.argc -= 3
@@ -57,14 +58,14 @@ cdef void resp_enclose(const RespRequest *q, size_t before, int64_t number) noex
 
 
 cdef Store *db_sessions(Databases *all) noexcept nogil:
-    # Return the sessions, after some of those that are due were removed.
+    # Return the sessions, after removing some expired ones.
     all.used |= <uint32_t>1 << SESSIONS_AT
     db_step(all.of[SESSIONS_AT])
     return all.of[SESSIONS_AT]
 
 
 cdef inline void db_put_session(DbCall *call, const char *id, size_t size, const Buf *value) noexcept nogil:
-    # Set the last request of a session, and extend its life.
+    # Set the last request of a session, and extend its deadline.
     cdef uint64_t deadline = u64_min(<uint64_t>call.time_ms + SESSION_MS, INTEGER_MAX)
     db_put(call.all.of[SESSIONS_AT], id, size, value.data, buf_size(value), deadline, FORM_SET)
 
@@ -77,8 +78,8 @@ cdef void db_run_session_open(DbCall *call) noexcept nogil:
     if db_size(db_sessions(call.all)) >= SESSIONS_MAX:
         reply_text(call.out, REPLY_ERR_SESSIONS)
         return
-    # No other write has this stamp. A cell that continues twice with the same old files may count some again, but
-    # at another time.
+    # No other write has this stamp. A cell that is restored twice from the same files may reuse stamps, but not at the
+    # same time.
     size = integer_format(call.time_ms, id)
     id[size] = c'-'
     size += 1 + integer_format(<int64_t>db_stamp(&call.all.shared), id + size + 1)
@@ -98,7 +99,7 @@ cdef void db_run_session_close(DbCall *call) noexcept nogil:
 
 
 cdef bint db_is_settled(Databases *all, const char *op) noexcept nogil:
-    # Whether this is a request that its session will not execute any more, whatever is under way.
+    # Whether this is a request that its session will not execute any more, whichever writes are in flight.
     cdef Item request
     cdef Entry *entry
     cdef SessionRecord last
@@ -108,7 +109,7 @@ cdef bint db_is_settled(Databases *all, const char *op) noexcept nogil:
     entry = db_entry(all.of[SESSIONS_AT], request.key, request.key_size)
     if entry == NULL:
         return True
-    db_compare_long(all.of[SESSIONS_AT], entry)
+    db_verify_long(all.of[SESSIONS_AT], entry)
     memcpy(&last, db_value(entry), SESSION_BYTES)
     return <uint64_t>db_op_arg(op) <= last.number
 
@@ -121,7 +122,7 @@ cdef bint db_answered(DbCall *call, const Item *request, const SessionRecord *ne
     if entry == NULL:
         reply_text(call.out, REPLY_ERR_NO_SESSION)
         return True
-    db_compare_long(s, entry)
+    db_verify_long(s, entry)
     memcpy(&last, db_value(entry), SESSION_BYTES)
     if new.number > last.number:
         return False

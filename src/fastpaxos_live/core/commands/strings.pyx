@@ -2,8 +2,8 @@
 
 # A byte that both values of an LCS have.
 cdef struct Match:
-    uint32_t a  # its place in the first value
-    uint32_t b  # its place in the second one
+    uint32_t a  # its offset in the first value
+    uint32_t b  # its offset in the second one
 
 
 # Reads.
@@ -530,8 +530,8 @@ cdef void db_run_lcs(DbCall *call) noexcept nogil:
         reply_text(call.out, REPLY_ERR_LCS)
         return
     if a_size:
-        db_compare_long(call.store, a)
-        db_compare_long(call.store, b)
+        db_verify_long(call.store, a)
+        db_verify_long(call.store, b)
     matches = <Match *>memory_resize(NULL, (<size_t>min(a_size, b_size) + 1) * sizeof(Match))
     rows = <char *>memory_resize(NULL, <size_t>a_size * ((b_size + 7) // 8) + 8)
     lcs_compare(a_value, a_size, b_value, b_size, rows)

@@ -1,76 +1,76 @@
-# Memory of the store. Returning memory takes long, because the system unmaps each page. So blocks of some pages or more
-# are laid aside (buried), and returned step by step, large ones from their ends. The allocator merges many of the
-# others before it returns all of them at once, so their pages are returned first, block by block. None of this is
-# observable, so the reference does not have it.
+# Memory of the store. Returning memory takes long, because the system unmaps each page. So freeing a block of several
+# pages is deferred: it is released step by step, a large one from its end. The allocator merges small blocks and would
+# return all of their pages at once, so these are trimmed first, a few in each step. None of this is observable, so the
+# reference does not have it.
 #
-# Entries and tables get, resize and free their blocks only here. Each allocation first returns twice its size from the
-# graves. So they can't pile up, however many values are applied without a turn between them.
+# Entries and tables get, resize and free their blocks only here. Each allocation first releases twice its size of
+# deferred blocks. So these can't pile up, however many log entries are applied without a turn between them.
 
 cdef enum:
     LARGE_BYTES = 256 << 10
-    SPARE_SHARE = 32  # a block of some pages that grows gets at most this share more
-    BURIED_BYTES = 4 << 20  # returned in one step
-    HOLLOW_BYTES = 256 << 10  # of a block that is made of small ones ...
-    LOOSE_BYTES = 4 << 20     # ... if these have more bytes together
-    TIDIED_BYTES = 2 << 20  # freed in one turn, of smaller blocks
+    SPARE_SHARE = 32           # a block of some pages that grows gets at most 1/SPARE_SHARE more than it needs
+    RELEASED_BYTES = 4 << 20   # released in one step
+    TRIMMED_BYTES = 256 << 10  # trimmed at once, as one block that the allocator makes of small free ones, ...
+    UNTRIMMED_BYTES = 4 << 20  # ... if those have this many bytes together
+    TIDIED_BYTES = 2 << 20     # freed in one turn, of smaller blocks
 
 # From this size on most of a block consists of whole pages.
 cdef size_t paged_bytes = u64_min(4 * page_bytes, LARGE_BYTES)
 
-# Lies at the beginning of a block that was laid aside.
-cdef struct Grave:
-    Grave *next  # laid aside before this one
-    size_t size  # of the block
+# The header of a block whose release is deferred.
+cdef struct Deferred:
+    Deferred *next  # deferred before this one
+    size_t size     # of the block
 
 cdef struct Blocks:
-    Grave *graves  # the newest one
-    size_t bytes   # of all graves
-    size_t owed    # bytes to be returned from them for small allocations, once that is worth a call
-    size_t loose   # about the bytes of small blocks that were freed, and whose pages were not returned or used since
-    void *last     # a small block to be freed after their pages are returned; NULL: it is not time for that
-    Grave *hollow  # large blocks without pages, made of the others
+    Deferred *deferred  # the newest one
+    size_t bytes        # of all deferred blocks
+    size_t owed         # bytes to release from them for small allocations, once that is worth a call
+    size_t untrimmed    # about the bytes of freed small blocks whose pages are neither returned nor reused
+    void *last          # a small block that is freed after the trim; NULL: no trim is in progress
+    Deferred *trimmed   # large blocks without pages, made of the others
 
 
 cdef inline size_t blocks_room(size_t size) noexcept nogil:
-    # Return the bytes of the smallest block that is large enough, so that a value often finds room where it is.
+    # Return the bytes of the smallest block that is large enough, so that a value can often grow in place.
     return ((size + BLOCK_HEAD + BLOCK_STEP - 1) & ~<size_t>(BLOCK_STEP - 1)) - BLOCK_HEAD
 
 
-cdef void blocks_bury(Blocks *b, size_t bytes) noexcept nogil:
+cdef void blocks_release(Blocks *b, size_t bytes) noexcept nogil:
     # Return this many bytes to the system.
-    cdef Grave *grave
-    while b.graves != NULL and bytes:
-        grave = b.graves
-        if grave.size > LARGE_BYTES and grave.size - LARGE_BYTES > bytes:
+    cdef Deferred *head
+    while b.deferred != NULL and bytes:
+        head = b.deferred
+        if head.size > LARGE_BYTES and head.size - LARGE_BYTES > bytes:
             b.bytes -= bytes
-            grave.size -= bytes
-            b.graves = <Grave *>memory_resize(grave, grave.size)
+            head.size -= bytes
+            b.deferred = <Deferred *>memory_resize(head, head.size)
             return
-        b.graves = grave.next
-        b.bytes -= grave.size
-        bytes -= u64_min(bytes, grave.size)
-        if grave.size < LARGE_BYTES:
-            pages_give_back(grave, grave.size)
-        free(grave)
+        b.deferred = head.next
+        b.bytes -= head.size
+        bytes -= u64_min(bytes, head.size)
+        if head.size < LARGE_BYTES:
+            pages_give_back(head, head.size)
+        free(head)
 
 
 cdef inline void blocks_free(Blocks *b, void *block, size_t size) noexcept nogil:
     # Release a block of blocks_allocate.
-    cdef Grave *grave = <Grave *>block
+    cdef Deferred *head = <Deferred *>block
     if size < paged_bytes:
-        b.loose += size
+        b.untrimmed += size
         free(block)
         return
-    grave.next = b.graves
-    grave.size = size
-    b.graves = grave
+    head.next = b.deferred
+    head.size = size
+    b.deferred = head
     b.bytes += size
 
 
 # The blocks of a cleared table are many, small, and neighbours. The allocator would keep their pages, or return all of
 # them at once when the last block before its end is freed. So the last one in memory stays until their pages are
 # returned.
-cdef inline void blocks_release_swept(Blocks *b, void *block, size_t size) noexcept nogil:
+cdef inline void blocks_free_swept(Blocks *b, void *block, size_t size) noexcept nogil:
     cdef void *last = b.last
     if size < paged_bytes and <size_t>block > <size_t>last:
         b.last = block
@@ -78,55 +78,55 @@ cdef inline void blocks_release_swept(Blocks *b, void *block, size_t size) noexc
     blocks_free(b, block, size)
 
 
-cdef inline void blocks_loosen(Blocks *b) noexcept nogil:
+cdef inline void blocks_begin_trim(Blocks *b) noexcept nogil:
     # A store is empty. If its entries were freed one by one, it is time to return their pages, too.
-    if b.last == NULL and b.loose >= LOOSE_BYTES:
+    if b.last == NULL and b.untrimmed >= UNTRIMMED_BYTES:
         b.last = memory_resize(NULL, BLOCK_STEP)
 
 
-cdef inline bint blocks_are_loose(const Blocks *b) noexcept nogil:
+cdef inline bint blocks_need_trim(const Blocks *b) noexcept nogil:
     return b.last != NULL
 
 
-cdef void blocks_hollow(Blocks *b) noexcept nogil:
-    # No cleared table is left. Make large blocks of what the allocator has, and return their pages. Free them in the
-    # end: before, it would find the same ones again.
-    cdef Grave *grave
+cdef void blocks_trim(Blocks *b) noexcept nogil:
+    # No cleared table is left. Allocate large blocks out of the free memory, and return their pages. Free them only at
+    # the end, or the allocator would hand out the same ones again.
+    cdef Deferred *head
     cdef size_t done = 0
-    while b.loose >= LOOSE_BYTES and done < BURIED_BYTES:
-        grave = <Grave *>memory_try(NULL, HOLLOW_BYTES)
-        if grave == NULL:   # the system allows no more addresses: then the allocator keeps the pages
-            b.loose = 0
+    while b.untrimmed >= UNTRIMMED_BYTES and done < RELEASED_BYTES:
+        head = <Deferred *>memory_try(NULL, TRIMMED_BYTES)
+        if head == NULL:   # the system allows no more addresses: then the allocator keeps the pages
+            b.untrimmed = 0
             break
-        pages_give_back(grave, HOLLOW_BYTES)
-        grave.next = b.hollow
-        b.hollow = grave
-        b.loose -= HOLLOW_BYTES
-        done += HOLLOW_BYTES
-    while b.loose < LOOSE_BYTES and b.hollow != NULL and done < BURIED_BYTES:
-        grave = b.hollow
-        b.hollow = grave.next
-        free(grave)
-        done += HOLLOW_BYTES
-    if b.loose < LOOSE_BYTES and b.hollow == NULL:
+        pages_give_back(head, TRIMMED_BYTES)
+        head.next = b.trimmed
+        b.trimmed = head
+        b.untrimmed -= TRIMMED_BYTES
+        done += TRIMMED_BYTES
+    while b.untrimmed < UNTRIMMED_BYTES and b.trimmed != NULL and done < RELEASED_BYTES:
+        head = b.trimmed
+        b.trimmed = head.next
+        free(head)
+        done += TRIMMED_BYTES
+    if b.untrimmed < UNTRIMMED_BYTES and b.trimmed == NULL:
         free(b.last)
         b.last = NULL
-        b.loose = 0
+        b.untrimmed = 0
 
 
 cdef void blocks_repay(Blocks *b, size_t size) noexcept nogil:
     b.owed += 2 * size
     if b.owed >= LARGE_BYTES:
-        blocks_bury(b, b.owed)
+        blocks_release(b, b.owed)
         b.owed = 0
 
 
 cdef inline void blocks_need(Blocks *b, size_t size, size_t more) noexcept nogil:
     # Run this before a block of that size takes `more` bytes from the allocator.
-    if b.graves != NULL:
+    if b.deferred != NULL:
         blocks_repay(b, more)
     if size < paged_bytes:
-        b.loose -= u64_min(b.loose, more)
+        b.untrimmed -= u64_min(b.untrimmed, more)
 
 
 cdef inline void *blocks_allocate(Blocks *b, size_t size) noexcept nogil:

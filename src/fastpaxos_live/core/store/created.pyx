@@ -1,21 +1,22 @@
 # When keys were created, for clients that watch a key that does not exist (WATCH).
 #
-# Such a client must notice if the key existed meanwhile, even if it is gone again. So for each hash there is a place
-# that notes the last write that created a key there. Other keys may share the place, so it may show a creation that did
-# not happen, but never misses one. SWAPDB gives a database other keys, so that is noted, too.
+# Such a client must notice if the key existed meanwhile, even if it is gone again. So each hash bucket records the last
+# write that created a key in it. Other keys may share the bucket, so it may show a creation that did not happen, but
+# never misses one. SWAPDB gives a database other keys, so that is noted, too.
 #
-# Each epoch begins anew, as if everything had changed just then. So all replicas agree, whatever they began with.
+# Each epoch resets all of this, as if everything had changed just then. So all replicas agree, whichever snapshot they
+# started from.
 #
 # The master also notes the creation of each missing key that a client has watched, by its whole hash. This is no part
-# of the replicated state: the master uses it to rewrite tests before they enter the log (replica/watch.pyx).
+# of the replicated state: the master uses it to rewrite tests before they enter the log.
 
-# The first three fields are the stamps of all places, in the order of a snapshot.
+# The first three fields are the stamps of all buckets, in the order of a snapshot.
 cdef struct Created:
-    uint64_t begun                   # the stamp when the epoch began, which counts for all other places
+    uint64_t begun                   # the stamp when the epoch began, the default for all other buckets
     uint64_t swapped[DATABASES_MAX]  # when a database last got other keys, by number
     uint64_t keys[CREATED_PLACES]    # when a key was last created
     Hashes watched                   # by created_hash: the last write that may have created a watched key
-    Hashes earlier                   # the same for keys that were watched before `watched` last began anew
+    Hashes earlier                   # the same for keys that were watched before `watched` was last replaced
 
 cdef size_t CREATED_STAMPS = 1 + DATABASES_MAX + CREATED_PLACES
 
@@ -83,7 +84,7 @@ cdef void created_write(const Created *created, Buf *to) noexcept nogil:
 
 
 cdef bint created_read(Created *created, const char *data, size_t size) noexcept nogil:
-    # Begin with that of a snapshot. Return False if it makes no sense.
+    # Begin with that of a snapshot. Return False if it is invalid.
     cdef uint64_t *places = <uint64_t *>created
     cdef CreatedRecord record
     cdef const char *end = data + size

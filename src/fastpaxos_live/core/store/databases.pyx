@@ -1,5 +1,5 @@
 # All databases of a replica. Clients know them by number, and SWAPDB changes which store a number means. The stores
-# share the bounds for the work of a value, and for the memory of a snapshot.
+# share the bounds for the work of a log entry, and for the memory of a snapshot.
 
 cdef inline Store *db_next(Databases *all, uint32_t *left) noexcept nogil:
     # Return the first of the databases that are left, and take it from them.
@@ -36,7 +36,7 @@ cdef void db_free(Databases *all) noexcept nogil:
     db_free_fault(&all.shared)
     created_free(&all.shared.created)
     buf_free(&all.shared.failures)
-    all.shared.blocks.loose = 0
+    all.shared.blocks.untrimmed = 0
     db_give_back(&all.shared)
     memset(all, 0, sizeof(Databases))
 
@@ -50,9 +50,8 @@ cdef inline void db_count_versions(Databases *all) noexcept nogil:
 
 
 cdef void db_leap(Databases *all, uint64_t epoch) noexcept nogil:
-    # Continue with at least that epoch, because the files are older than those that a cell has lost. The versions that
-    # were lost must not come again. A restored cell has an epoch that follows from the time, so its versions are others
-    # than if it had been restored earlier.
+    # Skip to at least that epoch, because the cell continues from older files after it has lost data. Lost versions
+    # must not be reused. The epoch of a restored cell follows from the time, so two restores get different versions.
     if epoch <= all.shared.epoch:
         return
     if db_stamp(&all.shared):
@@ -85,33 +84,33 @@ cdef bint db_untidy(Databases *all) noexcept nogil:
         s = db_next(all, &left)
         if s.old != NULL or snapshot_is_over(s):
             return True
-    return all.shared.junk != NULL or all.shared.blocks.graves != NULL or blocks_are_loose(&all.shared.blocks)
+    return all.shared.garbage != NULL or all.shared.blocks.deferred != NULL or blocks_need_trim(&all.shared.blocks)
 
 
 cdef void db_tidy(Databases *all) noexcept nogil:
-    # Continue the work that needs no place in the log, so that it ends soon, even if no client writes.
+    # Continue the background work, which is not replicated, so that it ends soon, even if no client writes.
     cdef size_t slots = TIDIED_SLOTS, copies = TIDIED_SLOTS
     cdef uint32_t left = all.used
     cdef Store *s
-    if all.shared.junk != NULL:
+    if all.shared.garbage != NULL:
         db_sweep(&all.shared, TIDIED_SLOTS, TIDIED_BYTES)
-    if all.shared.junk == NULL and blocks_are_loose(&all.shared.blocks):
-        blocks_hollow(&all.shared.blocks)
+    if all.shared.garbage == NULL and blocks_need_trim(&all.shared.blocks):
+        blocks_trim(&all.shared.blocks)
     while left:
         s = db_next(all, &left)
         if s.old != NULL:
             slots -= db_move(s, slots)
         copies = snapshot_free(s, copies)
-    if all.shared.blocks.graves != NULL:
-        blocks_bury(&all.shared.blocks, BURIED_BYTES)
+    if all.shared.blocks.deferred != NULL:
+        blocks_release(&all.shared.blocks, RELEASED_BYTES)
 
 
 cdef uint64_t db_state_sum(Databases *all) noexcept nogil:
-    # Return the sum over the state of all databases, in which it matters where a key is.
+    # Return the checksum of all databases; it depends on which database has a key.
     cdef uint64_t total
     cdef uint32_t left = all.used & ~<uint32_t>1, number
     cdef Store *s
-    db_settle(&all.shared)
+    db_update_digests(&all.shared)
     total = all.of[0].state_sum
     while left:
         number = db_lowest(left)

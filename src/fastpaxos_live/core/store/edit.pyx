@@ -1,22 +1,22 @@
-# Small changes of long values. The digest of a value is one hash over all of it, and so must it stay: replicas compare
+# Small changes of long values. The digest of a value must stay one hash over all of it: replicas compare
 # the sum of the digests, and snapshots store it. But no change needs it at once. So a long value that is changed in
 # place gets an Edit, with a checksum for each piece of 4 KiB. A change checks and renews those of its pieces, and the
-# digest is *stale* until a sum is needed: db_settle then hashes the value once for all changes.
+# digest is *stale* until the state checksum is needed: db_update_digests then hashes the value once for all changes.
 #
 # 1. An entry with a stale digest is sealed with the old one, and the sum of its store has that one. So its deadline may
 #    change, and it may be removed, without any hashing.
 # 2. The checksums of the pieces are always right, and so is the digest unless it is stale.
-# 3. Either kind is made from the bytes first, and then the bytes are compared with the other kind. So a bit that
-#    changes by itself, at any time, does not fit one of them: no new checksum hides it.
+# 3. Either kind is made from the bytes first, and then the bytes are compared with the other kind. So a bit that flips
+#    at any time breaks one of them: no new checksum hides it.
 # 4. An Edit ends when its entry leaves the store.
 #
-# The reference hashes the whole value with each change, and has the same sums. It may only notice a fault earlier.
+# The reference hashes the whole value with each change, and has the same checksums. It may only notice a fault earlier.
 
 cdef enum:
     EDITED_BYTES = 16 << 10    # a value of up to this length is hashed with each change: that takes two microseconds
     PIECE_BYTES = 4 << 10      # of a value, with one checksum
     PIECE_OPEN = 1             # in place of a checksum while a write changes the piece; checksums are even
-    OWED_BYTES_MAX = 64 << 20  # that db_settle has to hash: about ten milliseconds
+    OWED_BYTES_MAX = 64 << 20  # that db_update_digests has to hash: about ten milliseconds
     EDITS_BITS = 14            # of the index of a chain: a look-up costs less than hashing, up to a million values
 
 cdef struct Edit:
@@ -38,7 +38,7 @@ cdef uint64_t ZERO_PIECE_HASH = xxh64(ZERO_PIECE, PIECE_BYTES, 0)
 
 # Finding an Edit.
 cdef Edit **edits_place(const Edits *edits, const Entry *entry) noexcept nogil:
-    # Return the place that points to the entry's Edit, or the NULL at the end of its chain.
+    # Return the link that points to the entry's Edit, or the NULL at the end of its chain.
     cdef Edit **place = &edits.chains[<uint64_t><size_t>entry * XXP1 >> (64 - EDITS_BITS)]
     while place[0] != NULL and place[0].entry != entry:
         place = &place[0].next
@@ -125,9 +125,10 @@ cdef uint64_t edit_hash_piece(Edits *edits, Edit *edit, size_t piece) noexcept n
     return 0
 
 
-# The life of an Edit.
+# Creating and ending an Edit.
 cdef Edit *db_begin_edit(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
-    # Make the Edit of an entry whose value is long, or about to be. Note a fault if the entry is not as it was written.
+    # Make the Edit of an entry whose value is long, or about to be. Record a fault if the entry is not as it was
+    # written.
     cdef Edits *edits = &s.shared.edits
     cdef Blocks *blocks = &s.shared.blocks
     cdef Edit *edit = <Edit *>blocks_allocate_zeroed(blocks, sizeof(Edit))
@@ -147,7 +148,7 @@ cdef Edit *db_begin_edit(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
     return edit
 
 
-cdef void edit_owe_nothing(Edits *edits, Edit *edit) noexcept nogil:
+cdef void edit_dequeue(Edits *edits, Edit *edit) noexcept nogil:
     if not edit.owed:
         return
     (&edit.older.newer if edit.older != NULL else &edits.oldest)[0] = edit.newer
@@ -157,7 +158,7 @@ cdef void edit_owe_nothing(Edits *edits, Edit *edit) noexcept nogil:
 
 
 cdef void db_end_edit(Shared *shared, Edit *edit) noexcept nogil:
-    edit_owe_nothing(&shared.edits, edit)
+    edit_dequeue(&shared.edits, edit)
     edit_detach(&shared.edits, edit)
     blocks_free(&shared.blocks, edit.pieces, pieces_room(edit.size))
     blocks_free(&shared.blocks, edit, sizeof(Edit))
@@ -172,14 +173,14 @@ cdef inline void db_forget_edit(Shared *shared, const Entry *entry) noexcept nog
 
 cdef void db_free_edits(Shared *shared) noexcept nogil:
     # No entry is left.
-    debug_expect(shared.edits.oldest == NULL and not shared.edits.owed, b"an edit has outlived its entry")
+    debug_expect(shared.edits.oldest == NULL and not shared.edits.owed, b"store: an edit must end with its entry")
     if shared.edits.chains != NULL:
         blocks_free(&shared.blocks, shared.edits.chains, sizeof(Edit *) << EDITS_BITS)
     buf_free(&shared.edits.open)
 
 
 cdef Edit *db_checked_edit(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
-    # Return the Edit of an entry if it has one. Then note a fault if anything but the value is not as it was written.
+    # Return the Edit of an entry if it has one. Then record a fault if anything but the value is not as it was written.
     cdef Edit *edit = edit_of(&s.shared.edits, entry)
     if edit == NULL or edit_fits(edit, hash):
         return edit
@@ -210,14 +211,14 @@ cdef void db_lengthen_edit(Store *s, Edit *edit, size_t size) noexcept nogil:
     piece_open(&s.shared.edits, edit, pieces_in(size) - 1)
 
 
-cdef void edit_settle(Edits *edits, Edit *edit) noexcept nogil:
-    # Give the entry its right digest, and its store the right sum.
+cdef void edit_update_digest(Edits *edits, Edit *edit) noexcept nogil:
+    # Bring the digest of the entry up to date, and the state checksum of its store.
     cdef Store *s = edit.store
     cdef Entry *entry = edit.entry
     cdef uint64_t digest = 0
     cdef bint intact = edit_fits(edit, edit.hashing.seed)
     cdef size_t piece
-    edit_owe_nothing(edits, edit)
+    edit_dequeue(edits, edit)
     if edit.clears != s.clears:   # it only waits to be freed
         return
     for piece in range(edit.hashing.size // PIECE_BYTES, pieces_in(edit.size)):
@@ -233,22 +234,23 @@ cdef void edit_settle(Edits *edits, Edit *edit) noexcept nogil:
 
 
 cdef void edit_postpone(Edits *edits, Edit *edit, size_t first) noexcept nogil:
-    # The value has changed from this byte on. Leave the digest for later, unless it is cheap, or too much is owed.
+    # The value has changed from this byte on. Leave the digest for later, unless it is cheap, or too many bytes wait to
+    # be hashed.
     if first < edit.hashing.size:
         xx_begin(&edit.hashing, edit.hashing.seed)
-    edit_owe_nothing(edits, edit)
+    edit_dequeue(edits, edit)
     edit.owed = edit.size - edit.hashing.size
     edit.older, edit.newer = edits.newest, NULL
     (&edit.older.newer if edit.older != NULL else &edits.oldest)[0] = edit
     edits.newest = edit
     edits.owed += edit.owed
     if edit.owed <= EDITED_BYTES:
-        edit_settle(edits, edit)
+        edit_update_digest(edits, edit)
     while edits.owed > OWED_BYTES_MAX and edits.oldest != edit:
-        edit_settle(edits, edits.oldest)
+        edit_update_digest(edits, edits.oldest)
 
 
-cdef void db_settle(Shared *shared) noexcept nogil:
-    # Run this before the sum of any store is used.
+cdef void db_update_digests(Shared *shared) noexcept nogil:
+    # Run this before the state checksum of any store is used.
     while shared.edits.oldest != NULL:
-        edit_settle(&shared.edits, shared.edits.oldest)
+        edit_update_digest(&shared.edits, shared.edits.oldest)

@@ -4,9 +4,9 @@
 # After the struct come up to three more fields of 8 bytes, then the key and the value:
 #
 # 1. The deadline, if there is one. Large entries always have this field, since inserting it would take long.
-# 2. The hash of the key and its size, if the key is so long that the size does not fit into `facts`.
+# 2. The hash of the key and its size, if the key is so long that the size does not fit into `meta`.
 
-# What `facts` consists of.
+# What `meta` consists of.
 cdef enum:
     ENTRY_FORM = 3         # mask: how Redis would have stored the value (FORM_SET and so on)
     ENTRY_TIMED = 8        # there is a field for the deadline; it has that many bytes
@@ -15,21 +15,21 @@ cdef enum:
     ENTRY_VERSION_AT = 12  # the other bits: `stamp` when the entry last changed; restored cells begin above 2^50
 
 cdef packed struct Entry:
-    uint64_t check       # XXH64 of the value, seeded with the hash of the key, and mixed with `facts` and deadline
-    uint64_t facts       # see above
+    uint64_t check       # XXH64 of the value, seeded with the hash of the key, and mixed with `meta` and deadline
+    uint64_t meta        # see above
     uint32_t value_size  # bytes
 
 assert sizeof(Entry) == ENTRY_HEAD
 
 
 cdef inline char *db_key(const Entry *entry) noexcept nogil:
-    return <char *>entry + sizeof(Entry) + (entry.facts & (ENTRY_TIMED | ENTRY_LONG))
+    return <char *>entry + sizeof(Entry) + (entry.meta & (ENTRY_TIMED | ENTRY_LONG))
 
 
 cdef inline size_t db_key_size(const Entry *entry) noexcept nogil:
-    if entry.facts & ENTRY_LONG:
+    if entry.meta & ENTRY_LONG:
         return xx_u64(db_key(entry) - sizeof(uint64_t))
-    return entry.facts >> ENTRY_SIZE_AT & ENTRY_SIZE_MAX
+    return entry.meta >> ENTRY_SIZE_AT & ENTRY_SIZE_MAX
 
 
 cdef inline char *db_value(const Entry *entry) noexcept nogil:
@@ -38,7 +38,7 @@ cdef inline char *db_value(const Entry *entry) noexcept nogil:
 
 cdef inline uint64_t db_deadline_of(const Entry *entry) noexcept nogil:
     # Return the deadline (ms), or 0.
-    return xx_u64(<const char *>entry + sizeof(Entry)) if entry.facts & ENTRY_TIMED else 0
+    return xx_u64(<const char *>entry + sizeof(Entry)) if entry.meta & ENTRY_TIMED else 0
 
 
 cdef inline void entry_set_deadline(Entry *entry, uint64_t deadline) noexcept nogil:
@@ -47,12 +47,12 @@ cdef inline void entry_set_deadline(Entry *entry, uint64_t deadline) noexcept no
 
 
 cdef inline uint64_t entry_mixed(const Entry *entry) noexcept nogil:
-    # Return a number that depends on all that the entry says besides its value.
-    return entry.facts * XXP1 + db_deadline_of(entry) * XXP2
+    # Return a number that depends on the metadata and the deadline.
+    return entry.meta * XXP1 + db_deadline_of(entry) * XXP2
 
 
 cdef inline uint64_t entry_digest(const Entry *entry) noexcept nogil:
-    # Return the digest of the value: another one if anything has changed by itself.
+    # Return the digest of the value, as stored. It is wrong if any field is corrupt.
     return entry.check ^ entry_mixed(entry)
 
 
@@ -62,11 +62,11 @@ cdef inline void entry_seal(Entry *entry, uint64_t digest) noexcept nogil:
 
 
 cdef inline int db_form(const Entry *entry) noexcept nogil:
-    return entry.facts & ENTRY_FORM
+    return entry.meta & ENTRY_FORM
 
 
-cdef inline uint64_t key_facts(size_t size) noexcept nogil:
-    # Return what the facts say about a key of that size.
+cdef inline uint64_t key_meta(size_t size) noexcept nogil:
+    # Return the metadata bits for a key of that size.
     return ENTRY_LONG if size > ENTRY_SIZE_MAX else size << ENTRY_SIZE_AT
 
 
@@ -84,34 +84,34 @@ cdef inline bint keys_equal(const char *one, const char *other, size_t size) noe
 
 cdef inline bint entry_holds(const Entry *entry, const char *key, size_t size) noexcept nogil:
     return (
-        not (entry.facts ^ key_facts(size)) & (ENTRY_LONG | ENTRY_SIZE_MAX << ENTRY_SIZE_AT)
+        not (entry.meta ^ key_meta(size)) & (ENTRY_LONG | ENTRY_SIZE_MAX << ENTRY_SIZE_AT)
         and (size <= ENTRY_SIZE_MAX or db_key_size(entry) == size) and keys_equal(db_key(entry), key, size)
     )
 
 
-cdef inline uint64_t entry_facts(size_t key_size, size_t value_size, uint64_t deadline) noexcept nogil:
-    # Return the facts of an entry with these sizes, without its form and version.
-    return key_facts(key_size) | (ENTRY_TIMED if deadline or key_size + value_size >= ENTRY_LARGE else 0)
+cdef inline uint64_t entry_meta(size_t key_size, size_t value_size, uint64_t deadline) noexcept nogil:
+    # Return the metadata of an entry with these sizes, without its form and version.
+    return key_meta(key_size) | (ENTRY_TIMED if deadline or key_size + value_size >= ENTRY_LARGE else 0)
 
 
 cdef inline void entry_change(Entry *entry, uint64_t stamp, int form) noexcept nogil:
     cdef uint64_t digest = entry_digest(entry)
-    entry.facts = entry.facts & ~<uint64_t>ENTRY_FORM & ((1 << ENTRY_VERSION_AT) - 1) | stamp << ENTRY_VERSION_AT | form
+    entry.meta = entry.meta & ~<uint64_t>ENTRY_FORM & ((1 << ENTRY_VERSION_AT) - 1) | stamp << ENTRY_VERSION_AT | form
     entry_seal(entry, digest)
 
 
 cdef inline uint64_t entry_changed(const Entry *entry) noexcept nogil:
     # Return `stamp` when the entry last changed.
-    return entry.facts >> ENTRY_VERSION_AT
+    return entry.meta >> ENTRY_VERSION_AT
 
 
-cdef inline size_t entry_bytes(uint64_t facts, size_t key_size, size_t value_size) noexcept nogil:
-    return sizeof(Entry) + (facts & (ENTRY_TIMED | ENTRY_LONG)) + key_size + value_size
+cdef inline size_t entry_bytes(uint64_t meta, size_t key_size, size_t value_size) noexcept nogil:
+    return sizeof(Entry) + (meta & (ENTRY_TIMED | ENTRY_LONG)) + key_size + value_size
 
 
 cdef inline size_t entry_size(const Entry *entry) noexcept nogil:
     # Return the bytes in use of the entry's block.
-    return entry_bytes(entry.facts, db_key_size(entry), entry.value_size)
+    return entry_bytes(entry.meta, db_key_size(entry), entry.value_size)
 
 
 cdef inline size_t entry_room(const Entry *entry) noexcept nogil:
@@ -125,11 +125,11 @@ cdef inline size_t entry_memory(const Entry *entry) noexcept nogil:
 
 
 cdef inline void entry_begin(
-    Entry *entry, uint64_t facts, const char *key, uint64_t key_size, uint64_t hash
+    Entry *entry, uint64_t meta, const char *key, uint64_t key_size, uint64_t hash
 ) noexcept nogil:
-    # Write the facts and the key into a new block.
-    entry.facts = facts
-    if facts & ENTRY_LONG:
+    # Write the metadata and the key into a new block.
+    entry.meta = meta
+    if meta & ENTRY_LONG:
         memcpy(db_key(entry) - ENTRY_LONG, &hash, sizeof(uint64_t))
         memcpy(db_key(entry) - sizeof(uint64_t), &key_size, sizeof(uint64_t))
     memcpy(db_key(entry), key, key_size)
@@ -140,23 +140,23 @@ cdef Entry *entry_resize(Blocks *blocks, Entry *entry, size_t value_size, uint64
     cdef char *fields = <char *>entry + sizeof(Entry)
     cdef uint64_t digest = entry_digest(entry)
     cdef size_t key_size = db_key_size(entry), room = entry_room(entry), new_room, end
-    cdef uint64_t facts = entry_facts(key_size, value_size, deadline)
-    cdef size_t rest = entry_size(entry) - sizeof(Entry) - (entry.facts & ENTRY_TIMED)   # bytes after the deadline
-    cdef uint64_t differs = (facts ^ entry.facts) & ENTRY_TIMED
-    if differs and not facts & ENTRY_TIMED:
+    cdef uint64_t meta = entry_meta(key_size, value_size, deadline)
+    cdef size_t rest = entry_size(entry) - sizeof(Entry) - (entry.meta & ENTRY_TIMED)   # bytes after the deadline
+    cdef uint64_t differs = (meta ^ entry.meta) & ENTRY_TIMED
+    if differs and not meta & ENTRY_TIMED:
         memmove(fields, fields + ENTRY_TIMED, rest)
-    new_room = blocks_room(entry_bytes(facts, key_size, value_size))
+    new_room = blocks_room(entry_bytes(meta, key_size, value_size))
     if new_room != room:
         entry = <Entry *>blocks_resize(blocks, entry, room, new_room)
         fields = <char *>entry + sizeof(Entry)
-    if differs and facts & ENTRY_TIMED:
+    if differs and meta & ENTRY_TIMED:
         memmove(fields + ENTRY_TIMED, fields, rest)
-    entry.facts ^= differs
+    entry.meta ^= differs
     end = entry_size(entry)
     if end < room and value_size > entry.value_size:   # the old block had some bytes left
         memset(<char *>entry + end, 0, u64_min(room, new_room) - end)
     entry.value_size = <uint32_t>value_size
-    if facts & ENTRY_TIMED:
+    if meta & ENTRY_TIMED:
         entry_set_deadline(entry, deadline)
     entry_seal(entry, digest)
     return entry
@@ -164,8 +164,8 @@ cdef Entry *entry_resize(Blocks *blocks, Entry *entry, size_t value_size, uint64
 
 cdef Entry *entry_rekey(Blocks *blocks, Entry *entry, const char *key, size_t key_size, uint64_t hash) noexcept nogil:
     # Give a large entry another key, without its form and version. Its digest stays. The entry may move.
-    cdef uint64_t digest = entry_digest(entry), facts = key_facts(key_size) | ENTRY_TIMED
-    cdef size_t before = db_value(entry) - <char *>entry, at = entry_bytes(facts, key_size, 0)
+    cdef uint64_t digest = entry_digest(entry), meta = key_meta(key_size) | ENTRY_TIMED
+    cdef size_t before = db_value(entry) - <char *>entry, at = entry_bytes(meta, key_size, 0)
     cdef size_t room = entry_room(entry), new_room = blocks_room(at + entry.value_size)
     if new_room > room:
         entry = <Entry *>blocks_resize(blocks, entry, room, new_room)
@@ -173,7 +173,7 @@ cdef Entry *entry_rekey(Blocks *blocks, Entry *entry, const char *key, size_t ke
         memmove(<char *>entry + at, <char *>entry + before, entry.value_size)
     if new_room < room:
         entry = <Entry *>blocks_resize(blocks, entry, room, new_room)
-    entry_begin(entry, facts, key, key_size, hash)
+    entry_begin(entry, meta, key, key_size, hash)
     entry_seal(entry, digest)
     return entry
 

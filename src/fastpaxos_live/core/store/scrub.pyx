@@ -16,7 +16,7 @@ cdef struct Fault:
 
 cdef struct Scrubber:
     uint32_t database  # of the next entries
-    uint64_t reversed  # bits of their hash; they come from this place on, ...
+    uint64_t reversed  # bits of their hash; they come from this position on, ...
     uint64_t checked   # ... after that many which have this very hash
     uint64_t sweeps    # how often all databases were checked
     uint64_t entries   # checked so far
@@ -65,7 +65,7 @@ cdef int64_t changed_key_bit(const Store *s, const Entry *entry) noexcept nogil:
 
 
 cdef void db_blame(Shared *shared, int what, const Store *s, const Entry *entry, int64_t bit) noexcept nogil:
-    # Note a fault, unless there is one.
+    # Record a fault, unless one is recorded already.
     cdef Fault *fault
     if shared.fault != NULL:
         return
@@ -98,7 +98,7 @@ cdef void db_blame_entry(Store *s, const Entry *entry) noexcept nogil:
     if bit < 0:
         key_bit = changed_key_bit(s, entry)
         if key_bit < 0:
-            db_compare_deadline(s, entry, hash)
+            db_verify_deadline(s, entry, hash)
     if key_bit < 0:
         db_blame(s.shared, FAULT_VALUE, s, entry, bit)
     else:
@@ -120,11 +120,11 @@ cdef object db_fault(Databases *all):
 
 
 # Verifying one entry.
-cdef inline void db_compare_deadline(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
-    # Note a fault if the deadline is not among those of the store.
-    cdef Mark mark
-    mark.deadline, mark.hash = db_deadline_of(entry), hash
-    if mark.deadline and not due_has(s.dues, &mark):
+cdef inline void db_verify_deadline(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+    # Record a fault if the deadline is not among those of the store.
+    cdef Expiry item
+    item.deadline, item.hash = db_deadline_of(entry), hash
+    if item.deadline and not expiry_has(s.expiry, &item):
         db_blame(s.shared, FAULT_DEADLINE, s, entry, -1)
 
 
@@ -138,68 +138,68 @@ cdef bint db_is_intact(Store *s, const Entry *entry, uint64_t hash) noexcept nog
     return xxh64(db_value(entry), entry.value_size, hash) == entry_digest(entry)
 
 
-cdef inline void db_compare(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
-    # Note a fault if anything of an entry that is too short for an Edit is not as it was written.
-    if db_seldom(xxh64(db_value(entry), entry.value_size, hash) != entry_digest(entry)):
+cdef inline void db_verify(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+    # Record a fault if anything of an entry that is too short for an Edit is not as it was written.
+    if db_unlikely(xxh64(db_value(entry), entry.value_size, hash) != entry_digest(entry)):
         db_blame_entry(s, entry)
 
 
-cdef inline void db_compare_short(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+cdef inline void db_verify_short(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
     # The same for an entry that is about to be used. If the value is long, only a part of it may be.
     if entry.value_size <= CHECKED_BYTES:
-        db_compare(s, entry, hash)
+        db_verify(s, entry, hash)
     else:
-        db_compare_deadline(s, entry, hash)
+        db_verify_deadline(s, entry, hash)
 
 
-cdef void db_compare_whole(Store *s, const Entry *entry) noexcept nogil:
+cdef void db_verify_whole(Store *s, const Entry *entry) noexcept nogil:
     # The same for any entry, with all of its key.
-    if db_seldom(not db_is_intact(s, entry, db_hash(s, db_key(entry), db_key_size(entry)))):
+    if db_unlikely(not db_is_intact(s, entry, db_hash(s, db_key(entry), db_key_size(entry)))):
         db_blame_entry(s, entry)
 
 
-cdef inline void db_compare_long(Store *s, const Entry *entry) noexcept nogil:
+cdef inline void db_verify_long(Store *s, const Entry *entry) noexcept nogil:
     # The same if all of a long value is about to be used.
     if entry.value_size > CHECKED_BYTES:
-        db_compare_whole(s, entry)
+        db_verify_whole(s, entry)
 
 
-cdef void db_compare_beginning(Store *s, const Entry *entry, size_t size) noexcept nogil:
+cdef void db_verify_prefix(Store *s, const Entry *entry, size_t size) noexcept nogil:
     # The same if only the version, the length and that many bytes of a long value are about to be used. Only an Edit
     # can check these without the rest.
     cdef const Edit *edit = db_checked_edit(s, entry, db_hash_of(s, entry)) if entry.value_size > EDITED_BYTES else NULL
     cdef size_t piece
     if edit == NULL:
-        db_compare_long(s, entry)
+        db_verify_long(s, entry)
         return
     for piece in range(pieces_in(u64_min(size, edit.size))):
         if not piece_is_intact(&s.shared.edits, edit, piece):
             db_blame_entry(s, entry)
 
 
-cdef void db_compare_slot(Store *s, Slot slot) noexcept nogil:
-    # Note a fault if the key does not have the hash of its slot any more.
+cdef void db_verify_slot(Store *s, Slot slot) noexcept nogil:
+    # Record a fault if the key does not have the hash of its slot any more.
     cdef const Entry *entry = slot_entry(slot)
     cdef size_t size
     cdef uint64_t hash
-    if entry.facts & ENTRY_LONG and (slot ^ db_hash_of(s, entry)) >> SLOT_HASH_AT:
+    if entry.meta & ENTRY_LONG and (slot ^ db_hash_of(s, entry)) >> SLOT_HASH_AT:
         db_blame(s.shared, FAULT_KEY, s, NULL, -1)   # the size of the key may be wrong, too
         return
     size = db_key_size(entry)
     if size <= CHECKED_BYTES:
         hash = db_hash(s, db_key(entry), size)
-        if db_seldom((slot ^ hash) >> SLOT_HASH_AT or db_hash_of(s, entry) != hash):
+        if db_unlikely((slot ^ hash) >> SLOT_HASH_AT or db_hash_of(s, entry) != hash):
             db_blame_entry(s, entry)
 
 
 # The scrubber.
 cdef void scrub_entry(Store *s, const Found *found) noexcept nogil:
-    db_compare_whole(s, found.entry)
-    db_compare_deadline(s, found.entry, bits_reversed(found.reversed))
+    db_verify_whole(s, found.entry)
+    db_verify_deadline(s, found.entry, bits_reversed(found.reversed))
 
 
 cdef void scrub_slots(Store *s, uint64_t first, uint64_t next) noexcept nogil:
-    # Check the slots where the entries between these places have their homes. No look-up and no scan finds an entry
+    # Check the slots where the entries between these positions have their homes. No look-up and no scan finds an entry
     # whose slot has another hash.
     cdef int shift = scan_shift(s)
     cdef uint64_t at = first >> shift, end = next >> shift if next else s.mask + 1
@@ -207,7 +207,7 @@ cdef void scrub_slots(Store *s, uint64_t first, uint64_t next) noexcept nogil:
     while at < end:
         i = bits_reversed(at) >> shift
         if s.slots[i]:
-            db_compare_slot(s, s.slots[i])
+            db_verify_slot(s, s.slots[i])
             home = slot_home(s, s.slots, s.mask, i)
             if s.shared.fault == NULL and (home ^ db_hash_of(s, slot_entry(s.slots[i]))) & s.mask:
                 db_blame(s.shared, FAULT_KEY, s, slot_entry(s.slots[i]), -1)
@@ -237,12 +237,12 @@ cdef uint64_t db_scrub(Databases *all, Scrubber *scrubber) noexcept nogil:
     cdef size_t i = 0
     cdef Scan scan
     memset(&scan, 0, sizeof(scan))
-    all.shared.time_ms = 0   # due keys that are still there count, too
+    all.shared.time_ms = 0   # include expired keys that are not removed yet
     db_scan(s, &scan, scrubber.reversed, SCRUB_SLOTS, <uint64_t>-1, SCRUB_SLOTS)
     all.shared.time_ms = time_ms
     scrub_slots(s, scrubber.reversed, scan.next)
     found = scan_found(&scan)
-    size = scan.count // (2 * SCRUB_SLOTS) * SCRUB_BYTES   # many have equal hashes: each step finds all of them
+    size = scan.count // (2 * SCRUB_SLOTS) * SCRUB_BYTES   # if many have equal hashes: each step finds all of them
     end = size + SCRUB_BYTES
     while i < scan.count and i < scrubber.checked and found[i].reversed == scrubber.reversed:
         i += 1
@@ -266,7 +266,7 @@ cdef uint64_t db_scrub(Databases *all, Scrubber *scrubber) noexcept nogil:
 
 # Fault injection, for tests.
 cdef Entry *db_any(Store *s, uint64_t place) noexcept nogil:
-    # Return the first entry from this place on whose memory a test is about to change, or NULL without one.
+    # Return the first entry from this position on whose memory a test is about to change, or NULL without one.
     cdef Scan scan
     cdef Entry *entry = NULL
     memset(&scan, 0, sizeof(scan))
@@ -281,7 +281,7 @@ cdef Entry *db_any(Store *s, uint64_t place) noexcept nogil:
 
 
 cdef Entry *db_flip(Store *s, uint64_t place, uint64_t bit) noexcept nogil:
-    # Change a bit of the first value from this place on, as faulty memory does. Bits after the end of the value are
+    # Change a bit of the first value from this position on, as faulty memory does. Bits after the end of the value are
     # those of its check. Return the entry, or NULL without one.
     cdef Entry *entry = db_any(s, place)
     cdef uint64_t bits
@@ -301,7 +301,7 @@ cdef Entry *db_flip_fact(Store *s, uint64_t place, uint64_t bit) noexcept nogil:
     if entry != NULL and db_deadline_of(entry):
         entry_set_deadline(entry, db_deadline_of(entry) ^ <uint64_t>1 << bit % FACT_BITS)
     elif entry != NULL:
-        entry.facts ^= <uint64_t>1 << (ENTRY_VERSION_AT + bit % FACT_BITS)
+        entry.meta ^= <uint64_t>1 << (ENTRY_VERSION_AT + bit % FACT_BITS)
     return entry
 
 
@@ -316,17 +316,17 @@ cdef uint64_t db_entries_memory(const Slot *slots, size_t count) noexcept nogil:
     return total
 
 
-cdef inline uint64_t db_weighed(const Store *s) noexcept nogil:
-    # Return the right value of `memory`.
+cdef inline uint64_t db_recount(const Store *s) noexcept nogil:
+    # Recompute `memory`.
     return db_table_memory(s) + db_entries_memory(s.slots, s.mask + 1) + db_entries_memory(s.old, s.old_left)
 
 
 cdef uint64_t db_all_weighed(const Databases *all) noexcept nogil:
-    # Return the right value of `memory` for all stores, from their entries.
+    # Recompute `memory` for all stores, from their entries.
     cdef uint64_t total = 0
     cdef uint32_t i
     for i in range(STORES_MAX):
-        total += db_weighed(&all.stores[i])
+        total += db_recount(&all.stores[i])
     return total
 
 
@@ -334,24 +334,24 @@ cdef void db_check_table(
     Store *s, const Slot *slots, size_t mask, size_t count, uint64_t *sum, uint64_t *size
 ) noexcept nogil:
     cdef size_t i
-    cdef uint64_t hash, facts
+    cdef uint64_t hash, meta
     cdef const Entry *entry
-    cdef Mark mark
+    cdef Expiry item
     for i in range(count):
         entry = slot_entry(slots[i])
         if entry == NULL:
             continue
         hash = db_hash(s, db_key(entry), db_key_size(entry))
-        expect(db_hash_of(s, entry) == hash, b"store: a hash is wrong")
-        expect(db_slot_of(s, db_key(entry), db_key_size(entry), hash) == &slots[i], b"store: a key can't be found")
-        expect(slot_home(s, slots, mask, i) == hash & mask, b"store: a slot names another home")
-        expect(db_is_intact(s, entry, hash), b"store: a digest is wrong")
-        facts = entry_facts(db_key_size(entry), entry.value_size, db_deadline_of(entry))
-        expect(
-            not (entry.facts ^ facts) & ((1 << ENTRY_VERSION_AT) - 1 - ENTRY_FORM), b"store: an entry has other fields")
+        expect(db_hash_of(s, entry) == hash, b"store: an entry's hash must be that of its key")
+        expect(db_slot_of(s, db_key(entry), db_key_size(entry), hash) == &slots[i], b"store: a key must be findable")
+        expect(slot_home(s, slots, mask, i) == hash & mask, b"store: a slot must know its distance from home")
+        expect(db_is_intact(s, entry, hash), b"store: an entry must match its checksum")
+        meta = entry_meta(db_key_size(entry), entry.value_size, db_deadline_of(entry))
+        meta = (entry.meta ^ meta) & ((1 << ENTRY_VERSION_AT) - 1 - ENTRY_FORM)
+        expect(not meta, b"store: the layout of an entry must fit its sizes")
         if db_deadline_of(entry):
-            mark.deadline, mark.hash = db_deadline_of(entry), hash
-            expect(due_has(s.dues, &mark), b"store: a deadline is not among the deadlines")
+            item.deadline, item.hash = db_deadline_of(entry), hash
+            expect(expiry_has(s.expiry, &item), b"store: each deadline must be in the expiry tree")
         sum[0] += db_sum(entry)
         size[0] += 1
 
@@ -359,19 +359,19 @@ cdef void db_check_table(
 cdef void db_check(Store *s) noexcept nogil:
     # Check all invariants. This is expensive.
     cdef uint64_t sum = 0, size = 0, hashed = s.shared.edits.hashed
-    cdef Mark *first = due_first(s.dues)
+    cdef Expiry *first = expiry_first(s.expiry)
     db_check_table(s, s.slots, s.mask, s.mask + 1, &sum, &size)
     db_check_table(s, s.old, s.old_mask, s.old_left, &sum, &size)
     s.shared.edits.hashed = hashed   # tests count the same work in all builds
-    expect(size == s.size and sum == s.state_sum, b"store: size or sum is wrong")
-    expect(db_weighed(s) == s.memory, b"store: its memory is not what its entries take")
-    expect(3 * s.size <= 2 * (s.mask + 1), b"store: a table is too full")
-    expect((s.old == NULL) == (s.old_left == 0), b"store: the table before is lost")
-    if s.dues != NULL:
-        expect(due_check(s.dues, NULL) == s.expiring, b"store: there are more deadlines than keys with one")
+    expect(size == s.size and sum == s.state_sum, b"store: size and checksum must match the entries")
+    expect(db_recount(s) == s.memory, b"store: the counted memory must match the entries")
+    expect(3 * s.size <= 2 * (s.mask + 1), b"store: the table must be at most two thirds full")
+    expect((s.old == NULL) == (s.old_left == 0), b"store: the old table must exist while slots are left to move")
+    if s.expiry != NULL:
+        expect(expiry_check(s.expiry, NULL) == s.expiring, b"store: the expiry tree must match the keys")
     expect(
-        s.next_deadline == (first.deadline if first != NULL else 0) and (s.dues != NULL) == (s.expiring > 0),
-        b"store: the next deadline is wrong")
+        s.next_deadline == (first.deadline if first != NULL else 0) and (s.expiry != NULL) == (s.expiring > 0),
+        b"store: next_deadline must be the first one in the expiry tree")
 
 
 cdef void db_check_all(Databases *all, uint64_t most) noexcept nogil:

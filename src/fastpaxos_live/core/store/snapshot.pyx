@@ -9,13 +9,13 @@
 #   value, or the end of the entry, turns that loan into one of the other two.
 # * It copies an entry that changes in place (db_keep).
 #
-# So it holds each entry at most once. The driver watches how much that is (server/pace.py).
+# So it holds each entry at most once. The host watches how much that is, and throttles the snapshot less as it grows.
 #
 # Entries come in the scan order (store/table.pyx), so equal states give equal chunks. All keys whose hashes have the
 # same low bits are neighbours in this order, and have their homes in every n-th slot.
 
 cdef enum:
-    LOADED_AHEAD = 16  # entries whose slots are fetched while earlier ones are added
+    LOADED_AHEAD = 16      # entries whose slots are fetched while earlier ones are added
     FREED_BYTES = 1 << 10  # of a kept entry take about as long to free as another small one
 
 # An entry as it was when the snapshot began.
@@ -25,29 +25,29 @@ cdef struct Kept:
     Entry *block       # has the entry; NULL: only the loan has its value
     Entry *loan        # the entry in the store, while that has the same value; NULL: it may not
     uint64_t check     # without a block: the head that the entry had, ...
-    uint64_t facts     # "
+    uint64_t meta      # "
     uint64_t deadline  # ... and its deadline
 
 cdef struct Snapshot:
-    size_t parts          # a power of two; each has the entries whose hashes have the same low bits
-    int shift             # 64 - how many low bits that are
-    size_t part           # the next one, counted in the order of the snapshot
-    uint64_t stamp        # of the last write before it
-    uint64_t last         # bits reversed of the hash of the last entry written, ...
-    Buf last_key          # ... and its key
-    bint begun            # there is one
-    bint over             # only the memory is still to be freed
-    Kept **kept           # lists of entries still to be written, see snapshot_list
-    Slot *slots           # the tables as they were when the store was cleared, NULL: it was not
-    size_t mask           # this and the next four: as in Store
-    Slot *old             # "
-    size_t old_mask       # "
-    size_t old_left       # "
-    DueNode *dues         # "
-    Buf found             # of Found: entries of the present part
-    Buf chunk             # the chunk under way
-    uint32_t count        # entries in it
-    uint64_t sum          # over the entries still to be written
+    size_t parts        # a power of two; each has the entries whose hashes have the same low bits
+    int shift           # 64 - how many low bits that are
+    size_t part         # the next one, counted in the order of the snapshot
+    uint64_t stamp      # of the last write before it
+    uint64_t last       # bits reversed of the hash of the last entry written, ...
+    Buf last_key        # ... and its key
+    bint begun          # there is one
+    bint over           # only the memory is still to be freed
+    Kept **kept         # lists of entries still to be written, see snapshot_list
+    Slot *slots         # the tables as they were when the store was cleared, NULL: it was not
+    size_t mask         # this and the next four: as in Store
+    Slot *old           # "
+    size_t old_mask     # "
+    size_t old_left     # "
+    ExpiryNode *expiry  # "
+    Buf found           # of Found: entries of the present part
+    Buf chunk           # the chunk in progress
+    uint32_t count      # entries in it
+    uint64_t sum        # over the entries still to be written
 
 # A part of a snapshot.
 cdef struct Chunk:
@@ -72,7 +72,7 @@ cdef inline bint snapshot_is_over(const Store *s) noexcept nogil:
 cdef void snapshot_begin(Store *s) noexcept nogil:
     # Begin with this store.
     cdef Snapshot *snapshot = <Snapshot *>memory_zeroed(sizeof(Snapshot))
-    expect(s.snapshot == NULL, b"a store begins a snapshot before the last one is over")
+    expect(s.snapshot == NULL, b"store: only one snapshot can be in progress")
     snapshot.parts = 1
     snapshot.sum = s.state_sum
     snapshot.shift = 64
@@ -100,10 +100,10 @@ cdef inline uint64_t kept_size(const Kept *kept) noexcept nogil:
 
 cdef void kept_swap_head(Kept *kept, Entry *entry) noexcept nogil:
     # Exchange the head of a large entry for the one that was noted.
-    cdef uint64_t check = entry.check, facts = entry.facts, deadline = db_deadline_of(entry)
-    entry.check, entry.facts = kept.check, kept.facts
+    cdef uint64_t check = entry.check, meta = entry.meta, deadline = db_deadline_of(entry)
+    entry.check, entry.meta = kept.check, kept.meta
     entry_set_deadline(entry, kept.deadline)
-    kept.check, kept.facts, kept.deadline = check, facts, deadline
+    kept.check, kept.meta, kept.deadline = check, meta, deadline
 
 
 cdef void kept_link(Store *s, Kept *kept, Entry *loan, uint64_t hash) noexcept nogil:
@@ -177,7 +177,7 @@ cdef bint snapshot_take_over(Store *s, Entry *entry, uint64_t hash) noexcept nog
     if kept == NULL:
         return False
     if kept.block == NULL:
-        db_weigh(s, 0, entry_memory(entry))
+        db_account(s, 0, entry_memory(entry))
         kept_own(kept, entry)
     kept_link(s, kept, NULL, hash)
     return kept.block == entry
@@ -186,7 +186,7 @@ cdef bint snapshot_take_over(Store *s, Entry *entry, uint64_t hash) noexcept nog
 cdef void snapshot_borrow(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
     cdef Kept *kept = snapshot_claim(s, entry, hash) if entry_changed(entry) <= s.snapshot.stamp else NULL
     if kept != NULL:
-        kept.check, kept.facts, kept.deadline = entry.check, entry.facts, db_deadline_of(entry)
+        kept.check, kept.meta, kept.deadline = entry.check, entry.meta, db_deadline_of(entry)
         kept_link(s, kept, entry, hash)
 
 
@@ -227,7 +227,7 @@ cdef bint snapshot_holds_tables(Store *s) noexcept nogil:
         return False
     if snapshot.sum:   # some are still to be written
         s.shared.kept_bytes += s.memory
-    snapshot.slots, snapshot.mask, snapshot.dues = s.slots, s.mask, s.dues
+    snapshot.slots, snapshot.mask, snapshot.expiry = s.slots, s.mask, s.expiry
     snapshot.old, snapshot.old_mask, snapshot.old_left = s.old, s.old_mask, s.old_left
     return True
 
@@ -314,17 +314,17 @@ cdef void snapshot_free_written(Store *s, Kept **link) noexcept nogil:
         else:
             freed += kept_free(s, kept_unlink(s, link))
     if freed >= LARGE_BYTES:   # many steps may follow before the next turn
-        blocks_bury(&s.shared.blocks, freed)
+        blocks_release(&s.shared.blocks, freed)
 
 
 cdef inline void snapshot_check(Store *s, const Entry *entry) noexcept nogil:
-    # No fault of the memory may get into the file: a start would take it for the truth.
-    db_compare_whole(s, entry)
+    # No corrupt entry may get into the file: a restart would load it as valid.
+    db_verify_whole(s, entry)
     s.snapshot.sum -= db_sum(entry)
 
 
 cdef bint snapshot_write(Store *s) noexcept nogil:
-    # Add the entries found to the chunk; return whether there was room for all of them.
+    # Add the entries found to the chunk; return whether all of them fit.
     cdef Snapshot *snapshot = s.snapshot
     cdef const Found *found = <const Found *>(snapshot.found.data + snapshot.found.start)
     cdef const Found *end = <const Found *>(snapshot.found.data + snapshot.found.end)
@@ -393,7 +393,7 @@ cdef void snapshot_end(Store *s) noexcept nogil:
         return
     if snapshot.slots != NULL:
         db_abandon_tables(
-            s, snapshot.slots, snapshot.mask, snapshot.dues, snapshot.old, snapshot.old_mask, snapshot.old_left)
+            s, snapshot.slots, snapshot.mask, snapshot.expiry, snapshot.old, snapshot.old_mask, snapshot.old_left)
     buf_free(&snapshot.found)
     buf_free(&snapshot.chunk)
     buf_free(&snapshot.last_key)
@@ -426,7 +426,7 @@ cdef size_t snapshot_free(Store *s, size_t count) noexcept nogil:
 
 # The snapshot of all databases.
 cdef bint db_begin_snapshot(Databases *all) noexcept nogil:
-    # Return False if the last one is not over yet.
+    # Return False if the previous snapshot is not freed yet.
     cdef StateRecord state
     cdef uint32_t i
     if all.taking:
@@ -434,7 +434,7 @@ cdef bint db_begin_snapshot(Databases *all) noexcept nogil:
     for i in range(STORES_MAX):
         if all.stores[i].snapshot != NULL:
             return False
-    db_settle(&all.shared)
+    db_update_digests(&all.shared)
     state.stamp = db_stamp(&all.shared)
     buf_add(&all.state, &state, STATE_BYTES)
     for i in range(STORES_MAX):
@@ -460,7 +460,7 @@ cdef void db_end_snapshot(Databases *all) noexcept nogil:
 
 
 cdef uint64_t db_kept_percent(Databases *all) noexcept nogil:
-    # Return the memory that the snapshot under way holds, in percent of the most that it may.
+    # Return the memory that the snapshot in progress holds, in percent of the most that it may.
     return 100 * all.shared.kept_bytes // all.shared.kept_max if all.taking else 0
 
 
@@ -493,7 +493,7 @@ cdef int db_step_snapshot(Databases *all, Chunk *chunk) noexcept nogil:
 
 
 cdef tuple db_next_chunk(Databases *all):
-    # Return the report of a step, then the chunk that it completed: its section, its database, the number of its
+    # Return the state after a step, then the chunk that it completed: its section, its database, the number of its
     # entries, and its bytes.
     cdef Chunk chunk
     cdef int what
@@ -551,7 +551,7 @@ cdef bint db_load(Store *s, int version, const char *at, size_t size, uint32_t c
 
 
 cdef bint db_load_state(Databases *all, const char *data, size_t size) noexcept nogil:
-    # Prepare empty databases for the keys of a snapshot. Return False if its first chunk makes no sense.
+    # Prepare empty databases for the keys of a snapshot. Return False if its first chunk is invalid.
     cdef const char *end = data + size
     cdef StateRecord state
     cdef uint32_t i
@@ -571,7 +571,7 @@ cdef bint db_load_state(Databases *all, const char *data, size_t size) noexcept 
 cdef bint db_load_chunk(
     Databases *all, int section, int version, uint32_t database, const char *data, size_t size, uint32_t count
 ) noexcept nogil:
-    # Load a chunk of a snapshot; return False if it makes no sense.
+    # Load a chunk of a snapshot; return False if it is invalid.
     cdef uint64_t stamp = all.shared.stamp
     cdef bint sound
     if section == SECTION_STATE:

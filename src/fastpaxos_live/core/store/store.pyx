@@ -1,13 +1,14 @@
-# The store of one database: a table of entries, their deadlines in order, and a checksum over all of it.
+# The store of one database: a table of entries, their deadlines in order, and a checksum of the whole state. The hash
+# of a value is its digest, and the state checksum adds up the digests, mixed with the deadlines.
 #
 # 1. store/table.pyx has the invariants of the table, store/entry.pyx those of entries.
-# 2. `dues` has a mark with an entry's deadline and the hash of its key if and only if the entry has a deadline.
+# 2. `expiry` has an item with an entry's deadline and the hash of its key if and only if the entry has a deadline.
 #    `next_deadline` is the earliest, or 0.
-# 3. `state_sum` is the sum of db_sum over all entries, including those that are due and not removed yet. Digests of
-#    long values may be stale in it, until db_settle has run (store/edit.pyx).
+# 3. `state_sum` is the sum of db_sum over all entries, including those that have expired and are not removed yet.
+#    Digests of long values may be stale in it, until db_update_digests has run (store/edit.pyx).
 # 4. An entry whose deadline is not above `time_ms` is hidden: db_entry does not find it.
-# 5. `check` is right, unless the memory has changed by itself. Then `fault` says so as soon as the entry is used, and
-#    no reply leaves any more. `dues` stays as it is from then on: it may not have the mark of the entry.
+# 5. `check` is right, unless the memory is corrupt. Then `fault` is set as soon as the entry is used, and the replica
+#    sends no more replies. `expiry` is frozen from then on, because it may lack the deadline of the entry.
 # 6. `memory` is the sum of entry_memory over all entries, and what the tables and the deadlines take.
 # 7. db_keep, db_keep_head or db_hand_over runs before an entry changes or goes. The entry then gets `stamp`, which
 #    differs for each write: so a snapshot knows entries that have changed since it began.
@@ -24,28 +25,28 @@
 cdef extern from *:
     """
     #define db_lowest(set) ((uint32_t)__builtin_ctz(set))
-    #define db_seldom(condition) __builtin_expect((condition) != 0, 0)
+    #define db_unlikely(condition) __builtin_expect((condition) != 0, 0)
     #define db_prefetch(address) __builtin_prefetch(address, 1)
     """
     uint64_t bits_in_word "__builtin_popcountll"(uint64_t word) noexcept nogil
     uint32_t db_lowest(uint32_t set) noexcept nogil
-    bint db_seldom(uint32_t condition) noexcept nogil
+    bint db_unlikely(uint32_t condition) noexcept nogil
     void db_prefetch(const void *address) noexcept nogil
 
 ctypedef uint64_t Slot  # see store/table.pyx
 
-cdef struct Junk      # in store/table.pyx
-cdef struct DueNode   # in store/expiry.pyx
-cdef struct Edit      # in store/edit.pyx
-cdef struct Snapshot  # in store/snapshot.pyx
-cdef struct Fault     # in store/scrub.pyx
+cdef struct Garbage     # in store/table.pyx
+cdef struct ExpiryNode  # in store/expiry.pyx
+cdef struct Edit        # in store/edit.pyx
+cdef struct Snapshot    # in store/snapshot.pyx
+cdef struct Fault       # in store/scrub.pyx
 
 # The long values that were changed in place (store/edit.pyx).
 cdef struct Edits:
     Edit **chains    # by the address of the entry; NULL: no long value was changed yet
     Edit *oldest     # of those with stale digests
     Edit *newest     # "
-    size_t owed      # by all of these
+    size_t owed      # bytes to hash for all of these
     Buf open         # of size_t: the pieces that the present write changes
     uint64_t hashed  # bytes of long values so far, for tests
 
@@ -54,7 +55,7 @@ cdef struct Work:
     uint64_t added    # new keys
     uint64_t moved    # slots of a table that grows
     uint64_t swept    # slots of tables that were cleared
-    uint64_t removed  # keys that were due
+    uint64_t removed  # expired keys
     uint64_t bytes    # of the removed keys
 
 cdef struct Failure:  # a command of a MultiOp whose reply is an error
@@ -63,16 +64,16 @@ cdef struct Failure:  # a command of a MultiOp whose reply is an error
 
 # What the stores of all databases share.
 cdef struct Shared:
-    uint64_t time_ms     # the time in force: keys due by then are hidden
+    uint64_t time_ms     # the log time: keys that have expired by then are hidden
     uint64_t epoch       # number of masterships so far (PML 5.3)
     uint64_t least_ms    # no reply of this epoch shows an earlier time: former masters may have shown this one
-    uint64_t stamp       # writes so far
-    uint64_t uncounted   # those of them before versions were counted; the largest number: they are not counted yet
+    uint64_t stamp       # counts the writes; an entry's version is the stamp of its last write
+    uint64_t uncounted   # writes before versions were counted; all bits set: they are not counted yet
     uint64_t memory      # bytes that all stores need: the sum over theirs
     uint64_t kept_bytes  # of entries that the snapshot keeps, with SNAPSHOT_KEPT_ENTRY for each, and of cleared stores
     uint64_t kept_max    # its budget for them
     Created created      # when keys were created
-    Junk *junk           # cleared tables; NULL: none
+    Garbage *garbage     # cleared tables; NULL: none
     Blocks blocks        # memory to be returned
     Edits edits          # of long values
     Work work            # done since the start
@@ -80,8 +81,8 @@ cdef struct Shared:
     uint64_t misses      # reads by clients that did not
     Buf failures         # of the last MultiOp: a Failure for each
     uint64_t changes     # by writes, as Redis counts them: a MSET has several
-    uint64_t choices     # by RANDOMKEY
-    Fault *fault         # of the memory; NULL: none was found
+    uint64_t choices     # calls of RANDOMKEY so far
+    Fault *fault         # memory corruption; NULL: none was found
     bint flipped         # a test has changed the memory: a debugging build must not end the process
 
 cdef struct Store:
@@ -92,7 +93,7 @@ cdef struct Store:
     size_t mask             # number of slots - 1; the number is a power of two
     uint64_t size           # entries
     uint64_t longest        # bytes of the longest key so far
-    uint64_t state_sum      # over all entries, in any order; see db_settle
+    uint64_t state_sum      # over all entries, in any order; see db_update_digests
     uint64_t clears         # how often all keys were removed
     uint64_t next_deadline  # the earliest; 0: none
     Slot *next              # the next, larger table, while it is prepared
@@ -100,10 +101,10 @@ cdef struct Store:
     Slot *old               # the previous table, while its slots are moved
     size_t old_mask         # `mask` of the previous table
     size_t old_left         # slots still to be moved, from the first one on
-    DueNode *dues           # entries by deadline
+    ExpiryNode *expiry      # entries by deadline
     uint64_t expiring       # entries with a deadline
     uint64_t memory         # bytes that this store needs: entries, tables and deadlines
-    Snapshot *snapshot      # its part of the one under way, NULL: none
+    Snapshot *snapshot      # its part of the snapshot in progress; NULL: none
 
 # All databases. `of` names each store once. A database that `used` lacks has been empty so far, and costs nothing.
 cdef struct Databases:
@@ -111,7 +112,7 @@ cdef struct Databases:
     Store stores[STORES_MAX]        # in any order
     Store *of[STORES_MAX]           # by number
     uint32_t used                   # numbers that were written, as bits
-    bint taking                     # a snapshot is under way
+    bint taking                     # a snapshot is in progress
     Buf state                       # its first chunk, until that is written
     Store *taken[STORES_MAX]        # stores that it still has to write, by the numbers that they had then
     uint64_t handled                # bytes of stored values that applied writes have read or made (db_note_work)
@@ -124,19 +125,19 @@ cdef struct Opened:
     Edit *edit             # if that is long
     uint64_t hash          # of its key
     uint32_t value_before  # bytes of the value before
-    bint kept              # the snapshot under way has got a copy
+    bint kept              # the snapshot in progress has got a copy
 
 
 # Reads.
 cdef inline bint db_hidden(const Store *s, const Entry *entry) noexcept nogil:
-    return entry.facts & ENTRY_TIMED and 0 < db_deadline_of(entry) <= s.shared.time_ms
+    return entry.meta & ENTRY_TIMED and 0 < db_deadline_of(entry) <= s.shared.time_ms
 
 
 cdef inline bint db_hides(Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
     # The same, after a check of the deadline that hides the entry.
     if not db_hidden(s, entry):
         return False
-    db_compare_deadline(s, entry, hash)
+    db_verify_deadline(s, entry, hash)
     return True
 
 
@@ -146,12 +147,12 @@ cdef inline Entry *db_entry(Store *s, const char *key, size_t size) noexcept nog
     cdef Entry *entry = slot_entry(db_slot_of(s, key, size, hash)[0])
     if entry == NULL or db_hides(s, entry, hash):
         return NULL
-    db_compare_short(s, entry, hash)
+    db_verify_short(s, entry, hash)
     return entry
 
 
 cdef inline Entry *db_peek(Store *s, const Item *item, uint64_t hash) noexcept nogil:
-    # Like db_entry, but without the check of the value, which takes longer than the look-up. For bounds only.
+    # Like db_entry, but without verifying the value, which takes longer than the look-up. For bounds only.
     cdef Entry *entry = slot_entry(db_slot_of(s, item.key, item.key_size, hash)[0]) if s.size else NULL
     return NULL if entry == NULL or db_hidden(s, entry) else entry
 
@@ -167,12 +168,12 @@ cdef inline uint64_t db_stamp(const Shared *shared) noexcept nogil:
 
 
 cdef inline uint64_t db_version(Store *s, const char *key, size_t size) noexcept nogil:
-    # Return a number that is another one after each change of the key, 0: there is no such key. It is the same on all
+    # Return a number that differs after each change of the key, 0: there is no such key. It is the same on all
     # replicas.
     cdef Entry *entry = db_entry(s, key, size)
     if entry == NULL:
         return 0
-    db_compare_beginning(s, entry, 0)
+    db_verify_prefix(s, entry, 0)
     return u64_max(db_counted(s.shared, entry_changed(entry)), 1)
 
 
@@ -183,7 +184,7 @@ cdef inline uint64_t db_sum(const Entry *entry) noexcept nogil:
 
 cdef inline uint64_t db_size(Store *s) noexcept nogil:
     # Return the number of visible keys.
-    return s.size - db_due_count(s, s.shared.time_ms)
+    return s.size - db_expired_count(s, s.shared.time_ms)
 
 
 # Writes.
@@ -196,7 +197,7 @@ cdef inline void db_put(
 
 cdef inline void db_seal_put(Store *s, Entry *entry, uint64_t digest) noexcept nogil:
     entry_seal(entry, digest)
-    s.state_sum += db_sum(entry) if entry.facts & ENTRY_TIMED else digest
+    s.state_sum += db_sum(entry) if entry.meta & ENTRY_TIMED else digest
 
 
 cdef Entry *db_put_hashed(
@@ -204,8 +205,8 @@ cdef Entry *db_put_hashed(
     int form
 ) noexcept nogil:
     # The same, if the hash is known. Return the entry. If `value` is NULL, the caller writes it, and runs db_seal_put.
-    cdef uint64_t facts = entry_facts(key_size, value_size, deadline), before = 0
-    cdef size_t room = blocks_room(entry_bytes(facts, key_size, value_size)), old_room
+    cdef uint64_t meta = entry_meta(key_size, value_size, deadline), before = 0
+    cdef size_t room = blocks_room(entry_bytes(meta, key_size, value_size)), old_room
     cdef Slot *slot = db_slot_of(s, key, key_size, hash)
     cdef Entry *entry = slot_entry(slot[0])
     cdef bint handed
@@ -214,30 +215,30 @@ cdef Entry *db_put_hashed(
     if entry == NULL:
         slot = db_add_slot(s, slot, key, key_size, hash)
         entry = <Entry *>db_take_block(s, room, room + BLOCK_HEAD)
-        entry_begin(entry, facts, key, key_size, hash)
+        entry_begin(entry, meta, key, key_size, hash)
         slot_fill(slot, entry, hash, (<size_t>(slot - s.slots) - hash) & s.mask)
     else:
-        db_compare_short(s, entry, hash)
+        db_verify_short(s, entry, hash)
         db_forget_edit(s.shared, entry)
         s.state_sum -= db_sum(entry)
         before = db_deadline_of(entry)
-        old_room = blocks_room(entry_bytes(entry.facts, key_size, entry.value_size))
+        old_room = blocks_room(entry_bytes(entry.meta, key_size, entry.value_size))
         handed = db_hand_over(s, entry, hash)
-        if handed or room != old_room or (entry.facts ^ facts) & ENTRY_TIMED:
+        if handed or room != old_room or (entry.meta ^ meta) & ENTRY_TIMED:
             if not handed:
                 db_free_block(s, entry, old_room, old_room + BLOCK_HEAD)
             entry = <Entry *>db_take_block(s, room, room + BLOCK_HEAD)
-            entry_begin(entry, facts, key, key_size, hash)
+            entry_begin(entry, meta, key, key_size, hash)
             slot_set(slot, entry)
-    if facts & ENTRY_TIMED:
+    if meta & ENTRY_TIMED:
         entry_set_deadline(entry, deadline)
-    entry.facts = facts | s.shared.stamp << ENTRY_VERSION_AT | form
+    entry.meta = meta | s.shared.stamp << ENTRY_VERSION_AT | form
     entry.value_size = <uint32_t>value_size
     if value != NULL:
-        memcpy(<char *>entry + entry_bytes(facts, key_size, 0), value, value_size)
+        memcpy(<char *>entry + entry_bytes(meta, key_size, 0), value, value_size)
         db_seal_put(s, entry, xxh64(value, value_size, hash))
     if deadline != before:
-        db_mark(s, hash, before, deadline)
+        db_update_expiry(s, hash, before, deadline)
     return entry
 
 
@@ -246,7 +247,7 @@ cdef Entry *db_resize(Store *s, Slot *slot, size_t value_size, uint64_t deadline
     cdef Entry *entry = slot_entry(slot[0])
     cdef size_t memory = entry_memory(entry)
     entry = entry_resize(&s.shared.blocks, entry, value_size, deadline)
-    db_weigh(s, entry_memory(entry), memory)
+    db_account(s, entry_memory(entry), memory)
     slot_set(slot, entry)
     return entry
 
@@ -257,13 +258,13 @@ cdef void db_set_deadline(Store *s, const Item *item, uint64_t deadline) noexcep
     cdef Slot *slot = db_slot_of(s, item.key, item.key_size, hash)
     cdef Entry *entry = slot_entry(slot[0])
     cdef uint64_t before = db_deadline_of(entry)
-    db_compare_deadline(s, entry, hash)
+    db_verify_deadline(s, entry, hash)
     db_keep_head(s, entry, hash)
     s.state_sum -= db_sum(entry)
     entry = db_resize(s, slot, entry.value_size, deadline)
     entry_change(entry, s.shared.stamp, db_form(entry))
     s.state_sum += db_sum(entry)
-    db_mark(s, hash, before, deadline)
+    db_update_expiry(s, hash, before, deadline)
 
 
 cdef void db_open(Store *s, const Item *item, size_t size, Opened *opened) noexcept nogil:
@@ -278,7 +279,7 @@ cdef void db_open(Store *s, const Item *item, size_t size, Opened *opened) noexc
         slot = db_slot_of(s, item.key, item.key_size, hash)
     edit = db_checked_edit(s, entry, hash)
     if u64_max(size, entry.value_size) <= EDITED_BYTES:
-        db_compare(s, entry, hash)   # all of it: bytes that stay get a new checksum, too
+        db_verify(s, entry, hash)   # all of it: bytes that stay get a new checksum, too
     elif edit == NULL:
         edit = db_begin_edit(s, entry, hash)
     opened.hash = hash
@@ -321,9 +322,9 @@ cdef void db_close(Store *s, const Opened *opened, bint counts) noexcept nogil:
 
 
 cdef inline void db_unlink(Store *s, Slot *slot, uint64_t hash) noexcept nogil:
-    # Take the slot's entry out of the store, except for its memory. db_make_less must follow.
+    # Take the slot's entry out of the store, except for its memory. db_after_removal must follow.
     cdef Entry *entry = slot_entry(slot[0])
-    db_mark(s, hash, db_deadline_of(entry), 0)
+    db_update_expiry(s, hash, db_deadline_of(entry), 0)
     s.state_sum -= db_sum(entry)
     s.size -= 1
     db_empty_slot(s, slot)
@@ -336,11 +337,11 @@ cdef void db_remove(Store *s, Slot *slot, uint64_t hash) noexcept nogil:
     db_unlink(s, slot, hash)
     if not db_hand_over(s, entry, hash):
         db_free_block(s, entry, entry_room(entry), entry_memory(entry))
-    db_make_less(s)
+    db_after_removal(s)
 
 
 cdef inline bint db_may_relink(const Store *s, const Entry *entry) noexcept nogil:
-    # Whether db_relink is worth it, and possible: a snapshot may need the entry as it is.
+    # Whether db_relink is worthwhile, and possible: a snapshot may need the entry as it is.
     return entry.value_size > EDITED_BYTES and s.snapshot == NULL
 
 
@@ -356,15 +357,15 @@ cdef void db_relink(Store *s, const Item *item, Store *target, const Item *to) n
         edit = db_begin_edit(s, entry, hash)
     empty = db_put_hashed(target, to.key, to.key_size, to_hash, b"", 0, db_deadline_of(entry), form)
     db_unlink(s, db_slot_of(s, item.key, item.key_size, hash), hash)
-    db_weigh(s, 0, entry_memory(entry))
-    db_make_less(s)
+    db_account(s, 0, entry_memory(entry))
+    db_after_removal(s)
     if edit != NULL:
         edit_detach(edits, edit)
     entry = entry_rekey(&s.shared.blocks, entry, to.key, to.key_size, to_hash)
     entry_change(entry, s.shared.stamp, form)
     slot_set(db_slot_of(target, to.key, to.key_size, to_hash), entry)
     target.state_sum += db_sum(entry) - db_sum(empty)
-    db_weigh(target, entry_memory(entry), 0)
+    db_account(target, entry_memory(entry), 0)
     db_free_block(target, empty, entry_room(empty), entry_memory(empty))
     if edit != NULL:
         edit_attach(edits, edit, entry)
@@ -375,11 +376,11 @@ cdef void db_relink(Store *s, const Item *item, Store *target, const Item *to) n
 
 
 cdef bint db_delete(Store *s, const char *key, size_t size) noexcept nogil:
-    # Return False if the key does not exist. Hidden keys are left to db_remove_due.
+    # Return False if the key does not exist. Hidden keys are left to db_remove_expired.
     cdef uint64_t hash = db_hash(s, key, size)
     cdef Slot *slot = db_slot_of(s, key, size, hash)
     if not slot[0] or db_hides(s, slot_entry(slot[0]), hash):
         return False
-    db_compare_short(s, slot_entry(slot[0]), hash)
+    db_verify_short(s, slot_entry(slot[0]), hash)
     db_remove(s, slot, hash)
     return True

@@ -1,8 +1,8 @@
 # The table of a store, with open addressing. Growing and clearing proceed in steps with a bounded number of slots, so
-# that applying a value never takes long.
+# that applying a log entry never takes long.
 #
-# 1. A slot is 0 (empty) or says where an entry is (Slot). Every slot of `slots` from an entry's home to its place is in
-#    use.
+# 1. A slot is 0 (empty) or says where an entry is (Slot). An entry's home is the slot where its probe starts. Every
+#    slot of `slots` from there to the entry is in use.
 # 2. At most two thirds of the slots are in use, including those reserved for the entries of `old`.
 # 3. Once five eighths of the slots are in use, `next` is the table for the next growth. Its first `next_ready` bytes
 #    are zeros: clearing all pages of a large table at once takes too long.
@@ -10,10 +10,10 @@
 #    slots are left. A key is in one of the two tables. Nothing is added to `old`. A deletion there leaves SLOT_GONE;
 #    look-ups treat SLOT_GONE and all slots from `old_left` on as in use.
 # 5. All entries of `old` are moved before the number of keys makes the table grow or shrink again. So the size of the
-#    table depends only on the keys that came and went, not on the work between values.
+#    table depends only on the keys that came and went, not on the background work between log entries.
 
 cdef enum:
-    FDB_CLEARED = 512  # bytes of `next` that each new key clears
+    ZEROED_BYTES = 512  # bytes of `next` that each new key clears
 
     SLOT_FAR = 15      # mask: slots between an entry's home and its place; 15: that many or more, only the entry knows
     SLOT_GONE = 1      # an entry of `old` was deleted
@@ -27,12 +27,12 @@ cdef enum:
     FDB_AHEAD_ITEMS = 24   # how many items of one operation ahead to prefetch the slot; half as many for the entry
 
 # A table that was cleared. Its entries are freed step by step.
-cdef struct Junk:
-    Junk *next     # the table cleared before this one
-    Slot *slots    # NULL once all are freed
-    size_t bytes   # of the slots
-    size_t left    # slots still to be freed, from the first one on
-    DueNode *dues  # its keys by deadline
+cdef struct Garbage:
+    Garbage *next       # the table cleared before this one
+    Slot *slots         # NULL once all are freed
+    size_t bytes        # of the slots
+    size_t left         # slots still to be freed, from the first one on
+    ExpiryNode *expiry  # its keys by deadline
 
 cdef struct Kept  # in store/snapshot.pyx
 
@@ -46,7 +46,7 @@ cdef struct Scan:
     Buf found       # of Found: visible keys in order, and perhaps some of the next ones
     size_t count    # keys listed: the first ones of `found`
     uint64_t bytes  # of these keys
-    uint64_t next   # the place where the next key may be; 0: nowhere
+    uint64_t next   # the position where the next key may be; 0: nowhere
     uint64_t steps  # slots visited
 
 cdef struct DbPrefetch:
@@ -65,26 +65,26 @@ cdef struct Items:
     DbPrefetch ahead  # of these
 
 
-cdef inline void db_weigh(Store *s, size_t more, size_t less) noexcept nogil:
-    # Count memory that the store needs now, and other memory that it does not need any more.
+cdef inline void db_account(Store *s, size_t more, size_t less) noexcept nogil:
+    # Add `more` bytes to the memory of the store, and subtract `less`.
     s.memory += more - less
     s.shared.memory += more - less
 
 
 cdef inline void *db_take_block(Store *s, size_t size, size_t counted) noexcept nogil:
     # Allocate a block for an entry or a table, and count it.
-    db_weigh(s, counted, 0)
+    db_account(s, counted, 0)
     return blocks_allocate(&s.shared.blocks, size)
 
 
 cdef inline void db_free_block(Store *s, void *block, size_t size, size_t counted) noexcept nogil:
-    db_weigh(s, 0, counted)
+    db_account(s, 0, counted)
     blocks_free(&s.shared.blocks, block, size)
 
 
 cdef void db_new_slots(Store *s, size_t count) noexcept nogil:
-    # Give the store an empty table. The caller has taken the last one.
-    db_weigh(s, count * sizeof(Slot), 0)
+    # Give the store an empty table. The caller owns the previous one.
+    db_account(s, count * sizeof(Slot), 0)
     s.slots = <Slot *>blocks_allocate_zeroed(&s.shared.blocks, count * sizeof(Slot))
     s.mask = count - 1
 
@@ -111,7 +111,7 @@ cdef inline Entry *slot_entry(Slot slot) noexcept nogil:
 
 cdef inline void slot_set(Slot *slot, const Entry *entry) noexcept nogil:
     # Say that the slot's entry is here now. Addresses have up to 48 bits, and blocks begin at multiples of 16.
-    expect(not <uint64_t><size_t>entry & ~<uint64_t>0xFFFFFFFFFFF0, b"store: an address does not fit into a slot")
+    expect(not <uint64_t><size_t>entry & ~<uint64_t>0xFFFFFFFFFFF0, b"store: an address must fit into a slot")
     slot[0] = slot[0] & ~<uint64_t>0xFFFFFFFFFFF0 | <uint64_t><size_t>entry
 
 
@@ -125,7 +125,7 @@ cdef inline uint64_t db_hash(const Store *s, const char *key, size_t size) noexc
 
 
 cdef inline uint64_t db_hash_of(const Store *s, const Entry *entry) noexcept nogil:
-    if entry.facts & ENTRY_LONG:
+    if entry.meta & ENTRY_LONG:
         return xx_u64(db_key(entry) - ENTRY_LONG)
     return db_hash(s, db_key(entry), db_key_size(entry))
 
@@ -136,7 +136,7 @@ cdef inline bint slot_holds(Store *s, Slot slot, const char *key, size_t size, u
         return False
     if entry_holds(slot_entry(slot), key, size):
         return True
-    db_compare_slot(s, slot)   # it may have had this key
+    db_verify_slot(s, slot)   # it may have had this key
     return False
 
 
@@ -197,20 +197,20 @@ cdef void db_empty_slot(Store *s, Slot *slot) noexcept nogil:
 
 
 # Tables that were cleared.
-cdef void db_abandon(Shared *shared, Slot *slots, size_t count, size_t left, DueNode *dues) noexcept nogil:
-    cdef Junk *junk = <Junk *>blocks_allocate(&shared.blocks, sizeof(Junk))
-    junk.slots = slots
-    junk.bytes = count * sizeof(Slot)
-    junk.left = left
-    junk.dues = dues
-    junk.next = shared.junk
-    shared.junk = junk
+cdef void db_abandon(Shared *shared, Slot *slots, size_t count, size_t left, ExpiryNode *expiry) noexcept nogil:
+    cdef Garbage *garbage = <Garbage *>blocks_allocate(&shared.blocks, sizeof(Garbage))
+    garbage.slots = slots
+    garbage.bytes = count * sizeof(Slot)
+    garbage.left = left
+    garbage.expiry = expiry
+    garbage.next = shared.garbage
+    shared.garbage = garbage
 
 
 cdef void db_abandon_tables(
-    Store *s, Slot *slots, size_t mask, DueNode *dues, Slot *old, size_t old_mask, size_t old_left
+    Store *s, Slot *slots, size_t mask, ExpiryNode *expiry, Slot *old, size_t old_mask, size_t old_left
 ) noexcept nogil:
-    db_abandon(s.shared, slots, mask + 1, mask + 1, dues)
+    db_abandon(s.shared, slots, mask + 1, mask + 1, expiry)
     if old != NULL:
         db_abandon(s.shared, old, old_mask + 1, old_left, NULL)
 
@@ -218,39 +218,39 @@ cdef void db_abandon_tables(
 cdef size_t db_sweep(Shared *shared, size_t count, size_t bytes) noexcept nogil:
     # Free the entries in the next `count` slots of cleared tables, or fewer once `bytes` are freed. Return the number
     # of slots.
-    cdef Junk *junk = shared.junk
+    cdef Garbage *garbage = shared.garbage
     cdef Entry *entry
     cdef size_t swept = 0, freed = 0, room
-    while junk != NULL and swept < count and freed < bytes:
+    while garbage != NULL and swept < count and freed < bytes:
         swept += 1
-        junk.left -= 1
-        if junk.left >= FDB_AHEAD_SLOTS:
-            db_prefetch(slot_entry(junk.slots[junk.left - FDB_AHEAD_SLOTS]))
-        entry = slot_entry(junk.slots[junk.left])
+        garbage.left -= 1
+        if garbage.left >= FDB_AHEAD_SLOTS:
+            db_prefetch(slot_entry(garbage.slots[garbage.left - FDB_AHEAD_SLOTS]))
+        entry = slot_entry(garbage.slots[garbage.left])
         if entry != NULL:
             room = entry_room(entry)
             freed += room
             db_forget_edit(shared, entry)
-            blocks_release_swept(&shared.blocks, entry, room)
-        if junk.dues != NULL:   # there are fewer leaves than slots
-            due_free_leaf(&junk.dues)
-        if not junk.left:
-            blocks_free(&shared.blocks, junk.slots, junk.bytes)
-            while shared.fault != NULL and junk.dues != NULL:   # its deadlines may be wrong
-                due_free_leaf(&junk.dues)
-            expect(junk.dues == NULL, b"the deadlines of a cleared table are more than its slots")
-            shared.junk = junk.next
-            blocks_free(&shared.blocks, junk, sizeof(Junk))
-            junk = shared.junk
+            blocks_free_swept(&shared.blocks, entry, room)
+        if garbage.expiry != NULL:   # there are fewer leaves than slots
+            expiry_free_leaf(&garbage.expiry)
+        if not garbage.left:
+            blocks_free(&shared.blocks, garbage.slots, garbage.bytes)
+            while shared.fault != NULL and garbage.expiry != NULL:   # its deadlines may be wrong
+                expiry_free_leaf(&garbage.expiry)
+            expect(garbage.expiry == NULL, b"store: a cleared table's expiry tree must be freed with its slots")
+            shared.garbage = garbage.next
+            blocks_free(&shared.blocks, garbage, sizeof(Garbage))
+            garbage = shared.garbage
     return swept
 
 
 cdef void db_give_back(Shared *shared) noexcept nogil:
     # Return all memory at once that turns would return in steps. This takes long: no client or peer must be waiting.
     db_sweep(shared, <size_t>-1, <size_t>-1)
-    blocks_bury(&shared.blocks, <size_t>-1)
-    while blocks_are_loose(&shared.blocks):
-        blocks_hollow(&shared.blocks)
+    blocks_release(&shared.blocks, <size_t>-1)
+    while blocks_need_trim(&shared.blocks):
+        blocks_trim(&shared.blocks)
 
 
 cdef inline size_t db_next_bytes(Store *s) noexcept nogil:
@@ -264,14 +264,14 @@ cdef void db_clear(Store *s) noexcept nogil:
     s.shared.changes += s.size
     s.clears += 1
     if not snapshot_holds_tables(s):
-        db_abandon_tables(s, s.slots, s.mask, s.dues, s.old, s.old_mask, s.old_left)
+        db_abandon_tables(s, s.slots, s.mask, s.expiry, s.old, s.old_mask, s.old_left)
     if s.next != NULL:
         db_free_slots(s, s.next, 2 * (s.mask + 1))
     s.old = s.next = NULL
     s.old_left = s.next_ready = 0
-    s.dues = NULL
+    s.expiry = NULL
     s.size = s.longest = s.expiring = s.state_sum = s.next_deadline = 0
-    db_weigh(s, 0, s.memory)   # the entries and tables are soon freed
+    db_account(s, 0, s.memory)   # the entries and tables are soon freed
     db_new_slots(s, SLOTS_OF_STORE_MIN)
 
 
@@ -289,7 +289,7 @@ cdef size_t db_move(Store *s, size_t count) noexcept nogil:
             db_prefetch(slot_entry(s.old[s.old_left - FDB_AHEAD_SLOTS]))
         entry = slot_entry(s.old[s.old_left])
         if entry != NULL:
-            db_compare_slot(s, s.old[s.old_left])   # afterwards it would fit its new slot
+            db_verify_slot(s, s.old[s.old_left])   # afterwards it would fit its new slot
             hash = db_hash_of(s, entry)
             to = hash & s.mask
             while s.slots[to]:
@@ -306,16 +306,16 @@ cdef inline bint db_shrinks(const Store *s) noexcept nogil:
 
 
 cdef inline uint64_t db_visited(const Store *s) noexcept nogil:
-    # Return how many slots have the keys with the same home: more than one while the table shrinks.
+    # Return how many homes hold the keys of one home of the current table: more than one while the table shrinks.
     return (s.old_mask + 1) // (s.mask + 1) if db_shrinks(s) else 1
 
 
-cdef void db_make_less(Store *s) noexcept nogil:
-    # A key was removed.
+cdef void db_after_removal(Store *s) noexcept nogil:
+    # Continue or begin to shrink the table after a key was removed.
     cdef size_t size = (s.mask + 1) // SHRUNK_PART
     if not s.size:
         db_clear(s)
-        blocks_loosen(&s.shared.blocks)
+        blocks_begin_trim(&s.shared.blocks)
     elif s.old != NULL:
         db_move(s, SPARSE_MOVED if db_shrinks(s) else MOVED_SLOTS)
     elif SPARSE_SLOTS * s.size <= s.mask:
@@ -330,7 +330,7 @@ cdef void db_make_less(Store *s) noexcept nogil:
 cdef void db_prepare(Store *s) noexcept nogil:
     # Runs with each new key once five eighths of the slots are in use. The keys that follow before the growth, one for
     # 24 slots, clear more than the 16 bytes for each slot. Earlier, the memory would be wasted in many stores.
-    cdef size_t size = u64_min(FDB_CLEARED, db_next_bytes(s) - s.next_ready)
+    cdef size_t size = u64_min(ZEROED_BYTES, db_next_bytes(s) - s.next_ready)
     if s.next == NULL:
         s.next = <Slot *>db_take_block(s, db_next_bytes(s), db_next_bytes(s))
     memset(<char *>s.next + s.next_ready, 0, size)
@@ -339,7 +339,7 @@ cdef void db_prepare(Store *s) noexcept nogil:
 
 cdef void db_grow(Store *s) noexcept nogil:
     expect(
-        s.old == NULL and s.next != NULL and s.next_ready == db_next_bytes(s), b"the store grows before it is ready")
+        s.old == NULL and s.next != NULL and s.next_ready == db_next_bytes(s), b"store: growth needs a prepared table")
     s.old = s.slots
     s.old_mask = s.mask
     s.old_left = s.mask + 1
@@ -352,7 +352,7 @@ cdef void db_grow(Store *s) noexcept nogil:
 cdef Slot *db_add_slot(Store *s, Slot *slot, const char *key, size_t size, uint64_t hash) noexcept nogil:
     # Prepare for a new key, and return the slot where its entry belongs. `slot` is the result of db_slot_of.
     cdef Shared *shared = s.shared
-    if shared.junk != NULL:
+    if shared.garbage != NULL:
         shared.work.swept += db_sweep(shared, SWEPT_SLOTS, <size_t>-1)
     if 8 * (s.size + 1) > 5 * (s.mask + 1):
         if s.next_ready < db_next_bytes(s):
@@ -401,18 +401,18 @@ cdef int found_compare(const void *a, const void *b) noexcept nogil:
 
 cdef inline bint scan_is_home(Store *s, const Slot *slots, size_t mask, size_t at, size_t home) noexcept nogil:
     # Whether the entry of this slot has that home. Far from its home only its key says so, and that may have changed.
-    if db_seldom(slots[at] & SLOT_FAR == SLOT_FAR):
-        db_compare_slot(s, slots[at])
+    if db_unlikely(slots[at] & SLOT_FAR == SLOT_FAR):
+        db_verify_slot(s, slots[at])
     return slot_home(s, slots, mask, at) == home
 
 
 cdef void scan_entry(Store *s, Scan *scan, Slot slot, size_t home, uint64_t first) noexcept nogil:
-    # Note the key of an entry if it is visible, has this home, and is not before the first place.
+    # Note the key of an entry if it is visible, has this home, and is not before the first position.
     cdef const Entry *entry = slot_entry(slot)
     cdef uint64_t hash = db_hash_of(s, entry)
     cdef Found found
-    if db_seldom((slot ^ hash) >> SLOT_HASH_AT or entry.facts & ENTRY_LONG):   # a key that changed would be left out
-        db_compare_slot(s, slot)
+    if db_unlikely((slot ^ hash) >> SLOT_HASH_AT or entry.meta & ENTRY_LONG):   # a key that changed would be left out
+        db_verify_slot(s, slot)
     found.reversed = bits_reversed(hash)
     found.entry = entry
     found.head = NULL
@@ -469,15 +469,16 @@ cdef bint scan_take(Scan *scan, uint64_t count, uint64_t bytes_max) noexcept nog
 
 
 cdef inline int scan_shift(const Store *s) noexcept nogil:
-    # Return how many low bits of a place do not belong to the home.
+    # Return how many low bits of a position do not belong to the home.
     return 64 - <int>bits_in_word(s.mask)
 
 
 cdef void db_scan(
     Store *s, Scan *scan, uint64_t first, uint64_t count, uint64_t bytes_max, uint64_t slots
 ) noexcept nogil:
-    # List visible keys from a place on, up to `count` in all and until they have `bytes_max` bytes, in that many homes.
-    # Keys that share the visible part of a cursor stay together. Many keys with equal hashes may end this earlier.
+    # List visible keys from a position on, up to `count` in all and until they have `bytes_max` bytes, in that many
+    # homes. Keys that share the visible part of a cursor stay together. Many keys with equal hashes may end this
+    # earlier.
     cdef int shift = scan_shift(s)
     cdef uint64_t at = first >> shift, end = u64_min(at + slots, s.mask + 1)
     cdef uint64_t steps_max = scan.steps + SCAN_STEPS_EACH * slots + SCAN_SLOTS_MAX

@@ -7,7 +7,7 @@ from ...codec.ops import op_places, op_size
 from ...codec.reply import OK, bulk
 from ...codec.slots import slot
 from ...spec.formats import ACCEPT, OPERATIONS, VALUE_BYTES
-from ..commands.apply import is_due, run, value_is_sound
+from ..commands.apply import reads_expired, run, value_is_sound
 from ..commands.bounds import Growth, reply_bound
 from ..commands.dispatch import encode
 from ..commands.parse import BROKEN, MORE, REQUEST, TOO_LARGE, Parser
@@ -75,7 +75,7 @@ class LogSteps:
         return machines.acceptor.last, machines.acceptor.chosen, actions
 
     def seal(self, operations: bytes, count: int) -> int:
-        """Return the sum of the checksums of values with these operations, sealed at times from 0 ms on."""
+        """Return the sum of the checksums of log entries with these operations, sealed at times from 0 ms on."""
         total = 0
         for time_ms in range(count):
             value = value_encode(self._seed, time_ms, 0, 1, OPERATIONS, operations)
@@ -102,7 +102,7 @@ class Probe(LogSteps):
         self._broken = False
 
     def feed(self, data: bytes, time_ms: int) -> bytes:
-        """Return the replies to all requests that `data` completes, at the time in force `time_ms`."""
+        """Return the replies to all requests that `data` completes, at log time `time_ms`."""
         out = bytearray()
         self._data += data
         while not self._broken:
@@ -152,12 +152,12 @@ class Probe(LogSteps):
         return bytes(out)
 
     def expire(self, time_ms: int) -> None:
-        """Begin a value that takes effect at `time_ms`: every key whose deadline is at or before it disappears."""
+        """Begin a log entry that takes effect at `time_ms`: every key whose deadline is at or before it disappears."""
         self._dbs.expire(time_ms)
 
-    def is_due(self, operation: bytes, clock_ms: int) -> bool:
+    def reads_expired(self, operation: bytes, clock_ms: int) -> bool:
         """Return whether this read touches a key whose deadline the clock has reached."""
-        return is_due(self._dbs, operation, 0, clock_ms)
+        return reads_expired(self._dbs, operation, 0, clock_ms)
 
     def bound(self, operation: bytes, before: bytes = b"") -> int:
         """Return an upper bound for the operation's reply and its time, even if those writes are applied before."""
@@ -171,13 +171,13 @@ class Probe(LogSteps):
         return slot(operation, 0)
 
     def state(self) -> tuple[int, int, int, int]:
-        """Return (keys, keys with a deadline, sum over the state, next deadline)."""
+        """Return (keys, keys with a deadline, state checksum, next deadline)."""
         sizes = self._dbs.sizes().values()
         keys, expiring = sum(keys for keys, _ in sizes), sum(expiring for _, expiring in sizes)
         return keys, expiring, self._dbs.state_sum, self._dbs.next_deadline
 
     def work(self) -> tuple[int, int, int, int, int]:
-        """Return (new keys, slots moved, slots of cleared tables swept, due keys removed, their bytes), by writes."""
+        """Return (new keys, slots moved, cleared slots swept, expired keys removed, their bytes), by writes."""
         return self._dbs.shared.work()
 
     def tidy(self) -> bool:
@@ -214,7 +214,7 @@ class Probe(LogSteps):
             self._dbs.of(0).put(key, value, 0)
 
     def apply(self, value: bytes) -> int:
-        """Apply a value as a follower does, without replies; return its number of operations."""
+        """Apply a log entry as a follower does, without replies; return its number of operations."""
         header = value_header(value)
         self._dbs.expire(header.time_ms)
         for at in op_places(value, VALUE_BYTES):
@@ -222,7 +222,7 @@ class Probe(LogSteps):
         return header.operations
 
     def is_sound(self, value: bytes) -> bool:
-        """Return whether this value, which a peer sent, may be applied."""
+        """Return whether this log entry from a peer is valid."""
         return value_is_sound(self._seed, value)
 
     def reply(self, value: bytes, count: int) -> int:

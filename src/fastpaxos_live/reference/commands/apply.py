@@ -18,7 +18,7 @@ from ..store.databases import Databases
 from .bounds import handled_bytes, note_work
 from .call import Call, Engine
 from .groups import functions
-from .scan import scan_is_due
+from .scan import scan_reads_expired
 
 # After the header of a log entry that opens an epoch: with the number only, and with features.
 EPOCH_BYTES = 8
@@ -58,7 +58,7 @@ def multiop_size(data: bytes) -> int:
 
 # --- execution
 def run(all: Databases, data: bytes | memoryview, at: int, time_ms: int, resp: int, out: bytearray | None) -> None:
-    """Execute the operation at `data[at:]` at the time in force `time_ms`, and append its reply to `out`.
+    """Execute the operation at `data[at:]` at log time `time_ms`, and append its reply to `out`.
 
     `resp` is the RESP version of the reply, 2 or 3. Without `out` there is no reply. Before a write, the caller must
     expire keys up to `time_ms`. For a read, `time_ms` only decides how much time is left.
@@ -84,7 +84,7 @@ _ENGINE = Engine(_execute, handled_bytes)
 
 
 # --- questions about a read
-def is_left_time(all: Databases, data: bytes | memoryview, at: int) -> bool:
+def shows_time_left(all: Databases, data: bytes | memoryview, at: int) -> bool:
     """Return whether the reply has the time left, and the key has a deadline."""
     return any(
         part_asks_time(part) and all.of(op_database(part, 0)).deadline(op_decode(part, 0).items[0][0]) > 0
@@ -92,22 +92,22 @@ def is_left_time(all: Databases, data: bytes | memoryview, at: int) -> bool:
     )
 
 
-def is_due(all: Databases, data: bytes | memoryview, at: int, clock_ms: int) -> bool:
+def reads_expired(all: Databases, data: bytes | memoryview, at: int, clock_ms: int) -> bool:
     """Return whether this read touches a key that is not hidden yet, but whose deadline the clock has reached.
 
     For a MultiOp with a SCAN, any such key of the database counts: to list the keys of each SCAN would take too long.
     """
-    due = any(_is_due(all, part, clock_ms) for part in op_parts(data, at))
+    due = any(_reads_expired(all, part, clock_ms) for part in op_parts(data, at))
     if due and op_code(data, at) == OP_SCAN:
-        return scan_is_due(all.of(op_database(data, at)), data, at, clock_ms)
+        return scan_reads_expired(all.of(op_database(data, at)), data, at, clock_ms)
     return due
 
 
-def _is_due(all: Databases, part: bytes, clock_ms: int) -> bool:
+def _reads_expired(all: Databases, part: bytes, clock_ms: int) -> bool:
     store = all.of(op_database(part, 0))
     if not 0 < store.next_deadline <= clock_ms:
         return False
     if op_code(part, 0) in ON_ALL_KEYS:
-        return store.due(clock_ms) > 0
+        return store.newly_expired(clock_ms) > 0
     entries = (store.peek(key) for key, _ in op_decode(part, 0).items)
     return any(entry is not None and 0 < entry.deadline <= clock_ms for entry in entries)

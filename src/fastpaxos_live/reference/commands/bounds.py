@@ -61,7 +61,7 @@ class Grown(NamedTuple):
 
 
 class Growth:
-    """What some writes may do."""
+    """What a set of pending writes can do to the store."""
 
     __slots__ = ("memory", "largest", "swaps", "places")
 
@@ -72,7 +72,7 @@ class Growth:
         self.places: dict[int, Grown] = {}  # by the bucket of the key
 
     def note(self, all: Databases, operation: bytes, growths: Sequence["Growth"]) -> None:
-        """Note a write. `growths` has all that may be applied before, with this object."""
+        """Note a write. `growths` covers all writes that can be applied before it, and includes this object."""
         if op_code(operation, 0) == spec.OP_SESSION:
             [(id, write)] = op_decode(operation, 0).items
             if has_long_reply(write):
@@ -107,7 +107,7 @@ class Growth:
         self.places[place] = Grown(max(before.made, made), before.appended + appended)
 
     def join(self, more: "Growth") -> None:
-        """Add what other writes may do."""
+        """Add the growth of other writes."""
         self.memory += more.memory
         self.largest = max(self.largest, more.largest)
         self.swaps = self.swaps or more.swaps
@@ -135,7 +135,7 @@ def length(store: Store, key: bytes) -> int:
 def longest(all: Databases, part: bytes, key: bytes, growths: Sequence[Growth]) -> int:
     """Return an upper bound for the length of the value that this operation finds under a key.
 
-    `growths` has all that may be applied before.
+    `growths` covers all writes that can be applied before.
     """
     number = op_database(part, 0)
     numbers = range(DATABASES_MAX) if any(growth.swaps for growth in growths) else [number]
@@ -152,7 +152,7 @@ def _lengths(all: Databases, part: bytes, op: Operation, growths: Sequence[Growt
 
 
 def kept_bound(all: Databases, id: bytes, growths: Sequence[Growth]) -> int:
-    """Return an upper bound for the reply that a session keeps, if `growths` has all that may be applied before."""
+    """Return an upper bound for the reply that a session keeps; `growths` as for `longest`."""
     size = len(all.of(SESSIONS_AT).get(id) or b"")
     for growth in growths:
         size = max(size, growth.places.get(_place(id), Grown()).made)
@@ -161,7 +161,7 @@ def kept_bound(all: Databases, id: bytes, growths: Sequence[Growth]) -> int:
 
 # --- replies. Work that grows with the values counts as if it were a part of the reply.
 def takes_long(operation: bytes) -> bool:
-    """Return whether this takes as long as if the reply were a value."""
+    """Return whether the time of this operation grows with its values."""
     return op_has(operation, spec.TAKES_LONG)
 
 
@@ -273,7 +273,7 @@ class _Costing:
         self._growth = Growth()  # how long the parts so far may have made values
         self._fills = any(op_code(part, 0) in spec.FILLS for part in parts)  # only then the next two are noted
         self._least: dict[tuple[int, bytes], int] = {}  # the length that a value has at least, if a part has written it
-        self._emptied = False  # any other value may be gone
+        self._emptied = False  # a part may have removed any other value
         self._changed: set[tuple[int, bytes]] = set()  # long values that a part has changed in place
 
     def total(self, total: int) -> int:
@@ -288,7 +288,7 @@ class _Costing:
         return total
 
     def _of_keys(self, part: bytes) -> int:
-        # Returns the cost of the look-ups, which needs none.
+        # Returns the cost of the look-ups, without making any.
         each = spec.COST_READ_KEY if is_read(op_code(part, 0)) else spec.COST_WRITTEN_KEY
         if self._growth.swaps:
             each += spec.COST_SWAPPED_KEY * sum(map(self._all.has_keys, range(DATABASES_MAX)))

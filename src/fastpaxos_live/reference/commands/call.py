@@ -29,7 +29,7 @@ _MISTAKES = {
 
 
 def mistake(arg: int) -> bytes:
-    """Return the error in a request that the `arg` of an operation names."""
+    """Return the deferred error (MISTAKE_INTEGER and so on) in the `arg` of an operation."""
     return _MISTAKES.get(arg, ERR_SYNTAX)
 
 
@@ -90,7 +90,7 @@ class Call:
         self.all.shared.changes += changes
 
     def mistake(self) -> bytes:
-        """Return the error in the request that `arg` names."""
+        """Return the deferred error in `arg`."""
         return mistake(self.arg)
 
     def value(self, key: bytes) -> bytes:

@@ -34,11 +34,11 @@ class Parser:
         """
         self.args: list[bytes] = []  # of the last REQUEST
         self.consumed = 0  # bytes from `start` that the owner may drop now
-        self.error = b""  # the mistake, after BROKEN; empty: this is no Redis client, and gets no reply
+        self.error = b""  # the message, after BROKEN; empty: this is no Redis client, and gets no reply
         self.value_bytes_max = value_bytes_max
         self.request_bytes_max = value_bytes_max + REQUEST_SLACK if request_bytes_max is None else request_bytes_max
         self._at = 0  # where parsing continues, from `start`
-        self._begun = 0  # where the request under way begins, from `start`
+        self._begun = 0  # where the request in progress begins, from `start`
         self._left = 0  # arguments still to come; 0 between requests
         self._finish()
 
@@ -70,7 +70,7 @@ class Parser:
         return self._left > 0
 
     def forget(self) -> None:
-        """Drop the request under way; nothing more is parsed."""
+        """Drop the request in progress; nothing more is parsed."""
         self.args = []
         self._left = 0
 

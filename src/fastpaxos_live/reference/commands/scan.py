@@ -1,9 +1,9 @@
 """Commands that list keys: SCAN, KEYS and RANDOMKEY.
 
 The order is that of the keys' hashes with their bits reversed, as in a snapshot. It does not depend on the size of the
-table, so a place in it is still right after growth, and on other replicas. All keys with the same home, the slot where
-the search for a key begins, are neighbours. So the compiled core visits the homes in this order, and here the number of
-homes that it visits limits the part of the order that one operation sees.
+table, so a position in it is still right after growth, and on other replicas. All keys with the same home, the slot
+where the search for a key begins, are neighbours. So the compiled core visits the homes in this order, and here the
+number of homes that it visits limits the part of the order that one operation sees.
 """
 
 import re
@@ -47,44 +47,44 @@ CURSOR_BITS = 48  # few enough for clients that read a cursor as a 64-bit floati
 SCAN_COUNT = 10  # without COUNT
 
 _CURSOR = re.compile(rb"([+-]?)(?=[0-9])0*([0-9]{0,20})|")
-_VEIL_ROUNDS = 4
-_VEIL_HALF = (64 - SCAN_COUNT_BITS) // 2  # bits
+_FEISTEL_ROUNDS = 4
+_FEISTEL_HALF = (64 - SCAN_COUNT_BITS) // 2  # bits
 _HANDLED = {OP_KEYS: HANDLED_KEYS, OP_SCAN: HANDLED_SCAN, OP_RANDOMKEY: HANDLED_RANDOMKEY}
 
 
 # --- cursors
-def _veil_round(half: int, seed: int, number: int) -> int:
-    return xxh64_intdigest(half.to_bytes(8, "little"), (~seed + number) % PLACES) >> 64 - _VEIL_HALF
+def _feistel_round(half: int, seed: int, number: int) -> int:
+    return xxh64_intdigest(half.to_bytes(8, "little"), (~seed + number) % PLACES) >> 64 - _FEISTEL_HALF
 
 
-def _veil(seed: int, place: int) -> int:
-    """Encrypt the visible part of a place: it is a part of a hash, and two such parts would give the seed away.
+def _encrypt(seed: int, place: int) -> int:
+    """Encrypt a position for a cursor: it is a part of a hash, and two such parts would reveal the seed.
 
     This is a Feistel network.
     """
-    left, right = divmod(place, 1 << _VEIL_HALF)
-    for number in range(_VEIL_ROUNDS):
-        left, right = right, left ^ _veil_round(right, seed, number)
-    return left << _VEIL_HALF | right
+    left, right = divmod(place, 1 << _FEISTEL_HALF)
+    for number in range(_FEISTEL_ROUNDS):
+        left, right = right, left ^ _feistel_round(right, seed, number)
+    return left << _FEISTEL_HALF | right
 
 
-def _unveil(seed: int, cursor: int) -> int:
-    left, right = divmod(cursor, 1 << _VEIL_HALF)
-    for number in reversed(range(_VEIL_ROUNDS)):
-        left, right = right ^ _veil_round(left, seed, number), left
-    return left << _VEIL_HALF | right
+def _decrypt(seed: int, cursor: int) -> int:
+    left, right = divmod(cursor, 1 << _FEISTEL_HALF)
+    for number in reversed(range(_FEISTEL_ROUNDS)):
+        left, right = right ^ _feistel_round(left, seed, number), left
+    return left << _FEISTEL_HALF | right
 
 
 def cursor_of(seed: int, place: int) -> int:
-    """Return what clients see of a place in the order of SCAN.
+    """Return the cursor for a position in the scan order.
 
-    Only the first place has cursor 0. Another one that would get it gets the one that the first place left free.
+    Only the first position has cursor 0. The position that encrypts to 0 swaps its cursor with that one.
     """
-    return place and (_veil(seed, place) or _veil(seed, 0))
+    return place and (_encrypt(seed, place) or _encrypt(seed, 0))
 
 
-def _place_of(seed: int, cursor: int) -> int:
-    return cursor and (_unveil(seed, cursor) or _unveil(seed, 0))
+def _position_of(seed: int, cursor: int) -> int:
+    return cursor and (_decrypt(seed, cursor) or _decrypt(seed, 0))
 
 
 def _cursor(text: bytes) -> int | None:
@@ -127,7 +127,7 @@ def _count(arg: int) -> int:
 
 def _listed(store: Store, arg: int) -> Listed:
     """Return what a SCAN asks for."""
-    first = _place_of(store.seed, arg % PLACES >> SCAN_COUNT_BITS) << SCAN_COUNT_BITS
+    first = _position_of(store.seed, arg % PLACES >> SCAN_COUNT_BITS) << SCAN_COUNT_BITS
     return scan(store, first, _count(arg), SCAN_BYTES_MAX, _slots(store, _count(arg), SCAN_SLOTS_MAX))
 
 
@@ -160,7 +160,7 @@ def run_scan(call: Call) -> bytes:
     return ERR_WORK if matching is None else array([bulk(b"%d" % cursor), matching])
 
 
-def scan_is_due(store: Store, data: bytes | memoryview, at: int, clock_ms: int) -> bool:
+def scan_reads_expired(store: Store, data: bytes | memoryview, at: int, clock_ms: int) -> bool:
     """Return whether a SCAN would list a key whose deadline the clock has reached."""
     _, keys = _listed(store, op_decode(data, at).arg)
     entries = map(store.peek, keys)
@@ -177,12 +177,12 @@ class Step(NamedTuple):
 
     error: bytes  # empty: the step succeeded
     work: int
-    next: int  # the place where the next step begins, 0: this was the last one
+    next: int  # the position where the next step begins, 0: this was the last one
     keys: list[bytes]  # that match, as elements of an array
 
 
 def list_step(store: Store, pattern: bytes, first: int) -> Step:
-    """Take a step of KEYS from a place on. A small table needs only one."""
+    """Take a step of KEYS from a position on. A small table needs only one."""
     try:
         glob = Glob(pattern)
     except PatternTooLong:
@@ -212,7 +212,7 @@ def run_keys(call: Call) -> bytes:
 
 
 def run_randomkey(call: Call) -> bytes:
-    # Chooses one of some neighbours. Their place follows from the number of choices so far, and so does the choice.
+    # Chooses one of some neighbours. Their position follows from the number of choices so far, and so does the choice.
     store = call.store
     if not call.asked:
         return b""

@@ -1,8 +1,8 @@
 """Sessions: requests of clients that are executed exactly once, however often they arrive.
 
 A session is an entry of a database that no client can select. Its value is the number of the last request, and the
-reply to it. So snapshots, sums, expiry by the time in force and the check of all entries work as for keys. Whether a
-request was executed is decided here, where values are applied: two copies of it may be under way at the same time.
+reply to it. So snapshots, checksums, expiry and the scrubber work as for keys. Whether a
+request was executed is decided here, where log entries are applied: two copies of it may be in flight at the same time.
 """
 
 from ...codec.check import is_repeatable
@@ -53,7 +53,7 @@ def encode_session(request: Request) -> Encoded:
 
 
 def _sessions(call: Call) -> Store:
-    # Returns the sessions, after some of those that are due were removed.
+    # Returns the sessions, after removing some expired ones.
     store = call.all.of(SESSIONS_AT)
     store.step()
     return store
@@ -67,8 +67,8 @@ def _put(call: Call, id: bytes, number: int, resp: int, reply: bytes) -> None:
 def run_session_open(call: Call) -> bytes:
     if _sessions(call).size >= SESSIONS_MAX:
         return ERR_SESSIONS
-    # No other write has this stamp. A cell that continues twice with the same old files may count some again, but
-    # at another time.
+    # No other write has this stamp. A cell that is restored twice from the same files may reuse stamps, but not at the
+    # same time.
     id = b"%d-%d" % (call.time_ms, call.all.shared.stamp)
     _put(call, id, 0, 2, b"")
     return bulk(id)
@@ -79,7 +79,7 @@ def run_session_close(call: Call) -> bytes:
 
 
 def is_settled(all: Databases, operation: bytes) -> bool:
-    """Return whether this is a request that its session will not execute any more, whatever is under way."""
+    """Return whether this is a request that its session will not execute any more, whichever writes are in flight."""
     if op_code(operation, 0) != OP_SESSION:
         return False
     _, _, number, [(id, _)] = op_decode(operation, 0)
@@ -104,7 +104,7 @@ def answered(call: Call) -> bytes | None:
 
 
 def keep(call: Call, reply: bytes) -> None:
-    """Keep the reply to a new request, and extend the life of the session."""
+    """Keep the reply to a new request, and extend the deadline of the session."""
     kept = reply if len(reply) <= SESSION_REPLY_BYTES_MAX else ERR_NOT_KEPT
     _put(call, call.items[0][0], call.arg, version_of(call), kept)
 

@@ -350,7 +350,7 @@ def _range(first: int, size: int) -> bytes:
 
 
 def _matches(a: bytes, b: bytes) -> list[tuple[int, int]]:
-    """Return the places of the common bytes in both values, the last one first."""
+    """Return the offsets of the common bytes in both values, the last one first."""
     if not a or not b:
         return []
     rows = [[0] * (len(b) + 1)]

@@ -1,13 +1,14 @@
 """When keys were created, for clients that watch a key that does not exist (WATCH).
 
-Such a client must notice if the key existed meanwhile, even if it is gone again. So for each hash there is a place that
-notes the last write that created a key there. Other keys may share the place, so it may show a creation that did not
-happen, but never misses one. SWAPDB gives a database other keys, so that is noted, too.
+Such a client must notice if the key existed meanwhile, even if it is gone again. So each hash bucket records the last
+write that created a key in it. Other keys may share the bucket, so it may show a creation that did not happen, but
+never misses one. SWAPDB gives a database other keys, so that is noted, too.
 
-Each epoch begins anew, as if everything had changed just then. So all replicas agree, whatever they began with.
+Each epoch resets all of this, as if everything had changed just then. So all replicas agree, whichever snapshot they
+started from.
 
 The master also notes the creation of each missing key that a client has watched, by its whole hash. This is no part of
-the replicated state: the master uses it to rewrite tests before they enter the log (`replica_watch`).
+the replicated state: the master uses it to rewrite tests before they enter the log.
 """
 
 
@@ -30,13 +31,13 @@ def created_hash(key: bytes, database: int) -> int:
 
 
 class Created:
-    """The stamps of the last writes by place: those of the databases come first, then those of the keys."""
+    """The stamps of the last writes by bucket: those of the databases come first, then those of the keys."""
 
     def __init__(self) -> None:
-        self._begun = 0  # the stamp when the epoch began, which counts for all other places
+        self._begun = 0  # the stamp when the epoch began, the default for all other buckets
         self._places: dict[int, int] = {}
         self._watched: dict[int, int] = {}  # by `created_hash`: the last write that may have created a watched key
-        self._earlier: dict[int, int] = {}  # the same for keys that were watched before `_watched` last began anew
+        self._earlier: dict[int, int] = {}  # the same for keys that were watched before `_watched` was last replaced
 
     def begin(self, stamp: int) -> None:
         """Begin an epoch."""
@@ -93,7 +94,7 @@ class Created:
         return b"".join(_RECORD.pack(*place) for place in places + sorted(self._places.items()))
 
     def load(self, data: bytes) -> None:
-        """Begin with that of a snapshot. Raises ValueError if it makes no sense."""
+        """Begin with that of a snapshot. Raises ValueError if it is invalid."""
         if len(data) % CREATED_BYTES:
             raise ValueError(f"{len(data)} bytes are not a multiple of the record size, {CREATED_BYTES}")
         for place, stamp in _RECORD.iter_unpack(data):
@@ -102,4 +103,4 @@ class Created:
             elif place <= DATABASES_MAX + CREATED_PLACES:
                 self._note(place, stamp)
             else:
-                raise ValueError("a snapshot names a place that does not exist")
+                raise ValueError("a snapshot names a creation bucket that does not exist")

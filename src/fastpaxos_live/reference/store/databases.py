@@ -30,7 +30,7 @@ _MASK = (1 << 64) - 1
 
 
 class Databases:
-    """The stores by number. They share the bounds for the work of a value."""
+    """The stores by number. They share the bounds for the work of a log entry."""
 
     def __init__(self, seed: int) -> None:
         """Create empty databases.
@@ -38,7 +38,7 @@ class Databases:
         `seed` is a u64, the same on all replicas and secret. Equal seeds and entries give equal sums.
         """
         self.shared = Shared()
-        self.handled = 0  # bytes of stored values that applied writes have read or made (`db_work`)
+        self.handled = 0  # bytes of stored values that applied writes have read or made (`note_work`)
         self.changed: deque[int] = deque(maxlen=CHANGED_KEYS)  # hashes of keys whose long values changed in place
         self.applies = False  # the present operation is a write, or a part of one
         self._seed = seed
@@ -82,7 +82,7 @@ class Databases:
 
     @property
     def state_sum(self) -> int:
-        """The sum over the state, in which it matters in which database a key is."""
+        """The checksum of all databases; it depends on which database has a key."""
         total = 0
         for number, store in self._stores.items():
             if number and store.all_keys:
@@ -97,7 +97,7 @@ class Databases:
         return self._unused_memory() + sum(store.table_memory() for store in self._stores.values())
 
     def weighed(self) -> int:
-        """Return the right value of `Shared.memory`, from all entries."""
+        """Recompute `Shared.memory`, from all entries."""
         return self._unused_memory() + sum(store.weighed() for store in self._stores.values())
 
     def _unused_memory(self) -> int:
@@ -112,10 +112,10 @@ class Databases:
         self.shared.stamp = self.shared.stamp or max(self.shared.epoch, 1)
 
     def leap(self, epoch: int) -> None:
-        """Continue with at least that epoch, because the files are older than those that a cell has lost.
+        """Skip to at least that epoch, because the cell continues from older files after it has lost data.
 
-        The versions that were lost must not come again. A restored cell has an epoch that follows from the time, so
-        its versions are others than if it had been restored earlier.
+        Lost versions must not be reused. The epoch of a restored cell follows from the time, so two restores get
+        different versions.
         """
         if epoch > self.shared.epoch:
             self.shared.stamp += (STAMPS_LOST + epoch - self.shared.epoch) * (self.shared.stamp > 0)
@@ -139,22 +139,22 @@ class Databases:
             self.shared.created.swap(number, self.shared.stamp)
 
     def expire(self, time_ms: int) -> int:
-        """Begin a value that takes effect at `time_ms`: hide the due keys, and remove the first of them.
+        """Begin a log entry that takes effect at `time_ms`: hide the expired keys, and remove the first of them.
 
         Return how many it has hidden.
         """
         time_ms = max(self.shared.time_ms, time_ms)
         stores = [store for _, store in self._used() if 0 < store.next_deadline <= time_ms]
-        hidden = sum(store.due(time_ms) for store in stores)
+        hidden = sum(store.newly_expired(time_ms) for store in stores)
         self.shared.time_ms = time_ms
         left = REMOVED_KEYS, REMOVED_BYTES
         for store in stores:
-            left = store.remove_due(*left)
+            left = store.remove_expired(*left)
         return hidden
 
     def is_untidy(self) -> bool:
         """Return whether there are slots to move or to free."""
-        return self.shared.junk > 0 or any(store.old_slots for store in self._stores.values())
+        return self.shared.garbage > 0 or any(store.old_slots for store in self._stores.values())
 
     def tidy(self) -> None:
         """Move and free some slots. Each turn does this, so that the work ends soon, even without writes."""
@@ -175,7 +175,7 @@ class Databases:
         return True
 
     def step_snapshot(self) -> Step:
-        """See `Snapshot.step`. A snapshot with a fault of the memory is given up."""
+        """See `Snapshot.step`. A snapshot that meets memory corruption is abandoned."""
         assert self.shared.snapshot is not None
         step = self.shared.snapshot.step()
         return Step(SNAPSHOT_GIVEN_UP) if self.shared.fault else step
@@ -189,7 +189,7 @@ class Databases:
         self.shared.snapshot = None
 
     def load(self, section: int, version: int, database: int, count: int, chunk: bytes) -> bool:
-        """Load a chunk of a snapshot; return False if it makes no sense."""
+        """Load a chunk of a snapshot; return False if it is invalid."""
         try:
             if section == SECTION_STATE:
                 self._load_state(chunk)

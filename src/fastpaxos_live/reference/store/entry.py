@@ -1,4 +1,4 @@
-"""Entries with their checksums, and faults of the memory that holds them: which bit has changed (PML 6.2)."""
+"""Entries with their checksums, and finding the flipped bit after memory corruption (PML 6.2)."""
 
 from typing import NamedTuple
 
@@ -14,7 +14,7 @@ class Entry(NamedTuple):
     check: int  # XXH64 of the value, seeded with the XXH64 of the key, and mixed with the following fields
     deadline: int  # ms, 0: none
     form: int  # how Redis would have stored the value (FORM_SET and so on)
-    version: int  # `Shared.stamp` of `db_store` when it last changed
+    version: int  # `Shared.stamp` when it last changed
 
 
 def _mixed(deadline: int, form: int, version: int) -> int:
@@ -27,12 +27,12 @@ def sealed(value: bytes, digest: int, deadline: int, form: int, version: int) ->
 
 
 def entry_digest(entry: Entry) -> int:
-    """Return the digest of the value: another one if anything has changed by itself."""
+    """Return the digest of the value, as stored. It is wrong if any field is corrupt."""
     return entry.check ^ _mixed(*entry[2:])
 
 
 def entry_sum(entry: Entry) -> int:
-    """Return the part of a database's sum that belongs to this entry."""
+    """Return what this entry adds to the state checksum."""
     if not entry.deadline:
         return entry_digest(entry)
     return xxh64_intdigest(entry.deadline.to_bytes(8, "little"), entry_digest(entry))

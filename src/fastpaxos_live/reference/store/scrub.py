@@ -1,4 +1,4 @@
-"""The scrubber: it checks all entries, some at a time, so that no fault of the memory stays for long (PML 6.2).
+"""The scrubber: it verifies all entries, some at a time, to find memory corruption early (PML 6.2).
 
 It visits the databases by their numbers, and the entries of each in the order of SCAN. Entries that are in use are
 checked then, too (`Store.get`), but most of a large database may not be used for days.
@@ -34,7 +34,7 @@ class Scrubber:
         """Check the next entries; return the work that this was, in bytes of values."""
         database, first, checked = self._place
         store = self._all.of(database)
-        time_ms, self._all.shared.time_ms = self._all.shared.time_ms, 0  # due keys that are still there count, too
+        time_ms, self._all.shared.time_ms = self._all.shared.time_ms, 0  # include expired keys that are not removed yet
         next_, keys = scan(store, first, SCRUB_SLOTS, 1 << 64, SCRUB_SLOTS)
         self._all.shared.time_ms = time_ms
         size = len(keys) // (2 * SCRUB_SLOTS) * SCRUB_BYTES  # many have equal hashes: each step finds all of them
@@ -60,7 +60,7 @@ class Scrubber:
 
 
 def flip(store: Store, place: int, bit: int) -> tuple[bytes, int] | None:
-    """Change a bit of the first value from this place on, as faulty memory does; return its key and deadline.
+    """Change a bit of the first value from this position on, as faulty memory does; return its key and deadline.
 
     Bits after the end of the value are those of its check.
     """

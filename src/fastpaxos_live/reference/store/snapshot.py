@@ -57,16 +57,16 @@ class Part:
     """A store's part of a snapshot. It checks entries when they are written, so that no fault gets into the file."""
 
     def __init__(
-        self, entries: dict[bytes, Entry], sum: int, compare: Callable[[bytes, Entry], None], blame: Callable[[], None]
+        self, entries: dict[bytes, Entry], sum: int, verify: Callable[[bytes, Entry], None], blame: Callable[[], None]
     ) -> None:
         """Begin with these entries of the store, and the sum over them.
 
-        `compare` looks for a fault in an entry, and `blame` notes one in the sum.
+        `verify` looks for a fault in an entry, and `blame` notes one in the sum.
         """
         self._entries = entries  # as they are in memory; a store that is cleared begins others
         self.left = len(entries)  # still to be written, ...
         self._sum = sum  # ... and the sum over them
-        self._compare = compare
+        self._verify = verify
         self._blame = blame
 
     def now(self, key: bytes) -> Entry:
@@ -75,7 +75,7 @@ class Part:
 
     def take(self, key: bytes, entry: Entry) -> None:
         """Check an entry, which is written now."""
-        self._compare(key, entry)
+        self._verify(key, entry)
         self.left -= 1
         self._sum = (self._sum - entry_sum(entry)) % (1 << 64)
         if not self.left and self._sum:
@@ -83,7 +83,7 @@ class Part:
 
 
 class Snapshot:
-    """A snapshot under way."""
+    """A snapshot in progress."""
 
     def __init__(self, state: bytes, entries: Iterable[Taken], memory: int) -> None:
         """Begin with the first chunk, and with the entries of all databases in any order, which take that memory."""

@@ -1,6 +1,6 @@
 """The store of one database: keys, values and deadlines, with a checksum over them that each write updates.
 
-A replica does nothing else while it applies a value, so no step may take long, however many keys there are:
+A replica does nothing else while it applies a log entry, so no step may take long, however many keys there are:
 
 * The table doubles when two thirds of its slots are in use. Its old slots move gradually, `MOVED_SLOTS` with each new
   key, so that all have moved before it grows again.
@@ -9,17 +9,17 @@ A replica does nothing else while it applies a value, so no step may take long, 
   last key clears the table as well.
 * A table that is nearly empty shrinks in the same way, and moves `SPARSE_MOVED` slots with each key that comes or goes.
   So all have moved before it grows or shrinks again, and its size depends only on these keys.
-* Keys that are due at the time in force are *hidden* at once: no operation finds or counts them. They are removed in
-  parts, in the order of deadlines, hashes and keys: a part with each value and some with each write. The
-  checksum depends on which keys were removed, so every replica must remove them at the same places of the log.
+* Keys that have expired at the log time are *hidden* at once: no operation finds or counts them. They are removed in
+  parts, in the order of deadlines, hashes and keys: some with each log entry and some with each write. The
+  checksum depends on which keys were removed, so every replica must remove them at the same log positions.
 
-Each entry has a checksum, which is compared when it is used: memory may change by itself (PML 6.2). Then `Shared.fault`
-says so, and the replica must end before any reply leaves. The deadlines in order stay as they are from then on, since
-they may not have that of the entry.
+Each entry has a checksum, which is compared when it is used: memory can be corrupted (PML 6.2). Then `Shared.fault` is
+set, and the replica must exit before it sends another reply. The sorted deadlines are frozen from then on, because they
+may lack that of the entry.
 
 Moving and freeing slots changes nothing that a client sees except for the time it takes. So this work also goes on
-between values (`Databases.tidy`). Here a dictionary replaces the tables, and the work is only counted (`db_table`); the
-compiled core does it.
+between log entries (`Databases.tidy`). Here a dictionary replaces the tables, and the work is only counted (table.py);
+the compiled core does it.
 
 Each change also counts the memory that the store needs: that of the compiled core, in both. Cleared tables do not
 count, since they are soon freed.
@@ -44,31 +44,31 @@ from ...spec.limits import (
 )
 from ...spec.operations import FORM_SET, SCAN_COUNT_BITS
 from .entry import Entry, changed_bit, entry_digest, entry_memory, entry_sum, sealed
-from .expiry import Deadlines, Mark
+from .expiry import Deadlines, Expiry
 from .snapshot import Part, Place, Taken, bits_reversed
 from .table import Shared, Tables
 
 Rank = tuple[int, bytes]
-"""A place in the order of a snapshot: the hash with its bits reversed, and the key."""
+"""A position in the order of a snapshot: the hash with its bits reversed, and the key."""
 
 _MASK = (1 << 64) - 1
 
 
 class Store(Tables):
-    """Keys and values (bytes) with deadlines (wall clock, ms). Keys become due only in `Databases.expire`."""
+    """Keys and values (bytes) with deadlines (wall clock, ms). Keys expire only in `Databases.expire`."""
 
     def __init__(self, shared: Shared, seed: int, number: int) -> None:
         super().__init__(shared)
         self.seed = seed
         self.number = number  # of the database; SWAPDB changes it
-        self._taken = 0  # its number when the snapshot under way began ...
+        self._taken = 0  # its number when the snapshot in progress began ...
         self._part: Part | None = None  # ... and its part of that, until it is cleared
         self._begin()
 
     def _begin(self) -> None:
         self._entries: dict[bytes, Entry] = {}
         self._order: list[Rank] | None = None  # see `in_order`
-        self._dues = Deadlines()
+        self._expiry = Deadlines()
         self.longest = 0  # bytes of the longest key so far
         self.state_sum = 0  # sum mod 2^64 over all entries, hidden ones included, in any order
 
@@ -80,25 +80,25 @@ class Store(Tables):
     @property
     def size(self) -> int:
         """The number of keys, without hidden ones."""
-        return len(self._entries) - self._dues.count(self._shared.time_ms)
+        return len(self._entries) - self._expiry.count(self._shared.time_ms)
 
     @property
     def expiring(self) -> int:
         """The number of keys with a deadline, without hidden ones."""
-        return len(self._dues) - self._dues.count(self._shared.time_ms)
+        return len(self._expiry) - self._expiry.count(self._shared.time_ms)
 
     @property
     def next_deadline(self) -> int:
-        """The earliest deadline, or 0 without one; at most the time in force while there are hidden keys."""
-        first = self._dues.first()
+        """The earliest deadline, or 0 without one; at most the log time while there are hidden keys."""
+        first = self._expiry.first()
         return first.deadline if first else 0
 
     def table_memory(self) -> int:
         """Return the bytes of the tables and of the deadlines in order."""
-        return self._slot_memory() + DUE_BYTES * len(self._dues)
+        return self._slot_memory() + DUE_BYTES * len(self._expiry)
 
     def weighed(self) -> int:
-        """Return the right value of `memory`, from all entries."""
+        """Recompute `memory`, from all entries."""
         return self.table_memory() + sum(entry_memory(key, entry) for key, entry in self._entries.items())
 
     def memory_of(self, key: bytes) -> int:
@@ -112,14 +112,14 @@ class Store(Tables):
         return self._order
 
     def choose(self) -> int:
-        """Return another number of 64 bits each time, the same one in both cores."""
+        """Return a pseudo-random number of 64 bits, the same one in both cores."""
         self._shared.choices += 1
         return xxh64_intdigest(self._shared.choices.to_bytes(8, "little"), self.seed)
 
-    def due(self, time_ms: int) -> int:
-        """Return the number of keys that are due at `time_ms`, without hidden ones."""
-        in_force = self._shared.time_ms
-        return self._dues.count(max(time_ms, in_force)) - self._dues.count(in_force)
+    def newly_expired(self, time_ms: int) -> int:
+        """Return the number of keys that have expired at `time_ms`, without hidden ones."""
+        log_time = self._shared.time_ms
+        return self._expiry.count(max(time_ms, log_time)) - self._expiry.count(log_time)
 
     def peek(self, key: bytes) -> Entry | None:
         """Return the entry that a client sees under this key, without any check."""
@@ -130,13 +130,13 @@ class Store(Tables):
         """Return the same, after a check of the deadline if that hides the entry."""
         entry = self.peek(key)
         if entry is None and key in self._entries:
-            self._compare_deadline(key, self._entries[key])
+            self._verify_deadline(key, self._entries[key])
         return entry
 
     def _find(self, key: bytes) -> Entry | None:
         entry = self.visible(key)
         if entry is not None:
-            self._compare_short(key, entry)
+            self._verify_short(key, entry)
         return entry
 
     def get(self, key: bytes) -> bytes | None:
@@ -152,7 +152,7 @@ class Store(Tables):
     def _whole(self, key: bytes) -> Entry | None:
         entry = self._find(key)
         if entry is not None and len(entry.value) > CHECKED_BYTES:
-            self.compare(key, entry)
+            self.verify(key, entry)
         return entry
 
     def deadline(self, key: bytes) -> int:
@@ -165,7 +165,7 @@ class Store(Tables):
         return self._entries[key].form
 
     def version(self, key: bytes) -> int:
-        """Return a number that is another one after each change of the key, 0: there is no such key.
+        """Return a number that differs after each change of the key, 0: there is no such key.
 
         It is the same on all replicas.
         """
@@ -187,14 +187,14 @@ class Store(Tables):
             if self._order is not None:
                 insort(self._order, self.rank(key))
         else:
-            self._compare_short(key, old)
+            self._verify_short(key, old)
             self._remove(key, old)
         self._add(key, sealed(value, digest, deadline_ms, form, self._shared.stamp if version is None else version))
 
     def set_deadline(self, key: bytes, deadline_ms: int) -> None:
         """Change the deadline of an existing key; 0 removes the deadline."""
         old = self._entries[key]
-        self._compare_deadline(key, old)
+        self._verify_deadline(key, old)
         self._remove(key, old, value_stays=True)
         self._add(key, sealed(old.value, entry_digest(old), deadline_ms, old.form, self._shared.stamp))
 
@@ -209,16 +209,16 @@ class Store(Tables):
     def _hash(self, key: bytes) -> int:
         return xxh64_intdigest(key, self.seed)
 
-    def _mark(self, key: bytes, entry: Entry) -> Mark:
-        return Mark(entry.deadline, self._hash(key), key)
+    def _expiry_of(self, key: bytes, entry: Entry) -> Expiry:
+        return Expiry(entry.deadline, self._hash(key), key)
 
     def _add(self, key: bytes, entry: Entry) -> None:
         self._entries[key] = entry
-        self._weigh(entry_memory(key, entry))
+        self._account(entry_memory(key, entry))
         self.state_sum = (self.state_sum + entry_sum(entry)) & _MASK
         if entry.deadline and not self._shared.fault:
-            self._dues.add(self._mark(key, entry))
-            self._weigh(DUE_BYTES)
+            self._expiry.add(self._expiry_of(key, entry))
+            self._account(DUE_BYTES)
 
     def _drop(self, key: bytes, entry: Entry) -> None:
         self._remove(key, entry)
@@ -226,54 +226,54 @@ class Store(Tables):
             del self._order[bisect_left(self._order, self.rank(key))]
         if not self._entries:
             self.clear()
-        self._make_less(len(self._entries))
+        self._after_removal(len(self._entries))
 
     def _remove(self, key: bytes, entry: Entry, *, value_stays: bool = False) -> None:
         if self._shared.snapshot is not None:
             place = Place(self._taken, *self.rank(key))
             self._shared.snapshot.touch(place, len(key) + len(entry.value), value_stays=value_stays)
         del self._entries[key]
-        self._weigh(-entry_memory(key, entry))
+        self._account(-entry_memory(key, entry))
         self.state_sum = (self.state_sum - entry_sum(entry)) & _MASK
         if entry.deadline and not self._shared.fault:
-            self._dues.remove(self._mark(key, entry))
-            self._weigh(-DUE_BYTES)
+            self._expiry.remove(self._expiry_of(key, entry))
+            self._account(-DUE_BYTES)
 
-    # --- faults of the memory
+    # --- memory corruption
     def rank(self, key: bytes) -> Rank:
-        """Return the place of a key in the order of a snapshot."""
+        """Return the position of a key in the order of a snapshot."""
         return bits_reversed(self._hash(key)), key
 
-    def compare(self, key: bytes, entry: Entry) -> None:
-        """Note a fault if anything of the entry is not as it was written."""
+    def verify(self, key: bytes, entry: Entry) -> None:
+        """Record a fault if anything of the entry is not as it was written."""
         hash, digest = self._hash(key), entry_digest(entry)
         if xxh64_intdigest(entry.value, hash) != digest:
             bit = changed_bit(entry.value, hash, digest)
             if bit < 0:
-                self._compare_deadline(key, entry)
+                self._verify_deadline(key, entry)
             self._shared.blame(FAULT_VALUE, self, key, entry.value, bit)
 
-    def _compare_short(self, key: bytes, entry: Entry) -> None:
+    def _verify_short(self, key: bytes, entry: Entry) -> None:
         # Does the same for an entry that is about to be used. If the value is long, only a part of it may be.
         if len(entry.value) <= CHECKED_BYTES:
-            self.compare(key, entry)
+            self.verify(key, entry)
         else:
-            self._compare_deadline(key, entry)
+            self._verify_deadline(key, entry)
 
-    def _compare_deadline(self, key: bytes, entry: Entry) -> None:
-        # Notes a fault if the deadline is not among those of the store.
-        if entry.deadline and not self._dues.has(self._mark(key, entry)):
+    def _verify_deadline(self, key: bytes, entry: Entry) -> None:
+        # Records a fault if the deadline is not among those of the store.
+        if entry.deadline and not self._expiry.has(self._expiry_of(key, entry)):
             self._shared.blame(FAULT_DEADLINE, self, key, entry.value)
 
     def check(self, key: bytes) -> int:
-        """Note a fault if anything of an existing entry is wrong; return the length of its value."""
+        """Record a fault if anything of an existing entry is wrong; return the length of its value."""
         entry = self._entries[key]
-        self.compare(key, entry)
-        self._compare_deadline(key, entry)
+        self.verify(key, entry)
+        self._verify_deadline(key, entry)
         return len(entry.value)
 
     def blame_sum(self) -> None:
-        """Note that the entries do not add up to their sum."""
+        """Record that the entries do not add up to the state checksum."""
         self._shared.blame(FAULT_SUM, self)
 
     def flip(self, key: bytes, bit: int) -> int:
@@ -302,7 +302,7 @@ class Store(Tables):
         shared = self._shared
         shared.added += 1
         shared.swept += shared.sweep(SWEPT_SLOTS)
-        self._make_room(len(self._entries) + 1)
+        self._before_insert(len(self._entries) + 1)
         shared.moved += self.move(MOVED_SLOTS)
 
     def clear(self) -> None:
@@ -317,12 +317,12 @@ class Store(Tables):
 
     def step(self) -> None:
         """Remove some hidden keys, with each write that may add one with a deadline."""
-        self.remove_due(REMOVED_KEYS_EACH, REMOVED_BYTES)
+        self.remove_expired(REMOVED_KEYS_EACH, REMOVED_BYTES)
 
-    def remove_due(self, keys: int, room: int) -> tuple[int, int]:
+    def remove_expired(self, keys: int, room: int) -> tuple[int, int]:
         """Remove up to that many hidden keys, until `room` bytes are removed. Return the rest of both."""
         while keys and room > 0 and 0 < self.next_deadline <= self._shared.time_ms:
-            first = self._dues.first()
+            first = self._expiry.first()
             assert first is not None
             key = first.key
             entry = self._entries.get(key)
@@ -341,12 +341,12 @@ class Store(Tables):
     def taken(self, number: int) -> Iterator[Taken]:
         """Yield all entries for a snapshot that begins now, when the database has this number."""
         self._taken = number
-        part = self._part = Part(self._entries, self.state_sum, self.compare, self.blame_sum)
+        part = self._part = Part(self._entries, self.state_sum, self.verify, self.blame_sum)
         for key, entry in self._entries.items():
             yield Taken(Place(number, *self.rank(key)), entry, part)
 
     def load(self, chunk: bytes, count: int, version: int) -> None:
-        """Add the entries of a chunk of that version. Raises ValueError if it makes no sense."""
+        """Add the entries of a chunk of that version. Raises ValueError if it is invalid."""
         for entry in entries_of(chunk, count, version):
             self.put(*entry)
 

@@ -1,6 +1,6 @@
 """What the stores of all databases have in common, and the tables of a store.
 
-Only the sizes of the tables are here, since a dictionary has the entries. `db_store` says how the tables grow.
+Only the sizes of the tables are here, since a dictionary has the entries. store.py says how the tables grow.
 """
 
 from typing import NamedTuple
@@ -34,30 +34,30 @@ class Shared:
     """What the stores of all databases have in common."""
 
     def __init__(self) -> None:
-        self.time_ms = 0  # the time in force: keys due by then are hidden
+        self.time_ms = 0  # the log time: keys that have expired by then are hidden
         self.epoch = 0  # number of masterships so far (PML 5.3)
         self.least_ms = 0  # no reply of this epoch shows an earlier time: earlier masters may have shown this one
         self.stamp = 0  # writes since versions are counted, 0: they are not counted yet
         self.created = Created()
         self.memory = STORES_MAX * _EMPTY_BYTES  # bytes that all stores need
-        self.junk = 0  # slots of cleared tables
+        self.garbage = 0  # slots of cleared tables
         self.added = 0  # new keys so far
         self.moved = self.swept = self.removed = self.bytes = 0  # slots, slots, keys and their bytes, by writes so far
         self.hits = self.misses = 0  # keys that clients read so far and that existed, or did not
         self.failures: list[Failure] = []  # of the last MultiOp
         self.changes = 0  # by writes so far, as Redis counts them: a MSET has several
         self.choices = 0  # by RANDOMKEY
-        self.snapshot: Snapshot | None = None  # the one under way
-        self.fault: Fault | None = None  # of the memory, the first one that was found
+        self.snapshot: Snapshot | None = None  # the one in progress
+        self.fault: Fault | None = None  # the first memory corruption that was found
 
     def blame(self, what: int, store: object = None, key: bytes = b"", value: bytes = b"", bit: int = -1) -> None:
-        """Note a fault of the memory, unless there is one."""
+        """Record memory corruption, unless some is recorded already."""
         self.fault = self.fault or Fault(what, store, key, value[:CHECKED_BYTES], bit)
 
     def sweep(self, count: int) -> int:
         """Free some slots of cleared tables; return how many."""
-        swept = min(count, self.junk)
-        self.junk -= swept
+        swept = min(count, self.garbage)
+        self.garbage -= swept
         return swept
 
     def flush(self) -> None:
@@ -65,9 +65,9 @@ class Shared:
         self.swept += self.sweep(FLUSHED_SLOTS)
 
     def work(self) -> tuple[int, int, int, int, int]:
-        """Return new keys, slots moved, slots of cleared tables swept, due keys removed, and their bytes.
+        """Return new keys, slots moved, slots of cleared tables swept, expired keys removed, and their bytes.
 
-        The last four are the work that values did beyond their operations.
+        The last four are the work that log entries did beyond their operations.
         """
         return self.added, self.moved, self.swept, self.removed, self.bytes
 
@@ -86,7 +86,7 @@ class Tables:
         self._prepares = False  # it has the next, larger table, which it will need soon
         self.memory = _EMPTY_BYTES  # bytes that this store needs: entries, tables and deadlines
 
-    def _weigh(self, more: int) -> None:
+    def _account(self, more: int) -> None:
         # Counts memory that the store needs now, or does not need any more.
         self.memory += more
         self._shared.memory += more
@@ -104,11 +104,11 @@ class Tables:
         """The number of slots that have the keys with the same home: more than one while the table shrinks."""
         return self._before // self.slots if self.shrinks else 1
 
-    def _make_room(self, keys: int) -> None:
+    def _before_insert(self, keys: int) -> None:
         # Prepares the next table in time for that many keys, and grows.
         if 8 * keys > 5 * self.slots and not self._prepares:
             self._prepares = True
-            self._weigh(2 * SLOT_BYTES * self.slots)
+            self._account(2 * SLOT_BYTES * self.slots)
         if 3 * keys > 2 * self.slots:
             assert not self.old_slots
             self.old_slots = self._before = self.slots
@@ -117,34 +117,34 @@ class Tables:
         if self.shrinks:
             self.move(SPARSE_MOVED)
 
-    def _make_less(self, keys: int) -> None:
+    def _after_removal(self, keys: int) -> None:
         # A key was removed, and that many are left.
         if self.old_slots:
             self.move(SPARSE_MOVED if self.shrinks else MOVED_SLOTS)
         elif 0 < SPARSE_SLOTS * keys < self.slots:
-            self._weigh(-2 * SLOT_BYTES * self.slots * self._prepares)
+            self._account(-2 * SLOT_BYTES * self.slots * self._prepares)
             self._prepares = False
             self.old_slots = self._before = self.slots
             self.slots //= SHRUNK_PART
-            self._weigh(SLOT_BYTES * self.slots)
+            self._account(SLOT_BYTES * self.slots)
 
     def move(self, count: int) -> int:
         """Move some slots of the previous table; return how many."""
         moved = min(count, self.old_slots)
         self.old_slots -= moved
         if moved and not self.old_slots:
-            self._weigh(-SLOT_BYTES * self._before)
+            self._account(-SLOT_BYTES * self._before)
             self._before = 0
         return moved
 
     def reserve(self, keys: int) -> None:
         """Make an empty table as large as it would have grown with that many keys."""
         while 3 * keys > 2 * self.slots:
-            self._weigh(SLOT_BYTES * self.slots)
+            self._account(SLOT_BYTES * self.slots)
             self.slots *= 2
 
     def _clear_tables(self) -> None:
         # They are freed in steps. They do not count any more, since that is soon done.
-        self._shared.junk += self.slots + self.old_slots
-        self._weigh(_EMPTY_BYTES - self.memory)
+        self._shared.garbage += self.slots + self.old_slots
+        self._account(_EMPTY_BYTES - self.memory)
         self._begin_tables()
