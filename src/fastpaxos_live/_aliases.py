@@ -205,8 +205,10 @@ MOVED = {
 # For modules of MOVED: names of a release, and today's.
 RENAMED = {
     "reference.face": {"Face": "LogInterface"},
-    "reference.db_apply": {"run_multiop_ro": "run_multiop"},
-    "reference.db_scan": {"scan_bound": "bound_listing"},
+    "reference.db_apply": {
+        "is_due": "reads_expired", "is_left_time": "shows_time_left", "run_multiop_ro": "run_multiop",
+    },
+    "reference.db_scan": {"scan_bound": "bound_listing", "scan_is_due": "scan_reads_expired"},
     "reference.db_strings": {"run_setnx": "run_msetnx"},
     "reference.probe": {"MemoryProbe": "Probe", "SnapshotProbe": "Probe"},
     "reference.resp_bits": {name: f"encode_{name}" for name in ("bit", "bitcount", "bitfield", "bitop", "bitpos")},

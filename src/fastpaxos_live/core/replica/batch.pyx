@@ -348,7 +348,7 @@ cdef void replica_read_despite_full_disk(
     expect(replica_serving(replica), b"only the master answers reads")
     if c.pending and last != NULL:
         batch_hook(last, LATE_READ_HOOK, c, hook.command, op, hook.size)
-    elif db_is_due(&replica.dbs, op, replica_master_ms(replica)):
+    elif db_reads_expired(&replica.dbs, op, replica_master_ms(replica)):
         client_write_text(c, ERR_DISK_FULL)   # its key has expired, and the log time can't advance
     else:
         replica_answer_read(replica, c, hook.command, op, hook.size, replica_shown_ms(replica), True)

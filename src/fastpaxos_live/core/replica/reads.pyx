@@ -30,7 +30,10 @@ cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
     error = admit_read(replica, c)
     if error != NULL:
         return replica_refuse(replica, c, error)
-    if db_is_due(&replica.dbs, c.data.data, replica_master_ms(replica)) or replica_is_ahead(replica, c.data.data):
+    if (
+        db_reads_expired(&replica.dbs, c.data.data, replica_master_ms(replica))
+        or replica_is_ahead(replica, c.data.data)
+    ):
         return replica_read_through_log(replica, c)
     expect(connection_hears(c), b"a read needs an open connection")
     if client_is_exec(c):
@@ -44,7 +47,7 @@ cdef bint replica_is_ahead(ReplicaState *replica, const char *read) noexcept nog
     # one.
     return (
         replica_master_ms(replica) > replica.time_ms + SHOWN_AHEAD_MS
-        and db_is_left_time(&replica.dbs, read)
+        and db_shows_time_left(&replica.dbs, read)
         and not log_full(&replica.log, buf_size(&replica.open.body))
     )
 
@@ -55,7 +58,7 @@ cdef bint replica_read_through_log(ReplicaState *replica, Client *c) noexcept no
     if log_full(&replica.log, buf_size(&replica.open.body)):
         return replica_refuse(replica, c, ERR_DISK_FULL)
     if not admit_deferred_read(replica, c, replica.open, READ_HOOK):
-        if DUE_TAKES_LONG[db_op_code(c.data.data)]:   # db_is_due has listed its keys
+        if DUE_TAKES_LONG[db_op_code(c.data.data)]:   # db_reads_expired has listed its keys
             replica_charge(replica, db_reply_bound(&replica.dbs, c.data.data, &NO_GROWTHS))
         return False if c.pending else replica_wait(replica, c)
     replica.admitted_at = replica.now
@@ -74,7 +77,7 @@ cdef bint replica_keys(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Listing listing
     debug_expect(replica_serving(replica) and not c.data.start, b"only the master executes KEYS")
     keys_resume(replica, c, &listing)
-    if db_is_due(&replica.dbs, c.data.data, listing.clock_ms):
+    if db_reads_expired(&replica.dbs, c.data.data, listing.clock_ms):
         if log_full(&replica.log, buf_size(&replica.open.body)):
             return replica_refuse(replica, c, ERR_DISK_FULL)
         return replica_wait_for_expiry(replica, c)

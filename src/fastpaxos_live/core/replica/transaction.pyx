@@ -241,7 +241,7 @@ cdef bint watch_has_expired(Databases *all, char *op, uint64_t clock_ms) noexcep
     cdef uint32_t i
     for i in range(DATABASES_MAX):
         op[OPERATION_DATABASE_AT] = <char>i
-        due = due or db_is_due(all, op, clock_ms)
+        due = due or db_reads_expired(all, op, clock_ms)
     op[OPERATION_DATABASE_AT] = database
     return due
 

@@ -16,7 +16,7 @@ class Replica(LogInterface, ReplicaState):
 
     def feed_log(self, data: bytes | memoryview) -> int:
         consumed = super().feed_log(data)
-        self.dbs.shared.sweep(self.dbs.shared.junk)  # a replay has no turns
+        self.dbs.shared.sweep(self.dbs.shared.garbage)  # a replay has no turns
         return consumed
 
     # --- clients

@@ -4,7 +4,7 @@ from ...codec.frames import value_encode, value_header
 from ...codec.ops import op_places, op_size
 from ...spec.formats import EPOCH, FEATURE_VERSIONS, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ...spec.limits import FLIGHT_BYTES_MAX, SHOWN_AHEAD_MS
-from ..commands.apply import EPOCH_BYTES, is_due, run
+from ..commands.apply import EPOCH_BYTES, reads_expired, run
 from ..commands.bounds import Growth
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -167,7 +167,7 @@ class Batches:
     def _read_despite_full_disk(self, client: Client, command: str, last: Batch | None, data: bytes) -> None:
         if client.pending and last is not None:
             last.hook(LATE_READ_HOOK, client, command, data)
-        elif is_due(self.dbs, data, 0, self.clock.master_ms()):
+        elif reads_expired(self.dbs, data, 0, self.clock.master_ms()):
             client.write(ERR_DISK_FULL)  # its key has expired, and the log time can't advance
         else:
             self.replies.read(client, command, data, self.clock.shown_ms(), hold=True)

@@ -3,7 +3,7 @@
 from ...codec.ops import asks_time, op_code, op_database, op_decode
 from ...spec.limits import SHOWN_AHEAD_MS
 from ...spec.operations import DUE_TAKES_LONG, OP_KEYS
-from ..commands.apply import is_due, is_left_time
+from ..commands.apply import reads_expired, shows_time_left
 from ..commands.bounds import reply_bound
 from ..commands.scan import list_step
 from ..log.paxos import PaxosLog
@@ -50,7 +50,7 @@ class Reads:
             return self.admission.admit_deferred_read(client, client.batch, LATE_READ_HOOK)
         if error := self.admission.admit_read(client):
             return self.admission.refuse(client, error)
-        if is_due(self.dbs, client.data, 0, self.clock.master_ms()) or self._is_ahead(client.data):
+        if reads_expired(self.dbs, client.data, 0, self.clock.master_ms()) or self._is_ahead(client.data):
             return self._read_through_log(client)
         data = renew(self.dbs, self.log, self.batches, client.data, True) if is_exec(client) else client.data
         self.replies.read(client, client.command, data, self.clock.shown_ms(), hold=True)
@@ -61,7 +61,7 @@ class Reads:
         # earlier one.
         return (
             self.clock.master_ms() > self.clock.time_ms + SHOWN_AHEAD_MS
-            and is_left_time(self.dbs, read, 0)
+            and shows_time_left(self.dbs, read, 0)
             and not self.batches.is_disk_full()
         )
 
@@ -70,7 +70,7 @@ class Reads:
         if self.batches.is_disk_full():
             return self.admission.refuse(client, ERR_DISK_FULL)
         if not self.admission.admit_deferred_read(client, self.batches.open, READ_HOOK):
-            if op_code(client.data, 0) in DUE_TAKES_LONG:  # `is_due` has listed its keys
+            if op_code(client.data, 0) in DUE_TAKES_LONG:  # `reads_expired` has listed its keys
                 self.scheduler.charge(reply_bound(self.dbs, client.data))
             return False if client.pending else self.admission.wait(client)
         self.admission.admitted_at = self.clock.now
@@ -87,7 +87,7 @@ class Reads:
         listing, shared, now = client.listing, self.dbs.shared, self.clock.now
         if listing is None or listing.epoch != shared.epoch:  # steps of another epoch may have been stale
             listing = client.listing = Listing(shared.epoch, self.clock.master_ms(), now)
-        if is_due(self.dbs, client.data, 0, listing.clock_ms):
+        if reads_expired(self.dbs, client.data, 0, listing.clock_ms):
             if self.batches.is_disk_full():
                 return self.admission.refuse(client, ERR_DISK_FULL)
             return self.admission.wait_for_expiry(client)

@@ -15,7 +15,7 @@ from ...codec.reply import OK, null_array
 from ...spec.formats import OP_BYTES
 from ...spec.limits import DATABASES_MAX, REQUEST_KEYS_MAX, UNCOUNTED
 from ...spec.operations import MULTIOP_PLAIN, OP_LITERAL, OP_MULTIOP, PARTS, PARTS_BYTES_MAX, PARTS_MAX
-from ..commands.apply import is_due, multiop_size
+from ..commands.apply import multiop_size, reads_expired
 from ..commands.dispatch import COMMANDS
 from ..commands.multiop import watch
 from ..commands.request import CALL, DEPART, DISCARD, EXEC, MULTI, READ, REPLY, SELECT, UNWATCH, WATCH, WRITE
@@ -223,7 +223,7 @@ class Transactions:
         # Whether one of these keys expires by the next log time, in any database: SWAPDB may bring it here.
         clock_ms = self.clock.master_ms()
         places = (op_place(operation, number) for number in range(DATABASES_MAX))
-        return any(is_due(self.dbs, place, 0, clock_ms) for place in places)
+        return any(reads_expired(self.dbs, place, 0, clock_ms) for place in places)
 
     def _watched(self, tests: bytes) -> list[tuple[int, bytes]]:
         return [(op_database(tests, at), op_decode(tests, at).items[0][0]) for at in op_places(tests, 0)]
