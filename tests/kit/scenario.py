@@ -293,10 +293,7 @@ class Stage(Cell):
             values[name] = int(round) << ROUND | int(owner) << 16 | 1 if dot else int(text)
         frame = frame_encode(CELL_ID, TYPES[type], sender, 1, **values)  # type: ignore[arg-type]
         channel = 0 if TYPES[type] < TYPES["FETCH"] else 1
-        if not self.replicas[receiver].feed_peer(sender, channel, frame):
-            self.lines.append(f"r{receiver} rejects the frame and closes the connection")
-            self.replicas[receiver].close_peer(sender, channel)
-            self.replicas[receiver].open_peer(sender, channel)
+        assert self.replicas[receiver].feed_peer(sender, channel, frame), "no replica sends such a frame"
         self.step()
 
     def do_show(self, *names: str) -> None:

@@ -34,7 +34,7 @@ cdef struct Node:
     uint8_t disk_last
     uint8_t disk_chosen
     uint8_t disk_lease     # the lease duration on disk
-    uint8_t lease_to_store # a new one that is not durable yet; 0: none
+    uint8_t lease_to_store  # a new one that is not durable yet; 0: none
     uint8_t dirty          # something is not synced
     uint8_t offers[INSTANCES_MAX]
     uint8_t clock

@@ -245,10 +245,8 @@ def test_a_master_whose_log_is_shorter_knows_that_the_others_are_full(cell: Cell
 def test_what_does_not_fit_into_the_files_is_dropped(cell: Cell) -> None:
     """A group that waits for space would hold up everything after it, even promises, whichever master proposes it."""
     master = cell.master()
-    cell.settle()
     for me in cell.others(master):
         cell.replicas[me].limit_log(end(cell, me) + 3_000, end(cell, me) + 7_000)
-        cell.held.discard(me)
     cell.feed_client(master, b"SET big " + bytes(20_000).replace(b"\0", b"x"))  # they have not reported their limits
     cell.run(1_000_000)
     cell.stop(master)

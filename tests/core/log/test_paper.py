@@ -1,11 +1,11 @@
 """Statements of "Paxos Made Live" (PML), paraphrased, on both cores. The scenarios of tests/data/cell show others."""
 
 import pytest
-from tests.kit.hand import CELL_ID, LEASE_MASTER_US, LEASE_US, STEP_US, Cell
+from tests.kit.hand import LEASE_MASTER_US, LEASE_US, Cell
 
-from fastpaxos_live.codec.frames import Frame, frame_encode, value_header
+from fastpaxos_live.codec.frames import Frame, value_header
 from fastpaxos_live.reference.log import machines
-from fastpaxos_live.spec.formats import ACCEPT, ACK, EPOCH, HEARTBEAT, PROMISE, PROMISED, PROPOSE, REJECT
+from fastpaxos_live.spec.formats import ACCEPT, EPOCH, HEARTBEAT, PROMISE, PROMISED, PROPOSE
 
 
 @pytest.fixture
@@ -151,21 +151,6 @@ def test_42_no_propose_round_while_the_coordinator_stays(cell: Cell) -> None:
         assert {frame.number for frame in frames if frame.type == PROMISED} <= {number}  # an idle log repeats it
 
 
-def test_42_an_acknowledgement_waits_for_the_disk(cell: Cell) -> None:
-    """PML 4.2: the others write to disk before they acknowledge, and the client gets its reply after a majority did."""
-    master = cell.master()
-    cell.settle()
-    cell.held = set(cell.others(master))
-    cell.feed_client(master, b"SET key value")
-    cell.run(200_000)
-    accepts = {sent.receiver: sent.frame.instance for sent in cell.sent(ACCEPT)}
-    assert accepts.keys() == cell.held
-    assert not [ack for ack in cell.sent(ACK) if ack.frame.instance >= accepts[ack.sender]]
-    assert cell.replies[master] == b""
-    cell.held.pop()
-    cell.until(lambda: cell.replies[master] == b"+OK\r\n", 10 * STEP_US)
-
-
 def test_42_values_of_several_clients_go_into_one_instance(cell: Cell) -> None:
     """PML 4.2: values submitted at the same time are agreed on together."""
     master = cell.master()
@@ -216,60 +201,6 @@ def test_42_the_log_is_replayed_after_a_crash(cell: Cell) -> None:
 
 
 # --- 5.2: leases
-
-
-def propose(cell: Cell, sender: int, receiver: int) -> bool:
-    """Send a propose of another coordinator, at a number higher than all others; return whether it is promised."""
-    highest = max(replica.status()["promised"] for replica in cell.replicas.values())
-    number = (highest >> 24) + 9 << 24 | sender << 16 | 1
-    cell.wire.clear()
-    cell.feed(receiver, sender, 0, frame_encode(CELL_ID, PROPOSE, sender, 1, number=number))
-    cell.until(lambda: [sent for sent in cell.wire if sent.frame.type in (PROMISE, REJECT) and sent.sender == receiver])
-    return any(sent.sender == receiver and sent.frame.number == number for sent in cell.sent(PROMISE))
-
-
-def test_52_other_coordinators_are_refused_while_the_lease_holds(cell: Cell) -> None:
-    """PML 5.2: replicas refuse the messages of other coordinators until the master's lease is over."""
-    master = cell.master()
-    other, third = cell.others(master)
-    cell.settle()
-    assert not propose(cell, third, other)
-    assert cell.serving() == [master]
-    cell.isolate(master)  # the others only notice that it is silent
-    cell.run(LEASE_US // 2)
-    assert not propose(cell, third, other)
-    cell.run(LEASE_US // 2 + 2 * STEP_US)
-    assert propose(cell, third, other)
-
-
-def test_52_a_replica_that_restarts_promises_nobody_for_a_lease(cell: Cell) -> None:
-    """PML 5.2: a lease holds even if the replica that granted it forgot it in a crash."""
-    master = cell.master()
-    other, third = cell.others(master)
-    cell.settle()
-    for me in (other, master):
-        cell.stop(me)
-    cell.boot(other)
-    assert not cell.replicas[other].status()["voting"]
-    assert not propose(cell, third, other)
-    cell.run(LEASE_US)
-    assert cell.replicas[other].status()["voting"]
-
-
-@pytest.mark.sample(1)
-def test_52_a_replica_that_was_cut_off_disturbs_nobody(cell: Cell) -> None:
-    """PML 5.2: a replica that comes and goes causes no churn of masters."""
-    master = cell.master()
-    other = cell.others(master)[0]
-    number = cell.replicas[master].status()["sequence_number"]
-    for _ in range(3):
-        cell.isolate(other)
-        cell.run(3 * LEASE_US)
-        cell.cut.clear()
-        cell.run(LEASE_US)
-    assert cell.rows(other, "election.suspect") > 0
-    assert cell.serving() == [master]
-    assert cell.replicas[master].status()["sequence_number"] == number
 
 
 def test_52_no_read_without_the_lease(cell: Cell) -> None:

@@ -2,7 +2,6 @@
 
 import asyncio
 import logging
-from collections.abc import Iterator
 
 import pytest
 from tests.kit.hand import LEASE_US, config
@@ -70,17 +69,9 @@ def test_the_oldest_are_forgotten(replica: Replica) -> None:
     assert noted[0][0] > START_US + 10 * 50_000
 
 
-@pytest.fixture
-def level() -> Iterator[logging.Logger]:
-    root = logging.getLogger()
-    before = root.level
-    yield root
-    root.setLevel(before)
-
-
 @pytest.mark.parametrize("debug", [True, False])
 def test_the_server_logs_rows_at_debug_only(
-    replica: Replica, level: logging.Logger, debug: bool, monkeypatch: pytest.MonkeyPatch
+    replica: Replica, caplog: pytest.LogCaptureFixture, debug: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     logged: list[dict] = []
 
@@ -89,7 +80,7 @@ def test_the_server_logs_rows_at_debug_only(
             logged.append({"event": event, **fields})
 
     monkeypatch.setattr(rows, "log", Log())
-    level.setLevel(logging.DEBUG if debug else logging.INFO)
+    caplog.set_level(logging.DEBUG if debug else logging.INFO)
     loop = asyncio.new_event_loop()
     row_log = RowLog(loop, replica)
     row_log.start()
