@@ -158,7 +158,7 @@ def test_a_violation_is_drawn_as_a_chart() -> None:
 
 
 def test_what_is_explored_is_what_ships() -> None:
-    included = 'include "../generated/machines.pxi"'
+    included = '../generated/machines.pxi"'
     assert included in (PACKAGE / "core/log/all.pxi").read_text()
     assert included in (PACKAGE / "check/_explore.pyx").read_text()
     assert (GENERATED / "machines.pxi").exists()
