@@ -6,6 +6,7 @@ from typing import Any, Protocol
 
 from ..._api import Config, Replica
 from ...host.host import Host
+from ...host.saving import Saving
 from ..judge.invariants import CellCheck
 from ..judge.outcome import Outcome
 from ..judge.trace import Trace
@@ -24,6 +25,7 @@ class Process(Protocol):
     data_dir: Any
     notes: Any
     host: Host
+    saving: Saving
     settings: Settings
     disk: Disk
     damage: str

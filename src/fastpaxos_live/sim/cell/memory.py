@@ -3,7 +3,9 @@
 from random import Random
 from typing import NamedTuple
 
+from ...disk.files import UNFINISHED
 from ...disk.memory_faults import Fault, text_of
+from ...disk.names import snapshot_instance
 from ...spec.formats import FAULT_START
 from ...spec.limits import CHECKED_BYTES, DATABASES_MAX
 from ..judge.invariants import Violation
@@ -37,6 +39,7 @@ class Memory:
         self.values: list[Flipped] = []
         self.sum = False  # a database's sum is wrong
         self.turns = 0
+        self._in_snapshot = b""  # a corrupt entry, which the snapshot under way must not write
 
     def flip(self, random: Random) -> str | None:
         """Change a bit of any value, preferably one with a deadline; return its key, or None without one."""
@@ -52,6 +55,9 @@ class Memory:
             is_value = len(value) >= VALUE_BYTES_MIN and bit % (8 * len(value) + 64) < 8 * len(value)
             if is_value and (deadline or tries > TRIES // 2):
                 self.values.append(Flipped(key, value, replica.checks()["sweeps"]))
+                if self.world.plan.snapshot_us and not self.node.saving.busy and random.random() < 0.5:
+                    self._in_snapshot = key + value
+                    self.node.saving.ask()  # a periodic one seldom begins before the fault is found
                 return repr(key)
             replica.flip(database, place, bit)
         return None
@@ -97,6 +103,16 @@ class Memory:
         node.halted = True
         node.host.faults.found(found)
         return True
+
+    def check_snapshot(self) -> None:
+        """Check the file of a snapshot that began just after a bit was flipped."""
+        node = self.node
+        if not node.saving.busy:
+            self._in_snapshot = b""
+        for name, file in node.disk.files.items() if self._in_snapshot else ():
+            is_written = name.endswith(UNFINISHED) and snapshot_instance(name.removesuffix(UNFINISHED))
+            if is_written and self._in_snapshot in file.data:
+                raise Violation(f"replica {node.id} writes a corrupt value to {name}")
 
     def _weigh(self) -> None:
         counted, anew = self.node.replica.weighed()

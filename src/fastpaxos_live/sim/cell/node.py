@@ -318,6 +318,7 @@ class Node:
     def observe_host(self) -> None:
         """Show the checks what the host's last job has done to the disk."""
         world, begins, receiver = self.world, self.data_dir.meta.begins, self.host.transfers.receiver
+        self.memory.check_snapshot()
         if begins != self._first_index:
             self._first_index = begins
             world.check.shortened(self.id, begins.position, begins.instance)
