@@ -97,7 +97,7 @@ def test_a_follower_whose_log_has_filled_its_disk_catches_up(tmp_path: Path) -> 
         writer.write_bytes(DISK_BYTES // 4)
         disks.release()
         cell.wait_equal()
-        assert "no other replica has confirmed" in cell.log(3).read_text()
+        assert "no peer has confirmed" in cell.log(3).read_text()
 
 
 def test_each_way_to_ask_for_a_snapshot_says_why_it_failed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

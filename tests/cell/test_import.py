@@ -93,7 +93,7 @@ def test_an_export_does_not_control_the_terminal(client, address, capsys, monkey
     monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
     shown = asked(capsys, "export", address, "--format", format)
     assert shown.count("2J") == 2 and shown.replace("\n", "").isprintable()
-    assert "no text" in asked(capsys, "backup", address, "-", code=1)
+    assert "a backup is binary" in asked(capsys, "backup", address, "-", code=1)
 
 
 def test_passwords(client, address, capsys, monkeypatch, tmp_path):
