@@ -74,19 +74,16 @@ cdef class Replica(LogInterface):
             replica_client_end(&self.state, conn)
 
     def close_client(self, uint32_t conn):
-        self.client(conn)
-        replica_client_close(&self.state, conn)
+        replica_client_close(&self.state, self.client(conn).id)
 
     def cut_client(self, uint32_t conn):
         replica_cut(&self.state, self.client(conn))
 
     def wants_client(self, uint32_t conn) -> bool:
-        self.client(conn)
-        return replica_client_wants(&self.state, conn)
+        return replica_client_wants(&self.state, self.client(conn).id)
 
     def is_closing(self, uint32_t conn) -> bool:
-        self.client(conn)
-        return replica_client_closing(&self.state, conn)
+        return replica_client_closing(&self.state, self.client(conn).id)
 
     def drain_clients(self) -> list:
         cdef uint32_t conn

@@ -104,9 +104,7 @@ class Replica(LogInterface, ReplicaState):
 
     def set_client(self, conn: int, resp: int, redirect: bool, readonly: bool = False) -> None:
         client = self.clients.local[conn]
-        client.resp = resp
-        client.redirect = redirect
-        client.readonly = readonly
+        client.resp, client.redirect, client.readonly = resp, redirect, readonly
 
     def mute_client(self, conn: int, how: int) -> None:
         self.replies.mute(self.clients.local[conn], how)

@@ -213,7 +213,8 @@ class Transactions:
         compared = queue.watching * len(keys)
         compares = compared <= PARTS_MAX and queue.watching * len(client.data) <= PARTS_BYTES_MAX
         self.scheduler.charge(compared * compares)
-        found = set(self._watched(bytes(queue.watched))) if compares else set()
+        old = bytes(queue.watched) if compares else b""
+        found = {(op_database(old, at), op_decode(old, at).items[0][0]) for at in op_places(old, 0)}
         tests = [watch(self.dbs, database, key) for key in keys if (database, key) not in found]
         queue.watched += b"".join(tests)
         queue.watching += len(tests)
@@ -224,9 +225,6 @@ class Transactions:
         clock_ms = self.clock.master_ms()
         places = (op_place(operation, number) for number in range(DATABASES_MAX))
         return any(reads_expired(self.dbs, place, 0, clock_ms) for place in places)
-
-    def _watched(self, tests: bytes) -> list[tuple[int, bytes]]:
-        return [(op_database(tests, at), op_decode(tests, at).items[0][0]) for at in op_places(tests, 0)]
 
     def unwatch(self, client: Client) -> None:
         """Forget all watched keys. Nothing is outstanding that another replica must answer."""

@@ -525,18 +525,15 @@ class Disk:
     ) -> asyncio.Future[Any]:
         # `again` is called some time after a lack of space.
         future = self.edge.loop.run_in_executor(executor, work)
-
-        def done(finished: asyncio.Future[Any]) -> None:
-            if not finished.cancelled():
-                self._finished(finished, then, again)
-
-        future.add_done_callback(done)
+        future.add_done_callback(lambda finished: self._finished(finished, then, again))
         return future
 
     @guarded
     def _finished(
         self, finished: asyncio.Future[Any], then: Callable[[Any], None], again: Callable[[], None] | None
     ) -> None:
+        if finished.cancelled():
+            return
         if (error := finished.exception()) is None:
             then(finished.result())
         elif isinstance(error, NoSpace) and again is not None:
