@@ -18,7 +18,7 @@ from fastpaxos_live.mutants.score import SECONDS, SEEDS, SEEDS_FILE, catch
 from fastpaxos_live.sim.runs.plans import PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
 
-# A line of `replica_reads` that each run executes.
+# A line of `reference/replica/reads.py` that each run executes.
 ANSWER_READS = '        covered = not self.config.get("quorum_reads", False) and log.may_read()\n'
 
 
@@ -72,7 +72,7 @@ def test_a_separate_build_finds_the_bugs_of_its_checkout(tmp_path: Path) -> None
 @pytest.mark.parametrize("text, raised", [
     ("covered = covered", "UnboundLocalError"), ("covered = no_such_name", "NameError"),
     ("from os import no_such_name", "ImportError"), ("raise RuntimeError", "RuntimeError"),
-    ("covered = [][0]", "IndexError"), ("assert replica is None", "AssertionError"),
+    ("covered = [][0]", "IndexError"), ("assert self is None", "AssertionError"),
 ])  # fmt: skip
 def test_what_is_planted_wrong_is_not_found(text: str, raised: str) -> None:
     """The exception doesn't matter: a check must find a bug, unless the bug declares the exception that reveals it."""

@@ -19,7 +19,7 @@ from .storage import Storage
 class Grows(Reconstructs, Protocol):
     """The part of a replica that this module needs."""
 
-    def life(self) -> int: ...
+    def incarnation(self) -> int: ...
 
     def newest(self) -> int: ...
 
@@ -31,7 +31,7 @@ def grow(replica: Grows, data_dir: DataDir, storage: Storage, found: Recovery, b
 
     Raises DataDirError if too many replicas were added at once, and OSError.
     """
-    if data_dir.alone or not replica.life():
+    if data_dir.alone or not replica.incarnation():
         return found
     meta, members = data_dir.meta, [member for member in members_decode(replica.members()) if not member.out]
     old = [member for member in members if member.text or member.disk_id]
@@ -47,8 +47,9 @@ def grow(replica: Grows, data_dir: DataDir, storage: Storage, found: Recovery, b
         raise DataDirError(
             f"data directory {data_dir.directory.path}: the cell has {len(old)} members, which are no majority of "
             f"{len(members)}: grow it to at most {2 * len(old) - 1} first, and add the others when all of these vote")
-    value = members_value(meta.cell_id, 0, replica.life(), {meta.replica_id: meta.disk_id})
-    group = learned_group(meta, replica.life(), found.position, replica.newest(), [(replica.highest() + 1, value)])
+    value = members_value(meta.cell_id, 0, replica.incarnation(), {meta.replica_id: meta.disk_id})
+    group = learned_group(
+        meta, replica.incarnation(), found.position, replica.newest(), [(replica.highest() + 1, value)])
     if replica.feed_log(group) != len(group):
         raise foreign_log(data_dir.directory, found.position)
     data_dir.mark_unclean(boot_id)

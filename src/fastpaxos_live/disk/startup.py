@@ -91,7 +91,7 @@ def check_members(replica: Restarts, data_dir: DataDir, advice: str) -> None:
     A non-voting replica can lose nothing. Its members may be those of a backup: the log entry that replaces them
     comes after the snapshot that it got. But without peers it would never get that entry.
     """
-    if (replica.life() or data_dir.alone) and (lacking := replica.beyond()):
+    if (replica.incarnation() or data_dir.alone) and (lacking := replica.beyond()):
         raise DataDirError(
             f"data directory {data_dir.directory.path}: the cell has {lacking} more member{'s' if lacking > 1 else ''} "
             f"than the configuration, and may lose writes without them: {advice}")

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, TypeVar
 
-from .._api import Replica
+from .._api import ReplicaDriver
 from ..disk.datadir import DataDir
 from ..disk.storage import Storage
 from .exits import Fatal
@@ -21,7 +21,7 @@ class Context:
 
     runtime: Runtime
     limits: HostLimits
-    replica: Replica  # under `embed` it has only the methods of a log
+    replica: ReplicaDriver  # under `embed` it has only the methods of a log
     data_dir: DataDir
     storage: Storage
     peers: Collection[int]  # all other replicas of the cell

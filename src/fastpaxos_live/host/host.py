@@ -13,7 +13,7 @@ After a verdict whose exit code is AGAIN, the driver may stop the host and go on
 from collections.abc import Callable
 from typing import Any, Protocol, cast
 
-from .._api import Config, Replica
+from .._api import Config, ReplicaDriver
 from ..disk.datadir import Identity, open_data_dir
 from ..disk.files import Directory
 from ..disk.groups import Progress
@@ -91,7 +91,7 @@ class Host:
         log.info("log replayed", position=found.position, snapshot=started.snapshot, seconds=seconds)
         self._on_end = on_end
         context = self.context = Context(
-            runtime, self.limits, cast(Replica, started.replica), data_dir, started.storage, self._peers, touch,
+            runtime, self.limits, cast(ReplicaDriver, started.replica), data_dir, started.storage, self._peers, touch,
             self.fail)
         self.notes = load_notes(context)
         self.first_call = (data_dir.meta.boots + 1) << COUNTER_SHIFT  # above all calls of earlier runs

@@ -21,7 +21,7 @@ from typing import Any
 
 import structlog
 
-from .._api import COMPLAINTS, Replica
+from .._api import COMPLAINTS, ReplicaDriver
 
 log = structlog.get_logger()
 
@@ -187,7 +187,7 @@ class DisconnectLog:
 class RowLog:
     """At log level debug, logs each transition of the protocol's state machines: a row of their tables."""
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, replica: Replica) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop, replica: ReplicaDriver) -> None:
         self._loop = loop
         self._replica = replica
         self._timer: asyncio.TimerHandle | None = None

@@ -4,7 +4,7 @@ import asyncio
 
 import structlog
 
-from .._api import Replica
+from .._api import ReplicaDriver
 from .memory import PROCESS_BYTES, memory_bytes
 
 CHECK_S = 1.0  # between two checks of the memory
@@ -22,7 +22,7 @@ class FullMemory:
     It also warns at replicas that are not the master: if one of them becomes master, it refuses writes.
     """
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, replica: Replica) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop, replica: ReplicaDriver) -> None:
         self._loop = loop
         self._replica = replica
         self._timer: asyncio.TimerHandle | None = None
@@ -65,7 +65,7 @@ class SlowDisk:
     It warns when the disk becomes slow, not each time that it still is.
     """
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, replica: Replica, lease_ms: int) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop, replica: ReplicaDriver, lease_ms: int) -> None:
         self._loop = loop
         self._replica = replica
         self._lease_ms = lease_ms

@@ -94,7 +94,7 @@ def replay_until(
     config = replay_config(meta)
     best = reconstruct(directory, files, lambda: LogReader(make_member(config)), check, usable=known, progress=progress)
     restored = restore(lambda: make(config), best.begins, [best.snapshot] if best.snapshot else [], load, feed)
-    replica, instance = restored.replica, restored.replica.glance()[0]
+    replica, instance = restored.replica, restored.replica.glance().applied
     time_ms = replica.status()["time_ms"]
     if until.time_ms < TIME_MAX:  # keys may have expired between the last entry and then
         time_ms = max(time_ms, until.time_ms)
@@ -186,12 +186,12 @@ class _Feeder:
     def _end(self, data: bytes, there: list[tuple[int, bytes]]) -> None:
         # Feeds the groups that commit nothing later, and then a new group for each remaining entry.
         meta, at = self.meta, 0
-        last = there[-1][0] if there else self.replica.glance()[0]
+        last = there[-1][0] if there else self.replica.glance().applied
         while (group := group_header(data, at, meta.cell_id)) is not None and group.chosen <= last:
             self._feed(data[at : at + group.length], self.position + at)
             at += group.length
         position = self.position + at
-        applied = self.replica.glance()[0]
+        applied = self.replica.glance().applied
         for instance, value in there:
             if instance > applied:
                 learned = learned_group(meta, 1, position, 0, [(instance, value)])

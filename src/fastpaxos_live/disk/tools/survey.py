@@ -102,14 +102,15 @@ def _read_log(directory: Directory, files: LogFiles, make: MakeReplica) -> Found
             raise foreign_log(directory, position)
     if best.missing and not replica.highest():
         raise LostState(best.missing)
-    newest, highest, incarnation = replica.newest(), replica.highest(), replica.life()
+    newest, highest, incarnation = replica.newest(), replica.highest(), replica.incarnation()
     # A recovery commits all entries, and the last one may make the epoch jump, as that of a restore does.
     nothing = value_encode(meta.cell_id, 0, 0, 0, NOOP, b"")
     replica.feed_log(learned_group(meta, 1, position, 0, [(highest + 1, nothing)]))
-    _, _, promised, epoch, *_ = replica.glance()
+    progress = replica.glance()
     return FoundLog(
         msgspec.structs.replace(meta, begins=best.begins), files.names, position, best.found.last, newest, highest,
-        replica.status()["time_ms"], max(promised, newest), epoch, max(incarnation, replica.life()),
+        replica.status()["time_ms"], max(progress.promised, newest), progress.epoch,
+        max(incarnation, replica.incarnation()),
         known[snapshot] + snapshot_name(snapshot) if snapshot else "", best.missing, files.prefix,
         () if best.missing else tuple(best.damages))
 

@@ -19,7 +19,7 @@ from urllib.parse import unquote, urlsplit
 import h11
 import structlog
 
-from ..._api import Replica
+from ..._api import ReplicaDriver
 from ...disk.files import Directory, File
 from ...disk.snapshots import snapshot_name, snapshots
 from ..commands.info import ALIASES, failures_tolerated, state_checksum
@@ -129,7 +129,7 @@ class Admin:
     """The HTTP server on the replica's admin address."""
 
     def __init__(
-        self, replica: Replica, cell: CellConfig, name: str, counters: Callable[[], dict[str, Any]],
+        self, replica: ReplicaDriver, cell: CellConfig, name: str, counters: Callable[[], dict[str, Any]],
         directory: Directory,
     ) -> None:
         self.replica = replica

@@ -11,7 +11,7 @@ from typing import Protocol
 import structlog
 
 from ..._api import Counts as CoreCounts
-from ..._api import Replica
+from ..._api import ReplicaDriver
 from ...host.saving import Saving
 from ..config import CellConfig
 from ..logging import RateLimit
@@ -142,7 +142,7 @@ class Context:
     """A replica, its cell, its clients and its counters."""
 
     def __init__(
-        self, replica: Replica, cell: CellConfig, name: str, touch: Callable[[], None], later: Later
+        self, replica: ReplicaDriver, cell: CellConfig, name: str, touch: Callable[[], None], later: Later
     ) -> None:
         """Call `touch` after the replica was fed outside a turn; `later` calls a function after some seconds."""
         self.replica = replica
@@ -163,7 +163,7 @@ class Context:
 
     def is_in_transaction(self, client: Client) -> bool:
         """Return whether the client is between MULTI and EXEC."""
-        *_, queued = self.replica.client_seen(client.conn)
+        queued = self.replica.client_seen(client.conn).queued
         return queued >= 0
 
     def answer(self, client: Client, value: object) -> None:

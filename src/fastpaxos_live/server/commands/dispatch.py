@@ -12,7 +12,7 @@ from types import FunctionType
 
 import structlog
 
-from ..._api import Replica
+from ..._api import ReplicaDriver
 from ...codec.reply import unknown
 from ...spec.commands import COMMANDS, HINTS, Command
 from ..config import CellConfig
@@ -68,7 +68,7 @@ class Commands:
     """Answers the requests that the core passes to Python (`Replica.drain_calls`)."""
 
     def __init__(
-        self, replica: Replica, cell: CellConfig, name: str, touch: Callable[[], None], later: Later
+        self, replica: ReplicaDriver, cell: CellConfig, name: str, touch: Callable[[], None], later: Later
     ) -> None:
         self.context = Context(replica, cell, name, touch, later)
         self._hints = Hints()

@@ -117,7 +117,7 @@ def role(context: Context, client: Client, args: Args) -> object:
             "master",
             offset,
             [
-                [other.client.host, str(other.client.port), str(min(status["followers"][other.id][0], offset))]
+                [other.client.host, str(other.client.port), str(min(status["followers"][other.id].durable, offset))]
                 for other in context.cell.replicas
                 if other.id != context.me.id and other.id in status["heard"]
             ],

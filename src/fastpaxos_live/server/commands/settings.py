@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable
 from typing import NamedTuple
 
-from ..._api import Replica
+from ..._api import ReplicaDriver
 from ...spec.limits import DATABASES_MAX, INSTANCE_MAX
 from ..config import CellConfig, ReplicaConfig
 from .arguments import parse_integer
@@ -172,7 +172,7 @@ IMMUTABLE = frozenset(  # settings that Redis itself can't change while it runs,
 class Settings:
     """The settings that CONFIG GET shows."""
 
-    def __init__(self, cell: CellConfig, me: ReplicaConfig, replica: Replica) -> None:
+    def __init__(self, cell: CellConfig, me: ReplicaConfig, replica: ReplicaDriver) -> None:
         self._replica = replica
         policy = FSYNC[cell.fsync.kind]
         self._mutable = {**EFFECTIVE, **WITHOUT_EFFECT, "appendfsync": _fsync(policy)}

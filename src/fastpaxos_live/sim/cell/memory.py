@@ -95,7 +95,7 @@ class Memory:
             if not self.turns % WEIGHED_EACH:
                 self._weigh()
             return False
-        fault, instance = Fault._make(found), node.replica.glance()[0]
+        fault, instance = Fault._make(found), node.replica.glance().applied
         text = text_of(fault, instance)
         if not self.values and not self.sum or fault.what == FAULT_START:
             raise Violation(f"replica {node.id} is wrong about its memory or its disk: {text}")

@@ -665,14 +665,14 @@ class Node:
             raise Violation(f"log divergence: replicas {self.id} and {master} differ up to instance {instance}")
         world.check.worked(self.id, replica.work())
         seen = replica.glance()
-        serving = seen[5]
+        serving = seen.serving
         if serving and not self.serving:
             world.count_election(self.id)
         if serving or self.serving:
             self.served_at = world.now
         self.serving = serving
-        lease_end = self.true_us(boot + seen[6]) if serving and not world.plan.quorum_reads else 0
-        world.check.glance(self.id, seen, world.now, lease_end, self.memory.is_honest(seen[0], seen[4]))
+        lease_end = self.true_us(boot + seen.lease_us_left) if serving and not world.plan.quorum_reads else 0
+        world.check.glance(self.id, seen, world.now, lease_end, self.memory.is_honest(seen.applied, seen.state_sum))
 
     # --- input
     def _event(self, event: int, a: int = 0, b: int = 0, data: bytes = b"") -> None:
