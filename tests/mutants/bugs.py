@@ -3,38 +3,38 @@
 from fastpaxos_live.mutants import in_catchup, in_disk, in_host, in_log, in_replica, in_store, specification
 from fastpaxos_live.mutants.core_mutant import SPEC, Mutant
 
-# The plan that shows each of the specification's known mistakes soon; "relay" shows the others.
+# The plan that shows each of the specification's known mistakes soon; "failover" shows the others.
 PLAN_OF = {
     "accepted below the promise": "lossy",
     "a promise counts without all its entries": "lossy",
-    "entries of two promises make one": "aimed",
-    "proposes below a reported chosen mark": "aimed",
-    "acknowledgements of an older number count": "aimed",
-    "the lease is moved by a resend": "aimed",
+    "entries of two promises make one": "targeted",
+    "proposes below a reported commit index": "targeted",
+    "acknowledgements of an older number count": "targeted",
+    "the lease is moved by a resend": "targeted",
     "the master's lease is as long as the grants": "drift",
     "promises in the silence after a restart": "restart",
     "the epoch instance counts when it is proposed": "lossy",
-    "a boost goes on after a foreign entry": "usurp",
-    "a boost counts a promise without its entries": "usurp",
-    "a refused propose raises the refuser": "aimed",
+    "a boost goes on after a foreign entry": "stale_master",
+    "a boost counts a promise without its entries": "stale_master",
+    "a refused propose raises the refuser": "targeted",
     "a promise in the log is forgotten": "restart",
     "a replica with a new disk votes at once": "disk",
-    "a grant ignores the span": "mixed",
+    "a grant ignores the lease duration": "mixed",
     "the silence follows the new setting": "mixed",
-    "a longer span is granted before it is durable": "mixed",
+    "a longer lease is granted before its duration is durable": "mixed",
 }
 
 # The same for connections. The others need requests that no client here sends: the model check covers them.
 CONNECTION_PLAN_OF = {
-    "a connection goes on though a reply is lost": "relay",
-    "a reply overtakes those of another replica": "eager",
-    "a read overtakes those that batches owe": "relay",
-    "a request is passed on while batches owe replies": "eager",
-    "a write is done while the master owes replies": "relay",
-    "replies without a lease leave at the end": "eager",
-    "the database changes though the transaction was not executed": "eager",
-    "the database does not change with the transaction": "eager",
-    "a request follows before it is known whether the transaction was executed": "eager",
+    "a connection goes on though a reply is lost": "failover",
+    "a reply overtakes those of another replica": "open_loop",
+    "a read overtakes those that batches owe": "failover",
+    "a request is passed on while batches owe replies": "open_loop",
+    "a write is done while the master owes replies": "failover",
+    "replies without a lease leave at the end": "open_loop",
+    "the database changes though the transaction was not executed": "open_loop",
+    "the database does not change with the transaction": "open_loop",
+    "a request follows before it is known whether the transaction was executed": "open_loop",
 }
 
 # Chance hardly reaches these: 20 to 30 steps in one order, in a cell of five. The model check finds them.
@@ -61,13 +61,25 @@ FORMER_NAMES = {
         "count entries accepted below an entry as chosen on replay",
     "forward while own replies are outstanding": "a request is passed on while batches owe replies",
     "expire keys by the own clock": "expire keys by each replica's clock",
+    "proposes below a reported chosen mark": "proposes below a reported commit index",
+    "a newer mark commits an older number's entry": "a newer commit index commits an older number's entry",
+    "a grant ignores the span": "a grant ignores the lease duration",
+    "a longer span is granted before it is durable": "a longer lease is granted before its duration is durable",
+    "forget at a start what earlier lives granted": "forget the leases granted before a restart",
+    "compare histories of different lengths": "compare log hashes at different instances",
+    "go on with another state than a majority": "go on after a state divergence",
+    "call unknown what found the channel full": "report an unknown outcome for a request that was never sent",
+    "begin the log after an entry that is needed": "compact a log entry that is needed",
+    "begin the log where a later snapshot needs it": "compact the log beyond its snapshot",
+    "fall back to a state before the log begins": "fall back to a state before the first index",
+    "begin the log after a record whose successor is not durable": "compact a record whose replacement is not durable",
 }  # fmt: skip
 
 PLANTED = (
     *(
         Mutant(
             mutant.name, SPEC + mutant.file, mutant.old, mutant.new,
-            PLAN_OF.get(mutant.name, "relay"), RAISES.get(mutant.name, ""),
+            PLAN_OF.get(mutant.name, "failover"), RAISES.get(mutant.name, ""),
         )
         for mutant in specification.MUTANTS if mutant.name not in UNSIMULATED
     ),

@@ -30,7 +30,7 @@ def violation(core: ModuleType, seed: int, mutant: Mutant) -> str | None:
 @pytest.mark.parametrize("mutant", PLANTED, ids=lambda mutant: mutant.name.replace(" ", "-"))
 def test_a_planted_bug_is_found(mutant: Mutant) -> None:
     caught = catch(mutant)
-    assert caught.slip is None
+    assert caught.planting_error is None
     assert caught.seed is not None and caught.violation, f"not found within {len(SEEDS)} seeds"
     assert caught.violation.startswith("a replica raised ") == bool(mutant.raises), "declared for nothing"
     assert violation(load_core("cython"), caught.seed, mutant) is None
@@ -51,7 +51,7 @@ def test_both_checks_look_for_every_mistake_of_the_specification() -> None:
     assert CONNECTION_PLAN_OF.keys() < {mutant.name for mutant in specification.CONNECTION_MUTANTS}
     assert (SCOPE_OF.keys() | UNEXPLORED | NOTHING_FORGOTTEN | PLAN_OF.keys() | RAISES.keys()) <= set(names)
     assert UNSIMULATED <= SCOPE_OF.keys()
-    assert {mutant.plan for mutant in PLANTED} <= PLANS.keys()
+    assert all(PLANS[mutant.plan] for mutant in PLANTED)
 
 
 def test_each_stored_seed_is_of_a_planted_bug() -> None:
@@ -77,11 +77,11 @@ def test_a_separate_build_finds_the_bugs_of_its_checkout(tmp_path: Path) -> None
 def test_what_is_planted_wrong_is_not_found(text: str, raised: str) -> None:
     """The exception doesn't matter: a check must find a bug, unless the bug declares the exception that reveals it."""
     planted = f"        {text}\n"
-    caught = catch(Mutant("slip", "reference/replica/reads", ANSWER_READS, planted, "relay", raises="LookupError"))
+    caught = catch(Mutant("wrong", "reference/replica/reads", ANSWER_READS, planted, "failover", raises="LookupError"))
     assert (caught.seed, caught.violation, caught.caught_by) == (None, None, None)
-    assert caught.slip is not None and f"a replica raised {raised}: " in caught.slip
-    declared = catch(Mutant("bug", "reference/replica/reads", ANSWER_READS, planted, "relay", raises=raised))
-    assert declared.slip is None and declared.violation is not None
+    assert caught.planting_error is not None and f"a replica raised {raised}: " in caught.planting_error
+    declared = catch(Mutant("bug", "reference/replica/reads", ANSWER_READS, planted, "failover", raises=raised))
+    assert declared.planting_error is None and declared.violation is not None
     assert declared.violation.startswith(f"a replica raised {raised}: ")
 
 
@@ -97,4 +97,4 @@ def test_what_is_planted_wrong_is_not_found(text: str, raised: str) -> None:
 def test_what_can_not_be_planted_is_said_and_not_raised(mutant: Mutant, said: str) -> None:
     caught = catch(mutant)
     assert caught.caught_by is None
-    assert caught.slip is not None and caught.slip.startswith(said)
+    assert caught.planting_error is not None and caught.planting_error.startswith(said)

@@ -7,10 +7,10 @@ import pytest
 
 from fastpaxos_live.codec.frames import frame_encode
 from fastpaxos_live.reference.log.disk import LogDisk
-from fastpaxos_live.sim.judge import linear
-from fastpaxos_live.sim.judge.invariants import CellCheck, Chosen, Violation
-from fastpaxos_live.sim.judge.linear import GaveUp, Operation, after, check_history, check_key
-from fastpaxos_live.sim.judge.requests import FOREVER, OK, Kind, Request
+from fastpaxos_live.sim.checks import linear
+from fastpaxos_live.sim.checks.invariants import CellCheck, Chosen, Violation
+from fastpaxos_live.sim.checks.linear import GaveUp, Operation, after, check_history, check_key
+from fastpaxos_live.sim.checks.requests import FOREVER, OK, Kind, Request
 from fastpaxos_live.spec.formats import ACCEPT, ACK, ENTRY, HEARTBEAT, HEARTBEAT_ACK, LEARN, PROMISE, PROMISED, PROPOSE
 
 GET, STRLEN, EXISTS, PTTL = Kind.GET, Kind.STRLEN, Kind.EXISTS, Kind.PTTL
@@ -163,7 +163,7 @@ def test_a_search_that_is_too_long_gives_up(monkeypatch):
     with pytest.raises(GaveUp, match="gave up after"):
         check_history(many)
     stale = Request(GET, (b"z",), asked=0, answered=1, reply=b"a")
-    assert "b'z'" in check_history([*many, stale]), "the other keys are judged all the same"
+    assert "b'z'" in check_history([*many, stale]), "the other keys are checked all the same"
 
 
 def brute_force(operations, exact):
@@ -361,7 +361,7 @@ def group(promised, *frames):
     return disk.drain(promised, 0)[1]
 
 
-def test_promise_that_was_told_binds_across_a_crash(cell):
+def test_promise_that_was_sent_binds_across_a_crash(cell):
     cell.durable(1, group(7, (PROMISED, 7, 0, 0)))
     cell.sent(1, [frame(PROMISE, 7)], boot_us=10)
     cell.views[1].begin(0)
@@ -382,7 +382,7 @@ def test_promise_that_is_durable_binds_across_a_crash(cell):
 
 
 @pytest.mark.parametrize("kind", [PROMISE, PROPOSE])
-def test_promise_that_is_told_before_it_is_durable(cell, kind):
+def test_promise_that_is_sent_before_it_is_durable(cell, kind):
     cell.durable(1, group(7, (PROMISED, 7, 0, 0)))
     cell.sent(1, [frame(kind, 7)], boot_us=10)
     with pytest.raises(Violation, match="not durable"):
@@ -412,7 +412,7 @@ def test_order_within_a_turn_is_free(cell):
         cell.sent(1, [frame(ACK, 6)], boot_us=20)
 
 
-def test_what_waited_for_room_is_not_behind_what_was_answered_meanwhile(cell):
+def test_frames_that_waited_for_a_full_connection_may_have_an_older_number(cell):
     cell.durable(1, group(7, (ACCEPT, 6, 0, 77), (PROMISED, 7, 0, 0)))
     cell.sent(1, [frame(ACK, 6)], boot_us=10)
     cell.sent(1, [frame(PROMISE, 7)], boot_us=20)
@@ -449,7 +449,7 @@ def test_a_promise_while_a_master_may_rely_on_an_answer(kind):
 
 
 @pytest.mark.parametrize("kind", [HEARTBEAT_ACK, ACK])
-def test_a_grant_that_a_new_life_would_not_know(kind):
+def test_a_grant_that_a_new_incarnation_would_not_know(kind):
     cell = CellCheck(3, exceeds=lambda replica, master, sent: (replica, master) == (1, 2))
     cell.sent(1, [frame(kind, 1 << 24 | 3 << 16, sent=40)], boot_us=10)
     cell.sent(1, [frame(kind, 2 << 24 | 2 << 16)], boot_us=10)  # nothing that another replica could rely on
@@ -469,7 +469,7 @@ def test_a_replica_that_misses_its_log_ends():
     written = frame_encode(7, ACCEPT, 1, 1, number=1 << 24, instance=3, payload=b"value")
     cell = CellCheck(3)
     cell.handed_on(1, 7, 100, written + b"and others")
-    with pytest.raises(Violation, match="replica 1 goes on, and its log at 100 is not as it wrote it"):
+    with pytest.raises(Violation, match="replica 1 goes on though its log is corrupt at 100"):
         cell.handed_on(1, 7, 100, written[:-1] + b"E")
     with pytest.raises(Violation, match="replica 1 goes on"):
         cell.handed_on(1, 7, 100, bytes(len(written)))
@@ -486,10 +486,10 @@ def test_proposes_without_a_majority(cell):
         cell.sent(1, [frame(ACCEPT, 8, 4)], boot_us=20)
 
 
-def test_proposes_at_a_reported_chosen_mark(cell):
+def test_proposes_at_a_reported_commit_index(cell):
     promise(cell, 2, 8, mark=5, shown=[(6, 4), (7, 4)])
     cell.sent(1, [frame(ACCEPT, 8, 6), frame(ACCEPT, 8, 7)], boot_us=20)
-    with pytest.raises(Violation, match="with a lower chosen mark"):
+    with pytest.raises(Violation, match="with a lower commit index"):
         cell.sent(1, [frame(ACCEPT, 8, 5)], boot_us=20)
     promise(cell, 3, 9, mark=2)
     promise(cell, 2, 9, mark=5)
@@ -513,11 +513,11 @@ def test_goes_on_in_its_epoch_over_older_entries(cell, mark, shown):
     cell.sent(1, [frame(ACCEPT, 9, 6)], boot_us=30)
 
 
-def test_goes_on_in_its_epoch_at_a_reported_chosen_mark(cell):
+def test_goes_on_in_its_epoch_at_a_reported_commit_index(cell):
     cell.sent(1, [frame(HEARTBEAT, 7, 5)], boot_us=5)
     cell.glance(1, serving(1), 0, 0)
     promise(cell, 2, 9, mark=6)
-    with pytest.raises(Violation, match="with a lower chosen mark"):
+    with pytest.raises(Violation, match="with a lower commit index"):
         cell.sent(1, [frame(ACCEPT, 9, 6)], boot_us=20)
 
 

@@ -11,11 +11,11 @@ from fastpaxos_live._select import load_core
 from fastpaxos_live.sim.cell.link import Link, decode, encode
 from fastpaxos_live.sim.cell.plan import Plan
 from fastpaxos_live.sim.cell.streams import REPLIES_BYTES_MAX
-from fastpaxos_live.sim.judge.invariants import Violation
-from fastpaxos_live.sim.judge.requests import OK, Kind, Request
+from fastpaxos_live.sim.checks.invariants import Violation
+from fastpaxos_live.sim.checks.requests import OK, Kind, Request
 from fastpaxos_live.sim.load.clients import Client
-from fastpaxos_live.sim.load.eager import AS_TOLD, AT_MASTER, ELSEWHERE, EagerClient
-from fastpaxos_live.sim.runs.plans import choke_plan, draw_plan, eager_plan, polite_plan
+from fastpaxos_live.sim.load.open_loop import AS_TOLD, AT_MASTER, ELSEWHERE, OpenLoopClient
+from fastpaxos_live.sim.runs.plans import backpressure_plan, basic_plan, draw_plan, open_loop_plan
 from fastpaxos_live.sim.runs.simulation import Simulation
 from fastpaxos_live.spec.formats import HEADER_BYTES, STREAM_DATA, STREAM_REPLIES
 
@@ -27,9 +27,9 @@ APPEND = Request(Kind.APPEND, (b"r1",), (b"r1=1.2,",))
 
 
 def calm(random: Random) -> Plan:
-    """Return a plan with an eager client for each place and a polite one, and without faults."""
+    """Return a plan with an open-loop client for each place and a closed-loop one, and without faults."""
     return replace(
-        eager_plan(random), faults={}, lossy=False, loss=0.0, repeat=0.0, delay_us=(30, 200), drift_ppm=(0, 0, 0),
+        open_loop_plan(random), faults={}, lossy=False, loss=0.0, repeat=0.0, delay_us=(30, 200), drift_ppm=(0, 0, 0),
         resp3=0.5, eager=0.8, seated=1.0, clients=8, readers=0, slow_readers=0.5, window_bytes=100, nap_us=5000,
     )  # fmt: skip
 
@@ -94,7 +94,7 @@ def test_a_wrong_reply_is_noticed_at_once(said: bytes, problem: str) -> None:
 
 
 def test_nothing_follows_an_unknown_outcome() -> None:
-    made, client = connected(EagerClient)
+    made, client = connected(OpenLoopClient)
     made.nodes[client.link.node.id].served_at = client.link.opened_at
     client._ask([GET, GET])
     client.on_data(client.link, b"-UNKNOWN why\r\n")
@@ -169,11 +169,11 @@ def test_a_slow_reader_is_sent_no_more_than_its_window() -> None:
     assert not link.full and link.unread == 0 and reader.closed == 1
 
 
-def test_eager_clients_take_their_places_and_do_not_wait() -> None:
+def test_open_loop_clients_take_their_places_and_do_not_wait() -> None:
     most: Counter[int] = Counter()
     at: dict[int, Counter[bool]] = {place: Counter() for place in range(4)}
     made = world(seconds=4.0)
-    eager = [client for client in made.clients if isinstance(client, EagerClient)]
+    eager = [client for client in made.clients if isinstance(client, OpenLoopClient)]
     assert {client.place for client in eager} == {AT_MASTER, ELSEWHERE, AS_TOLD}
     assert len(eager) < len(made.clients)
 
@@ -197,7 +197,7 @@ def test_eager_clients_take_their_places_and_do_not_wait() -> None:
 @pytest.mark.parametrize("place", [AT_MASTER, ELSEWHERE])
 def test_a_replica_that_gives_no_answer_is_noticed(place: int) -> None:
     made = world(seconds=30.0)
-    client: Any = next(c for c in made.clients if isinstance(c, EagerClient) and c.place == place and not c.slow)
+    client: Any = next(c for c in made.clients if isinstance(c, OpenLoopClient) and c.place == place and not c.slow)
 
     def mute() -> None:
         assert client.link is not None
@@ -209,16 +209,16 @@ def test_a_replica_that_gives_no_answer_is_noticed(place: int) -> None:
     assert made.now < 1_500_000 + 2 * made.plan.answer_us
 
 
-def test_polite_clients_wait() -> None:
+def test_closed_loop_clients_wait() -> None:
     for seed in range(50):
-        plan = polite_plan(Random(seed))
+        plan = basic_plan(Random(seed))
         assert not (plan.eager or plan.seated or plan.resp3 or plan.slow_readers or plan.long_keys)
     assert any(draw_plan(Random(seed)).eager for seed in range(10))
-    made = world(polite_plan)
+    made = world(basic_plan)
     assert {type(client) for client in made.clients} == {Client}
 
 
 def test_a_read_behind_a_write_in_flight_is_not_answered_without_a_lease() -> None:
     # The master is cut off but still gets reads. The next master commits its write in flight; the old one learns that
     # late.
-    assert Simulation(16, load_core("cython"), 6.0, draw=choke_plan).run().violation is None
+    assert Simulation(16, load_core("cython"), 6.0, draw=backpressure_plan).run().violation is None

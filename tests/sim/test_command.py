@@ -67,6 +67,13 @@ def test_seconds_without_an_answer_are_not_active() -> None:
     assert Case(1, seconds=2.0, settings=(("clients", 0),)).world().run().active_seconds == 0
 
 
+def test_former_names_of_plans_and_faults_work(capsys: pytest.CaptureFixture[str]) -> None:
+    former, _ = ran(capsys, 0, "sim", "--seed", "0", "--seconds", "1", "--plan", "relay", "--only", "relay")
+    today, _ = ran(capsys, 0, "sim", "--seed", "0", "--seconds", "1", "--plan", "failover", "--only", "double_failover")
+    assert former["trace_hash"] == today["trace_hash"]
+    assert former["faults"]["relay"] == former["faults"]["double_failover"] > 0
+
+
 def test_coverage_names_kinds_that_never_happened(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["sim", "--seeds", "0:3", "--seconds", "1", "--only", "crash", "--coverage"]) == 0
     lines = [line.split() for line in capsys.readouterr().out.splitlines()]
@@ -79,7 +86,7 @@ def test_too_little_traffic(capsys: pytest.CaptureFixture[str]) -> None:
     ran(capsys, 0, *small)  # a campaign this small has no minimum to reach
     _, said = ran(capsys, 1, *small, "--min-faults", "0.1")
     assert said == [
-        "fastpaxos-live: too little was tried: 0.00 faults in a virtual second; at least 0.1 are wanted"
+        "fastpaxos-live: the runs were too quiet: 0.00 faults in a virtual second; at least 0.1 are wanted"
     ]
     _, said = ran(capsys, 1, *small, "--min-operations", "100000")
     assert "operations in a virtual second; at least 100000 are wanted" in said[0]
@@ -89,15 +96,15 @@ def test_too_little_traffic(capsys: pytest.CaptureFixture[str]) -> None:
     ran(capsys, 0, *large, "--min-faults", "0")
 
 
-def test_a_bad_run_is_told_whole(capsys: pytest.CaptureFixture[str], failing_seed: int) -> None:
+def test_a_bad_run_is_reported_in_full(capsys: pytest.CaptureFixture[str], failing_seed: int) -> None:
     result, said = ran(capsys, 1, *BAD, "--seconds", "6", "--seed", str(failing_seed))
     assert result["violations"] == len(result["failed"]) == 1
     failed = result["failed"][0]
     assert failed["seed"] == failing_seed
     assert said[0].startswith(f"fastpaxos-live: seed {failing_seed}: {failed['violation']}")
-    assert said[1] == f"seed {failing_seed}, plan relay:"
+    assert said[1] == f"seed {failing_seed}, plan failover:"
     text = "\n".join(said)
-    assert "replicas=3" in text and "faults={'relay'" in text
+    assert "replicas=3" in text and "faults={'double_failover'" in text
     for fault in failed["schedule"]:
         assert f"{fault['time']:10.6f} {fault['name']}" in text
     assert failed["schedule"]
@@ -115,7 +122,7 @@ def test_a_small_run_is_run_again_by_the_command_that_shrink_prints(
     )
     capsys.readouterr()
     small, said = ran(capsys, 1, *BAD, *light, "--seed", str(seed), "--shrink")
-    assert len(small["faults"]) + len(small["troubles"]) <= 4
+    assert len(small["faults"]) + len(small["conditions"]) <= 4
     assert small["runs"] > 5
     assert small["command"] in said[0]
     command = [word for word in shlex.split(small["command"])[1:] if word != "--trace"]
@@ -168,7 +175,7 @@ def soaked(folder: Path, code: int, *args: str, until: str) -> tuple[Any, str]:
     return json.loads(out), said + err
 
 
-def test_a_worker_that_dies_is_told_in_one_line() -> None:
+def test_a_worker_that_dies_is_reported_in_one_line() -> None:
     outcomes = spread((Case(seed) for seed in range(1000)), 2)
     next(outcomes)
     multiprocessing.active_children()[0].kill()
@@ -177,7 +184,7 @@ def test_a_worker_that_dies_is_told_in_one_line() -> None:
             pass
 
 
-def test_how_strong_it_is(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_bug_that_is_found(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("fastpaxos_live.mutants.bugs.PLANTED", (MUTANT,))
     result, said = ran(capsys, 0, "sim", "--mutants")
     assert said == []
@@ -211,15 +218,15 @@ def test_what_is_planted_wrong_does_not_take_the_others_along(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     old = "dbs.expire(clock.time_ms)"
-    slip = replace(MUTANT, name="slip", module="reference/replica/batch", old=old, new="no_such_name")
-    gone = replace(slip, name="gone", old="no such line")
+    wrong = replace(MUTANT, name="wrong", module="reference/replica/batch", old=old, new="no_such_name")
+    gone = replace(wrong, name="gone", old="no such line")
     escaped = catch(replace(MUTANT, name="escaped"), seeds=())
-    catches = [*catch_all([slip, gone, MUTANT], 2), escaped]
+    catches = [*catch_all([wrong, gone, MUTANT], 2), escaped]
     monkeypatch.setattr("fastpaxos_live.mutants.score.catch_all", lambda mutants, jobs: iter(catches))
     result, said = ran(capsys, 1, "sim", "--mutants")
-    assert said == ["fastpaxos-live: planted wrong: slip, gone; not found: escaped"]
-    slips = [one["slip"] for one in result["mutants"]]
-    assert "a replica raised NameError: " in slips[0] and "not once" in slips[1] and slips[2:] == [None, None]
+    assert said == ["fastpaxos-live: planted wrong: wrong, gone; not found: escaped"]
+    errors = [one["planting_error"] for one in result["mutants"]]
+    assert "a replica raised NameError: " in errors[0] and "not once" in errors[1] and errors[2:] == [None, None]
     assert [bool(one["caught_by"]) for one in result["mutants"]] == [False, False, True, False]
     assert run(["sim", "--mutants"]) == 1
     assert capsys.readouterr().out.count("PLANTED WRONG") == 2

@@ -11,7 +11,7 @@ from fastpaxos_live.disk.recovery import Recovery
 from fastpaxos_live.disk.segments import SegmentHeader
 from fastpaxos_live.disk.storage import Storage
 from fastpaxos_live.sim.cell.disk import SECTOR, Died, Disk, SimFile
-from fastpaxos_live.sim.judge.invariants import Violation
+from fastpaxos_live.sim.checks.invariants import Violation
 
 OLD = bytes([1]) * 2 * SECTOR
 NEW = bytes([2]) * (3 * SECTOR + 64)

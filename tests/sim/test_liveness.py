@@ -8,18 +8,18 @@ import pytest
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.sim.cell.plan import Plan
-from fastpaxos_live.sim.faults import lasting
-from fastpaxos_live.sim.faults.lasting import KINDS, draw_broken, pairs_cut
-from fastpaxos_live.sim.judge.invariants import Violation
+from fastpaxos_live.sim.checks.invariants import Violation
+from fastpaxos_live.sim.faults import permanent
+from fastpaxos_live.sim.faults.permanent import KINDS, draw_broken, pairs_cut
 from fastpaxos_live.sim.runs import simulation as world_module
 from fastpaxos_live.sim.runs.case import Case
-from fastpaxos_live.sim.runs.plans import polite_plan
+from fastpaxos_live.sim.runs.plans import basic_plan
 from fastpaxos_live.sim.runs.simulation import CHANGES_MAX, SETTLE_LEASES, Simulation
 
 
 def calm(random: Random) -> Plan:
     """Return a plan with three replicas, in which nothing fails before the end of the faults."""
-    plan = polite_plan(random)
+    plan = basic_plan(random)
     return replace(
         plan, replicas=3, lease_us=120_000, lease_master_us=100_000, beat_us=15_000, election_us=50_000, faults={},
         drift_ppm=(0, 0, 0), wall_offset_ms=(0, 0, 0),
@@ -80,7 +80,7 @@ def test_a_master_that_is_cut_off_just_at_the_end_is_waited_for(monkeypatch: pyt
         return replace(
             calm(random), lease_us=600_000, lease_master_us=500_000, beat_us=50_000, patience_us=1_500_000)
 
-    monkeypatch.setattr(lasting, "PERIODS", (0.22, 0.22))
+    monkeypatch.setattr(permanent, "PERIODS", (0.22, 0.22))
     masters = 0
     for replica in 1, 2, 3:
         stay_broken(monkeypatch, {replica: "flapping"})

@@ -20,8 +20,8 @@ from fastpaxos_live.peers.handshake import (
 )
 from fastpaxos_live.peers.notes import Notes, Past
 from fastpaxos_live.sim.cell.network import DIAL_US, Network
-from fastpaxos_live.sim.judge.invariants import Violation
-from fastpaxos_live.sim.runs.plans import polite_plan
+from fastpaxos_live.sim.checks.invariants import Violation
+from fastpaxos_live.sim.runs.plans import basic_plan
 from fastpaxos_live.spec.formats import FETCH, HEARTBEAT, STREAM_DATA
 
 FRAMES = [frame_encode(1, HEARTBEAT, 1, 1, sent=number, payload=b"x" * number) for number in range(100)]
@@ -42,7 +42,7 @@ class Place:
         self.incarnation = 1
         self.notes = Notes(0, Past(), self, print)  # disks are not compared
 
-    def is_mute(self) -> bool:
+    def is_non_voting(self) -> bool:
         return False
 
     def highest(self) -> int:
@@ -72,7 +72,7 @@ class Bed:
         calm = {
             "replicas": 2, "lossy": False, "loss": 0.0, "repeat": 0.0, "split": 0.0, "corrupt": 0.0, "delay_tail": 0.0,
         }  # fmt: skip
-        self.plan = replace(polite_plan(Random(1)), **(calm | settings))
+        self.plan = replace(basic_plan(Random(1)), **(calm | settings))
         self.cell_id = CELL
         self.now = 0
         self.faulty = True
@@ -241,7 +241,7 @@ def test_an_end_opens_when_it_has_the_hello_of_the_other() -> None:
     assert opened[2] == pytest.approx(opened[1] + 1000, abs=20), "then that of the caller"
 
 
-def test_calls_of_a_later_life_are_newer() -> None:
+def test_calls_of_a_later_incarnation_are_newer() -> None:
     bed = Bed()
     older = bed.conn
     for replica in (1, 2):

@@ -1,10 +1,10 @@
 """The check of complete iterations with SCAN, on logs and histories with known verdicts."""
 
 import pytest
-from tests.sim.test_witness import EXACT, MS, batch, request
+from tests.sim.test_history import EXACT, MS, batch, request
 
-from fastpaxos_live.sim.judge.requests import OK, Kind, Request
-from fastpaxos_live.sim.judge.witness import Log, check_answers, check_scans
+from fastpaxos_live.sim.checks.history import Log, check_answers, check_scans
+from fastpaxos_live.sim.checks.requests import OK, Kind, Request
 
 PUT = request(Kind.MSET, b"r1 r2 r3", 10, 20, OK, b"1 2 3")
 ELSEWHERE = request(Kind.SET, b"r4", 10, 20, OK, b"4", database=7)

@@ -1,4 +1,4 @@
-"""Simulated clients whose transactions end in another database, and how the requests after them are judged."""
+"""Simulated clients whose transactions end in another database, and how the requests after them are checked."""
 
 from collections import Counter
 from dataclasses import replace
@@ -8,8 +8,8 @@ import pytest
 from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import value_encode
 from fastpaxos_live.sim.cell.link import Error
-from fastpaxos_live.sim.judge.requests import DATABASES, FOREVER, OK, Kind, Parts, Request
-from fastpaxos_live.sim.judge.witness import Clocks, Log, check_answers
+from fastpaxos_live.sim.checks.history import Clocks, Log, check_answers
+from fastpaxos_live.sim.checks.requests import DATABASES, FOREVER, OK, Kind, Parts, Request
 from fastpaxos_live.sim.load import selection as module
 from fastpaxos_live.sim.load.selection import Selection, possible
 from fastpaxos_live.sim.runs.plans import PLANS
@@ -88,7 +88,7 @@ def test_requests_keep_their_order_if_their_database_stays_unknown(selection: Se
 def test_transactions_end_in_other_databases_in_every_way() -> None:
     ends: Counter[str] = Counter()
     for seed in range(12):
-        made = Simulation(seed, load_core("cython"), 4.0, draw=PLANS["eager"])
+        made = Simulation(seed, load_core("cython"), 4.0, draw=PLANS["open_loop"])
         assert made.run().violation is None
         for request in made.history:
             if request.kind == Kind.EXEC and request.parts.then[0].kind == Kind.SELECT:

@@ -3,12 +3,12 @@
 from collections import Counter
 
 import pytest
-from tests.sim.test_witness import MS, batch, request, verdict
+from tests.sim.test_history import MS, batch, request, verdict
 
 from fastpaxos_live._select import load_core
-from fastpaxos_live.sim.judge.invariants import Violation
-from fastpaxos_live.sim.judge.linear import check_history
-from fastpaxos_live.sim.judge.requests import FOREVER, LATER_REQUEST, NO_SESSION, OK, Kind, Numbered
+from fastpaxos_live.sim.checks.invariants import Violation
+from fastpaxos_live.sim.checks.linear import check_history
+from fastpaxos_live.sim.checks.requests import FOREVER, LATER_REQUEST, NO_SESSION, OK, Kind, Numbered
 from fastpaxos_live.sim.load.sessions import Sessions
 from fastpaxos_live.sim.runs.plans import PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
@@ -33,7 +33,7 @@ NEXT = add(50, 60, 10, number=2, first=50)
 CLEARED = request(Kind.FLUSHALL, b"", 20, 25, OK)
 LOG = [batch(1, OPEN), batch(12, LOST), batch(32, AGAIN)]
 
-# Values of the log, a history, and what the witness says of it.
+# Values of the log, a history, and what the history check says of it.
 CASES = {
     "once": (LOG, [OPEN, LOST, AGAIN, count(41, b"5")], None),
     "twice": (LOG, [OPEN, LOST, AGAIN, count(41, b"10")], "never so"),
@@ -53,7 +53,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_the_witness_judges_sessions(name):
+def test_the_history_check_checks_sessions(name):
     values, history, problem = CASES[name]
     said = verdict(values, history)
     assert said is None if problem is None else problem in (said or "")

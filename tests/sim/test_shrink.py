@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from fastpaxos_live.sim.runs.case import TROUBLES, Case, parse_names, parse_setting, troubles
+from fastpaxos_live.sim.runs.case import CONDITIONS, Case, conditions, parse_names, parse_setting
 from fastpaxos_live.sim.runs.plans import PLANS, draw_plan
 from fastpaxos_live.sim.runs.shrink import LEAST, ddmin, shrink
 
@@ -41,7 +41,7 @@ def test_what_did_not_happen_can_be_left_out(seed: int, plan: str) -> None:
     case = Case(seed, plan=plan, seconds=4.0)
     world = case.world()
     outcome = world.run()
-    names = (*(fault.name for fault in world.happened), *troubles(world.plan))
+    names = (*(fault.name for fault in world.happened), *conditions(world.plan))
     assert replace(case, only=names).world().run().trace_hash == outcome.trace_hash
     assert replace(case, without=("crash#999",)).world().run().trace_hash == outcome.trace_hash
 
@@ -61,12 +61,12 @@ def test_leaving_out_a_fault_leaves_the_choices_of_the_others() -> None:
 
 
 @pytest.mark.parametrize("seed", range(0, 5))
-def test_with_nothing_no_fault_and_no_trouble_is_left(seed: int) -> None:
+def test_with_nothing_no_fault_and_no_condition_is_left(seed: int) -> None:
     world = Case(seed, seconds=2.0, only=()).world()
     outcome = world.run()
     assert outcome.violation is None
     assert not outcome.faults
-    assert not troubles(world.plan)
+    assert not conditions(world.plan)
     assert outcome.operations > 50
 
 
@@ -76,15 +76,15 @@ def test_a_kind_stands_for_all_its_faults() -> None:
     assert taken == ["crash#0", "stall#2", "loss"]
 
 
-def test_every_trouble_is_a_field_that_can_be_switched_off() -> None:
+def test_every_condition_is_a_field_that_can_be_switched_off() -> None:
     met: set[str] = set()
-    for draw, seeds in ((draw_plan, 100), (PLANS["choke"], 3)):
+    for draw, seeds in ((draw_plan, 100), (PLANS["backpressure"], 3)):
         for seed in range(seeds):
             plan = draw(Random(seed))
-            on = troubles(plan)
+            on = conditions(plan)
             met |= on.keys()
-            assert not troubles(replace(plan, **on))
-    assert met == set(TROUBLES)
+            assert not conditions(replace(plan, **on))
+    assert met == set(CONDITIONS)
 
 
 @pytest.mark.parametrize("text", ["crush", "crash#", "crash#x", "loss#1", "crash,,loss", ""])
@@ -103,7 +103,7 @@ def test_unknown_settings_are_refused(text: str) -> None:
 @pytest.mark.parametrize(
     ("name", "plan"),
     [
-        ("an acknowledgement covers older numbers", "relay"),
+        ("an acknowledgement covers older numbers", "failover"),
         pytest.param("count entries accepted below an entry as chosen on replay", "restart", marks=pytest.mark.long),
     ],
 )

@@ -16,7 +16,7 @@ from fastpaxos_live._select import load_core
 from fastpaxos_live.reference.log import machines
 from fastpaxos_live.sim.runs.campaign import COUNTED, Campaign, run_seed, run_seeds
 from fastpaxos_live.sim.runs.case import Case
-from fastpaxos_live.sim.runs.plans import APART, FAULTS, PLANS
+from fastpaxos_live.sim.runs.plans import FAULTS, NOT_IN_SWARM, PLANS
 from fastpaxos_live.sim.runs.simulation import Simulation
 
 COMPILED = range(0, 115)  # with these there are nearly always faults of each kind; others follow if not
@@ -26,22 +26,23 @@ BOTH = range(0, 5)
 PLANNED = range(0, 2)
 MORE = 30  # the long tests run this many times as many seeds
 FRESH, MANY_FRESH = 10, 600  # seeds
-MEGABYTES = {"bulk", "choke", "large"}  # plans that only the long tests run
+MEGABYTES = {"bulk", "backpressure", "large"}  # plans that only the long tests run
 SPECIAL = [plan for plan in PLANS if plan != "swarm"]
 JOBS = 2
 
 # Below these a campaign proves nothing, whatever its result.
 OPERATIONS_PER_SEED = 10
 OPERATIONS_MEAN = 500
-SPARSE = {"doomed": (0, 50), "usurp": (10, 50), "bulk": (10, 50), "choke": (10, 50)}
+SPARSE = {"majority_loss": (0, 50), "stale_master": (10, 50), "bulk": (10, 50), "backpressure": (10, 50)}
 """Least and mean operations per seed, for plans with few: a spoiled cell does nothing, large requests are rare."""
 SEEDS_OF = {
-    "bulk": range(0, 1), "choke": range(0, 1), "large": range(0, 1), "disk": range(0, 40), "doomed": range(0, 40),
+    "bulk": range(0, 1), "backpressure": range(0, 1), "large": range(0, 1), "disk": range(0, 40),
+    "majority_loss": range(0, 40),
 }  # fmt: skip
 """Few seeds for plans that move many megabytes, many for those that have much to damage."""
 FAULTS_MEAN = 10
-FEW_FAULTS = {"full": 1, "hang": 4, "large": 4, "usurp": 5, "distant": 1, "small_disk": 4}  # they last long
-SELDOM = {"stays_down", "usurp"}  # kinds that may be absent from a campaign
+FEW_FAULTS = {"disk_full": 1, "hang": 4, "large": 4, "stale_master": 5, "distant": 1, "small_disk": 4}  # they last long
+SELDOM = {"stays_down", "stale_master"}  # kinds that may be absent from a campaign
 DISK_KINDS = {
     "rot", "lost_file", "emptied_file", "emptied_dir", "old_file", "renewed_power", "renewed_rot",
     "renewed_lost_file", "renewed_emptied_file", "renewed_emptied_dir", "renewed_old_file",
@@ -116,14 +117,14 @@ def test_a_seed_of_each_plan(plan: str) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("plan", SPECIAL)
-def test_seeds_of_a_plan_made_for_one_kind_of_trouble(campaign: Run, plan: str) -> None:
+def test_seeds_of_a_plan_made_for_one_kind_of_fault(campaign: Run, plan: str) -> None:
     campaign(range(MORE * len(SEEDS_OF.get(plan, PLANNED))), "cython", plan)
 
 
 @pytest.mark.long
 def test_disks_are_damaged_in_every_way(campaign: Run) -> None:
     counts: Counter[str] = Counter()
-    for plan in ("disk", "doomed"):
+    for plan in ("disk", "majority_loss"):
         counts += campaign(SEEDS_OF[plan], "cython", plan).faults
     assert DISK_KINDS <= set(counts)
 
@@ -137,7 +138,7 @@ def test_seeds_of_the_reference_core(campaign: Run) -> None:
 def test_every_fault_happens(campaign: Run) -> None:
     """Damaged disks have a test of their own: there are more of them in other plans."""
     faults = campaign(COMPILED, "cython").faults + campaign(REFERENCE, "python").faults
-    missing = {*FAULTS, *COUNTED} - APART - SELDOM - DISK_KINDS - faults.keys()
+    missing = {*FAULTS, *COUNTED} - NOT_IN_SWARM - SELDOM - DISK_KINDS - faults.keys()
     for seed in SEARCHED:
         if missing:
             outcome = run_seed(seed, "cython")
@@ -158,7 +159,7 @@ def test_both_cores_have_the_same_trace(seed: int) -> None:
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("seed", range(0, 3))
 def test_both_cores_have_the_same_trace_under_clients_that_never_wait(seed: int) -> None:
-    compiled, reference = (run_seed(seed, core, 5.0, "eager") for core in ("cython", "python"))
+    compiled, reference = (run_seed(seed, core, 5.0, "open_loop") for core in ("cython", "python"))
     assert compiled.trace_hash == reference.trace_hash
     assert compiled.operations == reference.operations > 500
 

@@ -4,7 +4,7 @@ from collections import Counter
 from random import Random
 
 import pytest
-from tests.sim.test_witness import MS, batch, request, verdict
+from tests.sim.test_history import MS, batch, request, verdict
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.codec.frames import value_header
@@ -14,10 +14,10 @@ from fastpaxos_live.reference.commands.dispatch import encode
 from fastpaxos_live.reference.commands.multiop import watch
 from fastpaxos_live.reference.store.databases import Databases
 from fastpaxos_live.sim.cell.link import decode
-from fastpaxos_live.sim.judge.invariants import CellCheck, Violation
-from fastpaxos_live.sim.judge.linear import check_history
-from fastpaxos_live.sim.judge.model import Model
-from fastpaxos_live.sim.judge.requests import (
+from fastpaxos_live.sim.checks.invariants import CellCheck, Violation
+from fastpaxos_live.sim.checks.linear import check_history
+from fastpaxos_live.sim.checks.model import Model
+from fastpaxos_live.sim.checks.requests import (
     ACCOUNTS,
     FOREVER,
     NOT_A_NUMBER,
@@ -81,7 +81,7 @@ DONE = execute(10, 20, [OK])
 NOT_DONE = execute(10, 20, None)
 BETWEEN = request(Kind.SET, b"x", 6, 8, OK, b"other")
 
-# Values of the log, a history, and what the witness says of it.
+# Values of the log, a history, and what the history check says of it.
 CASES = {
     "transfer": ([batch(12, MOVED)], [MOVED, accounts(21, 22, b"-5", b"5", None)], None),
     "transfer not seen yet": ([batch(12, MOVED)], [MOVED, accounts(11, 13, None, None, None)], None),
@@ -114,7 +114,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_the_witness_judges_multiops(name):
+def test_the_history_check_checks_multiops(name):
     values, history, problem = CASES[name]
     said = verdict(values, history)
     assert said is None if problem is None else problem in (said or "")
@@ -261,7 +261,7 @@ def entries(dbs):
 def test_clients_send_transactions_in_most_runs():
     shares = set()
     for seed in range(4):
-        made = Simulation(seed, load_core("cython"), 4.0, draw=PLANS["polite"])
+        made = Simulation(seed, load_core("cython"), 4.0, draw=PLANS["basic"])
         assert made.run().violation is None
         share = made.clients[0].transactions.share
         assert (sum(asked.parts is not None for asked in made.history) > 0) == (share > 0)

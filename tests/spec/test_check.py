@@ -67,7 +67,7 @@ def test_a_scope_is_explored_to_its_end(one: Scope, states: int) -> None:
     found = run.explore(one)
     assert found.violation == ""
     assert found.complete
-    assert found.states == states  # another number: the protocol or the world changed, see docs/specification.md
+    assert found.states == states  # another number: the protocol or the model has changed
 
 
 @pytest.mark.parametrize("replicas", [4, 5])
@@ -192,4 +192,4 @@ def test_a_mutant_that_escapes_is_a_failure(escaped: None, capsys: pytest.Captur
     assert cli.run(["check", "--mutants", "--json"]) == 1
     out = capsys.readouterr()
     assert [one["caught_by"] for one in json.loads(out.out)["mutants"]] == ["static check", ""]
-    assert "not noticed: two" in out.err
+    assert "not found: two" in out.err

@@ -19,14 +19,14 @@ from .errors import CommandFailed, from_source_tree
 
 def check(
     scope: Annotated[list[str] | None, typer.Option(metavar="NAME", help="Explore this scope only.")] = None,
-    mutants: Annotated[bool, typer.Option("--mutants", help="Put known mistakes in: is each noticed?")] = False,
+    mutants: Annotated[bool, typer.Option("--mutants", help="Plant known bugs: is each found?")] = False,
     seconds: Annotated[float, seconds_option("For each bounded scope.", 0.1)] = 30.0,
     jobs: Annotated[int, typer.Option(min=1, help="Worker processes.")] = 2,
     rows: Annotated[bool, typer.Option("--rows", help="Print how often each row was taken.")] = False,
-    charts: Annotated[bool, typer.Option("--charts", help="Print how each mutant goes wrong.")] = False,
+    charts: Annotated[bool, typer.Option("--charts", help="Print a counterexample for each bug.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
-    """Explore the protocol's state machines in small worlds: completely, except for bounded scopes."""
+    """Explore the protocol's state machines in small scopes: exhaustively, or for a time if bounded."""
     if not find_spec("..check._explore", __package__):
         raise CommandFailed("the model checker is not compiled: run `make build`")
     if mutants:
@@ -95,4 +95,4 @@ def _mutants(jobs: int, charts: bool, as_json: bool) -> None:
             for one in caught:
                 print(f"{one.name}: {one.what}\n{one.chart}\n")
     if escaped := [one.name for one in caught if not one.caught_by]:
-        raise CommandFailed(f"not noticed: {', '.join(escaped)}")
+        raise CommandFailed(f"not found: {', '.join(escaped)}")

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from ..sim.judge.outcome import Outcome
+from ..sim.checks.outcome import Outcome
 from ..sim.runs.campaign import Campaign
 from ..sim.runs.case import Case, check_settings, parse_names, parse_setting
-from ..sim.runs.plans import PLANS
+from ..sim.runs.plans import FORMER_PLANS, PLANS
 from ..sim.runs.shrink import ShrinkFailed, shrink
 from ..sim.runs.workers import SpreadFailed, spread
 from .choices import Core, seconds_option
@@ -30,13 +30,15 @@ SEEDS_TEXT_MAX = 100
 SECONDS_MAX = 100_000.0
 FIRST_SEEDS = 1 << 32  # a soak starts at a random seed below this
 
-Plan = StrEnum("Plan", list(map(str.upper, PLANS)))  # type: ignore[misc]
+Plan = StrEnum("Plan", [name.upper() for name in (*PLANS, *FORMER_PLANS)])  # type: ignore[misc]
 
 
 def sim(
     seeds: Annotated[str, typer.Option(metavar="A:B", help="Run the seeds A to B-1.")] = SEEDS,
     seed: Annotated[int | None, typer.Option(min=0, help="Run this seed only.")] = None,
-    plan: Annotated[Plan, typer.Option(help="What the runs are made of.")] = Plan["SWARM"],
+    plan: Annotated[
+        Plan, typer.Option(metavar="NAME", help=f"The mix of load and faults: {', '.join(PLANS)}.")
+    ] = Plan["SWARM"],
     core: Annotated[Core, typer.Option(help="Which core to run.")] = Core.CYTHON,
     mutant: Annotated[str, typer.Option(metavar="NAME", help="Run the core with this planted bug.")] = "",
     seconds: Annotated[float, seconds_option("Virtual time of each run.", 1.0, SECONDS_MAX)] = 10.0,
@@ -47,7 +49,7 @@ def sim(
     ] = None,
     trace: Annotated[bool, typer.Option("--trace", help="Print a line for each event (with --seed).")] = False,
     rows: Annotated[bool, typer.Option("--rows", help="With --trace, also a line for each row taken.")] = False,
-    smaller: Annotated[bool, typer.Option("--shrink", help="Make a failing run small (with --seed).")] = False,
+    smaller: Annotated[bool, typer.Option("--shrink", help="Minimize a failing run (with --seed).")] = False,
     soak: Annotated[bool, typer.Option("--soak", help="Run new seeds until Ctrl-C.")] = False,
     mutants: Annotated[bool, typer.Option("--mutants", help="Plant known bugs: is each found?")] = False,
     store_seeds: Annotated[
@@ -55,9 +57,9 @@ def sim(
     ] = False,
     jobs: Annotated[int, typer.Option(min=1, help="Worker processes.")] = 1,
     dask: Annotated[str | None, typer.Option(metavar="ADDRESS", help="Run on the Dask cluster there.")] = None,
-    coverage: Annotated[bool, typer.Option("--coverage", help="Print which rows and faults there were.")] = False,
-    min_operations: Annotated[float | None, typer.Option(min=0, help="Wanted in a virtual second.")] = None,
-    min_faults: Annotated[float | None, typer.Option(min=0, help="Wanted in a virtual second.")] = None,
+    coverage: Annotated[bool, typer.Option("--coverage", help="Count the rows taken and the faults.")] = False,
+    min_operations: Annotated[float | None, typer.Option(min=0, help="Fewest per virtual second.")] = None,
+    min_faults: Annotated[float | None, typer.Option(min=0, help="Fewest per virtual second.")] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
     """Simulate cells with faults, and check every reply. The same seed gives the same run."""
@@ -86,7 +88,7 @@ def sim(
     if campaign.violations:
         raise _failure(campaign, case)
     if calm := campaign.calm(min_operations, min_faults):
-        raise CommandFailed(f"too little was tried: {calm}")
+        raise CommandFailed(f"the runs were too quiet: {calm}")
 
 
 def _check_modes(given: list[str], seed: int | None, rows: bool) -> None:
@@ -160,13 +162,13 @@ def _soak(campaign: Campaign, case: Case, first: int, jobs: int, dask: str | Non
     with suppress(KeyboardInterrupt):
         for _ in _run(campaign, case, count(first), None, jobs, dask):
             for outcome in campaign.violations[told:]:
-                _write_down(case, outcome)
+                _record_failure(case, outcome)
                 told += 1
-    for outcome in campaign.violations[told:]:  # Ctrl-C came before these were written down
-        _write_down(case, outcome)
+    for outcome in campaign.violations[told:]:  # Ctrl-C came before these were recorded
+        _record_failure(case, outcome)
 
 
-def _write_down(case: Case, outcome: Outcome) -> None:
+def _record_failure(case: Case, outcome: Outcome) -> None:
     case = replace(case, seed=outcome.seed)
     text = f"{_headline(case, outcome)}\n{story(case, outcome)}\n\n"
     with FAILURES.open("a") as file:
@@ -175,7 +177,7 @@ def _write_down(case: Case, outcome: Outcome) -> None:
 
 
 def _shrink(case: Case, as_json: bool) -> None:
-    with counting("runs: {task.fields[runs]}, faults and troubles left: {task.fields[left]}") as progress:
+    with counting("runs: {task.fields[runs]}, faults and conditions left: {task.fields[left]}") as progress:
         task = progress.add_task("shrinking", total=None, runs=1, left="?")
         try:
             shrunk = shrink(
@@ -200,8 +202,8 @@ def _mutants(jobs: int, store_seeds: bool, as_json: bool) -> None:
     print_catches(catches, as_json)
     if store_seeds:
         score.store_seeds(catches)
-    slips = [one.name for one in catches if one.slip]
-    escaped = [one.name for one in catches if not (one.caught_by or one.slip)]
-    wrong = [("planted wrong", slips), ("not found", escaped)]
+    errors = [one.name for one in catches if one.planting_error]
+    escaped = [one.name for one in catches if not (one.caught_by or one.planting_error)]
+    wrong = [("planted wrong", errors), ("not found", escaped)]
     if said := [f"{what}: {', '.join(names)}" for what, names in wrong if names]:
         raise CommandFailed("; ".join(said))

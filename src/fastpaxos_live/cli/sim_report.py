@@ -13,9 +13,10 @@ from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, T
 from rich.table import Table
 from rich.text import Text
 
-from ..sim.judge.outcome import Happened, Outcome
+from ..sim.checks.outcome import Happened, Outcome
+from ..sim.faults import FORMER_KINDS
 from ..sim.runs.campaign import Campaign
-from ..sim.runs.case import TROUBLES, Case
+from ..sim.runs.case import CONDITIONS, Case
 from ..sim.runs.shrink import LEAST, Shrunk
 
 if TYPE_CHECKING:
@@ -71,6 +72,7 @@ def print_campaign(campaign: Campaign, coverage: bool, as_json: bool) -> None:
     """Print the totals to stdout."""
     result = campaign_json(campaign, coverage)
     if as_json:
+        result["faults"] |= {old: campaign.faults[new] for old, new in FORMER_KINDS.items() if new in campaign.faults}
         print(json.dumps(result, indent=2))
         return
     for name in ("failed", "rows", "faults_never"):
@@ -112,14 +114,15 @@ def print_catches(catches: "list[Catch]", as_json: bool) -> None:
     """Print which check found each planted bug."""
     if as_json:
         found = [
-            {"name": one.name, "caught_by": one.caught_by, "slip": one.slip, "seconds": round(one.seconds, 2)}
+            {"name": one.name, "caught_by": one.caught_by, "seconds": round(one.seconds, 2)}
+            | dict.fromkeys(("planting_error", "slip"), one.planting_error)
             for one in catches
         ]
         print(json.dumps({"mutants": found}, indent=2))
         return
     table = Table("mutant", "caught by", "seconds")
     for one in catches:
-        by = f"PLANTED WRONG: {one.slip}" if one.slip else one.caught_by or "NOTHING"
+        by = f"PLANTED WRONG: {one.planting_error}" if one.planting_error else one.caught_by or "NOTHING"
         table.add_row(Text(one.name), Text(by), f"{one.seconds:.1f}")
     Console().print(table)
 
@@ -128,19 +131,19 @@ def print_shrunk(shrunk: Shrunk, as_json: bool) -> None:
     """Print the small run to stdout."""
     case, outcome = shrunk.case, shrunk.outcome
     plan = asdict(case.draw(Random(case.seed)))
-    troubles = {name: plan[name] for name in case.only or () if name in TROUBLES}
+    conditions = {name: plan[name] for name in case.only or () if name in CONDITIONS}
     load = {name: plan[name] for name in LEAST} | {"seconds": case.seconds}
     again = case.command("--trace")
     if as_json:
         small = {
             "violation": outcome.violation, "runs": shrunk.runs, "faults": schedule_json(outcome.schedule),
-            "troubles": troubles, "load": load, "command": again,
+            "conditions": conditions, "troubles": conditions, "load": load, "command": again,
         }  # fmt: skip
         print(json.dumps(small, indent=2))
         return
     print(f"seed {case.seed}, after {shrunk.runs} runs: {outcome.violation}")
     print("\n".join(_schedule(outcome.schedule)))
-    print(f"troubles: {_fields(troubles) or 'none'}\nload: {_fields(load)}\n{again}")
+    print(f"conditions: {_fields(conditions) or 'none'}\nload: {_fields(load)}\n{again}")
 
 
 def story(case: Case, outcome: Outcome) -> str:

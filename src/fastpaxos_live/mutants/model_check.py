@@ -75,7 +75,7 @@ def _explored(number: int, known: Known, unit: Unit) -> Caught | None:
 def _simulated(mutant: Mutant) -> Caught:
     found = score.catch(mutant)
     by = f"simulation, plan {mutant.plan}, seed {found.seed}" if found.violation else ""
-    return Caught(mutant.name, by, found.violation or found.slip or "", round(found.seconds, 2))
+    return Caught(mutant.name, by, found.violation or found.planting_error or "", round(found.seconds, 2))
 
 
 def catch_all(jobs: int) -> Iterator[Caught]:

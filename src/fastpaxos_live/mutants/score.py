@@ -1,4 +1,4 @@
-"""The strength of the simulator: which planted bugs it finds, and how (PML 6.3)."""
+"""`sim --mutants`: which planted bugs the simulator finds, and with which seed (PML 6.3)."""
 
 import json
 from collections.abc import Iterable, Iterator
@@ -7,7 +7,7 @@ from pathlib import Path
 from time import monotonic
 
 from ..check.run import in_workers
-from ..sim.judge.outcome import Outcome
+from ..sim.checks.outcome import Outcome
 from ..sim.runs.plans import PLANS
 from ..sim.runs.simulation import Simulation
 from . import bugs
@@ -22,7 +22,7 @@ SEEDS_FILE = Path(bugs.__file__).with_name("seeds.json")  # by name, the seed th
 class Catch:
     """The result for one mutant. Without a run that found it there is no `seed` and no `violation`.
 
-    `slip` says why the planted text is not a bug but an error in the text itself.
+    `planting_error` says why the changed text could not run as a bug.
     """
 
     name: str
@@ -30,7 +30,7 @@ class Catch:
     seed: int | None
     violation: str | None
     seconds: float
-    slip: str | None = None
+    planting_error: str | None = None
 
     @property
     def caught_by(self) -> str | None:
@@ -38,7 +38,7 @@ class Catch:
         return None if self.violation is None else f"seed {self.seed} of plan {self.plan}: {self.violation}"
 
 
-def is_slip(mutant: Mutant, outcome: Outcome) -> bool:
+def is_planting_error(mutant: Mutant, outcome: Outcome) -> bool:
     """Return whether the run only shows that the planted text is wrong: it raised an undeclared exception."""
     return bool(outcome.raised) and outcome.raised != mutant.raises
 
@@ -59,19 +59,19 @@ def catch(mutant: Mutant, seeds: Iterable[int] | None = None) -> Catch:
     """Run the seeds until one finds the bug. Errors in the planted text do not raise: the result reports them."""
     begun = monotonic()
 
-    def result(seed: int | None = None, violation: str | None = None, slip: str | None = None) -> Catch:
-        return Catch(mutant.name, mutant.plan, seed, violation, monotonic() - begun, slip)
+    def result(seed: int | None = None, violation: str | None = None, error: str | None = None) -> Catch:
+        return Catch(mutant.name, mutant.plan, seed, violation, monotonic() - begun, error)
 
     try:
         core = mutant.load()
     except Exception as error:  # the text to replace has changed, or the result is not valid code
-        return result(slip=f"{type(error).__name__}: {error}".splitlines()[0])
+        return result(error=f"{type(error).__name__}: {error}".splitlines()[0])
     for seed in seeds_for(mutant) if seeds is None else seeds:
         outcome = Simulation(seed, core, SECONDS, draw=PLANS[mutant.plan]).run()
         if outcome.violation:
             what = outcome.violation.splitlines()[0]
-            if is_slip(mutant, outcome):
-                return result(slip=f"seed {seed} of plan {mutant.plan}: {what}")
+            if is_planting_error(mutant, outcome):
+                return result(error=f"seed {seed} of plan {mutant.plan}: {what}")
             return result(seed, what)
     return result()
 

@@ -1,6 +1,6 @@
 """The words of the specification language, so that every tool can read a specification as a Python module.
 
-The compiler parses such a file and never runs it. docs/specification.md explains each word.
+The compiler parses such a file and never runs it. docs/internals/specification.md explains each word.
 """
 
 from typing import Any

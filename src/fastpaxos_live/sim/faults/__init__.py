@@ -2,21 +2,28 @@
 
 from typing import NamedTuple
 
-from .aimed import KINDS as AIMED
+from .context import Fault
 from .disk import DAMAGE as DAMAGING
 from .disk import KINDS as DISK
 from .memory import KINDS as MEMORY
 from .network import KINDS as NETWORK
-from .occasion import Fault
 from .operator import KINDS as OPERATOR
 from .peer import KINDS as PEER
 from .process import KINDS as PROCESS
 from .runbook import KINDS as RUNBOOK
+from .targeted import KINDS as TARGETED
 
 KINDS: dict[str, Fault] = {
-    fault.__name__: fault for fault in PROCESS + NETWORK + OPERATOR + AIMED + DISK + PEER + MEMORY + RUNBOOK
+    fault.__name__: fault for fault in PROCESS + NETWORK + OPERATOR + TARGETED + DISK + PEER + MEMORY + RUNBOOK
 }
 DAMAGE = tuple(fault.__name__ for fault in DAMAGING)
+
+# Names that faults had in a release.
+FORMER_KINDS = {
+    "relay": "double_failover", "depose": "isolate_master", "exchange": "isolate_voter", "sever": "disconnect_master",
+    "usurp": "stale_master", "comeback": "master_returns", "starve": "withhold_entry", "inherit": "power_in_takeover",
+    "put_back": "disk_rollback", "outvote": "rollback_election", "pair": "cut_link", "partial": "partial_partition",
+}  # fmt: skip
 
 
 class Unhandled(NamedTuple):
@@ -29,7 +36,7 @@ class Unhandled(NamedTuple):
 
 UNHANDLED = {
     "unseen_old_disk": Unhandled(
-        "a disk is put back to an earlier state, and all that know more of it are down",
+        "a disk is rolled back to an earlier state, and all that know more of it are down",
         "the replica goes on from there and has forgotten what came later",
         "only others can know; the first restored copy of etcd issue 13509 goes unnoticed for the same reason",
     ),

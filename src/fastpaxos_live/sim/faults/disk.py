@@ -1,7 +1,7 @@
-"""Disks that lose power, fail, fill up or rot, and files that an operator spoils.
+"""Disks that lose power, fail, fill up or corrupt data, and files that an operator damages.
 
-A replica whose disk lost something begins anew, except in a cell of one, where it refuses to start. Only in a doomed
-cell may fewer than a majority be left.
+A replica whose disk lost something rebuilds, except in a cell of one, where it refuses to start. Only with
+`Plan.doomed` may fewer than a majority be left.
 """
 
 from collections.abc import Collection
@@ -15,8 +15,8 @@ from ...spec.formats import HEADER_BYTES
 from ...spec.limits import SECTOR_BYTES
 from ..cell.disk import Died
 from ..cell.node import NOTES_US
-from ..judge.invariants import Violation
-from .occasion import Fault, Occasion, both_ways
+from ..checks.invariants import Violation
+from .context import Fault, FaultContext, both_ways
 
 if TYPE_CHECKING:
     from ..cell.node import Node
@@ -31,100 +31,100 @@ MEET_LEASES = 0.9  # within a lease after its start a replica meets the others, 
 OPERATIONS_MAX = 60  # of a start on a long log
 
 
-def _sound(o: Occasion) -> "Node | None":
+def _damageable(ctx: FaultContext) -> "Node | None":
     # Returns a replica whose disk may be damaged.
-    node = o.target()
-    return node if _may_be_damaged(o, node) else None
+    node = ctx.target()
+    return node if _may_be_damaged(ctx, node) else None
 
 
-def _may_be_damaged(o: Occasion, node: "Node") -> bool:
+def _may_be_damaged(ctx: FaultContext, node: "Node") -> bool:
     # Are the others a majority without it?
-    plan = o.world.plan
-    damaged = sum(bool(other.damage) or other.is_mute() for other in o.nodes())
+    plan = ctx.world.plan
+    damaged = sum(bool(other.damage) or other.is_non_voting() for other in ctx.nodes())
     most = plan.replicas if plan.doomed else (plan.replicas - 1) // 2
-    return not node.damage and not node.is_mute() and damaged < most
+    return not node.damage and not node.is_non_voting() and damaged < most
 
 
-def _victim(o: Occasion) -> "Node | None":
-    # Returns a replica whose files can be spoiled.
-    node = _sound(o)
+def _victim(ctx: FaultContext) -> "Node | None":
+    # Returns a replica whose files can be damaged.
+    node = _damageable(ctx)
     return node if node is not None and node.boots else None
 
 
-def _strike(o: Occasion, node: "Node") -> None:
+def _maybe_crash(ctx: FaultContext, node: "Node") -> None:
     # The damage is chosen by now; half of the time it happens while the replica is down.
-    if node.replica is not None and o.random.random() < 0.5:
+    if node.replica is not None and ctx.random.random() < 0.5:
         node.crash()
-        o.restart_later(node)
+        ctx.restart_later(node)
 
 
-def _harm(o: Occasion, node: "Node", name: str) -> None:
-    node.damage = o.name
+def _mark_damaged(ctx: FaultContext, node: "Node", name: str) -> None:
+    node.damage = ctx.name
     if name == "meta.json" and node.replica is not None:
         node.sure = False  # a process that runs may write it again, whole
 
 
-def _untroubled(o: Occasion) -> "Node | None":
-    node = o.target()
+def _without_pending_error(ctx: FaultContext) -> "Node | None":
+    node = ctx.target()
     return node if node.disk.trouble is None and not node.refused else None
 
 
 # --- power
-def _cut_power(o: Occasion, node: "Node") -> None:
+def _cut_power(ctx: FaultContext, node: "Node") -> None:
     node.power_off()
-    if o.world.plan.fsync != "always" and node.boots and not node.damage:
-        node.damage = o.name  # it may have forgotten something, and knows it by the kernel's boot id ...
+    if ctx.world.plan.fsync != "always" and node.boots and not node.damage:
+        node.damage = ctx.name  # it may have forgotten something, and knows it by the kernel's boot id ...
         node.sure = node.starts > 0  # ... if its disk has one
-    o.restart_later(node)
+    ctx.restart_later(node)
 
 
-def power(o: Occasion) -> str | None:
+def power(ctx: FaultContext) -> str | None:
     """Cut the power of one machine, or of all of them."""
-    relaxed = o.world.plan.fsync != "always"
-    if not relaxed and o.random.random() < 0.2:
-        for node in o.nodes():
-            o.soon(_cut_power, o, node)
+    relaxed = ctx.world.plan.fsync != "always"
+    if not relaxed and ctx.random.random() < 0.2:
+        for node in ctx.nodes():
+            ctx.soon(_cut_power, ctx, node)
         return "of all within 2 ms"
-    victim = _sound(o) if relaxed else o.target()
+    victim = _damageable(ctx) if relaxed else ctx.target()
     if victim is None:
         return None
-    _cut_power(o, victim)
+    _cut_power(ctx, victim)
     return f"of replica {victim.id}"
 
 
 # --- damage
-def rot(o: Occasion) -> str | None:
+def rot(ctx: FaultContext) -> str | None:
     """Flip a bit in any file, or where the log is read next, or make a part of the log unreadable."""
-    node = _victim(o)
+    node = _victim(ctx)
     if node is None:
         return None
-    where = o.random.choice(("meta", "header", "log", "log", "free"))
+    where = ctx.random.choice(("meta", "header", "log", "log", "free"))
     if where == "meta":
-        return _flip(o, node, "meta.json", o.random.randrange(node.disk.size("meta.json")), harms=True)
-    size, logs, begins = o.world.plan.segment_bytes, _logs(node), node.data_dir.meta.begins.position
+        return _flip(ctx, node, "meta.json", ctx.random.randrange(node.disk.size("meta.json")), harms=True)
+    size, logs, begins = ctx.world.plan.segment_bytes, _logs(node), node.data_dir.meta.begins.position
     if where == "header" and logs:
-        return _flip(o, node, o.random.choice(logs), o.random.randrange(SEGMENT_HEADER_BYTES), harms=True)
+        return _flip(ctx, node, ctx.random.choice(logs), ctx.random.randrange(SEGMENT_HEADER_BYTES), harms=True)
     free = (begins // size + len(logs)) * size - node.writer.durable
     if where == "free" and free > 0:
-        at = node.writer.durable + o.random.randrange(free)
+        at = node.writer.durable + ctx.random.randrange(free)
     elif where == "log" and node.writer.durable > begins:
-        at = begins + o.random.randrange(node.writer.durable - begins)
+        at = begins + ctx.random.randrange(node.writer.durable - begins)
     else:
         return None
     number, inside = divmod(at, size)
     begin = SEGMENT_HEADER_BYTES + inside - inside % SECTOR_BYTES
     if where == "free" and any(node.disk.files[file_name(number)].data[begin : begin + SECTOR_BYTES]):
         return None  # a group is being written there
-    kind = o.random.random() if at < node.writer.durable else 1
+    kind = ctx.random.random() if at < node.writer.durable else 1
     if kind < 0.2:
-        _strike(o, node)
-        _harm(o, node, file_name(number))
+        _maybe_crash(ctx, node)
+        _mark_damaged(ctx, node, file_name(number))
         node.disk.files[file_name(number)].unreadable = SEGMENT_HEADER_BYTES + inside
         return f"replica {node.id}, byte {inside} of {file_name(number)} can't be read"
     if kind < 0.6:
-        node.writer.before_read = partial(_rot_under, o, node)
+        node.writer.before_read = partial(_rot_at_read, ctx, node)
         return f"replica {node.id}, where it reads next"
-    return _flip(o, node, file_name(number), SEGMENT_HEADER_BYTES + inside, harms=at < node.writer.durable)
+    return _flip(ctx, node, file_name(number), SEGMENT_HEADER_BYTES + inside, harms=at < node.writer.durable)
 
 
 def _logs(node: "Node") -> list[str]:
@@ -134,188 +134,191 @@ def _logs(node: "Node") -> list[str]:
     return [file_name(number) for number in sorted(numbers)]
 
 
-def _flip(o: Occasion, node: "Node", name: str, at: int, harms: bool) -> str:
-    _strike(o, node)
-    bit = o.random.randrange(8)
+def _flip(ctx: FaultContext, node: "Node", name: str, at: int, harms: bool) -> str:
+    _maybe_crash(ctx, node)
+    bit = ctx.random.randrange(8)
     node.disk.files[name].flip(at, 1 << bit)
     if harms:
-        _harm(o, node, name)
+        _mark_damaged(ctx, node, name)
     return f"replica {node.id}, bit {bit} of byte {at} of {name}, {'' if harms else 'un'}used"
 
 
-def _rot_under(o: Occasion, node: "Node", position: int) -> None:
+def _rot_at_read(ctx: FaultContext, node: "Node", position: int) -> None:
     # Another replica asks for this part of the log.
-    if not o.world.faulty:
+    if not ctx.world.faulty:
         return  # scheduled before the faults ended
-    number, inside = divmod(position + o.random.randrange(HEADER_BYTES), o.world.plan.segment_bytes)
-    if _may_be_damaged(o, node):
-        node.disk.files[file_name(number)].flip(SEGMENT_HEADER_BYTES + inside, 1 << o.random.randrange(8))
-        _harm(o, node, file_name(number))
+    number, inside = divmod(position + ctx.random.randrange(HEADER_BYTES), ctx.world.plan.segment_bytes)
+    if _may_be_damaged(ctx, node):
+        node.disk.files[file_name(number)].flip(SEGMENT_HEADER_BYTES + inside, 1 << ctx.random.randrange(8))
+        _mark_damaged(ctx, node, file_name(number))
 
 
-def rot_end(o: Occasion) -> str | None:
+def rot_end(ctx: FaultContext) -> str | None:
     """Kill a replica and flip a bit of its last group, which a crash could have cut short as well."""
-    node = _victim(o)
+    node = _victim(ctx)
     if node is None or node.replica is None or not node.writer.durable:
         return None
     node.crash()
-    at = o.random.randrange(node.writer.vouched, node.writer.durable)
-    number, inside = divmod(at, o.world.plan.segment_bytes)
-    node.disk.files[file_name(number)].flip(SEGMENT_HEADER_BYTES + inside, 1 << o.random.randrange(8))
-    _harm(o, node, file_name(number))
-    o.restart_later(node)
+    at = ctx.random.randrange(node.writer.vouched, node.writer.durable)
+    number, inside = divmod(at, ctx.world.plan.segment_bytes)
+    node.disk.files[file_name(number)].flip(SEGMENT_HEADER_BYTES + inside, 1 << ctx.random.randrange(8))
+    _mark_damaged(ctx, node, file_name(number))
+    ctx.restart_later(node)
     return f"replica {node.id}, byte {inside} of {file_name(number)}"
 
 
-def rot_snapshot(o: Occasion) -> str | None:
+def rot_snapshot(ctx: FaultContext) -> str | None:
     """Flip a bit in a snapshot, or cut it short.
 
     The next start uses an older one. Without one it needs all of the log, which may be gone.
     """
-    node = o.target()
+    node = ctx.target()
     known = snapshots(node.disk)
     if not known:
         return None
     if node.data_dir.meta.begins.instance:
-        if not _may_be_damaged(o, node):
+        if not _may_be_damaged(ctx, node):
             return None
-        node.damage, node.sure = o.name, False
-    name = snapshot_name(o.random.choice(known))
+        node.damage, node.sure = ctx.name, False
+    name = snapshot_name(ctx.random.choice(known))
     file = node.disk.files[name]
     if not file.data:
         return None
-    at = o.random.randrange(len(file.data))
-    if o.random.random() < 0.3:
+    at = ctx.random.randrange(len(file.data))
+    if ctx.random.random() < 0.3:
         file.damage(bytes(file.data[:at]))
         return f"replica {node.id}, {name} ends at byte {at}"
-    file.flip(at, 1 << o.random.randrange(8))
+    file.flip(at, 1 << ctx.random.randrange(8))
     return f"replica {node.id}, byte {at} of {name}"
 
 
-def lost_file(o: Occasion) -> str | None:
+def lost_file(ctx: FaultContext) -> str | None:
     """Remove a file; a process that has it open does not notice."""
-    found = _file(o)
+    found = _file(ctx)
     if found is None:
         return None
     node, name = found
-    _strike(o, node)
+    _maybe_crash(ctx, node)
     number = file_number(name)
-    _harm(o, node, name)
-    if number and number * o.world.plan.segment_bytes >= node.writer.durable:
+    _mark_damaged(ctx, node, name)
+    if number and number * ctx.world.plan.segment_bytes >= node.writer.durable:
         node.sure = False  # it may be made again
     node.disk.lose([name])
     return f"replica {node.id}, {name}"
 
 
-def emptied_file(o: Occasion) -> str | None:
+def emptied_file(ctx: FaultContext) -> str | None:
     """Truncate a file to nothing."""
-    found = _file(o)
+    found = _file(ctx)
     if found is None:
         return None
     node, name = found
-    _strike(o, node)
-    _harm(o, node, name)
+    _maybe_crash(ctx, node)
+    _mark_damaged(ctx, node, name)
     node.disk.files[name].damage(b"")
     return f"replica {node.id}, {name}"
 
 
-def _file(o: Occasion) -> "tuple[Node, str] | None":
-    node = _victim(o)
+def _file(ctx: FaultContext) -> "tuple[Node, str] | None":
+    node = _victim(ctx)
     if node is None:
         return None
-    newest = file_name(max(0, node.writer.durable - 1) // o.world.plan.segment_bytes)
-    return node, o.random.choice([*_logs(node), "meta.json", newest, newest])
+    newest = file_name(max(0, node.writer.durable - 1) // ctx.world.plan.segment_bytes)
+    return node, ctx.random.choice([*_logs(node), "meta.json", newest, newest])
 
 
-def emptied_dir(o: Occasion) -> str | None:
+def emptied_dir(ctx: FaultContext) -> str | None:
     """Remove everything in the directory, as when an empty disk is mounted over it."""
-    node = _victim(o)
+    node = _victim(ctx)
     if node is None:
         return None
-    _strike(o, node)
-    _harm(o, node, "" if node.writer.durable else "meta.json")
+    _maybe_crash(ctx, node)
+    _mark_damaged(ctx, node, "" if node.writer.durable else "meta.json")
     node.disk.lose(node.disk.names())
     return f"replica {node.id}"
 
 
-def put_back(o: Occasion) -> str | None:
+def disk_rollback(ctx: FaultContext) -> str | None:
     """Copy a replica's directory, and put back all of it later, or only meta.json, or the log.
 
     The others run meanwhile, and know more of that disk.
     """
-    node = _victim(o)
-    if node is None or o.world.plan.replicas < 3:
+    node = _victim(ctx)
+    if node is None or ctx.world.plan.replicas < 3:
         return None
-    what, wait = o.random.choice(("directory", "meta.json", "log")), o.leases(2, 10)
+    what, wait = ctx.random.choice(("directory", "meta.json", "log")), ctx.leases(2, 10)
     files = {
         name: bytes(file.data) for name, file in node.disk.files.items()
         if what == "directory" or what == ("meta.json" if name == "meta.json" else "log")
     }  # fmt: skip
-    o.world.after(wait, _put_back, o, node, files, node.data_dir.meta.disk_id)
+    ctx.world.after(wait, _restore_copy, ctx, node, files, node.data_dir.meta.disk_id)
     return f"replica {node.id}, {what}, after {wait} us"
 
 
-def _put_back(o: Occasion, node: "Node", files: dict[str, bytes], disk_id: int) -> None:
-    if o.world.faulty and _is_healthy(o) and not o.world.network.blocked and node.data_dir.meta.disk_id == disk_id:
-        _roll_back(o, node, files)
-        o.restart_later(node)
+def _restore_copy(ctx: FaultContext, node: "Node", files: dict[str, bytes], disk_id: int) -> None:
+    world = ctx.world
+    if world.faulty and _is_healthy(ctx) and not world.network.blocked and node.data_dir.meta.disk_id == disk_id:
+        _roll_back(ctx, node, files)
+        ctx.restart_later(node)
 
 
-def _is_healthy(o: Occasion) -> bool:
-    return all(node.replica is not None and not node.is_mute() and not node.damage for node in o.nodes())
+def _is_healthy(ctx: FaultContext) -> bool:
+    return all(node.replica is not None and not node.is_non_voting() and not node.damage for node in ctx.nodes())
 
 
-def _roll_back(o: Occasion, node: "Node", files: dict[str, bytes]) -> None:
+def _roll_back(ctx: FaultContext, node: "Node", files: dict[str, bytes]) -> None:
     node.crash()
     node.roll_back(files)
-    node.damage, node.sure = o.name, False
+    node.damage, node.sure = ctx.name, False
 
 
-def outvote(o: Occasion) -> str | None:
+def rollback_election(ctx: FaultContext) -> str | None:
     """Put a replica's directory back, and let it meet those that know more, and then elect a master without them.
 
     A minority lags until then. Those that know more restart, so that they need their notes.
     """
-    master, most = o.master(), o.world.plan.replicas // 2
-    if master is None or not most or not _is_healthy(o) or o.world.network.blocked:
+    master, most = ctx.master(), ctx.world.plan.replicas // 2
+    if master is None or not most or not _is_healthy(ctx) or ctx.world.network.blocked:
         return None
-    others = o.others(master)
-    o.random.shuffle(others)
+    others = ctx.others(master)
+    ctx.random.shuffle(others)
     node, lagging, knowing = others[0], others[1 : most + 1], [master, *others[most + 1 :]]
     files = {name: bytes(file.data) for name, file in node.disk.files.items()}
-    wait, meet, alone = NOTES_US + o.leases(2, 4), int(MEET_LEASES * o.world.plan.lease_us), o.leases(6, 10)
-    o.cut([pair for other in lagging for pair in both_ways(other, [node])], wait)
-    o.cut([pair for other in lagging for pair in both_ways(other, knowing)], wait + meet + alone)
-    o.world.after(wait, _outvote, o, node, knowing, files, node.replica.highest())
-    o.world.after(wait + meet, o.cut, both_ways(node, knowing), alone)
+    wait, meet, alone = NOTES_US + ctx.leases(2, 4), int(MEET_LEASES * ctx.world.plan.lease_us), ctx.leases(6, 10)
+    ctx.cut([pair for other in lagging for pair in both_ways(other, [node])], wait)
+    ctx.cut([pair for other in lagging for pair in both_ways(other, knowing)], wait + meet + alone)
+    ctx.world.after(wait, _roll_back_now, ctx, node, knowing, files, node.replica.highest())
+    ctx.world.after(wait + meet, ctx.cut, both_ways(node, knowing), alone)
     return f"replica {node.id}, after {wait} us, together with {[other.id for other in lagging]}"
 
 
-def _outvote(o: Occasion, node: "Node", knowing: list["Node"], files: dict[str, bytes], highest: int) -> None:
+def _roll_back_now(
+    ctx: FaultContext, node: "Node", knowing: list["Node"], files: dict[str, bytes], highest: int
+) -> None:
     # What the others have learned since they wrote their notes is lost with them.
     known = [(other.data_dir.notes() or {}).get(node.id) for other in knowing]
-    if o.world.faulty and _is_healthy(o) and any(note and note[-1] > highest for note in known):
-        _roll_back(o, node, files)
+    if ctx.world.faulty and _is_healthy(ctx) and any(note and note[-1] > highest for note in known):
+        _roll_back(ctx, node, files)
         for other in (node, *knowing):
             other.crash()
-            o.soon(other.start)
+            ctx.soon(other.start)
 
 
-def old_file(o: Occasion) -> str | None:
+def old_file(ctx: FaultContext) -> str | None:
     """Put back an older copy of a file of the log that later groups say was complete."""
-    found = _file(o)
+    found = _file(ctx)
     if found is None:
         return None
     node, name = found
     number = file_number(name)
-    size = o.world.plan.segment_bytes
+    size = ctx.world.plan.segment_bytes
     if number is None or (number + 1) * size > node.writer.vouched:
         return None
-    _strike(o, node)
-    keep = SEGMENT_HEADER_BYTES + o.random.randrange(0, size, 64)
+    _maybe_crash(ctx, node)
+    keep = SEGMENT_HEADER_BYTES + ctx.random.randrange(0, size, 64)
     file = node.disk.files[name]
     if any(file.data[keep:]):
-        node.damage = o.name
+        node.damage = ctx.name
     file.damage(file.data[:keep].ljust(len(file.data), b"\0"))
     return f"replica {node.id}, {name} as it was with {keep} bytes"
 
@@ -336,38 +339,38 @@ def _fails_once(node: "Node", operations: Collection[str], error: Exception, pas
     node.disk.trouble = trouble
 
 
-def write_error(o: Occasion) -> str | None:
+def write_error(ctx: FaultContext) -> str | None:
     """Let a write fail: the process ends at once."""
-    node = _untroubled(o)
+    node = _without_pending_error(ctx)
     if node is None:
         return None
-    _fails_once(node, ["write"], OSError(EIO, "Input/output error"), o.random.choice((0, 0, 1, 2)))
+    _fails_once(node, ["write"], OSError(EIO, "Input/output error"), ctx.random.choice((0, 0, 1, 2)))
     return f"replica {node.id}"
 
 
-def sync_error(o: Occasion) -> str | None:
+def sync_error(ctx: FaultContext) -> str | None:
     """Let a sync fail: the kernel forgets the data that it should have written. The power may go a little later."""
-    node = _untroubled(o)
+    node = _without_pending_error(ctx)
     if node is None:
         return None
-    _fails_once(node, ["sync"], OSError(EIO, "Input/output error"), o.random.choice((0, 0, 1, 2)))
-    if o.world.plan.fsync == "always" and o.random.random() < 0.7:
-        o.world.after(o.leases(0.5, 4), _cut_power_later, o, node)
+    _fails_once(node, ["sync"], OSError(EIO, "Input/output error"), ctx.random.choice((0, 0, 1, 2)))
+    if ctx.world.plan.fsync == "always" and ctx.random.random() < 0.7:
+        ctx.world.after(ctx.leases(0.5, 4), _cut_power_later, ctx, node)
     return f"replica {node.id}"
 
 
-def _cut_power_later(o: Occasion, node: "Node") -> None:
-    if o.world.faulty:
-        _cut_power(o, node)
+def _cut_power_later(ctx: FaultContext, node: "Node") -> None:
+    if ctx.world.faulty:
+        _cut_power(ctx, node)
 
 
-def disk_full(o: Occasion) -> str | None:
+def disk_full(ctx: FaultContext) -> str | None:
     """Let the disk be full for a while: no file can be made."""
-    node = _untroubled(o)
+    node = _without_pending_error(ctx)
     if node is None:
         return None
-    world = o.world
-    until = world.now + o.leases(1, 8)
+    world = ctx.world
+    until = world.now + ctx.leases(1, 8)
 
     def trouble(name: str) -> Exception | None:
         if world.now >= until:
@@ -379,126 +382,126 @@ def disk_full(o: Occasion) -> str | None:
     return f"replica {node.id} until {until} us"
 
 
-def all_full(o: Occasion) -> str | None:
+def all_full(ctx: FaultContext) -> str | None:
     """Fill up all disks until the faults end, and restart the whole cell several times.
 
     No log gets another file. After each restart the cell must have a master, for which each log has a reserve.
     """
-    if any(node.replica is None or node.disk.trouble is not None for node in o.nodes()):
+    if any(node.replica is None or node.disk.trouble is not None for node in ctx.nodes()):
         return None
-    for node in o.nodes():
-        node.disk.trouble = partial(_lacks_room, node)
-    o.world.after(o.leases(8, 12), _start_all, o, FULL_STARTS)
-    return f"until {o.world.heal_at} us"
+    for node in ctx.nodes():
+        node.disk.trouble = partial(_no_space, node)
+    ctx.world.after(ctx.leases(8, 12), _start_all, ctx, FULL_STARTS)
+    return f"until {ctx.world.heal_at} us"
 
 
-def _lacks_room(node: "Node", operation: str) -> Exception | None:
-    # At a start the file `reserve` makes room for meta.json.
+def _no_space(node: "Node", operation: str) -> Exception | None:
+    # At a start the file `reserve` frees space for meta.json.
     return OSError(ENOSPC, "No space left on device") if operation == "create" and node.replica is not None else None
 
 
-def _start_all(o: Occasion, times: int) -> None:
-    world = o.world
+def _start_all(ctx: FaultContext, times: int) -> None:
+    world = ctx.world
     if not world.faulty or not times:
         return
-    for node in o.nodes():
+    for node in ctx.nodes():
         node.crash()
         world.count("crash")
-        world.after(o.leases(0.01, 0.4), node.start)
-    world.after(FULL_LEASES * world.plan.lease_us, _has_master, o, times - 1)
+        world.after(ctx.leases(0.01, 0.4), node.start)
+    world.after(FULL_LEASES * world.plan.lease_us, _has_master, ctx, times - 1)
 
 
-def _has_master(o: Occasion, times: int) -> None:
-    if o.world.faulty and o.master() is None:
+def _has_master(ctx: FaultContext, times: int) -> None:
+    if ctx.world.faulty and ctx.master() is None:
         raise Violation(f"there is no master {FULL_LEASES} leases after the cell was started on full disks")
-    _start_all(o, times)
+    _start_all(ctx, times)
 
 
-def disk_hang(o: Occasion) -> str:
+def disk_hang(ctx: FaultContext) -> str:
     """Hang the disks of one replica, of a majority or of all: for a while no operation ends, and none fails."""
-    world, plan = o.world, o.world.plan
-    who = o.random.choice(("one", "one", "one", "one", "majority", "all"))
-    nodes = o.nodes()
-    o.random.shuffle(nodes)
-    nodes = [o.target()] if who == "one" else nodes[: plan.replicas // 2 + 1] if who == "majority" else nodes
-    time = o.random.choice((o.leases(0.5, 4), o.leases(4, 30), plan.answer_us + o.leases(2, 10)))
+    world, plan = ctx.world, ctx.world.plan
+    who = ctx.random.choice(("one", "one", "one", "one", "majority", "all"))
+    nodes = ctx.nodes()
+    ctx.random.shuffle(nodes)
+    nodes = [ctx.target()] if who == "one" else nodes[: plan.replicas // 2 + 1] if who == "majority" else nodes
+    time = ctx.random.choice((ctx.leases(0.5, 4), ctx.leases(4, 30), plan.answer_us + ctx.leases(2, 10)))
     until = min(world.now + time, world.heal_at)
-    master, calm = o.master(), all(world.now >= node.disk_hangs_until for node in o.nodes())
+    master, calm = ctx.master(), all(world.now >= node.disk_hangs_until for node in ctx.nodes())
     for node in nodes:
         node.hang_disk(until)
     if len(nodes) > plan.replicas // 2 and master is not None and calm and set(plan.faults) == {"disk_hang"}:
-        world.at(until, _must_stay, o, master, world.check.views[master.id].reigns)
+        world.at(until, _must_stay, ctx, master, world.check.views[master.id].reigns)
     if who == "one" and nodes[0].serving and plan.replicas > 2 and set(plan.faults) == {"disk_hang"}:
-        world.at(world.now, _must_move, o, nodes[0], until)
+        world.at(world.now, _must_move, ctx, nodes[0], until)
     return f"of {sorted(node.id for node in nodes)} until {until} us"
 
 
-def _must_move(o: Occasion, node: "Node", until: int) -> None:
+def _must_move(ctx: FaultContext, node: "Node", until: int) -> None:
     # The others can write, and all replicas can talk: a master that waits for its disk leaves the mastership to one of
     # them. A master that writes nothing need not.
-    world = o.world
-    if not _only_that(o, node) or world.now >= until:
+    world = ctx.world
+    if not _only_that(ctx, node) or world.now >= until:
         return
     if not node.serving:
-        world.after(MOVE_LEASES * world.plan.lease_us_max, _moved, o, node)
+        world.after(MOVE_LEASES * world.plan.lease_us_max, _moved, ctx, node)
         return
     since = max(node.writer.writing_since, node.disk_hung_at)
     due = since + max(STALL_US, STALL_LEASES * node.lease_us) + END_LEASES * node.lease_us
     if node.writer.writing is not None and world.now > due:
         raise Violation(f"replica {node.id} is master, though its disk hangs since {since / 1e6:.6f} and others' don't")
-    world.after(node.lease_us, _must_move, o, node, until)
+    world.after(node.lease_us, _must_move, ctx, node, until)
 
 
-def _must_stay(o: Occasion, node: "Node", epoch: int | None) -> None:
+def _must_stay(ctx: FaultContext, node: "Node", epoch: int | None) -> None:
     # No majority can write without this disk, so no other replica could do better, and reads go on.
-    if o.world.happened[-1].name == o.name and o.world.check.views[node.id].reigns != epoch:
-        raise Violation(f"replica {node.id} left the mastership of epoch {epoch}, though no majority's disks went on")
+    if ctx.world.happened[-1].name == ctx.name and ctx.world.check.views[node.id].reigns != epoch:
+        raise Violation(f"replica {node.id} left the mastership of epoch {epoch}, though no majority could write")
 
 
-def _moved(o: Occasion, node: "Node") -> None:
-    if o.world.faulty and _only_that(o, node) and o.master() is None:
+def _moved(ctx: FaultContext, node: "Node") -> None:
+    if ctx.world.faulty and _only_that(ctx, node) and ctx.master() is None:
         raise Violation(f"there is no master, though only the disk of replica {node.id} hangs")
 
 
-def _only_that(o: Occasion, node: "Node") -> bool:
+def _only_that(ctx: FaultContext, node: "Node") -> bool:
     # Had every other disk stopped hanging when this one began to?
-    return all(other.disk_hangs_until <= node.disk_hung_at for other in o.others(node))
+    return all(other.disk_hangs_until <= node.disk_hung_at for other in ctx.others(node))
 
 
-def crash_writing(o: Occasion) -> str | None:
+def crash_writing(ctx: FaultContext) -> str | None:
     """Kill a process in one of its next operations on files."""
-    node = _untroubled(o)
+    node = _without_pending_error(ctx)
     if node is None or node.replica is None:
         return None
-    passes = o.random.randrange(8)
+    passes = ctx.random.randrange(8)
     _fails_once(node, CHANGES, Died(), passes)
     return f"replica {node.id} after {passes} operations"
 
 
-def crash_starting(o: Occasion) -> str | None:
+def crash_starting(ctx: FaultContext) -> str | None:
     """Kill a replica several times while it starts, sometimes with a loss of power."""
-    node = _untroubled(o)
+    node = _without_pending_error(ctx)
     if node is None or node.replica is None:
         return None
     node.crash()
-    times = o.random.randint(1, 5)
-    _start_and_die(o, node, times)
+    times = ctx.random.randint(1, 5)
+    _start_and_die(ctx, node, times)
     return f"replica {node.id}, {times} times"
 
 
-def _start_and_die(o: Occasion, node: "Node", times: int) -> None:
-    if node.replica is not None or not o.world.faulty:
+def _start_and_die(ctx: FaultContext, node: "Node", times: int) -> None:
+    if node.replica is not None or not ctx.world.faulty:
         return
     if times:
-        _fails_once(node, (), Died(), o.random.randrange(OPERATIONS_MAX))
+        _fails_once(node, (), Died(), ctx.random.randrange(OPERATIONS_MAX))
     node.start()
-    if node.replica is None and o.world.plan.fsync == "always" and o.random.random() < 0.3:
+    if node.replica is None and ctx.world.plan.fsync == "always" and ctx.random.random() < 0.3:
         node.power_off()
-    o.world.after(o.leases(0.01, 0.4), _start_and_die, o, node, times - 1)
+    ctx.world.after(ctx.leases(0.01, 0.4), _start_and_die, ctx, node, times - 1)
 
 
 DAMAGE: tuple[Fault, ...] = (rot, lost_file, emptied_file, emptied_dir, old_file)
 KINDS: tuple[Fault, ...] = (
-    power, *DAMAGE, rot_end, rot_snapshot, put_back, outvote, write_error, sync_error, disk_full, all_full, disk_hang,
-    crash_writing, crash_starting,
+    power, *DAMAGE, rot_end, rot_snapshot, disk_rollback, rollback_election, write_error, sync_error, disk_full,
+    all_full, disk_hang, crash_writing, crash_starting,
 )  # fmt: skip

@@ -8,7 +8,7 @@ from ...codec.ops import op_encode
 from ...spec.formats import ACCEPT, ENTRY, LEARN, OP_BYTES, OPERATIONS
 from ...spec.limits import INSTANCE_MAX, TIME_MS_MAX
 from ...spec.operations import LAST, OP_GET, OP_INCRBY, OP_SET
-from .occasion import Fault, Occasion
+from .context import Fault, FaultContext
 
 SET = op_encode(OP_SET, 0, 0, [(b"key", b"malformed")])
 BODIES = {  # malformed bodies of values that have one operation
@@ -35,26 +35,26 @@ def _value(random: Random, cell_id: int, wall_ms: int) -> tuple[str, bytes]:
     return what, value_encode(cell_id, TIME_MS_MAX + 1, 0, 1, OPERATIONS, SET)
 
 
-def malformed(o: Occasion) -> str | None:
+def malformed(ctx: FaultContext) -> str | None:
     """Send a malformed value, or an instance beyond all, from one replica to another with valid checksums."""
-    live = [conn for _, conn in sorted(o.world.network.live.items()) if not conn.greeting and not conn.damaged]
+    live = [conn for _, conn in sorted(ctx.world.network.live.items()) if not conn.greeting and not conn.damaged]
     if not live:
         return None
-    conn = o.random.choice(live)
-    sender, receiver = o.random.sample((conn.low, conn.high), 2)
-    core = o.world.nodes[receiver].replica
+    conn = ctx.random.choice(live)
+    sender, receiver = ctx.random.sample((conn.low, conn.high), 2)
+    core = ctx.world.nodes[receiver].replica
     if core is None:
         return None
     status = core.status()
-    what, value = _value(o.random, o.world.cell_id, status["time_ms"])
-    kind = LEARN if conn.channel else o.random.choice((ACCEPT, ENTRY))
+    what, value = _value(ctx.random, ctx.world.cell_id, status["time_ms"])
+    kind = LEARN if conn.channel else ctx.random.choice((ACCEPT, ENTRY))
     instance = status["instance_applied"] + 1
-    if o.random.random() < 0.1:
+    if ctx.random.random() < 0.1:
         what, instance = "an instance beyond all", INSTANCE_MAX + 1
     owner = receiver if kind == ENTRY else sender
     number = (status["promised"] >> 24) + 1 << 24 | owner << 16 | 1
-    frame = frame_encode(o.world.cell_id, kind, sender, 1, number, instance, payload=value)
-    o.world.network.inject(conn, receiver, frame)
+    frame = frame_encode(ctx.world.cell_id, kind, sender, 1, number, instance, payload=value)
+    ctx.world.network.inject(conn, receiver, frame)
     return f"{what}, from {sender} to {receiver} on channel {conn.channel}"
 
 

@@ -28,11 +28,11 @@ from ...spec.formats import ACCEPT, HEADER_BYTES, LEARN
 from ..cell.disk import PAGE, Died, Disk, SimFile, Trouble
 from ..cell.node import WALL_MS
 from ..cell.world import Backup, Restart, World
-from ..judge.invariants import Violation
-from ..judge.requests import EPOCH_PLACE, place_of
-from ..judge.trace import frames_of
-from ..judge.witness import Log
-from .occasion import Fault, Occasion
+from ..checks.history import Log
+from ..checks.invariants import Violation
+from ..checks.requests import EPOCH_PLACE, place_of
+from ..checks.trace import frames_of
+from .context import Fault, FaultContext
 
 if TYPE_CHECKING:
     from ..cell.node import Node
@@ -108,7 +108,7 @@ def _provable(node: "Node", sound: Disk, damaged: Disk) -> int:
 
 def _copy(node: "Node", random: Random) -> Disk:
     # Returns the disk after a crash of the process or of the machine. One with earlier damage is replaced.
-    if node.damage or node.is_mute():
+    if node.damage or node.is_non_voting():
         return Disk(node.disk.path)
     disk = deepcopy(node.disk, {id(node.disk.trouble): None})
     disk.trouble = None
@@ -150,9 +150,9 @@ def _interruption(random: Random) -> Trouble:
     return lambda _: Died() if next(operations) >= passes else None
 
 
-def recover(o: Occasion) -> str | None:
+def recover(ctx: FaultContext) -> str | None:
     """Destroy or damage so many disks that no majority is left, and recover the log with the highest rank."""
-    nodes, random = o.nodes(), o.random
+    nodes, random = ctx.nodes(), ctx.random
     lost = random.sample(nodes, random.randint((len(nodes) + 1) // 2, len(nodes)))
     disks, found = {}, []
     for node in nodes:
@@ -171,7 +171,7 @@ def recover(o: Occasion) -> str | None:
     if not found:
         return None
     node, logs, provable, history = max(found, key=lambda each: each[1][0].rank)
-    disk, best, now_s = disks[node.id], logs[0], (WALL_MS + o.world.now // 1000) / 1000
+    disk, best, now_s = disks[node.id], logs[0], (WALL_MS + ctx.world.now // 1000) / 1000
     disk.trouble = _interruption(random) if random.random() < 0.3 else None
     try:
         recover_cell(disk, best, logs[1:], now_s, random.getrandbits(64), BOOT_ID)
@@ -181,13 +181,13 @@ def recover(o: Occasion) -> str | None:
         best, *others = _survey(node, disk, max(provable, 1), f"{history}, and an interrupted recovery")
         recover_cell(disk, best, others, now_s + 1, random.getrandbits(64), BOOT_ID)
     disk.trouble = None
-    for other in o.others(node):
+    for other in ctx.others(node):
         try:
             _open(other, disks[other.id]).close()
         except REFUSALS:  # no file names its owner, so the operator empties it
             disks[other.id] = Disk(other.disk.path)
     kept = max(provable, best.meta.begins.instance)
-    o.world.restart = Restart(o.name, disks, disks.keys() - {node.id}, kept, best.instances, best.time_ms)
+    ctx.world.restart = Restart(ctx.name, disks, disks.keys() - {node.id}, kept, best.instances, best.time_ms)
     return f"on copies: replica {node.id} ({history}) has {best.instances} instances"
 
 
@@ -221,27 +221,27 @@ class _Source:
             self._node.saving.ask()
 
 
-def backup(o: Occasion) -> str | None:
+def backup(ctx: FaultContext) -> str | None:
     """Take a backup from any replica, under load and among the other faults."""
-    node = o.random.choice(o.nodes())
+    node = ctx.random.choice(ctx.nodes())
     if node.replica is None:
         return None
-    _continue_backup(o, node, take_snapshot(_Source(node), lambda: o.world.now / 1e6), o.world.now)
+    _continue_backup(ctx, node, take_snapshot(_Source(node), lambda: ctx.world.now / 1e6), ctx.world.now)
     return f"from replica {node.id}"
 
 
-def _continue_backup(o: Occasion, node: "Node", steps: Generator[float, None, int], began: int) -> None:
+def _continue_backup(ctx: FaultContext, node: "Node", steps: Generator[float, None, int], began: int) -> None:
     try:
-        o.world.after(int(next(steps) * 1e6), _continue_backup, o, node, steps, began)
+        ctx.world.after(int(next(steps) * 1e6), _continue_backup, ctx, node, steps, began)
     except (Unavailable, SnapshotFailed):
-        o.world.count("backup_failed")
+        ctx.world.count("backup_failed")
     except StopIteration as taken:
         file = SimFile(Disk("backups"))
         for instance in snapshots(node.disk)[:1]:  # the admin port serves the newest one
             file.damage(node.disk.files[snapshot_name(instance)].data)
         with suppress(BadSnapshot):
-            instance = check_download(file, o.world.cell_id, taken.value).instance
-            o.world.backups.append(Backup(o.name, began, instance, file))
+            instance = check_download(file, ctx.world.cell_id, taken.value).instance
+            ctx.world.backups.append(Backup(ctx.name, began, instance, file))
 
 
 def check_backup(world: World, backup: Backup, log: Log) -> None:

@@ -4,10 +4,10 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING
 
-from ..judge import trace as t
-from ..judge.outcome import Happened
+from ..checks import trace as t
+from ..checks.outcome import Happened
 from . import KINDS
-from .occasion import Occasion
+from .context import FaultContext
 
 if TYPE_CHECKING:
     from ..cell.world import World
@@ -41,7 +41,7 @@ class Schedule:
         self._arrange(kind)
         if not self.takes(name):
             return
-        what = KINDS[kind](Occasion(world, name))
+        what = KINDS[kind](FaultContext(world, name))
         if what is not None:
             world.count(kind)
             self.note(name, what)

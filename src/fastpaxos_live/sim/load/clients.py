@@ -9,7 +9,7 @@ Some requests are transactions (`transactions.py`), and some are those of a sess
 
 The n-th reply belongs to the n-th request, or the connection ends. Each client checks that at once: a reply has the
 form of an answer to its request, a value begins with the name of its key, and nothing follows an unknown outcome. The
-clients of `eager.py` never wait, which tests this harder.
+clients of `open_loop.py` never wait, which tests this harder.
 """
 
 from bisect import bisect
@@ -21,8 +21,8 @@ from typing import TYPE_CHECKING, Any
 
 from ..cell.link import Error, Link, decode, encode
 from ..cell.plan import ALWAYS_MOVED
-from ..judge.invariants import Violation
-from ..judge.requests import ACCOUNTS, COMMANDS, DATABASES, SHUFFLED, Kind, Request, begin_value
+from ..checks.invariants import Violation
+from ..checks.requests import ACCOUNTS, COMMANDS, DATABASES, SHUFFLED, Kind, Request, begin_value
 from .selection import Selection
 from .sessions import Sessions
 from .transactions import Transactions
@@ -266,10 +266,10 @@ class Client:
         self.sessions.learn(request)
         self.selection.learn(request, reply)
         if self.transactions.share and request.kind not in LOCAL:
-            self._judge(request)
+            self._check_transaction(request)
 
-    def _judge(self, request: Request) -> None:
-        # A transaction is judged at once, as far as that is possible without the log.
+    def _check_transaction(self, request: Request) -> None:
+        # A transaction is checked at once, as far as that is possible without the log.
         if balance := request.balance():
             raise Violation(f"{request}: the accounts add up to {balance}, so this is not the state of one moment")
         since = request.asked if request.once is None else request.once.asked
@@ -290,7 +290,7 @@ class Client:
         if reply == DISK_FULL:
             return world.outcome.faults["no_room"] > 0
         if word in (b"TRYAGAIN", b"UNKNOWN") and world.plan.may_overload():
-            return True  # with that many requests, the last may wait for room too long
+            return True  # with that many requests, the last may wait too long for a batch
         return word in ERRORS and not world.is_settled(request.asked)
 
     def _refused(self, word: bytes, reply: Error) -> None:
@@ -303,7 +303,7 @@ class Client:
     def _moved(self, reply: Error) -> None:
         self.at_node = int(reply.rsplit(b":", 1)[1]) - 7001
 
-    # --- trouble
+    # --- failures
     def _on_refused(self, link: Link) -> None:
         # No process listens, so these requests were never sent. New ones may be on another connection.
         if link is self.link:

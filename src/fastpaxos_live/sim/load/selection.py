@@ -1,7 +1,7 @@
 """The database of a simulated client's connection, which transactions may change.
 
 A SELECT between MULTI and EXEC holds for the requests after EXEC if the transaction was executed, and only then. The
-client sends some of these requests before it knows. They are judged in the database that the reply to EXEC shows: the
+client sends some of these requests before it knows. They are checked in the database that the reply to EXEC shows: the
 log does not explain their answers if the replica took them for another one. Without that reply, both are possible.
 """
 
@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from random import Random
 
-from ..judge.requests import COMMANDS, COMPARED, DATABASES, Kind, Parts, Request
+from ..checks.requests import COMMANDS, COMPARED, DATABASES, Kind, Parts, Request
 
 DEPARTING = 0.5  # share of the transactions that choose their database themselves, after MULTI
 ABORTED = 0.02  # probability that a transaction with a wrong command comes before a request

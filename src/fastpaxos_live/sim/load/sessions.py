@@ -2,15 +2,15 @@
 
 After a time-out, an error or the end of a connection, the client sends the same requests with the same numbers, mostly
 to another replica, while the first copies may still be under way. Now and then it also repeats a request that was
-answered. What a reply shows by itself is checked at once; the model (`sim/judge/model.py`) knows which are right.
+answered. What a reply shows by itself is checked at once; the model (`sim/checks/model.py`) knows which are right.
 """
 
 from dataclasses import replace
 from random import Random
 
 from ..cell.plan import REPEATED_MAX
-from ..judge.invariants import Violation
-from ..judge.requests import COMPARED, FOREVER, LATER_REQUEST, NO_SESSION, Kind, Numbered, Request, is_counter
+from ..checks.invariants import Violation
+from ..checks.requests import COMPARED, FOREVER, LATER_REQUEST, NO_SESSION, Kind, Numbered, Request, is_counter
 
 AGAIN = 0.1  # probability that an answered request is repeated before the next one
 CLOSED = 0.01  # probability that a session ends before a request

@@ -3,8 +3,8 @@
 from itertools import cycle, islice
 from typing import TYPE_CHECKING
 
-from ..judge.requests import Kind, Request
-from .eager import AT_MASTER, EagerClient
+from ..checks.requests import Kind, Request
+from .open_loop import AT_MASTER, OpenLoopClient
 
 if TYPE_CHECKING:
     from ..cell.world import World
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 CHANGE_US = 1_000_000  # for this long it writes the same bytes again: the checks keep each version of a value
 
 
-class SteadyClient(EagerClient):
+class SteadyClient(OpenLoopClient):
     """Overwrites the ends of its own keys in turn, with SETRANGE. So a large store can change with little log."""
 
     def __init__(self, world: "World", id: int) -> None:

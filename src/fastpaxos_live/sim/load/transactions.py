@@ -15,7 +15,7 @@ from dataclasses import replace
 from functools import partial
 from random import Random
 
-from ..judge.requests import ACCOUNTS, COMPARED, FOREVER, SHUFFLED, Kind, Parts, Request
+from ..checks.requests import ACCOUNTS, COMPARED, FOREVER, SHUFFLED, Kind, Parts, Request
 
 OFTEN = (0.0, 0.05, 0.2)  # share of all requests; each run has one of these
 WRITTEN = ([Kind.SET, Kind.VERSION], [Kind.GET, Kind.VERSION])  # these show a value together with its version

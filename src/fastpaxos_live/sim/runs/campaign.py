@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 
 from xxhash import xxh64
 
-from ..faults import lasting
-from ..judge.outcome import Outcome
+from ..checks.outcome import Outcome
+from ..faults import permanent
 from .case import Case, run_case
 from .plans import FAULTS
 from .workers import spread
@@ -15,10 +15,10 @@ from .workers import spread
 # Events that are counted as they happen, besides the faults that have their own schedule.
 COUNTED = (
     "loss", "repeat", "corrupt", "read_fails", "tail_torn", "start_fails",
-    *(f"{lasting.LASTING}_{kind}" for kind in lasting.KINDS),
+    *(f"{permanent.PERMANENT}_{kind}" for kind in permanent.KINDS),
 )  # fmt: skip
 
-# Campaigns of at least this size must reach these rates: with less traffic or trouble they show nothing.
+# Campaigns of at least this size must reach these rates: with less traffic or fewer faults they show nothing.
 LARGE = 100  # seeds
 OPERATIONS_MIN = 50.0  # per virtual second
 FAULTS_MIN = 0.5

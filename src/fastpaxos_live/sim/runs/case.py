@@ -11,33 +11,34 @@ from typing import Any
 
 from ..._select import load_core
 from ..cell.plan import Plan
-from ..faults.lasting import LASTING
-from ..judge.outcome import Outcome
+from ..checks.outcome import Outcome
+from ..faults import FORMER_KINDS
+from ..faults.permanent import PERMANENT
 from .plans import FAULTS, PLANS
 from .simulation import Simulation
 
 NOTHING = "none"  # an empty list of names
 DRAWN = {"replicas", "faults", "drift_ppm", "wall_offset_ms"}  # fields of a plan that depend on each other
 
-# Fields of a plan that make a whole run hard, and their harmless values. A field's name is also the name of its
-# trouble.
-EASY: dict[str, Any] = {
+# Fields of a plan that make a whole run hard, and their harmless values. These are the "conditions" that
+# `--only` and `--without` can name.
+HARMLESS: dict[str, Any] = {
     "lossy": False, "loss": 0.0, "repeat": 0.0, "corrupt": 0.0, "delay_tail": 0.0, "split": 0.0, "read_fails": 0.0,
     "delay_us": (30, 200), "turn_us": (0, 20), "disk_us": (80, 300), "boost_us": 600_000_000, "batch_bytes": 1 << 20,
     "segment_bytes": 1 << 20, "fsync": "always", "bandwidth": 0, "send_bytes": 4 << 20, "slow": (),
     "lease_percent": (), "windows": (), "batches": (), "redirects": (), "timeouts_us": (), "changes": 0.0,
     "eager": 0.0, "seated": 0.0, "resp3": 0.0, "slow_readers": 0.0, "long_keys": 0.0,
 }  # fmt: skip
-EASY_AT_EACH = {"drift_ppm": 0, "wall_offset_ms": 0}  # like EASY, for fields with a value for each replica
-TROUBLES = (*EASY, *EASY_AT_EACH)
-KINDS = (*FAULTS, LASTING)
+HARMLESS_AT_EACH = {"drift_ppm": 0, "wall_offset_ms": 0}  # like HARMLESS, for fields with a value for each replica
+CONDITIONS = (*HARMLESS, *HARMLESS_AT_EACH)
+KINDS = (*FAULTS, PERMANENT)
 
 
 @dataclass(frozen=True, slots=True)
 class Case:
     """One run, by name.
 
-    `only` and `without` choose among the faults (`crash#3`, or `crash` for all of them) and TROUBLES.
+    `only` and `without` choose among the faults (`crash#3`, or `crash` for all of them) and CONDITIONS.
     """
 
     seed: int
@@ -50,15 +51,15 @@ class Case:
     settings: tuple[tuple[str, Any], ...] = ()  # fields of the plan, and the values to set
 
     def takes(self, name: str) -> bool:
-        """Return whether this fault or trouble happens, if the seed draws it."""
+        """Return whether this fault or condition happens, if the seed draws it."""
         names = {name, name.partition("#")[0]}
         return (self.only is None or not names.isdisjoint(self.only)) and names.isdisjoint(self.without)
 
     def draw(self, random: Random) -> Plan:
-        """Draw the plan, remove the troubles that are left out, and apply the settings."""
+        """Draw the plan, remove the conditions that are left out, and apply the settings."""
         plan = PLANS[self.plan](random)
-        easy = {name: value for name, value in troubles(plan).items() if not self.takes(name)}
-        return replace(plan, **(easy | dict(self.settings)))
+        harmless = {name: value for name, value in conditions(plan).items() if not self.takes(name)}
+        return replace(plan, **(harmless | dict(self.settings)))
 
     def world(
         self, show: Callable[[str], None] | None = None, rows: bool = False, core: ModuleType | None = None
@@ -87,20 +88,22 @@ def run_case(case: Case) -> Outcome:
     return case.world().run()
 
 
-def troubles(plan: Plan) -> dict[str, Any]:
-    """Return the standing troubles of this plan, each with its harmless value."""
-    easy = EASY | {name: (value,) * plan.replicas for name, value in EASY_AT_EACH.items()}
-    return {name: value for name, value in easy.items() if getattr(plan, name) != value}
+def conditions(plan: Plan) -> dict[str, Any]:
+    """Return the standing conditions of this plan, each with its harmless value."""
+    harmless = HARMLESS | {name: (value,) * plan.replicas for name, value in HARMLESS_AT_EACH.items()}
+    return {name: value for name, value in harmless.items() if getattr(plan, name) != value}
 
 
 def parse_names(text: str) -> tuple[str, ...]:
-    """Parse names of faults and troubles with commas between them. Raises ValueError."""
-    names = () if text == NOTHING else tuple(text.split(","))
-    for name in names:
+    """Parse names of faults and conditions with commas between them. Raises ValueError."""
+    names = []
+    for name in () if text == NOTHING else text.split(","):
         kind, mark, number = name.partition("#")
-        if not (kind in KINDS and (not mark or number.isdecimal()) or name in TROUBLES):
-            raise ValueError(f"there is no fault {name!r}; there are: {', '.join((*KINDS, *TROUBLES))}")
-    return names
+        kind = FORMER_KINDS.get(kind, kind)
+        names.append(kind + mark + number)
+        if not (kind in KINDS and (not mark or number.isdecimal()) or name in CONDITIONS):
+            raise ValueError(f"there is no fault {name!r}; there are: {', '.join((*KINDS, *CONDITIONS))}")
+    return tuple(names)
 
 
 def parse_setting(text: str) -> tuple[str, Any]:

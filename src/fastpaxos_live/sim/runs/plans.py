@@ -4,6 +4,7 @@ This is swarm testing: each run draws its own mix, so that some runs are nearly 
 and some have all of them.
 """
 
+from collections.abc import Callable
 from dataclasses import replace
 from random import Random
 
@@ -23,25 +24,24 @@ LEASES = ((120_000, 100_000, 15_000, 50_000), (240_000, 200_000, 30_000, 80_000)
 
 
 FAULTS = tuple(KINDS)
-# Only in the plans made for them.
-APART = frozenset((
-    "malformed", "all_full", "depose", "vm_pause", "put_back", "outvote", "rot_end", "rot_snapshot", "inherit", "flip",
-    "flip_sum", "outage", "sigterm", "recover", "backup",
+NOT_IN_SWARM = frozenset((
+    "malformed", "all_full", "isolate_master", "vm_pause", "disk_rollback", "rollback_election", "rot_end",
+    "rot_snapshot", "power_in_takeover", "flip", "flip_sum", "outage", "sigterm", "recover", "backup",
 ))  # fmt: skip
-HARSH = frozenset(("disk_hang", "wall_wrong"))  # not in the polite mix
-DRAWN = tuple(kind for kind in FAULTS if kind not in APART)
+NOT_IN_BASIC = frozenset(("disk_hang", "wall_wrong"))
+DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
 
 RUNBOOK_SHARE = 0.1  # of the default plans, in which an operator runs `recover`, or `backup` and `restore`
 DRIFT_SMALL_PPM = 200  # the drift of quartz clocks
 
-POLITE_CELLS = {1: 12, 3: 70, 5: 16, 7: 2}  # size -> how often it is drawn
+BASIC_CELLS = {1: 12, 3: 70, 5: 16, 7: 2}  # size -> how often it is drawn
 CELLS = {1: 11, 2: 5, 3: 66, 5: 14, 7: 3, 9: 1}
 SLOW = 10  # factor by which a slow replica is slower
 
 
 def draw_plan(random: Random) -> Plan:
-    """Draw the plan of one run, all of it from `random`."""
-    plan = _draw_manners(random, _harden(random, _draw_mix(random, CELLS, DRAWN)))
+    """Draw the default: any cell, network, disks and clients, and any mix of faults."""
+    plan = _draw_clients(random, _harden(random, _draw_mix(random, CELLS, DRAWN)))
     plan = replace(plan, snapshot_us=random.choice((0, 0, 0, 200_000)))
     operator = Random(repr(plan))  # so that the run's other draws are as without an operator
     if operator.random() < RUNBOOK_SHARE:
@@ -49,12 +49,12 @@ def draw_plan(random: Random) -> Plan:
     return plan
 
 
-def polite_plan(random: Random) -> Plan:
-    """Draw a plan like `draw_plan`, without what handicaps a replica during the whole run.
+def basic_plan(random: Random) -> Plan:
+    """Draw a plan like `swarm`, without the conditions that handicap a replica for a whole run.
 
     All replicas are alike, clocks are wrong by hours at most, and clients wait for their replies.
     """
-    return _draw_mix(random, POLITE_CELLS, tuple(kind for kind in DRAWN if kind not in HARSH))
+    return _draw_mix(random, BASIC_CELLS, tuple(kind for kind in DRAWN if kind not in NOT_IN_BASIC))
 
 
 def _draw_mix(random: Random, cells: dict[int, int], kinds: tuple[str, ...]) -> Plan:
@@ -121,7 +121,7 @@ def _harden(random: Random, plan: Plan) -> Plan:
     return plan
 
 
-def _draw_manners(random: Random, plan: Plan) -> Plan:
+def _draw_clients(random: Random, plan: Plan) -> Plan:
     # Draws how the clients behave.
     return replace(
         plan,
@@ -191,18 +191,18 @@ def _draw_drift(random: Random, replicas: int, bound: int) -> tuple[int, ...]:
     return tuple(random.randint(-drift, drift) for _ in range(replicas))
 
 
-def relay_plan(random: Random) -> Plan:
+def failover_plan(random: Random) -> Plan:
     """Draw a plan that cuts off one master after the other, each as soon as the next one serves.
 
-    Readers stay with these masters. This finds stale reads, and values of several reigns at one instance.
+    Readers stay with these masters. This finds stale reads, and values of several masters at one instance.
     """
     window, pipeline = random.choice(((16, 2), (1, 8)))
     return replace(
-        polite_plan(random), replicas=3, lease_us=120_000, lease_master_us=100_000, beat_us=15_000, election_us=50_000,
+        basic_plan(random), replicas=3, lease_us=120_000, lease_master_us=100_000, beat_us=15_000, election_us=50_000,
         window=window, batch_bytes=80, redirect=0, wait_master_us=240_000, write_timeout_us=480_000, clients=7,
         readers=3, pipeline=pipeline, think_us=4000, keys=2, value_bytes=0,
         delay_us=random.choice(((30, 200), (500, 6000))), delay_tail=0.0, lossy=False, loss=0.0, repeat=0.0,
-        split=0.0, corrupt=0.0, disk_us=(200, 4000), faults={"relay": 100_000, "stall": 200_000},
+        split=0.0, corrupt=0.0, disk_us=(200, 4000), faults={"double_failover": 100_000, "stall": 200_000},
         drift_ppm=(0, 0, 0), wall_offset_ms=(0, 0, 0),
     )  # fmt: skip
 
@@ -210,51 +210,51 @@ def relay_plan(random: Random) -> Plan:
 def duel_plan(random: Random) -> Plan:
     """Draw a plan in which masters fall silent, and all others notice it at the same time, on slow disks."""
     return replace(
-        polite_plan(random), replicas=random.choice((3, 5)), lease_us=120_000, lease_master_us=100_000, beat_us=15_000,
+        basic_plan(random), replicas=random.choice((3, 5)), lease_us=120_000, lease_master_us=100_000, beat_us=15_000,
         election_us=2000, boost_us=600_000_000, window=4, redirect=0, wait_master_us=2_000_000, clients=2,
         write_timeout_us=2_000_000, delay_us=(30, 200), delay_tail=0.0, lossy=False, loss=0.0, repeat=0.0, split=0.0,
-        corrupt=0.0, turn_us=(0, 20), disk_us=(2000, 20_000), fsync="always", faults={"depose": 200_000},
+        corrupt=0.0, turn_us=(0, 20), disk_us=(2000, 20_000), fsync="always", faults={"isolate_master": 200_000},
         drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5,
     )  # fmt: skip
 
 
-def sever_plan(random: Random) -> Plan:
-    """Draw a plan like `relay_plan`, in which masters lose their connections and go on for a while."""
-    return replace(relay_plan(random), faults={"sever": 200_000, "stall": 400_000})
+def disconnect_plan(random: Random) -> Plan:
+    """Draw a plan like `failover`, in which masters lose their connections and go on for a while."""
+    return replace(failover_plan(random), faults={"disconnect_master": 200_000, "stall": 400_000})
 
 
-def images_plan(random: Random) -> Plan:
-    """Draw a plan like `relay_plan`, in which masters are paused as machines are, and reads do not rely on clocks."""
-    return replace(relay_plan(random), quorum_reads=True, faults={"vm_pause": 100_000, "relay": 300_000})
+def vm_pause_plan(random: Random) -> Plan:
+    """Draw a plan like `failover`, in which masters are paused with their clocks, and reads ask a majority."""
+    return replace(failover_plan(random), quorum_reads=True, faults={"vm_pause": 100_000, "double_failover": 300_000})
 
 
-def backups_plan(random: Random) -> Plan:
-    """Draw a plan in which disks are put back to earlier states, as from backups, while the others run."""
+def rollback_plan(random: Random) -> Plan:
+    """Draw a plan in which disks are rolled back to earlier states, as from backups, while the others run."""
     return replace(
-        polite_plan(random), replicas=random.choice((3, 5)), drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5, lossy=False,
+        basic_plan(random), replicas=random.choice((3, 5)), drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5, lossy=False,
         loss=0.0, repeat=0.0, corrupt=0.0, delay_tail=0.0, disk_us=(200, 4000), segment_bytes=16 << 10,
-        fsync="always", faults=random.choice(({"put_back": 1_000_000}, {"outvote": 500_000})),
+        fsync="always", faults=random.choice(({"disk_rollback": 1_000_000}, {"rollback_election": 500_000})),
     )  # fmt: skip
 
 
-def ends_plan(random: Random) -> Plan:
+def torn_tail_plan(random: Random) -> Plan:
     """Draw a plan in which the last group of logs is damaged, or cut short by a crash; many of its sectors are zero."""
     return replace(
-        polite_plan(random), replicas=random.choice((3, 5)), drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5,
+        basic_plan(random), replicas=random.choice((3, 5)), drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5,
         value_bytes=3000, zeros=True, disk_us=(200, 4000), fsync="always",
         faults={"rot_end": 600_000, "power": 600_000, "sync_error": 300_000},
     )  # fmt: skip
 
 
 def lossy_plan(random: Random) -> Plan:
-    """Draw a plan like `relay_plan`, with frames lost and repeated one by one."""
-    return replace(relay_plan(random), lossy=True, loss=0.1, repeat=0.1)
+    """Draw a plan like `failover`, with frames lost and repeated one by one."""
+    return replace(failover_plan(random), lossy=True, loss=0.1, repeat=0.1)
 
 
 def restart_plan(random: Random) -> Plan:
     """Draw a plan in which replicas die, alone and together, and restart at once, with many writes to slow disks."""
     return replace(
-        relay_plan(random), redirect=1, pipeline=2, readers=0, disk_us=(2000, 20_000), fsync="always",
+        failover_plan(random), redirect=1, pipeline=2, readers=0, disk_us=(2000, 20_000), fsync="always",
         faults={"crash_all": 300_000, "quick_restart": 200_000, "crash_sending": 200_000, "power": 400_000},
     )  # fmt: skip
 
@@ -265,49 +265,49 @@ def boost_plan(random: Random) -> Plan:
     They also do so while the replica that is to promise it has many entries of another master.
     """
     return replace(
-        relay_plan(random), boost_us=15_000, window=16, pipeline=16, batch_bytes=40, think_us=20_000, keys=24,
-        faults={"exchange": 200_000, "stall": 500_000},
+        failover_plan(random), boost_us=15_000, window=16, pipeline=16, batch_bytes=40, think_us=20_000, keys=24,
+        faults={"isolate_voter": 200_000, "stall": 500_000},
     )  # fmt: skip
 
 
 def drift_plan(random: Random) -> Plan:
-    """Draw a plan like `relay_plan`, with clocks as wrong as the leases allow.
+    """Draw a plan like `failover`, with clocks as wrong as the leases allow.
 
     One clock is that slow and the others are that fast. Elections hardly wait, so nothing but the bound keeps two
     masters apart.
     """
     plan = replace(
-        relay_plan(random), election_us=2000, delay_us=(30, 200), disk_us=(80, 300), clients=5, think_us=20_000,
-        faults={"relay": 100_000, "stall": 400_000},
+        failover_plan(random), election_us=2000, delay_us=(30, 200), disk_us=(80, 300), clients=5, think_us=20_000,
+        faults={"double_failover": 100_000, "stall": 400_000},
     )  # fmt: skip
     slow, bound = random.randrange(plan.replicas), plan.drift_bound_ppm
     return replace(plan, drift_ppm=tuple(-bound if at == slow else bound for at in range(plan.replicas)))
 
 
-def pieces_plan(random: Random) -> Plan:
-    """Draw a plan like `relay_plan` that tests the order of replies.
+def fragments_plan(random: Random) -> Plan:
+    """Draw a plan like `failover` that tests the order of replies.
 
     Requests arrive in two pieces, the second perhaps late, and each write has a separate batch. There are no boosts: a
     master whose links flap until the end can lose its mastership in a boost that fails.
     """
     return replace(
-        relay_plan(random), lossy=True, split=0.7, delay_tail=0.1, window=2, batch_bytes=40, pipeline=16,
+        failover_plan(random), lossy=True, split=0.7, delay_tail=0.1, window=2, batch_bytes=40, pipeline=16,
         think_us=10_000, readers=0, redirect=2, write_timeout_us=1_000_000, boost_us=600_000_000,
     )  # fmt: skip
 
 
-def aimed_plan(random: Random) -> Plan:
-    """Draw a plan with few random faults, and others aimed at single frames (`sim/faults/aimed.py`)."""
+def targeted_plan(random: Random) -> Plan:
+    """Draw a plan with few random faults, and others aimed at single frames."""
     return replace(
-        relay_plan(random), lossy=True, window=16, disk_us=(200, 2000), delay_us=(500, 3000),
-        faults={"starve": 300_000, "late_ack": 300_000, "comeback": 300_000, "learn_late": 150_000},
+        failover_plan(random), lossy=True, window=16, disk_us=(200, 2000), delay_us=(500, 3000),
+        faults={"withhold_entry": 300_000, "late_ack": 300_000, "master_returns": 300_000, "learn_late": 150_000},
     )  # fmt: skip
 
 
 def disk_plan(random: Random) -> Plan:
     """Draw a plan with every kind of disk fault, small log files, and few other faults."""
     return replace(
-        polite_plan(random), segment_bytes=16 << 10, value_bytes=random.choice((0, 3000)), disk_us=(200, 4000),
+        basic_plan(random), segment_bytes=16 << 10, value_bytes=random.choice((0, 3000)), disk_us=(200, 4000),
         faults={
             "power": 600_000, "sync_error": 800_000, "write_error": 1_500_000, "disk_full": 2_000_000,
             "crash_writing": 800_000, "crash_starting": 800_000, "pause": 1_000_000, random.choice(DAMAGE): 2_000_000,
@@ -315,8 +315,8 @@ def disk_plan(random: Random) -> Plan:
     )  # fmt: skip
 
 
-def blocks_plan(random: Random) -> Plan:
-    """Draw a plan like `disk_plan`, on disks where an interrupted write destroys the sectors next to it."""
+def torn_blocks_plan(random: Random) -> Plan:
+    """Draw a plan like `disk`, on disks where an interrupted write destroys the sectors next to it."""
     plan = disk_plan(random)
     faults = {"power": 300_000, "crash_all": 900_000, "crash_writing": 800_000, "crash_starting": 800_000}
     return replace(plan, align=4096, block_bytes=4096, faults=faults)
@@ -334,38 +334,38 @@ def snapshots_plan(random: Random) -> Plan:
     })  # fmt: skip
 
 
-def cuts_plan(random: Random) -> Plan:
-    """Draw a plan in which logs are cut while a new master proposes again what the last one left unfinished.
+def compaction_plan(random: Random) -> Plan:
+    """Draw a plan in which logs are compacted while a new master proposes again what the last one left unfinished.
 
-    Log files are so short that the two records of an entry often lie in different ones. Each log begins after the
-    newest snapshot.
+    Log files are so short that the two records of an entry often lie in different ones. Each log is compacted up to
+    the newest snapshot.
     """
     return replace(
-        relay_plan(random), lossy=True, clients=3, readers=0, pipeline=2, think_us=10_000, fsync="always",
-        segment_bytes=512, snapshot_us=200_000, snapshots_kept=1, faults={"inherit": 100_000},
+        failover_plan(random), lossy=True, clients=3, readers=0, pipeline=2, think_us=10_000, fsync="always",
+        segment_bytes=512, snapshot_us=200_000, snapshots_kept=1, faults={"power_in_takeover": 100_000},
     )  # fmt: skip
 
 
 def sessions_plan(random: Random) -> Plan:
     """Draw a plan in which most writes belong to sessions, while masters, snapshots or clocks change."""
-    draw = random.choice((relay_plan, restart_plan, snapshots_plan, clocks_plan))
+    draw = random.choice((failover_plan, restart_plan, snapshots_plan, clocks_plan))
     return replace(draw(random), readers=1, sessions=random.choice((0.5, 1.0)), value_bytes=random.choice((0, 40)))
 
 
 def memory_plan(random: Random) -> Plan:
     """Draw a plan in which bits change in the memory of replicas, while some take snapshots."""
     return replace(
-        polite_plan(random), replicas=random.choice((1, 3, 3, 5)), drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5,
+        basic_plan(random), replicas=random.choice((1, 3, 3, 5)), drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5,
         value_bytes=random.choice((0, 40, 3000)), keys=random.choice((5, 100)), disk_us=(200, 4000),
         snapshot_us=random.choice((0, 200_000)), fsync="always",
         faults={"flip": 700_000, "flip_deadline": 700_000, "flip_sum": 700_000, "crash": 3_000_000},
     )  # fmt: skip
 
 
-def crammed_plan(random: Random) -> Plan:
+def memory_full_plan(random: Random) -> Plan:
     """Draw a plan in which the memory of the store is full most of the time."""
     return replace(
-        polite_plan(random), value_bytes=3000, keys=40, memory_bytes_max=random.choice((30_000, 60_000)),
+        basic_plan(random), value_bytes=3000, keys=40, memory_bytes_max=random.choice((30_000, 60_000)),
         snapshot_us=random.choice((0, 200_000)), sessions=random.choice((0.0, 0.5)),
     )  # fmt: skip
 
@@ -375,35 +375,35 @@ def watches_plan(random: Random) -> Plan:
     return replace(duel_plan(random), clients=8, readers=0, pipeline=1, think_us=50_000, watches=True)
 
 
-def rotten_plan(random: Random) -> Plan:
-    """Draw a plan like `restart_plan`, in which log entries that peers ask for are missing or damaged."""
+def bit_rot_plan(random: Random) -> Plan:
+    """Draw a plan like `restart`, in which log entries that peers ask for are missing or damaged."""
     return replace(
         restart_plan(random), replicas=random.choice((3, 5)), drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5,
         segment_bytes=1 << 20, faults={"crash": 200_000, "crash_sending": 400_000, "pause": 500_000, "rot": 300_000},
     )  # fmt: skip
 
 
-def full_plan(random: Random) -> Plan:
-    """Draw a plan in which no disk has room for another log file, and the whole cell restarts."""
+def disk_full_plan(random: Random) -> Plan:
+    """Draw a plan in which no disk has space for another log file, and the whole cell restarts."""
     return replace(
-        relay_plan(random), segment_bytes=256 << 10, value_bytes=3000, pipeline=8, think_us=20_000, disk_us=(200, 4000),
-        boost_us=600_000_000, faults={"all_full": 300_000},
+        failover_plan(random), segment_bytes=256 << 10, value_bytes=3000, pipeline=8, think_us=20_000,
+        disk_us=(200, 4000), boost_us=600_000_000, faults={"all_full": 300_000},
     )  # fmt: skip
 
 
-def doomed_plan(random: Random) -> Plan:
-    """Draw a plan in which any number of disks is damaged: the cell may stop, but must not lie."""
+def majority_loss_plan(random: Random) -> Plan:
+    """Draw a plan in which any number of disks is damaged: the cell may stop, but must give no wrong answer."""
     return replace(
         disk_plan(random), doomed=True, replicas=3, drift_ppm=(0, 0, 0), wall_offset_ms=(0, 0, 0),
         faults={"power": 2_000_000, "crash": 300_000} | dict.fromkeys(DAMAGE, 4_000_000),
     )  # fmt: skip
 
 
-def usurp_plan(random: Random) -> Plan:
-    """Draw a plan like `drift_plan`, with so little load that a master that is cut off has nothing in flight."""
+def stale_master_plan(random: Random) -> Plan:
+    """Draw a plan like `drift`, with so little load that a master that is cut off has nothing in flight."""
     return replace(
         drift_plan(random), lossy=True, clients=3, readers=0, pipeline=2, think_us=300_000, boost_us=600_000_000,
-        faults={"usurp": 300_000},
+        faults={"stale_master": 300_000},
     )  # fmt: skip
 
 
@@ -412,7 +412,7 @@ def hang_plan(random: Random) -> Plan:
 
     Some disks hang for longer than any request may wait, while clients stay connected.
     """
-    plan = polite_plan(random)
+    plan = basic_plan(random)
     bound, (lease, lease_master, beat, election) = drift_bound_ppm(*LEASES[0][:2]), LEASES[0]
     return replace(
         plan, lease_us=lease, lease_master_us=lease_master, beat_us=beat, election_us=election, wait_master_us=lease,
@@ -427,98 +427,98 @@ def large_plan(random: Random) -> Plan:
     lease, lease_master, beat, election = LEASES[0]
     size = random.choice((64 << 10, 64 << 10, 64 << 10, 256 << 10))
     return replace(
-        relay_plan(random), lease_us=lease, lease_master_us=lease_master, beat_us=beat, election_us=election, window=16,
-        batch_bytes=size // 2, value_bytes=size, clients=6, readers=0, pipeline=3, think_us=50_000, keys=4,
+        failover_plan(random), lease_us=lease, lease_master_us=lease_master, beat_us=beat, election_us=election,
+        window=16, batch_bytes=size // 2, value_bytes=size, clients=6, readers=0, pipeline=3, think_us=50_000, keys=4,
         write_timeout_us=2_000_000, wait_master_us=2_000_000, segment_bytes=4 << 20,
         bandwidth=size * 1_000_000 // (lease // random.choice((10, 16))), boost_us=600_000_000,
-        faults={"relay": 1_000_000},
+        faults={"double_failover": 1_000_000},
     )  # fmt: skip
 
 
 def mixed_plan(random: Random) -> Plan:
-    """Draw a plan like `relay_plan`, with settings that differ and change at restarts."""
-    plan = replace(_differ(random, relay_plan(random)), changes=0.5)
+    """Draw a plan like `failover`, with settings that differ and change at restarts."""
+    plan = replace(_differ(random, failover_plan(random)), changes=0.5)
     return replace(
-        plan, faults={"relay": 100_000, "crash": 300_000, "quick_restart": 300_000, "slow_disk": 500_000},
+        plan, faults={"double_failover": 100_000, "crash": 300_000, "quick_restart": 300_000, "slow_disk": 500_000},
     )  # fmt: skip
 
 
 def clocks_plan(random: Random) -> Plan:
-    """Draw a plan like `relay_plan`, with wall clocks that are wrong by days and years."""
-    plan = replace(relay_plan(random), replicas=random.choice((2, 3, 3, 5)))
+    """Draw a plan like `failover`, with wall clocks that are wrong by days and years."""
+    plan = replace(failover_plan(random), replicas=random.choice((2, 3, 3, 5)))
     right = (0,) * plan.replicas
-    faults = {"relay": 200_000, "crash": 500_000}
+    faults = {"double_failover": 200_000, "crash": 500_000}
     if random.random() < 0.5:
         return replace(plan, drift_ppm=right, wall_offset_ms=right, faults=faults | {"wall_wrong": 300_000})
     return replace(plan, drift_ppm=right, wall_offset_ms=_draw_wrong(random, right), faults=faults)
 
 
-def crowd_plan(random: Random) -> Plan:
+def large_cell_plan(random: Random) -> Plan:
     """Draw a plan for cells of seven and nine, with a slow minority and frames that arrive twice."""
     replicas = random.choice((7, 9))
     return replace(
-        relay_plan(random), replicas=replicas, clients=3, readers=1, think_us=20_000, lossy=True, repeat=0.5, loss=0.02,
-        slow=_draw_slow(random, replicas), drift_ppm=(0,) * replicas,
+        failover_plan(random), replicas=replicas, clients=3, readers=1, think_us=20_000, lossy=True, repeat=0.5,
+        loss=0.02, slow=_draw_slow(random, replicas), drift_ppm=(0,) * replicas,
         wall_offset_ms=_draw_wrong(random, (0,) * replicas),
-        faults={"relay": 200_000, "crash": 500_000, "disk_hang": 1_000_000},
+        faults={"double_failover": 200_000, "crash": 500_000, "disk_hang": 1_000_000},
     )  # fmt: skip
 
 
-def eager_plan(random: Random) -> Plan:
-    """Draw a plan like `relay_plan`, with clients that never wait for replies.
+def open_loop_plan(random: Random) -> Plan:
+    """Draw a plan like `failover`, with clients that never wait for replies.
 
     They stay with the replica that owes them a reply; most of them are at a replica that forwards. Masters also pause.
     """
-    plan = relay_plan(random)
+    plan = failover_plan(random)
     return replace(
         plan, lossy=random.random() < 0.3, redirect=0, eager=0.9, arrival_us=20_000, unanswered=64,
         stays_us=60_000_000, seated=0.9, resp3=0.2, slow_readers=0.2, window_bytes=random.choice((100, 4000)),
         nap_us=30_000, readers=1, clients=5, pipeline=8, keys=6, think_us=20_000, value_bytes=random.choice((0, 40)),
         window=random.choice((2, 16)), write_timeout_us=random.choice((480_000, 4_000_000)),
-        faults={"relay": 200_000, "pause": 150_000, "stall": 300_000, "reset": 500_000},
+        faults={"double_failover": 200_000, "pause": 150_000, "stall": 300_000, "reset": 500_000},
         send_bytes=random.choice((4 << 20, 4 << 20, 2000)),
     )  # fmt: skip
 
 
 def bulk_plan(random: Random) -> Plan:
-    """Draw a plan like `eager_plan`, in which many clients read large values at once: the replies exceed one frame."""
+    """Draw a plan like `open_loop`, in which clients read many large values: the replies exceed one frame."""
     return replace(
-        eager_plan(random), lossy=False, redirect=2, eager=1.0, seated=1.0, slow_readers=0.0, readers=2, clients=5,
+        open_loop_plan(random), lossy=False, redirect=2, eager=1.0, seated=1.0, slow_readers=0.0, readers=2, clients=5,
         keys=8, arrival_us=400_000, value_bytes=200_000, batch_bytes=1 << 20, segment_bytes=1 << 20,
         write_timeout_us=4_000_000, faults={"pause": 300_000, "stall": 300_000},
     )  # fmt: skip
 
 
-def choke_plan(random: Random) -> Plan:
-    """Draw a plan like `eager_plan`, with requests so long that three of them fill the channel to the master.
+def backpressure_plan(random: Random) -> Plan:
+    """Draw a plan like `open_loop`, with requests so long that three of them fill the channel to the master.
 
     The requests ask for keys that do not exist, so that none of this is written.
     """
     return replace(
-        eager_plan(random), lossy=False, redirect=2, eager=1.0, seated=1.0, slow_readers=0.0, readers=0, clients=10,
+        open_loop_plan(random), lossy=False, redirect=2, eager=1.0, seated=1.0, slow_readers=0.0, readers=0, clients=10,
         pipeline=2, arrival_us=150_000, long_keys=0.4, value_bytes=0, value_bytes_max=16 << 20,
         write_timeout_us=4_000_000, bandwidth=200_000_000, send_bytes=4 << 20,
-        faults={"pause": 1_000_000, "relay": 1_000_000},
+        faults={"pause": 1_000_000, "double_failover": 1_000_000},
     )  # fmt: skip
 
 
 def malformed_plan(random: Random) -> Plan:
-    """Draw a plan like `draw_plan`, in which replicas also send each other values that no replica sends."""
+    """Draw a plan like `swarm`, in which replicas also send each other values that no replica sends."""
     plan = draw_plan(random)
     if plan.replicas == 1:
-        plan = relay_plan(random)
+        plan = failover_plan(random)
     return replace(plan, faults={**plan.faults, "malformed": 50_000})
 
 
 def busy_plan(random: Random) -> Plan:
-    """Draw a plan like `eager_plan`, with more requests at once than one turn handles.
+    """Draw a plan like `open_loop`, with more requests at once than one turn handles.
 
     There are many clients, with long pipelines.
     """
     return replace(
-        eager_plan(random), work_max=random.choice((1000, 4000)), clients=6, pipeline=32, arrival_us=100_000,
+        open_loop_plan(random), work_max=random.choice((1000, 4000)), clients=6, pipeline=32, arrival_us=100_000,
         value_bytes=random.choice((40, 6000)), segment_bytes=1 << 20, keys=4,
-        think_us=60_000, window=2, faults={"pause": 200_000, "stall": 200_000, "relay": 500_000},
+        think_us=60_000, window=2, faults={"pause": 200_000, "stall": 200_000, "double_failover": 500_000},
     )  # fmt: skip
 
 
@@ -526,7 +526,7 @@ def _under_load(random: Random) -> Plan:
     # A cell of three on a good network, for the steady client and two others.
     lease, lease_master, beat, election = LEASES[-1]
     return replace(
-        relay_plan(random), lease_us=lease, lease_master_us=lease_master, beat_us=beat, election_us=election,
+        failover_plan(random), lease_us=lease, lease_master_us=lease_master, beat_us=beat, election_us=election,
         boost_us=600_000_000, window=16, batch_bytes=1 << 20, wait_master_us=2_000_000, write_timeout_us=2_000_000,
         clients=2, readers=0, pipeline=2, think_us=30_000, unanswered=128, delay_us=(30, 200), turn_us=(10, 300),
         segment_bytes=64 << 10, fsync="always",
@@ -570,22 +570,33 @@ def distant_plan(random: Random) -> Plan:
 def runbook_plan(random: Random) -> Plan:
     """Draw a plan in which an operator takes backups and recovers damaged disks, while masters change."""
     return replace(
-        relay_plan(random), replicas=random.choice((1, 1, 2, 3, 3, 5)), drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5,
+        failover_plan(random), replicas=random.choice((1, 1, 2, 3, 3, 5)), drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5,
         clients=3, readers=0, think_us=40_000, keys=20, value_bytes=random.choice((0, 300)), segment_bytes=16 << 10,
         snapshot_us=random.choice((0, 300_000, 300_000)),
-        faults={"recover": 600_000, "backup": 600_000, "relay": 600_000, "crash": 800_000},
+        faults={"recover": 600_000, "backup": 600_000, "double_failover": 600_000, "crash": 800_000},
     )  # fmt: skip
 
 
-PLANS = {
-    "swarm": draw_plan, "polite": polite_plan, "relay": relay_plan, "lossy": lossy_plan, "restart": restart_plan,
-    "boost": boost_plan, "drift": drift_plan, "aimed": aimed_plan, "disk": disk_plan, "doomed": doomed_plan,
-    "pieces": pieces_plan, "usurp": usurp_plan, "hang": hang_plan, "large": large_plan, "mixed": mixed_plan,
-    "clocks": clocks_plan, "crowd": crowd_plan, "eager": eager_plan, "bulk": bulk_plan, "choke": choke_plan,
-    "malformed": malformed_plan, "busy": busy_plan, "rotten": rotten_plan, "full": full_plan, "duel": duel_plan,
-    "sever": sever_plan, "images": images_plan,
-    "backups": backups_plan, "blocks": blocks_plan, "ends": ends_plan, "snapshots": snapshots_plan,
-    "cuts": cuts_plan, "memory": memory_plan, "crammed": crammed_plan, "sessions": sessions_plan,
-    "watches": watches_plan, "steady": steady_plan, "small_disk": small_disk_plan,
-    "distant": distant_plan, "runbook": runbook_plan,
+# Names that plans had in a release.
+FORMER_PLANS = {
+    "polite": "basic", "relay": "failover", "aimed": "targeted", "doomed": "majority_loss", "pieces": "fragments",
+    "usurp": "stale_master", "eager": "open_loop", "choke": "backpressure", "rotten": "bit_rot", "full": "disk_full",
+    "sever": "disconnect", "images": "vm_pause", "backups": "rollback", "blocks": "torn_blocks", "ends": "torn_tail",
+    "cuts": "compaction", "crammed": "memory_full", "crowd": "large_cell",
 }  # fmt: skip
+
+
+class _Plans(dict[str, Callable[[Random], Plan]]):
+    def __missing__(self, former: str) -> Callable[[Random], Plan]:
+        return self[FORMER_PLANS[former]]
+
+
+PLANS = _Plans(swarm=draw_plan)
+PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
+    basic_plan, failover_plan, lossy_plan, restart_plan, boost_plan, drift_plan, targeted_plan, disk_plan,
+    majority_loss_plan, fragments_plan, stale_master_plan, hang_plan, large_plan, mixed_plan, clocks_plan,
+    large_cell_plan, open_loop_plan, bulk_plan, backpressure_plan, malformed_plan, busy_plan, bit_rot_plan,
+    disk_full_plan, duel_plan, disconnect_plan, vm_pause_plan, rollback_plan, torn_blocks_plan, torn_tail_plan,
+    snapshots_plan, compaction_plan, memory_plan, memory_full_plan, sessions_plan, watches_plan, steady_plan,
+    small_disk_plan, distant_plan, runbook_plan,
+))  # fmt: skip

@@ -1,4 +1,4 @@
-"""Shrinking of a failing run: fewer faults, fewer standing troubles, less load, less time.
+"""Shrinking of a failing run: fewer faults, fewer standing conditions, less load, less time.
 
 Each fault has its own randomness, so leaving one out changes no choice of another. The smaller run fails too, perhaps
 at another check than the first one.
@@ -9,8 +9,8 @@ from dataclasses import dataclass, replace
 from math import ceil
 from types import ModuleType
 
-from ..judge.outcome import Outcome
-from .case import Case, troubles
+from ..checks.outcome import Outcome
+from .case import Case, conditions
 
 # The load: fields of the plan, and their least sensible values.
 LEAST = {"clients": 1, "readers": 0, "pipeline": 1, "keys": 1, "value_bytes": 0}
@@ -117,7 +117,7 @@ def shrink(case: Case, core: ModuleType | None = None, told: Told | None = None)
     outcome = world.run()
     if outcome.violation is None:
         return None
-    names = (*(fault.name for fault in outcome.schedule), *troubles(world.plan))
+    names = (*(fault.name for fault in outcome.schedule), *conditions(world.plan))
     small = replace(case, only=names, without=())
     if not shrinker.violates(small):
         raise ShrinkFailed(f"seed {case.seed}: what did not happen, left out, changes the run")

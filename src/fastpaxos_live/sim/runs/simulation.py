@@ -22,19 +22,19 @@ from ..cell.plan import Plan
 from ..cell.streams import Streams
 from ..cell.world import Backup, Restart
 from ..cell.writer import RETRY_US
-from ..faults.lasting import LASTING, PERIODS, draw_broken, pairs_cut, start_flapping
+from ..checks.history import Clocks, Log, check_answers, check_scans, chosen_values
+from ..checks.invariants import CellCheck, Violation
+from ..checks.linear import GaveUp, check_history
+from ..checks.model import Model
+from ..checks.outcome import Happened, Outcome
+from ..checks.progress import Progress
+from ..checks.requests import FOREVER, Request
+from ..checks.restarted import RestartedCheck
+from ..checks.trace import Trace
+from ..faults.permanent import PERIODS, PERMANENT, draw_broken, pairs_cut, start_flapping
 from ..faults.runbook import check_backup, restore
 from ..faults.schedule import Schedule
-from ..judge.invariants import CellCheck, Violation
-from ..judge.linear import GaveUp, check_history
-from ..judge.model import Model
-from ..judge.outcome import Happened, Outcome
-from ..judge.progress import Progress
-from ..judge.requests import FOREVER, Request
-from ..judge.restarted import RestartedCheck
-from ..judge.trace import Trace
-from ..judge.witness import Clocks, Log, check_answers, check_scans, chosen_values
-from ..load.eager import new_client
+from ..load.open_loop import new_client
 from ..load.selection import possible
 from ..load.steady import SteadyClient
 from .plans import draw_plan
@@ -47,7 +47,7 @@ BROKEN_US = 8_000_000  # more for each replica that stays broken: clients notice
 SETTLE_LEASES = 5  # from the end of the faults: time for the elections that they caused
 CHANGES_MAX = 1  # of the mastership after that, until the end of the run
 WATCH_LEASES = 15  # from the end of the faults, at least, if a minority stays broken
-SEARCH_EVERY = 4  # one seed in this many is also judged by `linear.py`
+SEARCH_EVERY = 4  # one seed in this many is also checked by `linear.py`
 STEP_US = 50_000  # between two checks whether the cell is healthy
 SECOND_PHASE_S = 1.0  # of load after `recover` or `restore`; it goes on until all replicas have rebuilt
 GARBAGE = 200_000, 20, 20  # thresholds of Python's collector: a run makes many objects, and hardly any cycles
@@ -215,11 +215,11 @@ class Simulation:
         if self.broken:  # a flapping one may be master, and cut off just now
             patience = max(patience, self.end - self.heal_at + int(PERIODS[1] * self.plan.silence_us_max))
         if not self.plan.doomed:
-            self._await(self._unwell, patience, "not live")
+            self._await(self._problem, patience, "not live")
             self._check_churn()
             lost = [node.id for node in self.nodes[1:] if node.id in self.broken or node.damage]
             if len(lost) > (self.plan.replicas - 1) // 2:
-                raise Violation(f"mistake in the simulator: {lost} are broken for good, more than a minority")
+                raise Violation(f"bug in the simulator: {lost} are permanently broken, more than a minority")
         for node in self.nodes[1:]:
             if node.replica is not None and not node.damage:
                 node.revive()
@@ -245,9 +245,9 @@ class Simulation:
         # runs.
         self.faulty = False
         random, replicas = Random(f"{self.seed} broken"), self.plan.replicas
-        sound = [node.id for node in self.nodes[1:] if not node.damage and not node.is_mute()]
+        sound = [node.id for node in self.nodes[1:] if not node.damage and not node.is_non_voting()]
         drawn = {} if self.plan.steady_us else draw_broken(random, sound, len(sound) - replicas // 2 - 1)
-        self.broken = {replica: kind for replica, kind in drawn.items() if self.faults.takes(f"{LASTING}#{replica}")}
+        self.broken = {replica: kind for replica, kind in drawn.items() if self.faults.takes(f"{PERMANENT}#{replica}")}
         self.network.heal(pairs_cut(random, self.broken, replicas))
         for node in self.nodes[1:]:
             node.dying = node.stall = node.disk.trouble = node.writer.before_read = None
@@ -260,11 +260,11 @@ class Simulation:
                 node.down_for_good = True
                 node.crash()
             if node.damage and self.plan.replicas > 2 and not self.plan.doomed:
-                node.crash()  # it may not have noticed; its next life does, and begins anew
+                node.crash()  # it may not have noticed; its next start does, and it rebuilds
             self.after(1000, node.start)
         for replica, kind in self.broken.items():
-            self.count(f"{LASTING}_{kind}")
-            self.faults.note(f"{LASTING}#{replica}", kind)
+            self.count(f"{PERMANENT}_{kind}")
+            self.faults.note(f"{PERMANENT}#{replica}", kind)
             if kind == "flapping":
                 start_flapping(self, random, replica)
             self.end = max(self.end, self.heal_at + WATCH_LEASES * self.plan.silence_us_max)
@@ -280,9 +280,9 @@ class Simulation:
         settled = self._settled_at()
         changes = sum(time > settled and replica not in self.broken for time, replica in self.elected)
         if changes > CHANGES_MAX:
-            raise Violation(f"the mastership changed {changes} times since {settled / 1e6:.6f}, when it was settled")
+            raise Violation(f"the mastership changed {changes} times since {settled / 1e6:.6f}, without a fault")
 
-    def _unwell(self) -> str | None:
+    def _problem(self) -> str | None:
         for client in self.clients:
             if not client.done:
                 return f"client {client.id} waits for answers"
@@ -295,14 +295,14 @@ class Simulation:
         views = [self.check.views[id] for id in near]
         if not views:
             return f"no replica hears the master {serving[0]}"
-        if mute := [id for id in near if self.nodes[id].is_mute()]:
-            return f"replicas {mute} have new disks, and do not count yet"
+        if rebuilding := [id for id in near if self.nodes[id].is_non_voting()]:
+            return f"replicas {rebuilding} are rebuilding, and do not vote yet"
         if min(view.applied for view in views) < max(view.committed for view in views):
             return f"replicas have applied {[view.applied for view in views]}"
         if wrong := [id for id in near if self.nodes[id].memory.values]:
-            return f"replicas {wrong} have wrong values, and have not found them"
+            return f"replicas {wrong} have not detected their corrupted values"
         if (wrong := [id for id in near if self.nodes[id].memory.sum]) and len(near) > self.plan.replicas // 2 + 1:
-            return f"replicas {wrong} have another state than a majority, and go on"
+            return f"replicas {wrong} go on though their state diverges from the majority"
         return None
 
     def _check_answers(self) -> None:
@@ -345,7 +345,7 @@ class Simulation:
         return None
 
     def _clocks(self) -> Clocks:
-        # The clocks of a majority limit how far ahead the time in force may be. Those of a minority don't count, except
+        # The clocks of a majority limit how far ahead the log time may be. Those of a minority don't count, except
         # for the bound up to which a new master believes its clock.
         plan = self.plan
         ahead = sorted((node.wall_ahead_ms for node in self.nodes[1:]), reverse=True)
@@ -360,7 +360,7 @@ class Simulation:
         )
 
     def _expiry_error_us(self) -> int:
-        # The time in force may run ahead of true time by the spread of the wall clocks, and by the drift since the
+        # The log time may run ahead of true time by the spread of the wall clocks, and by the drift since the
         # start.
         clocks = self._clocks()
         wall_error_ms = clocks.ahead_ms + clocks.behind_ms
@@ -369,7 +369,7 @@ class Simulation:
 
 class _Rejoining(Node):
     def forget(self, lost: str) -> None:
-        if self.is_mute():  # it may have met a stale replica first, and adopted the abandoned generation
+        if self.is_non_voting():  # it may have met a stale replica first, and adopted the abandoned generation
             self.damage, self.sure = "recover", False
         super().forget(lost)
 
@@ -397,7 +397,7 @@ class SecondPhase(Simulation):
         self.check = check = RestartedCheck(self.check, first.check, restart.kept, restart.stale)
         self.written += [check.groups, *first.written]
         self._stale = check.stale
-        super()._build(lambda name: not name.startswith(LASTING) and first.faults.takes(name))
+        super()._build(lambda name: not name.startswith(PERMANENT) and first.faults.takes(name))
 
     def _format_disks(self) -> None:
         for node, before in zip(self.nodes[1:], self._first.nodes[1:], strict=True):
@@ -410,8 +410,8 @@ class SecondPhase(Simulation):
         node.offline = False
         node.start()
 
-    def _unwell(self) -> str | None:
-        return f"replicas {sorted(self._stale)} do not rebuild" if self._stale else super()._unwell()
+    def _problem(self) -> str | None:
+        return f"replicas {sorted(self._stale)} do not rebuild" if self._stale else super()._problem()
 
     def _settled_at(self) -> int:
         return FOREVER  # each replica that votes again ends a mastership

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from itertools import islice
 from multiprocessing import get_context
 
-from ..judge.outcome import Outcome
+from ..checks.outcome import Outcome
 from .case import Case, run_case
 
 AHEAD = 8  # cases that each worker gets in advance

@@ -1,11 +1,11 @@
 """A search for a linearizable order of the answers, key by key, after Wing & Gong and Lowe, with a memo.
 
-This is a second opinion next to `witness.py`: it knows nothing of the log, but takes long if many outcomes are unknown.
+This is a second opinion next to `history.py`: it knows nothing of the log, but takes long if many outcomes are unknown.
 
 A history is linearizable if and only if the history of each object is, so each is searched alone. An object is a key,
 or all accounts of a database (`ACCOUNTS`): transfers and reads of several accounts must have one order. The parts of a
 MultiOp for one object are one operation. Those for different objects count as several at the same time, as MSET, MSETNX
-and MGET do. That demands less than they promise, and never more; the witness checks that they are one operation.
+and MGET do. That demands less than they promise, and never more; `history.py` checks that they are one operation.
 
 The search keeps a set of completed operations and the state that they lead to. An operation may come next if no other
 missing one had been answered before it was sent. An operation of unknown outcome was never answered, and need not come
@@ -186,7 +186,7 @@ class Search:
             for index, op in enumerate(some):
                 op.index = index
         self.error_us = error_us
-        self.sights = Sights(ops, self.known)
+        self.observations = Observations(ops, self.known)
         self.tried: dict[tuple[int, State, bool], list[int]] = {}
         self.states = 0
         self.heap: list[tuple[int, int, int, Place]] = []
@@ -260,7 +260,7 @@ class Search:
                 move = place.answered(op, new)
                 if new == place.state and op.is_idle():
                     return [move], True
-                if not self.sights.exclude(op, place.state, new, move.done):
+                if not self.observations.exclude(op, place.state, new, move.done):
                     moves.append(move)
         moves.reverse()
         return moves, False
@@ -277,7 +277,7 @@ class Search:
             if place.used >> op.index & 1 or place.guessed and op.kind in BLIND_UNKNOWN:
                 continue
             for new in after(place.state, op, self.error_us, op.answered):
-                if new == place.state or self.sights.exclude(op, place.state, new, place.done):
+                if new == place.state or self.observations.exclude(op, place.state, new, place.done):
                     continue
                 shows = any(
                     next(after(new, seen, self.error_us, seen.answered), self) is not self
@@ -298,7 +298,7 @@ class Search:
         )
 
 
-class Sights:
+class Observations:
     """Conclusions from the values in the answers: an order that makes an answer impossible is not followed any further.
 
     They hold only if no value is written twice or begins with another. Then no value comes back, and a value in an

@@ -1,6 +1,6 @@
-"""A plain model of the database: the state that a log of values leads to, and the answer of each write.
+"""A plain model of the database: the state that a log leads to, and the answer of each write.
 
-It is written from docs/protocol.md ("Epoch", "Time") and the meaning of the commands, to be compared with the product.
+It is written from docs/internals/protocol.md and the meaning of the commands, to be compared with the product.
 """
 
 from collections.abc import Callable
@@ -24,7 +24,7 @@ Last = tuple[int, object, int]
 
 
 class Model:
-    """Keys, deadlines, the time in force and the epoch."""
+    """Keys, deadlines, the log time and the epoch."""
 
     def __init__(self) -> None:
         self.created: dict[int, int] = {}  # since the epoch began: the last write that created a key with such a hash
@@ -39,7 +39,7 @@ class Model:
         self.stamp = 1  # counts writes, also those within a MultiOp: the version of a key is that of its last change
 
     def begin(self, header: Value) -> list[bytes]:
-        """Begin the next value of the log, without its operations; return the keys that expired."""
+        """Begin the next log entry, without its operations; return the keys that expired."""
         if header.kind == EPOCH:
             self.epoch += 1
             self.told_ms = self.time_ms + SHOWN_AHEAD_MS
@@ -59,7 +59,7 @@ class Model:
         return due
 
     def operations(self, header: Value, value: bytes) -> list[bytes]:
-        """Return the operations of a value that have an effect: none if it was sealed in another epoch."""
+        """Return the operations of a log entry that have an effect: none if it was sealed in another epoch."""
         if header.kind != OPERATIONS or header.epoch != self.epoch:
             return []
         operations = []
@@ -96,7 +96,7 @@ class Model:
         return replies if flags & operations.MULTIOP_PLAIN else [results, replies], keys
 
     def _session(self, opcode: int, arg: int, items: Items) -> tuple[object, list[bytes]]:
-        # docs/commands.md, "Sessions"
+        # docs/clients.md
         if opcode == operations.OP_SESSION_OPEN:
             id = b"%d-%d" % (self.time_ms, self.stamp)
             self.sessions[id] = 0, None, self.time_ms + SESSION_MS
@@ -138,7 +138,7 @@ class Model:
             self.entries[key] = value, deadline, self.stamp
             self.next_deadline = min(self.next_deadline, deadline)
         else:
-            self.entries.pop(key, None)  # a key that is already due is not kept
+            self.entries.pop(key, None)  # a key that has already expired is not kept
 
     # --- reads
     def _literal(self, flags: int, arg: int, items: Items) -> object:

@@ -1,6 +1,6 @@
-"""The witness: it checks that the answers are linearizable, and that the applied log explains each of them.
+"""The history check: the answers are linearizable, and the applied log explains each of them.
 
-All replicas applied the same values, which `invariants.py` checks. The witness replays them in a plain model of the
+All replicas applied the same log, which `invariants.py` checks. This check replays it in a plain model of the
 database (`model.py`). That gives each write a *place*, a number that grows along the log, and its reply, and it gives
 each key its states from place to place. The log explains a history of requests if each request can get a place such
 that
@@ -13,7 +13,7 @@ that
 * a request that was sent after the answer to another one comes after it; the order of a connection binds, too;
 * some replica had applied the place when the request was answered, and none had applied that of a write when it was
   sent;
-* keys vanish exactly at their deadlines in the log's own time, and that time follows the true one as well as the clocks
+* keys vanish exactly at their deadlines in log time, and that time follows the true one as well as the clocks
   of the cell allow: no key vanishes early, and none is shown late;
 * the remaining time of a key counts from a time that is not below the log's at that place, that the clocks allow, and
   that is not below the time of any such answer given before the request was sent, by any master.
@@ -56,7 +56,7 @@ def chosen_values(written: list[list[bytes]], checksums: dict[int, int]) -> list
 
 
 def _collect(group: bytes, checksums: dict[int, int], found: dict[int, bytes]) -> None:
-    # docs/design.md, "Frame" and "Log on disk".
+    # docs/internals/formats.md.
     at, end = HEADER_BYTES, HEADER_BYTES + int.from_bytes(group[32:40], "little")
     while at < end:
         following = at + int.from_bytes(group[at + 16 : at + 20], "little")
@@ -72,13 +72,13 @@ class Clocks(NamedTuple):
     """The errors of a cell's wall clocks against the true time, over a whole run."""
 
     wall_ms: int = 0  # the true one when the run begins
-    ahead_ms: int = 0  # how far the time in force may be ahead
+    ahead_ms: int = 0  # how far the log time may be ahead
     behind_ms: int = 0
     drift_ppm: int = 0  # of the clocks that drive the log's time
     late_us: int = 0  # from a request to its execution, if the clock was read before it came
 
     def latest_ms(self, now: int) -> int:
-        """Return the highest time that may be in force at true time `now` (us)."""
+        """Return the highest log time that is possible at true time `now` (us)."""
         return self.wall_ms + now // 1000 + self.ahead_ms + self._error(now)
 
     def earliest_ms(self, now: int) -> int:
@@ -116,7 +116,7 @@ class Log:
         self.model = Model()
         self.applied_at = [0, *applied_at]  # from here on indexed by instance
         self.starts = [0]  # first place of each instance
-        self.times = [0]  # time in force
+        self.times = [0]  # log time
         self.told = [0]  # the time from which a write counts the time left
         self.states: dict[bytes, Places] = {}  # by key: Entry or None
         self.writes: dict[bytes, Places] = {}  # by operation: its replies
@@ -181,7 +181,7 @@ class Log:
         return states.what[index - 1], states.places[index] if index < len(states.places) else NEVER
 
 
-class Witness:
+class HistoryCheck:
     """One history against one log."""
 
     def __init__(self, history: list[Request], log: Log, clocks: Clocks) -> None:
@@ -202,7 +202,7 @@ class Witness:
         for instance, (time, now) in enumerate(zip(log.times, log.applied_at, strict=True)):
             if time > self.clocks.latest_ms(now):
                 ahead = time - self.clocks.latest_ms(now)
-                return f"the time in force at instance {instance} is {ahead} ms ahead of what the clocks allow"
+                return f"the log time at instance {instance} is {ahead} ms ahead of what the clocks allow"
         return None
 
     def _explain(self) -> str | None:
@@ -280,7 +280,7 @@ class Witness:
             return f"instance {instance} has it, applied only at {applied / 1e6:.6f}"
         if alone and log.times[instance] < self.clocks.earliest_ms(request.asked):
             early = self.clocks.earliest_ms(request.asked) - log.times[instance]
-            return f"the time in force at instance {instance} is {early} ms earlier than the clocks allow"
+            return f"the log time at instance {instance} is {early} ms earlier than the clocks allow"
         return None
 
     # --- reads
@@ -349,7 +349,7 @@ class Witness:
             return reply == (-2 if entry is None else -1)
         if not isinstance(reply, int) or reply < 0:
             return False
-        in_force = self.log.times[self.log.instance(place)]
+        log_time = self.log.times[self.log.instance(place)]
         shown = entry[1] - reply
         latest = min(clocks.latest_ms(request.answered), self.log.times[self.log.instance(until)])
         if shown > latest + SHOWN_AHEAD_MS:
@@ -359,8 +359,8 @@ class Witness:
                 self.back = self.shown - shown
                 return False
             # By the clock, except for a master that can't log the time because its disk is full.
-            earliest = min(clocks.earliest_ms(request.asked - clocks.late_us), in_force + SHOWN_AHEAD_MS)
-            if shown < max(in_force, earliest):
+            earliest = min(clocks.earliest_ms(request.asked - clocks.late_us), log_time + SHOWN_AHEAD_MS)
+            if shown < max(log_time, earliest):
                 return False
         request.shown = max(request.shown, shown)
         return True
@@ -410,7 +410,7 @@ def shown(kind: Kind, entries: list[Entry | None]) -> object:
 
 def check_answers(history: list[Request], log: Log, clocks: Clocks) -> str | None:
     """Return None if the log explains all answers of the history, else the first one that it does not."""
-    return Witness(history, log, clocks).run()
+    return HistoryCheck(history, log, clocks).run()
 
 
 class Iteration(NamedTuple):

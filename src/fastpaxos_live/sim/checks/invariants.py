@@ -1,22 +1,22 @@
 """The invariants: conditions that hold in a cell after every turn of any replica, whatever fails.
 
- 1. An instance has one value: all replicas apply the same one, in every life. No later acceptance contradicts a value
-    that the acceptances on the disks have made chosen (`Chosen`), and no other value is committed or learned.
- 2. Each replica applies 1, 2, 3, ... in each life; the database and its epoch are a function of the instance.
+ 1. An instance has one value: all replicas apply the same one, in every incarnation. No later acceptance contradicts
+    a value that the acceptances on the disks have made chosen (`Chosen`), and no other value is committed or learned.
+ 2. Each replica applies 1, 2, 3, ... in each incarnation; the database and its epoch are a function of the instance.
  3. At most one replica at a time serves under a lease, in true time.
- 4. No promise goes back: not in memory during a life, and not across a crash once it was durable or sent.
+ 4. No promise goes back: not in a running process, and not across a crash once it was durable or sent.
  5. The epoch never goes back. One mastership has one epoch, and no other has the same. Clients are shown the epoch of
     the mastership under way. So two replies agree if and only if one mastership lasted all the time between (PML 5.3).
  6. For one lease after a start a replica makes no new promise; it only repeats earlier ones. While a master may still
-    rely on an answer of this replica, of this life or an earlier one, the replica promises nothing to any other.
- 7. A master relies on an answer for no longer than a new life of the replica would be silent. Promises, including the
+    rely on an answer of this replica, also from before a restart, the replica promises nothing to any other.
+ 7. A master relies on an answer for no longer than the replica would be silent after a restart. Promises, including the
     candidate's own, and acknowledgements are sent only when they are durable.
- 8. A proposal at a number lies above the chosen marks in the promises of a majority for that number. If a master goes
+ 8. A proposal at a number lies above the commit indexes in the promises of a majority for it. If a master goes
     on in its epoch at a higher number, that majority had nothing there with a number above the previous one.
- 9. However many keys there are, the work that a value causes in the database besides its operations is bounded.
-10. A replica ends when it is shown that its log is not as it wrote it, if a later group says that it was durable.
-11. A replica that does not count, because its disk is new, neither answers a master nor runs for election.
-12. A log that is shortened keeps the last durable record of each entry that no snapshot has.
+ 9. However many keys there are, the work that a log entry causes in the database besides its operations is bounded.
+10. A replica ends when it reads a corrupt part of its log that a later group records as durable.
+11. A non-voting replica, whose disk is new, neither answers a master nor runs for election.
+12. A compacted log keeps the last durable record of each entry that no snapshot has.
 """
 
 from bisect import bisect_left
@@ -112,13 +112,13 @@ class ReplicaView:
         self.kept = 0  # highest promise that is durable: survives a crash
         self.granted: dict[int, tuple[int, int]] = {}
         """Master -> number, and the newest time of its clock that an answer to it named. Survives a crash, too."""
-        self.accepted: dict[int, int] = {}  # number -> everything of its reign up to that instance is durable
+        self.accepted: dict[int, int] = {}  # number -> everything accepted at it up to that instance is durable
         self.reign = 0  # the number accepted last, durably
         self.records: dict[int, int] = {}  # instance -> position of the group with its last durable record
         self.begin(0)
 
     def begin(self, quiet_until: int, recovered: int = 0) -> None:
-        """Begin a life, silent until `quiet_until` (us, its clock), with the promise `recovered` from its disk."""
+        """Begin an incarnation, silent until `quiet_until` (us, its clock), with the promise `recovered`."""
         self.applied = 0
         self.promised = 0
         self.reigns: int | None = None  # the epoch in which it serves
@@ -150,12 +150,12 @@ class CellCheck:
         self.views = [ReplicaView() for _ in range(replicas + 1)]
         self.values: dict[int, int] = {}  # instance -> checksum of the value applied there
         self.applied_at: list[int] = []  # true time when the first replica did so, from instance 1 on
-        self.states: dict[int, tuple[int, int]] = {}  # instance -> sum over the database, epoch
+        self.states: dict[int, tuple[int, int]] = {}  # instance -> state checksum, epoch
         self.chosen = Chosen(replicas)
         self.masters: dict[int, int] = {}  # epoch -> the replica that served in it
         self.began: list[tuple[int, int]] = []  # true time at which each mastership began, and its epoch
         self.promises: dict[int, dict[int, list[tuple[int, dict[int, int]]]]] = {}
-        """Number -> replica that promised it -> each time: its chosen mark, and the number of each entry it sent."""
+        """Number -> replica that promised it -> each time: its commit index, and the number of each entry it sent."""
         self.lowest: dict[int, int] = {}  # number -> the lowest instance that was proposed at it
         self._others = replicas // 2  # a majority together with the replica itself
 
@@ -176,7 +176,7 @@ class CellCheck:
                 )
 
     def loaded(self, replica: int, instance: int) -> None:
-        """Note that a new life of `replica` begins with a snapshot: its log has no values up to `instance`."""
+        """Note that `replica` starts from a snapshot: its log has no entries up to `instance`."""
         if instance not in self.values:
             raise Violation(f"replica {replica} has a snapshot of instance {instance}, which no replica applied")
         self.views[replica].applied = instance
@@ -187,7 +187,7 @@ class CellCheck:
     ) -> None:
         """Check the `Replica.glance` after a turn at true time `now`; the lease ends at true time `lease_end`.
 
-        Without `honest` a fault has changed the sum over the state.
+        Without `honest` a fault has changed the state checksum.
         """
         view = self.views[replica]
         applied, committed, promised, epoch, state_sum, serving, _ = seen
@@ -203,12 +203,12 @@ class CellCheck:
             return
         view.seen = state
         if applied != view.applied:
-            raise Violation(f"replica {replica} says it applied up to {applied}, it showed up to {view.applied}")
+            raise Violation(f"replica {replica} reports {applied} as applied, but delivered up to {view.applied}")
         if applied and honest:
             known = self.states.setdefault(applied, (state_sum, epoch))
             if known != (state_sum, epoch):
                 raise Violation(
-                    f"replica {replica} has state {state_sum:016x} in epoch {epoch} at instance {applied}, "
+                    f"state divergence at instance {applied}: replica {replica} has {state_sum:016x} in epoch {epoch}, "
                     f"another {known[0]:016x} in epoch {known[1]}"
                 )
         if epoch < view.epoch:
@@ -240,8 +240,8 @@ class CellCheck:
             or removed > REMOVED_KEYS * values + 2 * REMOVED_KEYS_EACH * operations  # MOVE: from two databases
         ):
             raise Violation(
-                f"replica {replica} moved {moved} and swept {swept} slots, and removed {removed} keys that were due, "
-                f"to apply {operations} operations of {values} values with {added} new keys"
+                f"replica {replica} moved {moved} and swept {swept} slots, and removed {removed} expired keys, "
+                f"to apply {operations} operations of {values} entries with {added} new keys"
             )
         view.worked = work
         view.values = view.applied
@@ -283,8 +283,8 @@ class CellCheck:
     def sent(self, replica: int, frames: list[Fields], boot_us: int, before: int | None = None) -> None:
         """Check the frames that `replica` sends in one turn, at `boot_us` of its clock, by their headers.
 
-        Within a turn, frames to different peers have no order. If the frames waited for room, `before` is the highest
-        number that the replica had answered when they began to wait.
+        Within a turn, frames to different peers have no order. If the frames waited for a full connection,
+        `before` is the highest number that the replica had answered when they began to wait.
         """
         view = self.views[replica]
         told = view.told
@@ -295,7 +295,7 @@ class CellCheck:
             if (kind == ACCEPT or kind == HEARTBEAT) and number > view.leads:
                 view.led, view.leads = view.leads, number
             if not fields[4] and kind in _OF_MEMBERS:
-                raise Violation(f"replica {replica} takes part in {number_text(number)}, and its disk does not count")
+                raise Violation(f"replica {replica} takes part in {number_text(number)}, while it is non-voting")
             if kind == HEARTBEAT_ACK:
                 self._grants(replica, number, fields[8])
             elif kind == ACCEPT:
@@ -325,13 +325,13 @@ class CellCheck:
             view.seen = ()  # check the next glance, even if nothing changes
 
     def ended(self, replica: int) -> None:
-        """End a life of this replica."""
+        """End an incarnation of this replica."""
         self.views[replica].begin(0)
 
     def begun(self, replica: int) -> None:
-        """Begin a life of this replica with the state on its disk.
+        """Begin an incarnation of this replica with the state on its disk.
 
-        It relies on no answer that an earlier life received, since that life's clock may have been another one.
+        It relies on no answer that an earlier one received, whose clock may have been another one.
         """
         self.views[replica].recovered = self.views[replica].promised
         for view in self.views:
@@ -351,7 +351,7 @@ class CellCheck:
         master = number >> 16 & 0xFF  # the replica that the number belongs to
         granted = self.views[replica].granted
         if number <= self.views[master].recovered:
-            return  # of an earlier life of the master, which relies on no answer any more
+            return  # of an earlier incarnation of the master, which relies on no answer any more
         if sent and (number, sent) > granted.get(master, (0, 0)):
             granted[master] = number, sent
             if self.exceeds is not None and self.exceeds(replica, master, sent):
@@ -389,7 +389,7 @@ class CellCheck:
         if sum(any(mark < instance for mark, _ in told) for told in promises) < self._others:
             raise Violation(
                 f"replica {replica} proposes instance {instance} at {number_text(number)}: no majority promised that "
-                f"with a lower chosen mark"
+                f"with a lower commit index"
             )
         view = self.views[replica]
         if low is not None or view.reigns is None:
@@ -417,7 +417,7 @@ class CellCheck:
         if entries != [(instance, self.values.get(instance)) for instance in range(begins + 1, applied + 1)]:
             raise Violation(f"the disk of replica {replica} holds other values than were applied")
         if self.states.get(applied, (state_sum, epoch)) != (state_sum, epoch):
-            raise Violation(f"the disk of replica {replica} leads to another state at instance {applied}")
+            raise Violation(f"the disk of replica {replica} replays to a diverging state at instance {applied}")
         if promised < max(view.told, view.kept):
             raise Violation(f"the disk of replica {replica} has lost a promise")
 
@@ -445,7 +445,7 @@ class CellCheck:
             at += length
 
     def shortened(self, replica: int, position: int, instance: int) -> None:
-        """Check a log that begins at this position from now on, since a snapshot has all values up to `instance`."""
+        """Check a compaction up to this position, after a snapshot that has all entries up to `instance`."""
         view = self.views[replica]
         view.records = {at: record for at, record in view.records.items() if at > instance}
         for at, record in view.records.items():
@@ -460,7 +460,7 @@ class CellCheck:
         try:
             frame_decode(cell_id, data, 0, frame_length(cell_id, data, 0))
         except BadFrame:
-            raise Violation(f"replica {replica} goes on, and its log at {position} is not as it wrote it") from None
+            raise Violation(f"replica {replica} goes on though its log is corrupt at {position}") from None
 
     def _logged(self, replica: int, fields: Fields, checksum: int) -> None:
         view, number, instance = self.views[replica], fields[5], fields[6]

@@ -1,4 +1,4 @@
-"""The witness on logs and histories with known verdicts, and compared with two other checks."""
+"""The history check on logs and histories with known verdicts, and compared with two other checks."""
 
 from collections import Counter
 from dataclasses import replace
@@ -14,11 +14,11 @@ from fastpaxos_live.reference.commands import apply
 from fastpaxos_live.reference.commands.dispatch import encode
 from fastpaxos_live.reference.store.databases import Databases
 from fastpaxos_live.sim.cell.link import decode
-from fastpaxos_live.sim.judge import linear
-from fastpaxos_live.sim.judge.linear import check_history
-from fastpaxos_live.sim.judge.model import Model
-from fastpaxos_live.sim.judge.requests import COMMANDS, FOREVER, OK, Kind, Numbered, Request, place_of
-from fastpaxos_live.sim.judge.witness import Clocks, Log, check_answers, chosen_values, shown
+from fastpaxos_live.sim.checks import linear
+from fastpaxos_live.sim.checks.history import Clocks, Log, check_answers, chosen_values, shown
+from fastpaxos_live.sim.checks.linear import check_history
+from fastpaxos_live.sim.checks.model import Model
+from fastpaxos_live.sim.checks.requests import COMMANDS, FOREVER, OK, Kind, Numbered, Request, place_of
 from fastpaxos_live.sim.load.clients import COUNTERS, TTLS_MS
 from fastpaxos_live.sim.runs.plans import PLANS
 from fastpaxos_live.sim.runs.simulation import SEARCH_EVERY, Simulation
@@ -298,7 +298,7 @@ def test_the_log_keeps_to_the_epoch():
     assert model.epoch == 1 and model.time_ms == 14
 
 
-# --- the witness and the search
+# --- the history check and the search
 def long_history(random, requests):
     """Return a log and a history that it explains, with overlapping requests, unknown outcomes and undone requests."""
     model = Model()
@@ -339,7 +339,7 @@ def read(model, asked):
 
 
 def judge(values, history):
-    """Return the verdicts of the witness and of the search."""
+    """Return the verdicts of the history check and of the search."""
     log = Log([value for _, value in values], [now for now, _ in values])
     return check_answers(history, log, EXACT), check_history(history, error_us=MS)
 
@@ -365,7 +365,7 @@ def test_one_wrong_answer_is_found_by_both():
     assert seen == 60
 
 
-def test_what_the_search_finds_the_witness_finds():
+def test_what_the_search_finds_the_history_check_finds():
     """A wrong answer may fit by chance: then both may accept it. Only the search may be too lenient."""
     random = Random(5)
     found = {"witness": 0, "search": 0}
@@ -441,7 +441,7 @@ FINDING = range(0, 24)  # the seeds; the first that finds it ends the search
 def test_what_all_replicas_do_wrong_together_is_found(name):
     module, old, new = WRONG_TOGETHER[name]
     core = load_mutant(old, new, module)
-    assert any(Simulation(seed, core, 4.0, draw=PLANS["relay"]).run().violation for seed in FINDING)
+    assert any(Simulation(seed, core, 4.0, draw=PLANS["failover"]).run().violation for seed in FINDING)
 
 
 def test_each_of_these_mistakes_can_be_made() -> None:
@@ -458,7 +458,7 @@ class Forgetful(list):
             super().append(group)
 
 
-# --- the witness and the definition, with several keys
+# --- the history check and the definition, with several keys
 KINDS = (
     Kind.GET, Kind.MGET, Kind.MGET, Kind.EXISTS, Kind.SET, Kind.MSET, Kind.MSET, Kind.MSETNX, Kind.DEL, Kind.GETDEL,
 )  # fmt: skip
@@ -507,7 +507,7 @@ def by_definition(history):
 
 
 def by_some_log(history):
-    """Return whether the witness accepts the history with some log."""
+    """Return whether the history check accepts the history with some log."""
     for order in orders(history, [r for r in history if r.answered < FOREVER and r.operation()]):
         applied_at, now = [], 0
         for asked in order:
@@ -519,7 +519,7 @@ def by_some_log(history):
     return False
 
 
-def test_the_witness_agrees_with_the_definition_on_operations_of_several_keys():
+def test_the_history_check_agrees_with_the_definition_on_operations_of_several_keys():
     random = Random(7)
     verdicts = []
     for _ in range(3000):

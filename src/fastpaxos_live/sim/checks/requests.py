@@ -408,7 +408,7 @@ class Request:
             operations.OP_SESSION, flags, self.once.number, [(self.once.session, operation)], self.database)
 
     def encoded(self) -> bytes:
-        """Return the request as an operation (docs/design.md, "Operation")."""
+        """Return the request as an operation (docs/internals/formats.md)."""
         row = COMMANDS[self.kind]
         if self.kind == Kind.EXEC:
             assert self.parts is not None

@@ -9,7 +9,7 @@ from fastpaxos_live._select import load_core
 from fastpaxos_live.reference.replica.clock import CLOCK_BOUND_MS
 from fastpaxos_live.sim.cell.plan import LEASE_PERCENTS, Plan
 from fastpaxos_live.sim.faults.process import DAY_MS, WRONG_MS
-from fastpaxos_live.sim.runs.plans import CELLS, HARSH, PLANS, POLITE_CELLS, draw_plan, polite_plan
+from fastpaxos_live.sim.runs.plans import BASIC_CELLS, CELLS, NOT_IN_BASIC, PLANS, basic_plan, draw_plan
 from fastpaxos_live.sim.runs.simulation import Simulation
 
 CORE = load_core("cython")
@@ -36,7 +36,7 @@ def test_every_size_of_a_cell_is_drawn() -> None:
             assert len(getattr(plan, name)) in (0 if name not in ("drift_ppm", "wall_offset_ms") else -1, plan.replicas)
 
 
-def test_each_trouble_is_seldom_and_does_happen() -> None:
+def test_each_condition_is_seldom_and_does_happen() -> None:
     for name in ("bandwidth", "slow", "lease_percent", "changes"):
         assert 0.02 * len(DRAWN) < sum(bool(getattr(plan, name)) for plan in DRAWN) < 0.25 * len(DRAWN), name
     wrong = [sum(abs(offset) >= DAY_MS // 2 for offset in plan.wall_offset_ms) for plan in DRAWN]
@@ -46,11 +46,11 @@ def test_each_trouble_is_seldom_and_does_happen() -> None:
     assert any(min(plan.wall_offset_ms) < -WRONG_MS[1] // 2 for plan in DRAWN)
 
 
-def test_the_polite_mix_has_none_of_them() -> None:
+def test_the_basic_mix_has_none_of_them() -> None:
     for seed in range(300):
-        plan = polite_plan(Random(seed))
-        assert plan.replicas in POLITE_CELLS
-        assert HARSH.isdisjoint(plan.faults)
+        plan = basic_plan(Random(seed))
+        assert plan.replicas in BASIC_CELLS
+        assert NOT_IN_BASIC.isdisjoint(plan.faults)
         assert (plan.bandwidth, plan.slow, plan.lease_percent, plan.windows, plan.changes) == (0, (), (), (), 0.0)
         assert max(map(abs, plan.wall_offset_ms)) <= 3_600_000
 

@@ -16,46 +16,46 @@ from ...spec.formats import (
     REJECT,
     STREAM_DATA,
 )
-from ..judge.trace import Fields
-from .occasion import Fault, Occasion, both_ways
+from ..checks.trace import Fields
+from .context import Fault, FaultContext, both_ways
 
 if TYPE_CHECKING:
     from ..cell.network import Trap
     from ..cell.node import Node
 
 
-def _cell_of_three(o: Occasion) -> tuple["Node", "Node", "Node"] | None:
+def _cell_of_three(ctx: FaultContext) -> tuple["Node", "Node", "Node"] | None:
     # Returns the master, and the others in any order; None if no fault can be aimed.
-    network, master = o.world.network, o.master()
-    if not network.lossy or network.trap is not None or network.blocked or o.world.plan.replicas != 3:
+    network, master = ctx.world.network, ctx.master()
+    if not network.lossy or network.trap is not None or network.blocked or ctx.world.plan.replicas != 3:
         return None
     if master is None:
         return None
-    others = o.others(master)
-    o.random.shuffle(others)
+    others = ctx.others(master)
+    ctx.random.shuffle(others)
     return master, others[0], others[1]
 
 
-def _set(o: Occasion, trap: "Trap", time: int) -> None:
-    o.world.network.trap = trap
-    o.world.after(time, _release, o)
+def _set(ctx: FaultContext, trap: "Trap", time: int) -> None:
+    ctx.world.network.trap = trap
+    ctx.world.after(time, _release, ctx)
 
 
-def _release(o: Occasion) -> None:
-    o.world.network.trap = None
+def _release(ctx: FaultContext) -> None:
+    ctx.world.network.trap = None
 
 
-def starve(o: Occasion) -> str | None:
+def withhold_entry(ctx: FaultContext) -> str | None:
     """Withhold one entry from a follower.
 
     Instead of heartbeats the follower gets later entries again and again, so it asks for the missing one and renews no
     lease. The other follower is cut off from the master.
     """
-    cell = _cell_of_three(o)
+    cell = _cell_of_three(ctx)
     if cell is None:
         return None
     master, follower, other = cell
-    network = o.world.network
+    network = ctx.world.network
     entries: list[tuple[int, bytes]] = []  # the missing one, and a later one
 
     def trap(sender: int, receiver: int, fields: Fields, frame: bytes) -> bool:
@@ -67,30 +67,30 @@ def starve(o: Occasion) -> str | None:
             entries.append((fields[6], frame))
         return fields[0] == HEARTBEAT or fields[0] == ACCEPT and fields[6] == entries[0][0]
 
-    time = o.leases(3, 4)
-    o.cut(both_ways(master, [other]), time)
-    _set(o, trap, time)
+    time = ctx.leases(3, 4)
+    ctx.cut(both_ways(master, [other]), time)
+    _set(ctx, trap, time)
     return f"{follower.id} by {master.id}, for {time} us"
 
 
-def late_ack(o: Occasion) -> str | None:
+def late_ack(ctx: FaultContext) -> str | None:
     """Deliver old acknowledgements to a master that forgot its proposals.
 
     A master with a slow disk proposes to one follower only, dies, and has forgotten the proposals. That follower is no
     longer heard. When the first replica is master again, the old acknowledgements arrive, and it has to send everything
     twice to the other follower.
     """
-    cell = _cell_of_three(o)
+    cell = _cell_of_three(ctx)
     if cell is None:
         return None
     master, follower, other = cell
-    network, world = o.world.network, o.world
+    network, world = ctx.world.network, ctx.world
     acks: list[tuple[int, bytes]] = []  # number, frame
     lost: set[int] = set()
 
     def trap(sender: int, receiver: int, fields: Fields, frame: bytes) -> bool:
         kind, number, instance = fields[0], fields[5], fields[6]
-        if master.boots == life:
+        if master.boots == boots:
             if kind == ACK and (sender, receiver) == (follower.id, master.id):
                 acks.append((number, frame))
                 return True
@@ -103,7 +103,7 @@ def late_ack(o: Occasion) -> str | None:
 
     def part() -> None:
         if world.faulty and network.trap is None:
-            _set(o, trap, o.leases(4, 5))
+            _set(ctx, trap, ctx.leases(4, 5))
             world.after(time, die)
 
     def die() -> None:
@@ -111,81 +111,81 @@ def late_ack(o: Occasion) -> str | None:
             master.crash()
             world.after(2000, master.start)
 
-    life = master.boots
-    time = o.leases(0.3, 0.6)
+    boots = master.boots
+    time = ctx.leases(0.3, 0.6)
     master.disk_slow_until = world.now + 2 * time
     world.after(time, part)
     return f"of {follower.id} to {master.id}"
 
 
-def comeback(o: Occasion) -> str | None:
+def master_returns(ctx: FaultContext) -> str | None:
     """Bring back the master while another replica runs for election.
 
     The master is cut off. When another replica has asked whether it would be elected, and proposes, the third one hears
     the master again and refuses. The candidate does not get the refusal.
     """
-    cell = _cell_of_three(o)
+    cell = _cell_of_three(ctx)
     if cell is None:
         return None
     master, first, second = cell
-    network = o.world.network
+    network = ctx.world.network
     pairs = both_ways(master, [first, second])
     back: list[int] = []
 
     def trap(sender: int, receiver: int, fields: Fields, frame: bytes) -> bool:
         if fields[0] == PROPOSE and sender != master.id and not back:
             back.append(receiver)
-            network.unblock(both_ways(master, [o.world.nodes[receiver]]))
-            o.world.after(2 * o.world.plan.beat_us, network.repeat, sender, receiver, frame)
+            network.unblock(both_ways(master, [ctx.world.nodes[receiver]]))
+            ctx.world.after(2 * ctx.world.plan.beat_us, network.repeat, sender, receiver, frame)
             return True
         return fields[0] == REJECT and sender in back
 
     network.block(pairs)
-    time = o.leases(3, 4)
-    o.world.after(time, network.unblock, pairs)
-    _set(o, trap, time)
+    time = ctx.leases(3, 4)
+    ctx.world.after(time, network.unblock, pairs)
+    _set(ctx, trap, time)
     return f"of {master.id}"
 
 
-def usurp(o: Occasion) -> str | None:
+def stale_master(ctx: FaultContext) -> str | None:
     """Bring back a master after the lease of its successor.
 
     The master is cut off and another one is elected, which is cut off as soon as the third replica has an entry of it.
     When the lease that goes with this entry has expired, the first master is back. Its clock is so slow that it has not
     given up: it boosts, and must not go on.
     """
-    cell = _cell_of_three(o)
+    cell = _cell_of_three(ctx)
     if cell is None:
         return None
     master = cell[0]
-    network, world = o.world.network, o.world
+    network, world = ctx.world.network, ctx.world
     off = [master.id]
 
     def trap(sender: int, receiver: int, fields: Fields, frame: bytes) -> bool:
         if fields[0] == ACCEPT and off == [master.id] and master.id not in (sender, receiver):
             off.append(sender)
             network.repeat(sender, receiver, frame)
-            world.after(o.leases(0.9, 1.0), off.remove, master.id)
+            world.after(ctx.leases(0.9, 1.0), off.remove, master.id)
         return sender in off or receiver in off
 
     bound = world.plan.drift_bound_ppm
-    for node in o.nodes():
+    for node in ctx.nodes():
         node.set_drift(-bound if node is master else bound)
-    _set(o, trap, o.leases(4, 5))
+    _set(ctx, trap, ctx.leases(4, 5))
     return f"{master.id} is cut off first"
 
 
 class _LateLearner:
     """The trap of `learn_late`, and the frames that it keeps."""
 
-    def __init__(self, o: Occasion, master: "Node", voter: "Node", candidate: "Node") -> None:
-        self.o = o
+    def __init__(self, ctx: FaultContext, master: "Node", voter: "Node", candidate: "Node") -> None:
+        self.ctx = ctx
         self.master, self.voter, self.candidate = master.id, voter.id, candidate.id
-        self.before = o.random.random() < 0.5  # it learns before it promises, or between two answers
+        self.before = ctx.random.random() < 0.5  # it learns before it promises, or between two answers
         self.cut = False
         self.fetch = b""
         self.learns: dict[int, bytes] = {}  # by instance
-        self.mark = 0  # the voter's chosen mark that the candidate knows
+        self.mark = 0  # the voter's commit index that the candidate knows
         self.promise = b""
         self.released = False
 
@@ -197,17 +197,18 @@ class _LateLearner:
             return kind < STREAM_DATA if self.cut else kind == ACCEPT and not self.fetch
         if way == (self.voter, self.master) and kind == FETCH and not self.fetch:
             self.fetch = frame
-            self.o.world.after(self.o.leases(0.2, 0.3), self._cut)
+            self.ctx.world.after(self.ctx.leases(0.2, 0.3), self._cut)
         if self.fetch and self.candidate in way and kind < STREAM_DATA and (not self.cut or self.master in way):
             return True
         return kind == PREVOTE and sender == self.voter or self._between(way, fields, frame)
 
     def _cut(self) -> None:
         self.cut = True
-        self.o.world.after(self.o.leases(0.2, 0.3), self.o.world.network.repeat, self.voter, self.master, self.fetch)
+        world = self.ctx.world
+        world.after(self.ctx.leases(0.2, 0.3), world.network.repeat, self.voter, self.master, self.fetch)
 
     def _between(self, way: tuple[int, int], fields: Fields, frame: bytes) -> bool:
-        kind, repeat = fields[0], self.o.world.network.repeat
+        kind, repeat = fields[0], self.ctx.world.network.repeat
         if way == (self.voter, self.candidate):
             if kind == PREVOTE_REPLY:
                 self.mark = fields[7]
@@ -216,13 +217,13 @@ class _LateLearner:
             elif kind == PROMISE and not self.before:
                 self.promise = self.promise or frame
                 if self.released:
-                    self.o.world.after(5000, repeat, *way, self.promise)
+                    self.ctx.world.after(5000, repeat, *way, self.promise)
                 else:
                     self._release()
                 return True
         elif way == (self.candidate, self.voter) and kind == PROPOSE and self.before and not self.released:
             self._release()
-            self.o.world.after(5000, repeat, *way, frame)
+            self.ctx.world.after(5000, repeat, *way, frame)
             return True
         return False
 
@@ -230,60 +231,60 @@ class _LateLearner:
         self.released = True
         for instance in range(self.mark + 1, self.mark + (3 if self.before else 2)):
             if instance in self.learns:
-                self.o.world.network.repeat(self.master, self.voter, self.learns[instance])
+                self.ctx.world.network.repeat(self.master, self.voter, self.learns[instance])
 
 
-def learn_late(o: Occasion) -> str | None:
-    """Let a follower learn of chosen entries after it reported its chosen mark to a candidate.
+def learn_late(ctx: FaultContext) -> str | None:
+    """Let a follower learn of chosen entries after it reported its commit index to a candidate.
 
     The master is cut off, and the candidate runs for election. The follower learns of two entries before it promises,
     or of one between two promises, of which the first arrives last and without its entries.
     """
-    cell = _cell_of_three(o)
+    cell = _cell_of_three(ctx)
     if cell is None:
         return None
-    _set(o, _LateLearner(o, *cell).trap, o.leases(4, 5))
+    _set(ctx, _LateLearner(ctx, *cell).trap, ctx.leases(4, 5))
     return f"{cell[1].id}, for {cell[2].id}"
 
 
-def inherit(o: Occasion) -> str | None:
+def power_in_takeover(ctx: FaultContext) -> str | None:
     """Cut the power while two replicas write again what a master left unfinished.
 
     Only one follower has the master's last entries when the master dies. As soon as the next master proposes them
     again, the disks are slow, so that a snapshot may be complete before these writes are. Then both machines lose
     power. They restart long before the first master.
     """
-    cell = _cell_of_three(o)
+    cell = _cell_of_three(ctx)
     if cell is None:
         return None
-    master, *heirs = cell
-    world, proposed = o.world, False
+    master, *successors = cell
+    world, proposed = ctx.world, False
 
     def trap(sender: int, receiver: int, fields: Fields, frame: bytes) -> bool:
         nonlocal proposed
         if fields[0] == ACCEPT and sender != master.id and not proposed:
             proposed = True
-            time = o.leases(1, 4)
-            for node in heirs:
+            time = ctx.leases(1, 4)
+            for node in successors:
                 node.disk_slow_until = world.now + time
             world.after(time, cut_power)
-        return fields[0] in (ACCEPT, LEARN) and (sender, receiver) == (master.id, heirs[1].id)
+        return fields[0] in (ACCEPT, LEARN) and (sender, receiver) == (master.id, successors[1].id)
 
     def die() -> None:
         if world.faulty:
             master.crash()
-            world.after(o.leases(10, 12), master.start)
+            world.after(ctx.leases(10, 12), master.start)
 
     def cut_power() -> None:
         if world.faulty:
-            for node in heirs:
+            for node in successors:
                 node.disk_slow_until = 0
                 node.power_off()
-                world.after(o.leases(0.01, 0.1), node.start)
+                world.after(ctx.leases(0.01, 0.1), node.start)
 
-    _set(o, trap, o.leases(8, 10))
-    world.after(o.leases(0.3, 0.8), die)
-    return f"from {master.id} to {heirs[0].id}"
+    _set(ctx, trap, ctx.leases(8, 10))
+    world.after(ctx.leases(0.3, 0.8), die)
+    return f"from {master.id} to {successors[0].id}"
 
 
-KINDS: tuple[Fault, ...] = (starve, late_ack, comeback, usurp, learn_late, inherit)
+KINDS: tuple[Fault, ...] = (withhold_entry, late_ack, master_returns, stale_master, learn_late, power_in_takeover)

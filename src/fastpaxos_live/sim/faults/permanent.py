@@ -6,17 +6,17 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from ..cell.world import World
 
-LASTING = "stays"  # as a kind of fault, numbered by the replica
+PERMANENT = "stays"  # as a kind of fault, numbered by the replica
 SHARE = 0.35  # of the runs
 KINDS = ("down", "cut_off", "deaf", "mute", "half_cut", "flapping")
 PERIODS = (0.2, 5.0)  # of a flapping replica, in leases
 
 
-def draw_broken(random: Random, sound: list[int], room: int) -> dict[int, str]:
-    """Draw at most `room` of the `sound` replicas, and return replica -> one of KINDS."""
-    if room < 1 or random.random() >= SHARE:
+def draw_broken(random: Random, healthy: list[int], most: int) -> dict[int, str]:
+    """Draw at most `most` of the `healthy` replicas, and return replica -> one of KINDS."""
+    if most < 1 or random.random() >= SHARE:
         return {}
-    broken = sorted(random.sample(sound, random.randint(1, room)))
+    broken = sorted(random.sample(healthy, random.randint(1, most)))
     return {replica: random.choice(KINDS) for replica in broken}
 
 

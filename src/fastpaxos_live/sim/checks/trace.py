@@ -25,7 +25,7 @@ EVENTS = (
 HASH_AT_ONCE = 256  # pieces: one call for many is cheaper
 
 _EVENT = Struct("<QBBQQ")
-_HEADER = Struct("<13xBBBIH2xQQQQQ")  # a frame's header from its type on: docs/design.md
+_HEADER = Struct("<13xBBBIH2xQQQQQ")  # a frame's header from its type on: docs/internals/formats.md
 _GAPS = re.compile(rb"[^\x21-\x7e]+")
 
 STATES = {

@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from ..cell.world import World
 
 
-class Occasion:
+class FaultContext:
     """A fault of the world, now. It has its own randomness: leaving it out changes no choice of another fault."""
 
     def __init__(self, world: "World", name: str) -> None:
@@ -63,8 +63,8 @@ class Occasion:
         self.world.after(time, self.world.network.unblock, pairs)
 
 
-Fault = Callable[[Occasion], str | None]
-"""Makes a fault and returns a description of it, or None if there was nothing to spoil."""
+Fault = Callable[[FaultContext], str | None]
+"""Makes a fault and returns a description of it, or None if there was no target."""
 
 
 def both_ways(node: "Node", others: list["Node"]) -> list[tuple[int, int]]:

@@ -1,6 +1,6 @@
-"""Clients that never wait: they send requests at random times, however many are unanswered.
+"""Open-loop clients: they send requests at random times, however many are unanswered.
 
-An eager client keeps a connection that owes it a reply, through elections, pauses and time-outs, until the replica ends
+Such a client keeps a connection that owes it a reply, through elections, pauses and time-outs, until the replica ends
 it or, while faults happen, the client loses patience. Each such connection is watched: a running replica must reply, or
 end the connection, within `Plan.answer_us` of the request and of the previous reply.
 
@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any
 
 from ..cell.link import Error, Link
 from ..cell.plan import ALWAYS_MOVED
-from ..judge.invariants import Violation
-from ..judge.requests import Kind, Request
+from ..checks.invariants import Violation
+from ..checks.requests import Kind, Request
 from .clients import Client
 
 if TYPE_CHECKING:
@@ -20,10 +20,10 @@ if TYPE_CHECKING:
 
 ALL_KEYS = 0.3  # share of the requests for several keys that name all keys
 
-ANYWHERE, AT_MASTER, ELSEWHERE, AS_TOLD = range(4)  # the place of an eager client
+ANYWHERE, AT_MASTER, ELSEWHERE, AS_TOLD = range(4)  # the place of an open-loop client
 
 
-class EagerClient(Client):
+class OpenLoopClient(Client):
     """A client that does not wait for replies before it sends more requests."""
 
     def __init__(self, world: "World", id: int) -> None:
@@ -66,7 +66,7 @@ class EagerClient(Client):
 
     # --- requests
     def _come(self, batch: int) -> None:
-        # Sends the next bunch of requests.
+        # Sends the next burst of requests.
         world = self.world
         if batch != self.batch:
             return  # scheduled for an earlier connection
@@ -123,7 +123,7 @@ class EagerClient(Client):
                 self._next_node()
             self.leaving = True
 
-    # --- trouble
+    # --- failures
     def _next_node(self) -> None:
         if self.place != ELSEWHERE or not self.world.faulty or self.world.nodes[self.at_node + 1].serving:
             super()._next_node()
@@ -160,4 +160,4 @@ class EagerClient(Client):
 def new_client(world: "World", id: int) -> Client:
     """Return client number `id` of the world, of a kind drawn by the plan."""
     eager = world.plan.eager and world.random.random() < world.plan.eager
-    return EagerClient(world, id) if eager else Client(world, id)
+    return OpenLoopClient(world, id) if eager else Client(world, id)

@@ -1,1 +1,0 @@
-"""The judges of a run: invariants, models, the witness and the trace."""
