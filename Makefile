@@ -124,7 +124,7 @@ fuzz: build $(VENV)/fuzzer
 # Python runs with the sanitizers preloaded. Its small objects come from malloc, so that reads beyond the end of bytes
 # are found. Leak detection is off: Python and its libraries keep much memory until they exit, on purpose. Tests of the
 # model check, the benchmarks and the coding rules are left out: their code is not compiled, or explored elsewhere.
-# Random simulations rarely fill the lists of clients or make streams wait for room; the plans choke, busy, bulk do.
+# Random simulations rarely fill the lists of clients or make streams wait for room; the plans backpressure, busy, bulk do.
 SANITIZED = LD_PRELOAD="$$(gcc -print-file-name=libasan.so) $$(gcc -print-file-name=libubsan.so)" PYTHONMALLOC=malloc \
 	ASAN_OPTIONS=detect_leaks=0 UBSAN_OPTIONS=print_stacktrace=1:halt_on_error=1 PYTHONPATH=build/asan/lib
 ASAN_TESTS = tests/core tests/spec/test_machines.py tests/disk/test_restarts.py tests/server/test_edge.py
@@ -137,7 +137,7 @@ asan: build $(VENV)/fuzzer
 	$(SANITIZED) $(BIN)/python -m tests.fuzz --seconds 10 --unguided
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --seeds 0:40 --jobs $$(nproc)
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan snapshots --seeds 0:10 --jobs $$(nproc)
-	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan choke --seeds 0:1
+	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan backpressure --seeds 0:1
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan busy --seeds 0:2
 	$(SANITIZED) $(BIN)/python -m fastpaxos_live sim --plan bulk --seeds 0:2
 

@@ -98,7 +98,8 @@ def flags():
                         yield f"flag {prefix} {name} {option} {choice}"
     for scope in import_module("fastpaxos_live.check.scopes").SCOPES:
         yield f"flag fastpaxos-live check --scope {scope.name}"
-    for fault in _first("sim.runs.plans", "sim.plan").FAULTS:
+    former = getattr(import_module("fastpaxos_live.sim.faults"), "FORMER_KINDS", ())
+    for fault in (*_first("sim.runs.plans", "sim.plan").FAULTS, *former):
         yield f"flag fastpaxos-live sim --only {fault}"
     bugs = _first("mutants.bugs", "sim.planted")
     for name in getattr(bugs, "BY_NAME", None) or [one.name for one in bugs.PLANTED]:

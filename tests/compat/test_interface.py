@@ -109,7 +109,7 @@ def test_an_old_path_is_the_module_of_today():
 
     from fastpaxos_live.sim import check
 
-    assert check is import_module("fastpaxos_live.sim.judge.invariants")
+    assert check is import_module("fastpaxos_live.sim.checks.invariants")
     assert fastpaxos_live.log.datadir.DataDir is import_module("fastpaxos_live.disk.datadir").DataDir
 
 

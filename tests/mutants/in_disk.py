@@ -6,25 +6,25 @@ MUTANTS = (
     Mutant(
         "cut a damaged last group like a torn one", "disk/recovery",
         "    if _lacks_sectors(read, position, end, cell_id):\n", "    if dirty > position:\n",
-        "ends",
+        "torn_tail",
     ),
     Mutant(
         "take the zeros of a value for sectors that were not written", "disk/recovery",
         "return zeros > group.zeros + group.sparse", "return zeros > 0",
-        "ends",
+        "torn_tail",
     ),
     Mutant(
         "take the last group for durable because it can be read", "disk/startup",
         "        return found.last\n", "        return found.position\n",
-        "ends",
+        "torn_tail",
     ),
     Mutant(
-        "begin the log where a later snapshot needs it", "disk/compaction",
+        "compact the log beyond its snapshot", "disk/compaction",
         "replica.needs_from(handle.instance), handle", "replica.needs_from(handle.instance + 1), handle",
         "snapshots",
     ),
     Mutant(
-        "fall back to a state before the log begins", "disk/reconstruct",
+        "fall back to a state before the first index", "disk/reconstruct",
         "        if not instance and begins.instance:\n            break\n", "",
         "snapshots", raises="AssertionError",  # the host asks the log for a compacted entry
     ),

@@ -6,17 +6,17 @@ MUTANTS = (
     Mutant(
         "keep the notes about others' disks in memory only", "peers/notes",
         "self._known = dict(past.notes)", "self._known = {}",
-        "backups",
+        "rollback",
     ),
     Mutant(
         "compare only how often a disk was started", "peers/notes",
         'from {began}" if began < note.instance else ""', 'from {began}" if began < 0 else ""',
-        "backups",
+        "rollback",
     ),
     Mutant(
         "go on though a peer knows more of the disk", "peers/notes",
         'raise Forgotten(f"lost state: the others know more of this disk: {lost}")', "return",
-        "backups",
+        "rollback",
     ),
     Mutant(
         "give up each snapshot for which too much changes", "host/snapshots",

@@ -15,20 +15,20 @@ MUTANTS = (
         "            if id == self.acceptor.master:\n"
         "                self.acceptor.until = min(self.acceptor.until, self.time.now)\n"
         "            self.events.raise_event(M.M_DISCONNECTED, source=id)\n",
-        "sever",
+        "disconnect",
     ),
     Mutant(
         "begin a connection with the leftovers of the last one", "reference/log/peer",
         "        self.input.clear()\n        self.output.clear()\n",
         "        self.input.clear()\n",
-        "relay",
+        "failover",
     ),
     Mutant(
         "stamp a value anew on take-over", "reference/log/events",
         "            return offer\n",
         "            return offer[:8] + (int.from_bytes(offer[8:16], 'little') + 5000).to_bytes(8, 'little')"
         " + offer[16:]\n",
-        "relay",
+        "failover",
     ),
     Mutant(
         "stay master while only the others' disks write", "reference/log/timers",
@@ -41,7 +41,7 @@ MUTANTS = (
         "hang",
     ),
     Mutant(
-        "forget at a start what earlier lives granted", "reference/log/paxos",
+        "forget the leases granted before a restart", "reference/log/paxos",
         "silence=max(s.lease_us, s.silence_us)", "silence=s.lease_us",
         "mixed",
     ),
@@ -49,7 +49,7 @@ MUTANTS = (
         "count a clock for each time that a promise arrives", "reference/log/events",
         "peer, ahead = self.peers[m.sender], ",
         "peer, ahead = next((p for p in self.peers if not p.clock_known), self.peers[0]), ",
-        "crowd",
+        "large_cell",
     ),
     Mutant(
         "count entries accepted below an entry as chosen on replay", "reference/log/replay",
@@ -94,21 +94,21 @@ MUTANTS = (
     Mutant(
         "go on with a log that can't be read", "reference/log/catchup",
         "                if start < self.disk.last_durable:\n                    return instance\n", "",
-        "rotten",
+        "bit_rot",
     ),
     Mutant(
-        "compare histories of different lengths", "reference/log/divergence",
+        "compare log hashes at different instances", "reference/log/divergence",
         "entries.hash_at(instance) != hash", "entries.index[instance - 2].hash != hash",
-        "relay",
+        "failover",
     ),
     Mutant(
-        "begin the log after an entry that is needed", "reference/log/disk",
+        "compact a log entry that is needed", "reference/log/disk",
         "(start for start in durable if start <= position)", "durable",
         "snapshots",
     ),
     Mutant(
-        "begin the log after a record whose successor is not durable", "reference/log/entries",
+        "compact a record whose replacement is not durable", "reference/log/entries",
         "(disk.replaced, disk.replacing)", "()",
-        "cuts",
+        "compaction",
     ),
 )

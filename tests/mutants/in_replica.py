@@ -7,25 +7,25 @@ MUTANTS = (
         "answer a read after the lease ended in a pause", "reference/replica/reads",
         '        covered = not self.config.get("quorum_reads", False) and log.may_read()\n',
         "        covered = log.serving()\n",
-        "relay",
+        "failover",
     ),
     Mutant(
         "check the lease by the clock from before the reads", "reference/replica/state",
         "        self.clock(boot_us, wall_ms)\n        self.log.tick()\n",
         "        self.log.tick()\n",
-        "relay",
+        "failover",
     ),
     Mutant(
         "release held reads without a heartbeat", "reference/replica/reads",
         "covered or log.confirmed(client.held_since)",
         "covered or client.held_since < now",
-        "relay",
+        "failover",
     ),
     Mutant(
         "propose a batch twice", "reference/replica/batch",
         "        log.propose(value)\n",
         "        log.propose(value)\n        log.propose(value)\n",
-        "relay",
+        "failover",
     ),
     Mutant(
         "take another replica's batch for its own", "reference/replica/batch",
@@ -37,13 +37,13 @@ MUTANTS = (
         "say of an unknown outcome that nothing was done", "reference/replica/replies",
         "client.write_last(ERR_UNKNOWN[reason])",
         "client.write_last(ERR_NOT_DONE[reason])",
-        "relay",
+        "failover",
     ),
     Mutant(
         "report a failed batch before the requests in flight", "reference/replica/batch",
         "            elif client.pending and last is not None:\n",
         "            elif client.pending and last is None:\n",
-        "relay",
+        "failover",
     ),
     Mutant(
         "let the open batch wait without an end", "reference/replica/batch",
@@ -58,7 +58,7 @@ MUTANTS = (
     Mutant(
         "seed the table's hash at each replica alone", "reference/replica/state",
         'Databases(config.get("hash_seed", config["cell_id"]))', 'Databases(config["seed"])',
-        "relay",
+        "failover",
     ),
     Mutant(
         "believe the higher clock of two", "reference/replica/clock",
@@ -73,7 +73,7 @@ MUTANTS = (
     Mutant(
         "file a batch under the instance before its own", "reference/replica/batch",
         "self.in_flight[log.proposed() + 1] = batch", "self.in_flight[log.proposed()] = batch",
-        "relay",
+        "failover",
     ),
     Mutant(
         "say that nothing in flight was done when the mastership ends", "reference/replica/state",
@@ -81,7 +81,7 @@ MUTANTS = (
         "            while self.batches.in_flight:\n"
         "                self.batches._fail(self.batches.in_flight.popitem()[1])\n"
         "            self.reads.fail_held()\n",
-        "relay",
+        "failover",
     ),
     Mutant(
         "answer reads of a READONLY connection from the follower's state", "reference/replica/requests",
@@ -90,7 +90,7 @@ MUTANTS = (
         "            self.replies.read(client, client.command, client.data, self.reads.clock.shown_ms(), False)\n"
         "            self.clients.touch(client)\n            return True\n"
         "        if self.log.serving():\n            return",
-        "eager",
+        "open_loop",
     ),
     Mutant(
         "redirect a client to the replica it is at", "reference/replica/admission",
@@ -100,17 +100,17 @@ MUTANTS = (
     Mutant(
         "apply a batch of another epoch", "reference/replica/batch",
         "header.kind == OPERATIONS and header.epoch == dbs.shared.epoch:", "header.kind == OPERATIONS:",
-        "relay",
+        "failover",
     ),
     Mutant(
         "expire keys by each replica's clock", "reference/replica/batch",
         "dbs.expire(clock.time_ms)", "dbs.expire(clock.wall)",
-        "relay",
+        "failover",
     ),
     Mutant(
         "show expired keys until the next write removes them", "reference/replica/batch",
         "dbs.expire(clock.time_ms)", "0",
-        "relay",
+        "failover",
     ),
     Mutant(
         "count the time left by the wall clock", "reference/replica/clock",
@@ -137,13 +137,13 @@ MUTANTS = (
     Mutant(
         "count replies that were dropped", "reference/replica/client",
         "        self.output.clear()\n        self.replies = 0\n", "        self.output.clear()\n",
-        "eager",
+        "open_loop",
     ),
     Mutant(
         "swallow the errors of the open batch", "reference/replica/batch",
         "            else:\n                client.write(reply)\n",
         "            else:\n                client.replies += 1\n",
-        "eager",
+        "open_loop",
     ),
     Mutant(
         "send replies in one frame, however long", "reference/replica/forward",
@@ -151,32 +151,32 @@ MUTANTS = (
         "bulk",
     ),
     Mutant(
-        "call unknown what found the channel full", "reference/replica/forward",
+        "report an unknown outcome for a request that was never sent", "reference/replica/forward",
         "            self._block(client)\n            return\n",
         "            self.replies.fail_unknown(client, MASTER_CHANGED)\n            return\n",
-        "choke",
+        "backpressure",
     ),
     Mutant(
         "stay bound to the master before", "reference/replica/forward",
         "        if leader == self.leader:\n", "        if leader >= 0:\n",
-        "eager",
+        "open_loop",
     ),
     Mutant(
         "forget what a stream owed at its end", "reference/replica/forward",
         "            self._end(client, min(frame.flags - 1, CUT_OFF))\n", "            stream.unanswered = 0\n",
-        "eager",
+        "open_loop",
     ),
     Mutant(
         "report forwarded requests as not done", "reference/replica/forward",
         "            self.replies.fail_unknown(client, reason)\n        elif unsent:\n",
         "            unsent, client.stream.unanswered = unsent + client.stream.unanswered, 0\n        if unsent:\n",
-        "eager",
+        "open_loop",
     ),
     Mutant(
         "say of what timed out in flight that it was not done", "reference/replica/batch",
         "                    self.replies.fail_unknown(client, TIMED_OUT)\n",
         "                    client.write(ERR_NOT_DONE[TIMED_OUT])\n",
-        "eager",
+        "open_loop",
     ),
     Mutant(
         "never report to the master how much a client took", "reference/replica/client",
@@ -190,15 +190,15 @@ MUTANTS = (
     ),
     Mutant(
         "redirect clients that did not ask for it", "reference/replica/admission",
-        "redirect == AUTO and client.redirect else", "redirect == AUTO else", "relay",
+        "redirect == AUTO and client.redirect else", "redirect == AUTO else", "failover",
     ),
     Mutant(
         "forward the requests of all clients as of the newer protocol", "reference/replica/forward",
-        "flags=client.resp | client.database << 4", "flags=3 | client.database << 4", "eager",
+        "flags=client.resp | client.database << 4", "flags=3 | client.database << 4", "open_loop",
     ),
     Mutant(
         "forward the requests of all clients for database 0", "reference/replica/forward",
-        "flags=client.resp | client.database << 4", "flags=client.resp", "eager",
+        "flags=client.resp | client.database << 4", "flags=client.resp", "open_loop",
     ),
     Mutant(
         "choose a database before earlier requests have left", "reference/replica/requests",
@@ -206,18 +206,18 @@ MUTANTS = (
         "must reach another replica with their own database\n            client.database = client.data[0]\n"
         "            return True\n",
         "            client.database = client.data[0]\n            return self.replies.reply(client, OK)\n",
-        "eager",
+        "open_loop",
     ),
     Mutant(
         "take writes though the memory is full", "reference/replica/admission",
-        "if self._lacks_memory(operation):", "if False:", "crammed",
+        "if self._lacks_memory(operation):", "if False:", "memory_full",
     ),
     Mutant(
         "refuse repeated requests for lack of memory", "reference/replica/admission",
-        "return needed and not is_settled(self.dbs, operation)", "return needed", "crammed",
+        "return needed and not is_settled(self.dbs, operation)", "return needed", "memory_full",
     ),
     Mutant(
-        "go on with another state than a majority", "reference/replica/compare",
+        "go on after a state divergence", "reference/replica/compare",
         "            self.dbs.shared.blame(FAULT_STATE if self.same_at else FAULT_START)\n", "",
         "memory",
     ),
@@ -243,14 +243,14 @@ MUTANTS = (
         "header.kind == OPERATIONS and header.epoch == dbs.shared.epoch:",
         "header.kind == OPERATIONS and (\n"
         "            header.epoch == dbs.shared.epoch or value[VALUE_BYTES + 16 :][:1] == b'1'):",
-        "relay",
+        "failover",
     ),
     Mutant(
         "keep the epoch when the same replica is master again", "reference/replica/batch",
         "        shared.epoch += 1\n",
         "        opened = int.from_bytes(payload[:EPOCH_BYTES], 'little')\n"
         "        shared.epoch += (opened ^ self.opened) >> 16 & 255 > 0\n",
-        "relay",
+        "failover",
     ),
     Mutant(
         "show the epoch that a replica knows", "reference/replica/requests",
@@ -259,13 +259,13 @@ MUTANTS = (
         "            self.replies.read(client, client.command, client.data, self.reads.clock.shown_ms(), False)\n"
         "            self.clients.touch(client)\n            return True\n"
         "        if self.log.serving():\n            return",
-        "eager",
+        "open_loop",
     ),
     Mutant(
         "forget what the clients of other replicas watch", "reference/replica/transaction",
         "        self._open(client)\n        assert queue.parts is not None\n",
         "        queue.parts, queue.counts = bytearray(), [0, 0, 0]\n",
-        "relay",
+        "failover",
     ),
     Mutant(
         "pass on a transaction to a master that watches nothing", "reference/replica/transaction",

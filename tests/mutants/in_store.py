@@ -16,11 +16,11 @@ MUTANTS = (
         "go on with a SCAN after the next key", "reference/store/store",
         "            return Listed(cursor << SCAN_COUNT_BITS, keys)\n",
         "            return Listed(cursor + 1 << SCAN_COUNT_BITS, keys)\n",
-        "relay",
+        "failover",
     ),
     Mutant(
         "count the memory of values that were replaced", "reference/store/store",
-        "        self._account(-entry_memory(key, entry))\n", "", "relay",
+        "        self._account(-entry_memory(key, entry))\n", "", "failover",
     ),
     Mutant(
         "read values without a check", "reference/store/store",
@@ -47,20 +47,20 @@ MUTANTS = (
         "        replies.append(_part(call, part, replied))\n",
         "        fails = replies[-1:] and replies[-1].startswith(b'-')\n"
         "        replies.append(replies[-1] if fails else _part(call, part, replied))\n",
-        "relay",
+        "failover",
     ),
     Mutant(
         "execute ELSE after THEN", "reference/commands/multiop",
         "    return array(replies) if plain else array([array(results), array(replies)])\n",
         "    for part in parts[tests + count :] if passed else ():\n        _part(call, part, 0)\n"
         "    return array(replies) if plain else array([array(results), array(replies)])\n",
-        "relay",
+        "failover",
     ),
     Mutant(
         "execute a MultiOp whose last test succeeds", "reference/commands/multiop",
         "passed = all(result == integer(1) for result in results)",
         "passed = not results or results[-1] == integer(1)",
-        "relay",
+        "failover",
     ),
     Mutant(
         "test the state from before the batch", "reference/commands/multiop",
@@ -70,17 +70,17 @@ MUTANTS = (
         "    results = [\n        call.all.__dict__['seen'].setdefault(\n"
         "            bytes(test), call.nested(test, call.resp, call.asked))\n"
         "        for test in parts[:tests]]\n",
-        "relay",
+        "failover",
     ),
     Mutant(
         "take a MultiOp for one of the present epoch", "reference/commands/multiop",
         "order = _order(call.all.shared.epoch, call.arg)", "order = 0",
-        "relay",
+        "failover",
     ),
     Mutant(
         "keep the version when only the deadline changes", "reference/store/store",
         "deadline_ms, old.form, self._shared.stamp)", "deadline_ms, old.form, old.version)",
-        "relay",
+        "failover",
     ),
     Mutant(
         "forget what earlier masters showed of the time within a write", "reference/commands/keys",
@@ -90,7 +90,7 @@ MUTANTS = (
     Mutant(
         "execute a transaction though a watched key has changed", "reference/commands/multiop",
         "integer(_is_unchanged(call, key))", "integer(1)",
-        "relay",
+        "failover",
     ),
     Mutant(
         "execute a repeated request again", "reference/commands/sessions",

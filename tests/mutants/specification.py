@@ -65,11 +65,11 @@ MUTANTS = (
         "return max(c.got[peer], base)",
     ),
     SpecMutant(
-        "proposes below a reported chosen mark", "coordinator",
+        "proposes below a reported commit index", "coordinator",
         "when(own.acceptor.chosen >= c.target)", "when(own.acceptor.chosen + 1 >= c.target)",
     ),
     SpecMutant(
-        "a newer mark commits an older number's entry", "acceptor",
+        "a newer commit index commits an older number's entry", "acceptor",
         "max(a.chosen, min(m.commit, a.last) if m.number == a.reign else 0)", "max(a.chosen, min(m.commit, a.last))",
     ),
     SpecMutant(
@@ -104,7 +104,7 @@ MUTANTS = (
         "now < r.base(now) + LEASE_MASTER", "now < r.base(now) + LEASE_GRANT",
     ),
     SpecMutant(
-        "a grant ignores the span", "acceptor",
+        "a grant ignores the lease duration", "acceptor",
         "m.now + max(LEASE_GRANT, m.lease)", "m.now + LEASE_GRANT",
     ),
     SpecMutant(
@@ -112,7 +112,7 @@ MUTANTS = (
         "m.now + SILENCE, 0, SILENCE, LEASE_GRANT", "m.now + LEASE_GRANT, 0, SILENCE, LEASE_GRANT",
     ),
     SpecMutant(
-        "a longer span is granted before it is durable", "acceptor",
+        "a longer lease is granted before its duration is durable", "acceptor",
         "return m.lease <= a.lease_stored", "return m.now >= 0",
     ),
     SpecMutant(

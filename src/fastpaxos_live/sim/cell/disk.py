@@ -13,7 +13,7 @@ from functools import lru_cache
 from random import Random
 
 from ...spec.limits import SECTOR_BYTES as SECTOR
-from ..judge.invariants import Violation
+from ..checks.invariants import Violation
 
 PAGE = 4096  # the unit in which the kernel writes back
 

@@ -5,7 +5,7 @@ end: the work that the replica counts for every request that it executes, for wh
 """
 
 from ...spec.limits import WORK_TRY
-from ..judge.invariants import Violation
+from ..checks.invariants import Violation
 
 
 class Effort:

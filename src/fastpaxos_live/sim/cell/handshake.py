@@ -25,8 +25,8 @@ from ...peers.handshake import (
 )
 from ...peers.notes import Notes
 from ...spec.formats import CHALLENGE, PROOF
-from ..judge.invariants import Violation
-from ..judge.trace import frames_of
+from ..checks.invariants import Violation
+from ..checks.trace import frames_of
 
 Heard = dict[int, list[bytes]]
 """By replica: its messages in a handshake that succeeded."""

@@ -4,8 +4,8 @@ from collections import deque
 from collections.abc import Callable
 from typing import Protocol
 
-from ..judge.invariants import Violation
-from ..judge.requests import Request
+from ..checks.invariants import Violation
+from ..checks.requests import Request
 from .environment import Process
 from .network import Networked
 

@@ -8,7 +8,7 @@ from ...disk.memory_faults import Fault, text_of
 from ...disk.names import snapshot_instance
 from ...spec.formats import FAULT_START
 from ...spec.limits import CHECKED_BYTES, DATABASES_MAX
-from ..judge.invariants import Violation
+from ..checks.invariants import Violation
 from .environment import Environment, Process
 
 VALUE_BYTES_MIN = 8  # a shorter value, such as a counter, may be written again as the fault made it

@@ -14,8 +14,8 @@ from typing import Protocol
 from ...peers.handshake import CHANNELS, Handshake, Hello, Refused
 from ...peers.notes import Forgotten
 from ...spec.formats import FETCH, FETCHED, LEARN
-from ..judge.invariants import Violation
-from ..judge.trace import Fields, frames_of
+from ..checks.invariants import Violation
+from ..checks.trace import Fields, frames_of
 from .disk import Died
 from .environment import Environment
 from .handshake import Handshakes, Recording, feed_whole, judge, says_nonce_only, try_answer, try_call
@@ -178,7 +178,7 @@ class Network:
                 return
             judge(self.handshakes.greeters[receiver], handshake, other if receiver == conn.low else None)
         except Refused as error:
-            if not (conn.damaged or self.world.nodes[other].damage or self.world.nodes[other].is_mute()):
+            if not (conn.damaged or self.world.nodes[other].damage or self.world.nodes[other].is_non_voting()):
                 raise Violation(f"replica {receiver} refuses replica {other}: {error}") from None
             # Damaged bytes, a disk that was put back, or the end of the last connection that was not noticed. What the
             # replica said itself arrives before the end.

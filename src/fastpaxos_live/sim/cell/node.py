@@ -24,8 +24,8 @@ from ...host.runtime import Task
 from ...host.saving import Saving
 from ...spec.limits import APPLY_WORK_MAX, FETCH_BYTES
 from ..cell.plan import draw_settings
-from ..judge import trace as t
-from ..judge.invariants import Violation
+from ..checks import trace as t
+from ..checks.invariants import Violation
 from .disk import Died, Disk
 from .effort import Effort
 from .link import Link
@@ -397,7 +397,7 @@ class Node:
         self.non_voting = True
         self.files_replaced()
 
-    def is_mute(self) -> bool:
+    def is_non_voting(self) -> bool:
         """Return whether it does not vote yet, or may find so when it meets its peers, because its log is empty."""
         if self.replica is not None:
             self.non_voting = not self.replica.incarnation()
@@ -502,7 +502,7 @@ class Node:
     def _die(self, how: str) -> None:
         world = self.world
         world.trace.event(world.now, self.id, t.CRASH, self.writer.durable, 0, how.encode())
-        self.is_mute()  # remembers it while no process can say
+        self.is_non_voting()  # remembers it while no process can say
         self.runtime.is_dead = True
         self.disk.release()
         self.storage = None

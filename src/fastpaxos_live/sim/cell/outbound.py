@@ -3,8 +3,8 @@
 
 from typing import Protocol
 
-from ..judge import trace as t
-from ..judge.trace import Fields, headers_of
+from ..checks import trace as t
+from ..checks.trace import Fields, headers_of
 from .environment import Process
 from .network import Networked
 from .streams import Streams

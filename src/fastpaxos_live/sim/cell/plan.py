@@ -104,7 +104,7 @@ class Plan:
     sessions: float = 0.0  # share of the writes of all clients that belong to sessions
     watches: bool = False  # clients send nothing but WATCH, GET, and a transaction
     zeros: bool = False  # long values are zeros, as a sector is that was never written
-    # Clients that are no longer polite: `sim/load/eager.py`.
+    # Open-loop clients and slow readers: `sim/load/open_loop.py`.
     eager: float = 0.0  # share of the clients that never wait for replies before they send more
     arrival_us: int = 20_000  # mean time between two bunches of an eager client's requests
     unanswered: int = 64  # requests that it has open, at most

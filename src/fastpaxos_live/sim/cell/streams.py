@@ -2,9 +2,9 @@
 
 
 from ...spec.formats import HEADER_BYTES, STREAM_DATA, STREAM_REPLIES
-from ..judge.invariants import Violation
-from ..judge.requests import Request
-from ..judge.trace import Fields
+from ..checks.invariants import Violation
+from ..checks.requests import Request
+from ..checks.trace import Fields
 from .environment import Environment, Process
 from .link import Link
 

@@ -3,8 +3,8 @@
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 
-from ..judge.outcome import Happened
-from ..judge.requests import Request
+from ..checks.outcome import Happened
+from ..checks.requests import Request
 from .disk import Disk, SimFile
 from .node import Nodes
 

@@ -5,8 +5,8 @@ from collections.abc import Callable
 
 from ...disk.storage import NoSpace, StorageError
 from ...spec.limits import SECTOR_BYTES
-from ..judge import trace as t
-from ..judge.invariants import Violation
+from ..checks import trace as t
+from ..checks.invariants import Violation
 from .disk import Died
 from .environment import Environment, Process
 
