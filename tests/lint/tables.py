@@ -32,21 +32,6 @@ GENERATED = re.compile(r"^(<!-- generated: (.+) -->\n)(?:.*\n)*?(?=<!-- end -->$
 WIDTH = 120
 CHOICES_MAX = 4  # an option with more shows its name instead
 
-# The commands on data by their complexity; docs/commands.md explains the letters.
-COMPLEXITIES = {
-    "O(1)": "dbsize decr decrby expire expireat expiretime flushall flushdb fpl.epoch getbit incr incrby incrbyfloat "
-    "memory object persist pexpire pexpireat pexpiretime pttl randomkey strlen swapdb ttl type",
-    "O(A)": "bitfield_ro del exists touch unlink watch",
-    "O(R)": "bitcount bitpos getrange substr",
-    "O(V)": "append copy dump fpl.version get getdel getex getset move psetex rename renamenx restore set setbit setex "
-    "setnx setrange",
-    "O(A + V)": "bitfield bitop mget mset msetnx",
-    "O(V * V)": "lcs",
-    "O(N)": "keys",
-    "O(count)": "scan",
-    "that of its parts": "exec fpl.multiop fpl.session",
-}
-
 
 def table(head: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
     """Return a Markdown table."""
@@ -58,9 +43,9 @@ def commands() -> str:
     """Return the Redis commands."""
     def row(command: Command) -> tuple[str, ...]:
         name, flags = command.name.partition("|")[0], command.flags.split()
-        complexity = next((one for one, names in COMPLEXITIES.items() if name in names.split()), "")
+        complexity = command.complexity or COMMANDS[name].complexity
         is_on_data = command.core and {"readonly", "write"} & {*flags}
-        assert complexity or not is_on_data, f"add {name} to COMPLEXITIES in {__file__}"
+        assert complexity or not is_on_data, f"the row of {name} in spec/commands.py has no complexity"
         kind = "local" if not complexity else "write" if "write" in flags or name == "exec" else "read"
         syntax = re.sub(r"([\[<])[a-z_-]+=|:[a-z]+(?![a-z:])", r"\1", command.syntax)
         usage = f"{command.name.upper().replace('|', ' ')} {syntax}".strip()

@@ -5,6 +5,7 @@ import re
 import shutil
 import subprocess
 import sys
+import textwrap
 from pathlib import Path
 from typing import NamedTuple
 
@@ -12,6 +13,7 @@ import pytest
 from tests.kit import ROOT
 
 RECIPES = (ROOT / "CONTRIBUTING.md").read_text()
+OPERATION, COMMAND, FUNCTION = map(textwrap.dedent, re.findall(r"```python\n(.*?) *```", RECIPES, re.S))
 
 
 class Toy(NamedTuple):
@@ -24,13 +26,9 @@ class Toy(NamedTuple):
 TOYS = {
     "A new command": Toy(
         (
-            ("spec/operations.py", "OP_DBSIZE = 7\n", "OP_DBSIZE = 7\nOP_STRLEN2 = 15\n"),
-            ("spec/commands.py", "    OP_STRLEN,\n", "    OP_STRLEN,\n    OP_STRLEN2,\n"),
-            ("spec/commands.py", '    Command("strlen",',
-             '    Command("strlen2", "key", READ, "2.2.0", "Returns the length plus two.",\n'
-             '            core=("keys", OP_STRLEN2), key_flags="RO"),\n    Command("strlen",'),
-            ("reference/commands/strings.py", "def run_set(", "def run_strlen2(call: Call) -> bytes:\n"
-             '    return integer(len(call.read()[0] or b"") + 2)\n\n\ndef run_set('),
+            ("spec/operations.py", "OP_STRLEN = ", f"{OPERATION}OP_STRLEN = "),
+            ("spec/commands.py", 'GROUPS["string"] = [\n', f'GROUPS["string"] = [\n    {COMMAND}'),
+            ("reference/commands/strings.py", "def run_set(", f"{FUNCTION}\n\ndef run_set("),
         ),
         """
 from tests.kit.hand import Cell
@@ -80,7 +78,7 @@ assert [cell.rows(other, "election.greeted") for other in cell.others(master)] =
     "A new setting": Toy(
         (
             ("server/config.py", "    wait_master_ms: ",
-             "    toy_ms: Annotated[int, Meta(ge=1, le=1000)] = 5\n    wait_master_ms: "),
+             "    toy_ms: Annotated[int, _within(1, 1000, 'A toy.')] = 5\n    wait_master_ms: "),
             ("server/config.py", "        wait_master_us=cell",
              "        toy_us=cell.limits.toy_ms * 1000,\n        wait_master_us=cell"),
             ("_api.py", "    wait_master_us: int", "    toy_us: int\n    wait_master_us: int"),
