@@ -1,14 +1,16 @@
 """Snapshots of a program's state, on real files and in this process."""
 
+import errno
 import json
 import os
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
 from concurrent.futures import Future
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from threading import Thread
+from threading import Event, Thread
 from typing import BinaryIO
 
 import pytest
@@ -16,9 +18,11 @@ import pytest
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.disk.datadir import DataDirError
 from fastpaxos_live.disk.segments import file_name
-from fastpaxos_live.disk.snapshots import snapshot_name
+from fastpaxos_live.disk.snapshots import SnapshotWriter, snapshot_name
 from fastpaxos_live.embed import Log, Snapshot
 from fastpaxos_live.embed import log as log_module
+from fastpaxos_live.host.exits import Fatal
+from fastpaxos_live.server.files import OsFile
 from fastpaxos_live.spec.limits import VALUE_BYTES_MAX
 from fastpaxos_live.testing import HOST, free_ports, wait_until
 
@@ -252,6 +256,44 @@ def test_a_log_without_room_keeps_only_the_newest_snapshot(tmp_path: Path, core:
             newest = [snapshot_name(program.snapshot())]
             wait_until(lambda want=newest: [path.name for path in program.folder.glob("snapshot.*")] == want, "one")
         wait_until(lambda: not (program.folder / file_name(4)).exists(), "a shorter log")
+
+
+def test_a_member_whose_disk_fails_leaves_nothing_behind(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The program goes on, and may give the directory to another Log."""
+    def fail(*_: object) -> None:
+        raise OSError(errno.EIO, "broken")
+
+    def break_disk(self: SnapshotWriter, _: bytes) -> None:
+        monkeypatch.setattr(OsFile, "sync", fail)
+        program.log.submit(b"lost")
+        wait_until(lambda: self.abandoned or ended.is_set(), "the end of the member")
+
+    def report(_: "Future[int]") -> None:
+        snapshot, data = program.begun.pop()
+        snapshot.taken(data)
+
+    program, ended = Program(addresses("a"), "a", tmp_path, "cython", new=True), Event()
+    monkeypatch.setattr(SnapshotWriter, "add_data", break_disk)
+    program.log.submit(MARK.encode()).add_done_callback(report)
+    with pytest.raises(Fatal, match="the log can't be written"):
+        program.log.run()
+    left = held(tmp_path), [*program.folder.glob("snapshot.*")]
+    ended.set()
+    assert left == ([], [])
+    assert not json.loads((program.folder / "meta.json").read_text())["clean"]
+
+
+def test_a_start_that_fails_leaves_no_file_open(tmp_path: Path) -> None:
+    members = addresses("a")
+    with Program(members, "a", tmp_path, "cython", new=True).running() as program:
+        program.submit("one")
+        program.submit("two")  # so the replay knows that the first one is chosen
+    with socket.create_server((HOST, int(members["a"].rpartition(":")[2]))), pytest.raises(OSError):
+        Program(members, "a", tmp_path, "cython").log.run()
+    assert held(tmp_path) == []
+    with pytest.raises(ZeroDivisionError):
+        Log(members, "a", program.folder, lambda *_: divmod(1, 0), cell=5).run()
+    assert held(tmp_path) == []
 
 
 @contextmanager

@@ -72,7 +72,7 @@ def start_up(
             storage.drop_before(begins.position)  # that may have been interrupted
             storage.settle(proof.found, _unsynced_from(data_dir, proof.found))
             found = grow(proof.replica, data_dir, storage, proof.found, boot_id)
-        except (DataDirError, LostState, OSError):
+        except BaseException:  # also the error of a program that got an entry
             storage.close()
             raise
         return Started(storage, proof.replica, found, proof.snapshot, proof.unused)

@@ -20,6 +20,7 @@ from .._api import Config, Replica
 from .._select import CORES, load_core
 from ..disk.datadir import Identity
 from ..disk.files import Directory
+from ..disk.startup import Started
 from ..host.exits import Fatal, Installed, LogDiverged
 from ..host.host import Host
 from ..host.limits import HostLimits
@@ -268,10 +269,40 @@ class Log:
         return driven.begin_after(moment, partial(self._deliver_snapshot, directory, cell_id, moment))
 
     async def _serve(self, runtime: AsyncioRuntime, host: Host) -> None:
-        config, me, loop = self._config, self._me, asyncio.get_running_loop()
-        storage, driven, found, *_ = host.recover(
-            self._make, self._load, beat_us=config.lease.beat_ms * 1000, touch=lambda: self._edge.touch(),
+        started = host.recover(
+            self._make, self._load, beat_us=self._config.lease.beat_ms * 1000, touch=lambda: self._edge.touch(),
             on_end=self._end, smaller="name all members again")
+        try:
+            links = self._start(host, started)
+        except BaseException:
+            started.storage.close()
+            raise
+        self._edge.start()
+        links.start()
+        with self._lock:
+            self._loop = asyncio.get_running_loop()
+        self._take()
+        try:
+            if not self._stopping:
+                await self._ended.wait()
+        finally:  # also after Ctrl-C or the program's error
+            with self._lock:
+                self._loop = None
+            await links.close()
+            try:
+                await self._edge.stop()
+            except Fatal as error:  # the stop is not clean, but the host's threads must leave the directory
+                host.fail(error)
+                await runtime.complete(host.stop)
+                raise
+            await runtime.complete(host.stop)
+        if self._error is not None:
+            raise self._error
+
+    def _start(self, host: Host, started: Started[Driven]) -> Links:
+        # Binds the address, makes the edge, and starts the host.
+        config, me, loop = self._config, self._me, asyncio.get_running_loop()
+        storage, driven, found, *_ = started
         terms = cell_terms(config, self._secret)
         # Keeps this member from being mistaken for a replica of a database.
         terms = terms._replace(settings={**terms.settings, "operations": "own"})
@@ -285,7 +316,8 @@ class Log:
 
         hooks = Hooks(
             lambda *_: (b"",), _ignore, _ignore, partial(self._lost, links), host.fail, on_divergence, _ignore,
-            host.on_disk_full, _ignore, host.on_parts, host.data_dir.record_lease, host.catch_up.begins_at,
+            partial(host.on_disk_full, effect="values wait"), _ignore, host.on_parts, host.data_dir.record_lease,
+            host.catch_up.begins_at,
         )
         self._edge = Edge(
             loop, cast(Replica, driven), len(config.replicas), me.id, storage, found.position, config.fsync, hooks)
@@ -293,22 +325,7 @@ class Log:
         self._saver = Saver(host.context, host.files, self._reports)
         warn_of_copy_on_write(str(me.data))
         host.start(self._saver, config.lease.replica_ms * 1000)
-        self._edge.start()
-        links.start()
-        with self._lock:
-            self._loop = loop
-        self._take()
-        try:
-            if not self._stopping:
-                await self._ended.wait()
-        finally:  # also after Ctrl-C or the program's error
-            with self._lock:
-                self._loop = None
-            await links.close()
-            await self._edge.stop()
-            await runtime.complete(host.stop)
-        if self._error is not None:
-            raise self._error
+        return links
 
     def _adopt(self, sock: socket, peer: int, channel: int) -> None:
         self._connections.add(sock, peer, channel)
@@ -369,9 +386,11 @@ class Log:
             self._ended.set()
 
     def _on_exception(self, host: Host, loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+        error = context.get("exception")
         if not context.get("fatal"):
-            return
-        if error := context.get("exception"):
+            if "handle" in context:  # of a callback, such as a task of the host; a broken connection is not logged
+                logger.error(context["message"], exc_info=error)
+        elif error:
             self._end(error)
         else:
             host.fail(Fatal(context["message"]))

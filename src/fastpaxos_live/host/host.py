@@ -130,10 +130,10 @@ class Host:
             else:
                 self.transfers.on_frame(peer, type, part)
 
-    def on_disk_full(self, reason: str) -> None:
+    def on_disk_full(self, reason: str, effect: str = "writes will be refused") -> None:
         """Note why the log can't grow; "": it can again."""
         if reason:
-            self.runtime.log.error("no new log file can be made, writes will be refused", reason=reason)
+            self.runtime.log.error(f"no new log file can be made, {effect}", reason=reason)
         else:
             self.runtime.log.info("the disk has free space for the log again")
         self.transfers.is_disk_full = bool(reason)
