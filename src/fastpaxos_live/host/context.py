@@ -43,9 +43,13 @@ class Context:
         return Task(self.runtime, partial(work, *args))
 
     def submit(self, thread: str, work: Callable[..., T], *args: object) -> Job[T]:
-        """Queue blocking work for the named thread."""
+        """Queue blocking work for the named thread. Raises RuntimeError if no thread can be started."""
         job = Job(partial(work, *args))
-        self.runtime.submit(thread, job)
+        try:
+            self.runtime.submit(thread, job)
+        except RuntimeError:
+            job.is_wanted = False  # a thread pool keeps it in its queue all the same
+            raise
         return job
 
     async def run(self, work: Callable[..., T], *args: object, thread: str = ANY_THREAD) -> T:

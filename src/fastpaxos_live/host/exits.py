@@ -60,5 +60,5 @@ class LogDiverged(Fatal):
 
 
 def reason_of(error: BaseException) -> str:
-    """Return the text of an error for a log line, without its number and file name."""
-    return getattr(error, "strerror", None) or str(error) or type(error).__name__
+    """Return the text of an error in one line, for the log or INFO, without its number and file name."""
+    return " ".join((getattr(error, "strerror", None) or str(error) or type(error).__name__).split())

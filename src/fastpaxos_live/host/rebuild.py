@@ -5,6 +5,7 @@ from typing import Any
 from ..disk.datadir import DataDir
 from ..peers.notes import Note, Notes, Past
 from .context import Context
+from .exits import reason_of
 
 
 def load_notes(context: Context) -> Notes:
@@ -28,8 +29,8 @@ async def keep_notes(context: Context, notes: Notes) -> None:
             continue
         try:
             await context.run(context.data_dir.keep_notes, past.generation, dict(past.notes))
-        except OSError as error:  # such as a full disk: older notes are better than none
-            context.log.warning("the notes about the peers' disks can't be written", reason=error.strerror)
+        except (OSError, RuntimeError) as error:  # such as a full disk: older notes are better than none
+            context.log.warning("the notes about the peers' disks can't be written", reason=reason_of(error))
         kept = past
 
 
@@ -52,7 +53,7 @@ async def watch_rebuild(context: Context) -> None:
             context.log.info("rebuilding from the peers", instance=context.replica.highest())
     try:
         await context.run(context.data_dir.mark_voting)
-    except OSError as error:
-        context.log.warning("meta.json can't be written", reason=error.strerror)
+    except (OSError, RuntimeError) as error:
+        context.log.warning("meta.json can't be written", reason=reason_of(error))
     else:
         context.log.info("this replica votes again")

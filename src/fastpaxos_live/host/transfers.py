@@ -131,8 +131,9 @@ class Transfers:
         context = self._context
         try:
             await self._run(self.receiver.resume)
-        except OSError as error:
-            context.log.warning("a partly received snapshot can't be read, and is fetched again", reason=error.strerror)
+        except (OSError, RuntimeError) as error:
+            context.log.warning(
+                "a partly received snapshot can't be read, and is fetched again", reason=reason_of(error))
         if self.receiver.offset:  # it may take a while until the log shows that the snapshot is still needed
             self._asked_at = context.now()
         while True:
