@@ -562,6 +562,8 @@ class Disk:
             await loop.run_in_executor(self._writer, self._storage.sync)
             await loop.run_in_executor(self._reader, int)  # waits for the end of its file operations
         except OSError as error:
+            for pool in (self._writer, self._reader):  # the caller may close the files next
+                await loop.run_in_executor(pool, int)
             raise EdgeFailed(f"the log can't be written: {_reason(error)}") from None
         finally:
             self._writer.shutdown(wait=False)
