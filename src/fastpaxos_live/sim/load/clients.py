@@ -186,6 +186,9 @@ class Client:
         if self.database in SHUFFLED and self.id > self.world.plan.readers and self.databases.random() < SHUFFLES:
             whole = WHOLE if self.sessions.share else WHOLE[:2]
             return self._shuffle(self.databases.choice((Kind.MOVE, Kind.MOVE, Kind.MOVE, *whole)))
+        plan = self.world.plan
+        if plan.ttl_echoes and self.id > plan.readers and self.world.random.random() < plan.ttl_echoes:
+            return self.transactions.ttl_echo()
         return self.transactions.request() if self.transactions.is_due() else self._draw_command()
 
     def _draw_command(self) -> Request:

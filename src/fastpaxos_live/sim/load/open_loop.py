@@ -88,12 +88,17 @@ class OpenLoopClient(Client):
         self._watch()
 
     def _draw(self) -> Request:
-        # Long requests come only after a late reply: they should meet a queue, and they are expensive.
-        world = self.world
-        if self.long_key and self.asked and world.now > self.asked[0].asked + world.plan.lease_us // 2:
-            if world.random.random() < world.plan.long_keys:
-                return self._request(Kind.EXISTS, (self.long_key,))
+        if self.long_key and self._meets_a_queue() and self.world.random.random() < self.world.plan.long_keys:
+            return self._request(Kind.EXISTS, (self.long_key,))
         return super()._draw()
+
+    def _meets_a_queue(self) -> bool:
+        # Long requests are expensive, so they come only then. One without any before it may never leave its replica.
+        world = self.world
+        if self.asked:
+            return world.now > self.asked[0].asked + world.plan.lease_us // 2
+        return any(conn.full - {self.link.node.id} for conn in world.network.live.values()
+                   if self.link.node.id in (conn.low, conn.high))
 
     def _several(self) -> list[int]:
         # Sometimes names all keys, for a long reply.

@@ -59,6 +59,11 @@ class Transactions:
         form, self.next = self.next or self.random.choice(self.forms), None
         return form()
 
+    def ttl_echo(self) -> Request:
+        """Return a write that shows the time left: just after an election, that counts from ahead of the log time."""
+        keys = (self._key(),)
+        return self._multiop((), [self.new(Kind.PEXPIRE, keys), self.new(Kind.PTTL, keys)], ())
+
     def learn(self, request: Request) -> None:
         """Remember the epoch and the version that an answer shows."""
         self.epoch = max([self.epoch, *request.shown_epochs()])

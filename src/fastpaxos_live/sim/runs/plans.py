@@ -445,7 +445,7 @@ def mixed_plan(random: Random) -> Plan:
 
 def clocks_plan(random: Random) -> Plan:
     """Draw a plan like `failover`, with wall clocks that are wrong by days and years."""
-    plan = replace(failover_plan(random), replicas=random.choice((2, 3, 3, 5)))
+    plan = replace(failover_plan(random), replicas=random.choice((2, 3, 3, 5)), ttl_echoes=0.15)
     right = (0,) * plan.replicas
     faults = {"double_failover": 200_000, "crash": 500_000}
     if random.random() < 0.5:
