@@ -102,6 +102,7 @@ class Plan:
     timeouts_us: tuple[int, ...] = ()  # write_timeout_us
     changes: float = 0.0  # how often a replica starts with other settings than before
     sessions: float = 0.0  # share of the writes of all clients that belong to sessions
+    ttl_echoes: float = 0.0  # share of the requests that set a time to live and read it back in one MultiOp
     watches: bool = False  # clients send nothing but WATCH, GET, and a transaction
     zeros: bool = False  # long values are zeros, as a sector is that was never written
     # Open-loop clients and slow readers: `sim/load/open_loop.py`.
