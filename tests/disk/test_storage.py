@@ -5,7 +5,7 @@ import os
 import resource
 import stat
 import time
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from glob import glob
 from threading import Thread
 from types import SimpleNamespace
@@ -16,7 +16,7 @@ from fastpaxos_live.disk.names import snapshot_name
 from fastpaxos_live.disk.recovery import Recovery
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES, SegmentHeader, encode_header, file_name
 from fastpaxos_live.disk.storage import SLICE_BYTES, NoSpace, Storage, StorageError
-from fastpaxos_live.server.files import OsDirectory
+from fastpaxos_live.server.files import OsDirectory, OsFile
 
 SEGMENT = 8192
 HEADER = SegmentHeader(cell_id=7, replica=2, disk_id=99, number=0, segment_bytes=SEGMENT)
@@ -228,7 +228,7 @@ def no_free_descriptors():
 
 
 def test_the_log_goes_on_without_descriptors(storage, tmp_path):
-    """The open descriptors are enough: a prepared file stays open, one is spare, and old files are closed."""
+    """The open descriptors are enough: a prepared file stays open, some are spare, and old files are closed."""
     for number in range(3):
         storage.write(number * SEGMENT, pattern(SEGMENT))
         storage.sync()
@@ -239,8 +239,32 @@ def test_the_log_goes_on_without_descriptors(storage, tmp_path):
     assert storage.read(19 * SEGMENT, SEGMENT) == pattern(SEGMENT, 19)
 
 
+def test_the_log_loses_no_descriptor_to_other_files_or_clients(storage, monkeypatch):
+    """Another thread writes a small file for long, and the loop accepts a client whenever a file has been closed."""
+    def close_and_accept(file):
+        close(file)
+        with suppress(OSError):
+            accepted.append(os.dup(0))
+
+    def close_file(file):
+        with monkeypatch.context() as patch:
+            patch.setattr(os, "close", close_and_accept)
+            usual(file)
+
+    close, usual, accepted = os.close, OsFile.close, []
+    monkeypatch.setattr(OsFile, "close", close_file)
+    try:
+        with no_free_descriptors(), closing(storage.directory.create("notes")):
+            for number in range(10):
+                storage.write(number * SEGMENT, pattern(SEGMENT, number))
+                storage.sync()
+    finally:
+        for file in accepted:
+            close(file)
+
+
 def test_two_threads_without_descriptors(tmp_path, monkeypatch):
-    """Both threads share the spare descriptor of a directory: neither closes a file of the other."""
+    """Both threads share the spare descriptors of a directory: neither closes a file of the other."""
     directory = OsDirectory(tmp_path)
     directory.enter(make=False)
     for name in ("a", "b"):

@@ -19,6 +19,7 @@ FS_IOC_SETFLAGS = 1 << 30 | struct.calcsize("l") << 16 | ord("f") << 8 | 2
 FS_NOCOW_FL = 0x00800000
 BTRFS_MAGIC, ZFS_MAGIC = 0x9123683E, 0x2FC12FC1  # `f_type` of statfs(2)
 STATFS_BYTES = 256  # more than struct statfs has on any processor
+SPARES = 4  # descriptors: for the next log file, a read of the log, a snapshot, and a small file
 
 
 class OsFile:
@@ -48,15 +49,14 @@ class OsFile:
 
     def close(self) -> None:
         """See `File`."""
-        os.close(self._file)
-        self._directory.spare()
+        self._directory.close_file(self._file)
 
 
 class OsDirectory:
-    """An open directory, with a spare descriptor.
+    """An open directory, with spare descriptors.
 
-    When the process has no descriptor left, the spare one is closed so that a file can still be opened. Closing a file
-    takes a spare one back. So opening files works as long as each is closed before the next one.
+    When the process has no descriptor left, a spare one is closed so that a file can still be opened. Closing a file
+    takes a spare one back. So opening files works as long as few are open at a time.
     """
 
     _access = os.O_RDWR
@@ -65,14 +65,22 @@ class OsDirectory:
         self.path = str(path)
         self._directory = -1
         self._lock = -1
-        self._spare = -1
+        self._spares: list[int] = []
         self._sparing = Lock()  # if two threads closed the same descriptor, the second could close another file
 
     def spare(self) -> None:
-        """Take a spare descriptor again, if one is free."""
+        """Take the spare descriptors, as far as any are free."""
         with self._sparing, suppress(OSError):
-            if self._spare < 0 <= self._directory:
-                self._spare = os.dup(self._directory)
+            while len(self._spares) < SPARES:
+                self._spares.append(os.dup(self._directory))
+
+    def close_file(self, file: int) -> None:
+        """Close a file. If a spare descriptor is missing, this one is never free: a new connection could take it."""
+        with self._sparing, suppress(OSError):
+            if len(self._spares) < SPARES and self._directory >= 0:
+                self._spares.append(os.dup2(self._directory, file, inheritable=False))
+                return
+        os.close(file)
 
     def enter(self, *, make: bool) -> None:
         """See `Directory`."""
@@ -129,16 +137,17 @@ class OsDirectory:
 
     def _open(self, name: str, flags: int) -> int:
         flags |= self._access | os.O_CLOEXEC
-        try:
-            return os.open(name, flags, 0o600, dir_fd=self._directory)
-        except OSError as error:
-            if error.errno not in (errno.EMFILE, errno.ENFILE):
-                raise
-        with self._sparing:
-            if self._spare >= 0:
-                os.close(self._spare)
-                self._spare = -1
-            return os.open(name, flags, 0o600, dir_fd=self._directory)
+        while True:
+            try:
+                return os.open(name, flags, 0o600, dir_fd=self._directory)
+            except OSError as error:
+                if error.errno not in (errno.EMFILE, errno.ENFILE):
+                    self.spare()  # one may have been closed in vain
+                    raise
+                with self._sparing:
+                    if not self._spares:
+                        raise
+                    os.close(self._spares.pop())
 
     def rename(self, old: str, new: str) -> None:
         """See `Directory`."""
@@ -163,10 +172,10 @@ class OsDirectory:
     def close(self) -> None:
         """See `Directory`."""
         with self._sparing:
-            for file in (self._lock, self._spare, self._directory):
+            for file in (self._lock, *self._spares, self._directory):
                 if file >= 0:
                     os.close(file)
-            self._lock = self._spare = self._directory = -1
+            self._lock, self._spares, self._directory = -1, [], -1
 
 
 class ReadOnlyDirectory(OsDirectory):
