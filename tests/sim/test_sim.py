@@ -41,7 +41,10 @@ SEEDS_OF = {
 }  # fmt: skip
 """Few seeds for plans that move many megabytes, many for those that have much to damage."""
 FAULTS_MEAN = 10
-FEW_FAULTS = {"disk_full": 1, "hang": 4, "large": 4, "stale_master": 5, "distant": 1, "small_disk": 4}  # they last long
+FEW_FAULTS = {
+    "disk_full": 1, "hang": 4, "large": 4, "stale_master": 5, "distant": 1, "small_disk": 4, "divergence": 3,
+}  # fmt: skip
+"""The least mean number of faults, for plans whose faults last long."""
 SELDOM = {"stays_down", "stale_master"}  # kinds that may be absent from a campaign
 DISK_KINDS = {
     "rot", "lost_file", "emptied_file", "emptied_dir", "old_file", "renewed_power", "renewed_rot",

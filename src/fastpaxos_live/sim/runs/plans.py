@@ -362,6 +362,11 @@ def memory_plan(random: Random) -> Plan:
     )  # fmt: skip
 
 
+def divergence_plan(random: Random) -> Plan:
+    """Draw a plan like `memory`, in which only the comparison with its peers shows that a replica's state is wrong."""
+    return replace(memory_plan(random), replicas=random.choice((3, 5)), snapshot_us=0, faults={"flip_sum": 700_000})
+
+
 def memory_full_plan(random: Random) -> Plan:
     """Draw a plan in which the memory of the store is full most of the time."""
     return replace(
@@ -480,6 +485,17 @@ def open_loop_plan(random: Random) -> Plan:
     )  # fmt: skip
 
 
+def partitions_plan(random: Random) -> Plan:
+    """Draw a plan like `open_loop` in a cell of five, where a master may lose its majority and keep a follower.
+
+    It then has to end the requests which that follower still forwards.
+    """
+    return replace(
+        open_loop_plan(random), replicas=5, drift_ppm=(0,) * 5, wall_offset_ms=(0,) * 5, clients=8, readers=4,
+        pipeline=2, arrival_us=40_000, faults={"partition": 300_000},
+    )  # fmt: skip
+
+
 def bulk_plan(random: Random) -> Plan:
     """Draw a plan like `open_loop`, in which clients read many large values: the replies exceed one frame."""
     return replace(
@@ -595,8 +611,8 @@ PLANS = _Plans(swarm=draw_plan)
 PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     basic_plan, failover_plan, lossy_plan, restart_plan, boost_plan, drift_plan, targeted_plan, disk_plan,
     majority_loss_plan, fragments_plan, stale_master_plan, hang_plan, large_plan, mixed_plan, clocks_plan,
-    large_cell_plan, open_loop_plan, bulk_plan, backpressure_plan, malformed_plan, busy_plan, bit_rot_plan,
-    disk_full_plan, duel_plan, disconnect_plan, vm_pause_plan, rollback_plan, torn_blocks_plan, torn_tail_plan,
-    snapshots_plan, compaction_plan, memory_plan, memory_full_plan, sessions_plan, watches_plan, steady_plan,
-    small_disk_plan, distant_plan, runbook_plan,
+    large_cell_plan, open_loop_plan, partitions_plan, bulk_plan, backpressure_plan, malformed_plan, busy_plan,
+    bit_rot_plan, disk_full_plan, duel_plan, disconnect_plan, vm_pause_plan, rollback_plan, torn_blocks_plan,
+    torn_tail_plan, snapshots_plan, compaction_plan, memory_plan, divergence_plan, memory_full_plan, sessions_plan,
+    watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan,
 ))  # fmt: skip
