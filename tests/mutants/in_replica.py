@@ -137,7 +137,7 @@ MUTANTS = (
     Mutant(
         "count replies that were dropped", "reference/replica/client",
         "        self.output.clear()\n        self.replies = 0\n", "        self.output.clear()\n",
-        "open_loop",
+        "partitions",
     ),
     Mutant(
         "swallow the errors of the open batch", "reference/replica/batch",
@@ -164,7 +164,7 @@ MUTANTS = (
     Mutant(
         "forget what a stream owed at its end", "reference/replica/forward",
         "            self._end(client, min(frame.flags - 1, CUT_OFF))\n", "            stream.unanswered = 0\n",
-        "open_loop",
+        "partitions",
     ),
     Mutant(
         "report forwarded requests as not done", "reference/replica/forward",
@@ -219,7 +219,7 @@ MUTANTS = (
     Mutant(
         "go on after a state divergence", "reference/replica/compare",
         "            self.dbs.shared.blame(FAULT_STATE if self.same_at else FAULT_START)\n", "",
-        "memory",
+        "divergence",
     ),
     Mutant(
         "believe the master's state without a majority", "reference/replica/compare",
@@ -243,7 +243,7 @@ MUTANTS = (
         "header.kind == OPERATIONS and header.epoch == dbs.shared.epoch:",
         "header.kind == OPERATIONS and (\n"
         "            header.epoch == dbs.shared.epoch or value[VALUE_BYTES + 16 :][:1] == b'1'):",
-        "failover",
+        "clocks",
     ),
     Mutant(
         "keep the epoch when the same replica is master again", "reference/replica/batch",
