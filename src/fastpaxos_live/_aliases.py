@@ -1,11 +1,13 @@
-"""Keeps the module paths and names of earlier releases importable. It imports nothing until a program uses one."""
+"""Keeps the module paths, names and keywords of earlier releases. It imports nothing until a program uses one."""
 
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from functools import reduce, wraps
 from importlib import import_module
 from importlib.machinery import ExtensionFileLoader, ModuleSpec, PathFinder, SourceFileLoader
-from types import CodeType, ModuleType
+from types import CodeType, FunctionType, ModuleType
+from typing import Any
 
 # A module of a release, and the modules that have its names today. If it still exists, they have those that it lacks.
 MOVED = {
@@ -13,19 +15,15 @@ MOVED = {
     "check.mutants": "mutants.scopes",
     "check.run": "mutants.model_check",
     "cli": "cli.application cli.all_commands",
-    "cli.asking": "cli.query cli.status _former",
+    "cli.asking": "cli.query cli.status",
     "cli.bar": "cli.terminal",
     "cli.child": "cli.up",
     "cli.choices": "cli.sim",
     "cli.failure": "cli.errors",
-    "cli.import_": "cli.import_ _former",
-    "cli.local": "cli.local",
-    "cli.restore": "cli.restore",
     "cli.signals": "cli.up",
     "cli.table": "cli.status cli.terminal",
     "db": "",
     "disk.beginning": "disk.compaction disk.reconstruct",
-    "disk.datadir": "disk.datadir",
     "disk.evidence": "disk.memory_faults",
     "disk.inspection": "disk.tools.inspect",
     "disk.offline": "disk.groups disk.reconstruct",
@@ -33,8 +31,6 @@ MOVED = {
     "disk.restoring": "disk.tools.restore",
     "disk.retention": "disk.compaction",
     "disk.salvage": "disk.tools.recover disk.tools.survey",
-    "disk.snapshots": "disk.snapshots",
-    "disk.storage": "disk.storage",
     "disk.verification": "disk.tools.verify",
     "log": "",
     "log.datadir": "disk.datadir",
@@ -46,7 +42,6 @@ MOVED = {
     "log.storage": "disk.storage",
     "mutants.host_mutant": "mutants.core_mutant",
     "mutants.noticed": "mutants.model_check",
-    "mutants.score": "mutants.score",
     "reference.crc64": "codec.crc64",
     "reference.db_apply": "reference.commands.apply codec.reply reference.commands.call codec.slots codec.ops "
     "reference.commands.multiop reference.commands.sessions",
@@ -101,7 +96,8 @@ MOVED = {
     "reference.probe": "reference.api.probe",
     "reference.rdb": "codec.rdb",
     "reference.real": "codec.real",
-    "reference.replica": "reference.replica.state reference.api.replica reference.replica.requests reference.log.paxos",
+    "reference.replica": "reference.replica.state reference.api.replica reference.replica.requests "
+    "reference.log.paxos reference.replica.admission",
     "reference.replica_client": "reference.replica.client",
     "reference.replica_clock": "reference.replica.clock",
     "reference.replica_compare": "reference.replica.compare",
@@ -114,7 +110,7 @@ MOVED = {
     "reference.replica_progress": "reference.replica.client",
     "reference.replica_reads": "reference.replica.reads",
     "reference.replica_replies": "reference.replica.replies",
-    "reference.replica_requests": "reference.replica.requests",
+    "reference.replica_requests": "reference.replica.requests reference.replica.admission",
     "reference.replica_status": "reference.api.replica",
     "reference.replica_transaction": "reference.replica.transaction reference.replica.client",
     "reference.replica_values": "reference.replica.batch",
@@ -139,15 +135,11 @@ MOVED = {
     "server.commands": "server.commands.dispatch server.commands.context server.commands.arguments "
     "server.commands.connection server.commands.introspection",
     "server.commands.client": "server.commands.context",
-    "server.commands.connection": "server.commands.connection",
     "server.commands.hints": "server.commands.dispatch",
-    "server.commands.info": "server.commands.info",
     "server.commands.samples": "server.commands.debug",
     "server.commands.server": "server.commands.debug",
     "server.commands.topology": "server.commands.cluster",
     "server.complaints": "server.logging",
-    "server.config": "_former",
-    "server.edge.interface": "server.edge.interface",
     "server.edges": "server.edge.interface",
     "server.faults": "host.faults host.exits",
     "server.full_memory": "server.monitors",
@@ -182,9 +174,7 @@ MOVED = {
     "sim.clients": "sim.load.clients",
     "sim.disk": "sim.cell.disk",
     "sim.faults.aimed": "sim.faults.targeted",
-    "sim.faults.disk": "sim.faults.disk",
     "sim.faults.lasting": "sim.faults.permanent",
-    "sim.faults.network": "sim.faults.network",
     "sim.faults.occasion": "sim.faults.context",
     "sim.faults.unhandled": "sim.faults",
     "sim.handshake": "sim.cell.handshake",
@@ -207,8 +197,6 @@ MOVED = {
     "sim.plan": "sim.runs.plans",
     "sim.planted": "mutants.bugs",
     "sim.requests": "sim.checks.requests",
-    "sim.runs.case": "sim.runs.case",
-    "sim.runs.plans": "sim.runs.plans",
     "sim.shrink": "sim.runs.shrink",
     "sim.spread": "sim.runs.workers",
     "sim.strength": "mutants.score",
@@ -216,105 +204,259 @@ MOVED = {
     "sim.witness": "sim.checks.history",
     "sim.world": "sim.runs.simulation sim.checks.outcome",
     "smc.mutate": "mutants.spec_mutant",
-    "spec.formats": "spec.formats",
     "spec.mutants": "mutants.specification",
 }
-# For modules of MOVED: names of a release, and today's.
-RENAMED = {
-    "reference.face": {"Face": "LogInterface"},
-    "reference.db_apply": {
-        "is_due": "reads_expired", "is_left_time": "shows_time_left", "run_multiop_ro": "run_multiop",
+# By module of a release: its names, and today's. A row takes effect when a program imports that module.
+#   "name": "today"             in the module's homes; "module:path" is elsewhere, and what is no string is the value
+#   "Class.name": "today"       a method or an attribute; "module:path" is a method or a property to add
+#   "function(name)": "today"   a keyword; also of "Class" and "Class.method"; "*": each function that takes it first
+RENAMED: dict[str, dict[str, object]] = {
+    "_core": {"Face": "LogInterface", "Probe": "_probe:Probe"},
+    "_probe": {"MemoryProbe": "Probe", "SnapshotProbe": "Probe"},
+    "check.connection": {"World.say": "reply", "Exploration.told": "path_to"},
+    "cli.asking": {"progress": "rebuild_progress", "names": "_former:names"},
+    "cli.child": {
+        "STEADY_S": "STABLE_S", "PAUSE_S": "BACKOFF_S", "PAUSE_MAX_S": "BACKOFF_MAX_S", "Child.due": "restart_at",
+        "Child.is_due": "should_restart", "Child.trouble": "problem",
     },
-    "reference.db_scan": {"scan_bound": "bound_listing", "scan_is_due": "scan_reads_expired"},
-    "reference.db_strings": {"run_setnx": "run_msetnx"},
-    "reference.probe": {"MemoryProbe": "Probe", "SnapshotProbe": "Probe"},
-    "reference.resp_bits": {name: f"encode_{name}" for name in ("bit", "bitcount", "bitfield", "bitop", "bitpos")},
-    "reference.resp_databases": {name: f"encode_{name}" for name in ("copy", "move", "swapdb")},
-    "reference.resp_dump": {"restore": "encode_restore"},
-    "reference.resp_fast": {"Session": "Request"},
-    "reference.resp_multiop": {"multiop": "encode_multiop"},
-    "reference.resp_scan": {"scan": "encode_scan"},
-    "reference.resp_session": {"managed": "encode_session", "once": "encode_session"},
-    "reference.resp_values": {name: f"encode_{name}" for name in ("getrange", "incrbyfloat", "lcs", "setrange")},
-    "cli.asking": {"progress": "rebuild_progress"},
-    "cli.import_": {"NotNow": "TryAgain"},
+    "cli.import_": {
+        "NotNow": "TryAgain", "from_lines": "_former:from_lines", "from_redis": "_former:from_redis",
+        "GONE": "cli.sources.server:GONE", "PATIENCE_S": "RETRY_S", "PASSING": "TRANSIENT",
+    },
     "cli.local": {"mend_directories": "repair_directories"},
-    "cli.restore": {"weigh": "examine_cell"},
+    "cli.profile": {"TIMEOUT_S": "ACCEPT_S", "ASKED_MIN": "REQUESTS_MIN"},
+    "cli.recover": {"RANDOM_BITS": "peers.notes:RANDOM_BITS", "go_on(left)": "chosen", "describe(left)": "log"},
+    "cli.replay": {
+        "summarize(past)": "point", "show(past)": "point", "compare(past)": "point",
+        "AGES": {"s": 1, "m": 60, "h": 3600, "d": 86400},
+    },
+    "cli.restore": {"weigh": "examine_cell", "PART_BYTES": "disk.tools.restore:COPY_BYTES"},
+    "cli.snapshot": {
+        "POLL_S": "disk.tools.backup:POLL_S", "ATTEMPTS": "disk.tools.backup:ATTEMPTS",
+        "AGAIN_S": "disk.tools.backup:RETRY_S", "PATIENCE_S": "disk.tools.backup:TIMEOUT_S",
+    },
+    "cli.up": {
+        "PATIENCE_S": "READY_S", "Supervisor.look": "poll", "Supervisor.mind": "supervise",
+        "Supervisor.said": "printed", "Supervisor.say": "print_line", "Supervisor.say_changes": "print_changes",
+    },
     "disk.beginning": {"next_begin": "next_compaction"},
-    "disk.datadir": {"NoRoomToStart": "NoSpaceToStart", "disown": "require_rebuild"},
-    "disk.past": {"Past": "PointInTime"},
-    "disk.retention": {"Mark": "RecoveryPoint", "past_begins": "retention_start", "readable": "readable_snapshots"},
-    "disk.salvage": {"Left": "FoundLog", "forgive": "excuse_crash"},
+    "disk.datadir": {
+        "NoRoomToStart": "NoSpaceToStart", "disown": "require_rebuild", "LIVES_MAX": "RUNS_MAX",
+        "ASIDE": "disk.names:ASIDE", "DataDir(anew)": "rebuild_meta", "DataDir.count": "mark_voting",
+        "DataDir.cut": "compact", "DataDir.disown": "require_rebuild", "DataDir.install(counts)": "votes",
+        "DataDir.keep_span": "record_lease", "DataDir.lives": "runs", "DataDir.renew": "begin_rebuild",
+    },
+    "disk.files": {"LACKS": "EXHAUSTED", "PASSES": "TRANSIENT"},
+    "disk.past": {"Past": "PointInTime", "write_snapshot(past)": "point"},
+    "disk.retention": {
+        "Mark": "RecoveryPoint", "past_begins": "retention_start", "readable": "readable_snapshots",
+        "NOTHING": "NO_RETENTION", "past_begins(marks)": "points", "retained(marks)": "points",
+    },
+    "disk.salvage": {"Left": "FoundLog", "forgive": "excuse_crash", "salvage(left)": "log"},
+    "disk.segments": {"SEGMENT_BYTES_MIN": 4096},
     "disk.snapshots": {"making_room": "freeing_space"},
+    "disk.startup": {"Restarts.life": "incarnation"},
     "disk.storage": {"NoRoom": "NoSpace"},
-    "mutants.score": {"is_slip": "is_planting_error"},
-    "reference.db_apply": {"run_multiop_ro": "run_multiop"},
-    "reference.db_scan": {"scan_bound": "bound_listing"},
+    "embed.submissions": {"LIFE_BITS": "SESSION_BITS", "Submissions(life)": "session"},
+    "log.segments": {"SEGMENT_BYTES_MIN": "disk.segments:SEGMENT_BYTES_MIN"},
+    "mutants.score": {"is_slip": "is_planting_error", "Catch(slip)": "planting_error", "Catch.slip": "planting_error"},
+    "peers.notes": {"Note(life)": "run", "Note.life": "run"},
+    "reference.db_apply": {
+        "run_multiop_ro": "run_multiop", "is_due": "reads_expired", "is_left_time": "shows_time_left",
+        "ERR_OVERFLOW": "spec.errors:ERR_OVERFLOW",
+    },
+    "reference.db_call": {"Items": list[tuple[bytes, bytes]]},
+    "reference.db_due": {
+        "Mark": "Expiry", "Deadlines.add(mark)": "item", "Deadlines.has(mark)": "item",
+        "Deadlines.remove(mark)": "item",
+    },
+    "reference.db_lcs": {"Pair": tuple[int, int]},
+    "reference.db_scan": {"scan_bound": "_former:scan_bound", "scan_is_due": "scan_reads_expired"},
+    "reference.db_snapshot": {"Part(compare)": "verify"},
+    "reference.db_store": {
+        "Store.compare": "verify", "Store.created": "_shared.created.created", "Store.due": "newly_expired",
+        "Store.remove_due": "remove_expired",
+    },
     "reference.db_strings": {"run_setnx": "run_msetnx"},
+    "reference.db_table": {"Shared.junk": "garbage"},
     "reference.face": {"Face": "LogInterface"},
     "reference.log_begin": {"HasBeginning": "PaxosLog"},
+    "reference.log_entries": {"Place(history)": "hash", "Place.history": "hash"},
+    "reference.log_events": {"Transition": tuple[int, int, int, tuple, tuple]},
     "reference.log_frame": {
         "ASK": "PREVOTE", "ANSWER": "PREVOTE_REPLY", "BEAT": "HEARTBEAT", "ECHO": "HEARTBEAT_ACK", "REFUSE": "REJECT",
-        "WHERE": "NACK",
+        "WHERE": "NACK", "Frame(mark)": "commit", "frame_encode(mark)": "commit",
     },
     "reference.log_group": {"Groups": "LogDisk"},
-    "reference.log_history": {"HasHistory": "PaxosLog", "History": "Divergence", "extend_history": "extend_log_hash"},
-    "reference.log_members": {"Life": "Member"},
+    "reference.log_history": {
+        "HasHistory": "PaxosLog", "History": "Divergence", "extend_history": "extend_log_hash",
+        "extend_history(state)": "log_hash",
+    },
+    "reference.log_members": {"Life": "Member", "GONE_LEASES": "REPLACE_LEASES"},
     "reference.log_parts": {"HasParts": "PaxosLog", "Parts": "PendingFrames"},
+    "reference.log_replay": {"group_is_sound(mark)": "commit", "group_is_sound(begins)": "compacted"},
     "reference.log_room": {"Rooms": "Space"},
     "reference.log_send": {"Sending": "Events"},
     "reference.log_stall": {"HasStall": "PaxosLog", "Stall": "LogDisk"},
     "reference.log_wire": {"Wire": "Link"},
-    "reference.probe": {"MemoryProbe": "Probe", "SnapshotProbe": "Probe"},
+    "reference.probe": {"MemoryProbe": "Probe", "SnapshotProbe": "Probe", "Probe.is_due": "reads_expired"},
+    "reference.replica": {"CLOCK_BOUND_MS": "reference.replica.clock:CLOCK_BOUND_MS"},
+    "reference.replica_client": {
+        "UNTAKEN": "_api:UNTAKEN", "CROWDED": "_api:CROWDED", "HTTP": "_api:HTTP", "TLS": "_api:TLS",
+    },
     "reference.replica_clock": {"MasterClock": "Clock"},
+    "reference.replica_counts": {"Counts.look": "update_rate", "Counts.shown": "report"},
     "reference.replica_keep": {"Keeping": "ClientLimits"},
     "reference.replica_memory": {"MemoryLimit": "Admission"},
     "reference.replica_progress": {"Turns": "Scheduler"},
     "reference.replica_reads": {"Reading": "Reads"},
-    "reference.replica_transaction": {"fits": "has_arity", "frees": "is_reset"},
+    "reference.replica_replies": {
+        "CHANGED": "MASTER_CHANGED", "LATE": "TIMED_OUT", "NOT_TAKEN": "NOT_READ", "FULL": "DISK_FULL",
+    },
+    "reference.replica_requests": {"HOOK_BYTES": "reference.replica.replies:HOOK_BYTES"},
+    "reference.replica_transaction": {"fits": "has_arity", "frees": "is_reset", "FORWARDED": b"FPL.EXEC"},
     "reference.replica_values": {"Values": "Batches"},
-    "reference.resp_bits": {name: f"encode_{name}" for name in ("bit", "bitcount", "bitfield", "bitop", "bitpos")},
-    "reference.resp_databases": {name: f"encode_{name}" for name in ("copy", "move", "swapdb")},
-    "reference.resp_dump": {"restore": "encode_restore"},
-    "reference.resp_fast": {"Session": "Request"},
-    "reference.resp_multiop": {"multiop": "encode_multiop"},
-    "reference.resp_scan": {"scan": "encode_scan"},
-    "reference.resp_session": {"managed": "encode_session", "once": "encode_session"},
-    "reference.resp_values": {name: f"encode_{name}" for name in ("getrange", "incrbyfloat", "lcs", "setrange")},
+    "reference.reply": {"NONE": b"+none\r\n", "STRING": b"+string\r\n"},
+    "reference.resp_bits": {
+        "bit": "_former:bit", "bitcount": "_former:bitcount", "bitfield": "_former:bitfield", "bitop": "_former:bitop",
+        "bitpos": "_former:bitpos", "ERR_OFFSET": "_former:ERR_OFFSET", "ERR_BIT": "_former:ERR_BIT",
+        "ERR_TYPE": "_former:ERR_TYPE",
+    },
+    "reference.resp_databases": {
+        "copy": "_former:copy", "move": "_former:move", "swapdb": "_former:swapdb",
+        "database_of": "_former:database_of", "ERR_INDEX": "_former:ERR_INDEX", "ERR_SAME": "_former:ERR_SAME",
+    },
+    "reference.resp_dump": {"restore": "_former:restore"},
+    "reference.resp_fast": {
+        "Session": "_former:Session", "encode": "_former:encode", "ERR_SYNTAX": "_former:ERR_SYNTAX",
+        "ERR_CALL": "_former:ERR_CALL", "NAME_BYTES_MAX": "spec.sound:NAME_BYTES_MAX",
+        "SHOWN_BYTES_MAX": "codec.reply:SHOWN_BYTES_MAX", "Command(shape)": "encode", "Command.shape": "encode",
+        "ERR_DECREMENT": "_former:ERR_DECREMENT", "ERR_NX": "_former:ERR_NX", "ERR_GT": "_former:ERR_GT",
+    },
+    "reference.resp_multiop": {
+        "multiop": "_former:multiop", "ERR_INSIDE": "_former:ERR_INSIDE", "ERR_PARTS": "_former:ERR_PARTS",
+        "Part": tuple[bytes, int],
+    },
+    "reference.resp_scan": {"scan": "_former:scan"},
+    "reference.resp_session": {
+        "managed": "_former:managed", "once": "_former:once", "ERR_WITHIN": "_former:ERR_WITHIN",
+        "ERR_VARIES": "_former:ERR_VARIES", "ERR_NUMBER": "_former:ERR_NUMBER",
+    },
+    "reference.resp_values": {
+        "getrange": "_former:getrange", "incrbyfloat": "_former:incrbyfloat", "lcs": "_former:lcs",
+        "setrange": "_former:setrange", "Made": "_former:Made", "ERR_SYNTAX": "_former:ERR_SYNTAX",
+        "ERR_INTEGER": "_former:ERR_INTEGER", "ERR_TOO_LONG": "_former:ERR_TOO_LONG",
+    },
+    "server.admin.http": {"STATUSES": "_former:STATUSES"},
+    "server.cluster": {"Cluster.shard_id": "_former:shard_id"},
+    "server.command_table": {"NO_KEYS": (0, 0, 0), "ONE_KEY": (1, 1, 1), "ALL_KEYS": (1, -1, 1), "PAIRS": (1, -1, 2)},
+    "server.commands": {
+        "glob": "_former:glob", "lookup": "_former:lookup", "key_specification": "_former:key_specification",
+    },
     "server.commands.connection": {"unwanted": "clients_to_kill"},
-    "server.commands.info": {"shown_sum": "state_checksum"},
-    "server.complaints": {"Complaints": "DisconnectLog", "Few": "RateLimit"},
-    "server.edge.interface": {"SpanKeeper": "LeaseDurationWriter"},
-    "server.faults": {"Faults": "MemoryFaults", "WrongMemory": "MemoryCorrupt", "WrongStart": "StateDiverged"},
+    "server.commands.context": {
+        "LOOK_S": "POLL_S", "LOOKS_MAX": "POLLS_MAX", "Context.tell_core": "update_core",
+        "Context.cluster": "_former:cluster",
+    },
+    "server.commands.info": {"shown_sum": "state_checksum", "GIVES_UP": "MAY_LOSE"},
+    "server.commands.settings": {"Setting(first)": "initial", "Setting.first": "initial"},
+    "server.complaints": {"Complaints": "DisconnectLog", "Few": "RateLimit", "Few.may_tell": "allows"},
+    "server.config": {"DIGITS_MAX": 20},
+    "server.edge._edge": {"SpanKeeper": "LeaseDurationWriter"},
+    "server.edge.interface": {
+        "SpanKeeper": "LeaseDurationWriter", "SpanKeeper.look": "poll", "Hooks(keep_span)": "store_lease_duration",
+        "Hooks(on_other_history)": "on_divergence", "Hooks(on_room)": "on_disk_full",
+        "Hooks.keep_span": "store_lease_duration", "Hooks.on_other_history": "on_divergence",
+        "Hooks.on_room": "on_disk_full",
+    },
+    "server.edge.plain": {"Edge.spans": "leases"},
+    "server.faults": {
+        "Faults": "MemoryFaults", "WrongMemory": "MemoryCorrupt", "WrongStart": "StateDiverged",
+        "CHECK_S": "_former:LIMITS.vote_check_s", "KEEP_S": "_former:LIMITS.evidence_s",
+    },
     "server.histories": {"TwoHistories": "LogDiverged"},
+    "server.info": {"GIVES_UP": "MAY_LOSE", "failures_tolerated": "_former:failures_tolerated"},
     "server.lines": {"one_line": "escape"},
-    "server.main": {"Disowned": "MustRebuild"},
-    "server.noting": {"Noting": "keep_notes", "notes_of": "load_notes"},
-    "server.pace": {"Pace": "Throttle"},
-    "server.read_pace": {"ReadPace": "CatchUpThrottle"},
-    "server.rebuild": {"Rebuild": "watch_rebuild", "tell_if_lost": "log_if_rebuilding"},
-    "sim.case": {"troubles": "conditions"},
+    "server.links": {"COMPLAINTS_MAX": "WARNINGS_MAX", "SPOILED": "BAD_FRAMES"},
+    "server.main": {"Disowned": "MustRebuild", "STOP_S": "_former:LIMITS.stop_s"},
+    "server.noting": {"Noting": "keep_notes", "notes_of": "load_notes", "KEEP_S": "_former:LIMITS.notes_s"},
+    "server.pace": {
+        "Pace": "_former:Pace", "PAUSE": "DISK_SLEEP", "REST_S_MAX": "_former:LIMITS.sleep_s_max", "EARNED": "CREDIT",
+        "EARNED_S_MAX": "CREDIT_S_MAX",
+    },
+    "server.pins": {
+        "Pins": "_former:Pins", "PIN_S": "_former:LIMITS.pin_s", "GROWN_BYTES": "_former:LIMITS.pin_growth_bytes",
+        "GROWN": "GROWTH",
+    },
+    "server.read_pace": {
+        "ReadPace": "_former:ReadPace", "REST_S_MAX": "READ_SLEEP_S_MAX", "APART": "READS_APART",
+        "FASTER": "READS_FASTER",
+    },
+    "server.rebuild": {
+        "Rebuild": "watch_rebuild", "tell_if_lost": "_former:tell_if_lost", "CHECK_S": "_former:LIMITS.vote_check_s",
+        "PROGRESS_S": "_former:LIMITS.progress_s",
+    },
+    "server.removals": {
+        "retire": "_former:retire", "free": "_former:free", "STEP_BYTES": "_former:LIMITS.free_step_bytes",
+        "ROOM_BYTES": "_former:LIMITS.free_at_once_bytes",
+    },
+    "server.settings": {"APPENDFSYNC": {"always": "always", "interval": "everysec", "never": "no"}},
+    "server.snapshot_files": {
+        "WAIT_S": "_former:LIMITS.poll_s", "SLOW_S": "_former:LIMITS.slow_step_s", "ROOM_S": "_former:LIMITS.freed_s",
+    },
+    "server.snapshots": {
+        "CHECK_S": "_former:LIMITS.snapshot_check_s", "PAUSE": "host.throttle:LOOP_SLEEP",
+        "STOP_S": "_former:LIMITS.abandon_s", "RETRY_S": "_former:LIMITS.retry_s", "SAME_S": "_former:LIMITS.confirm_s",
+    },
+    "server.transfers": {
+        "CHECK_S": "_former:LIMITS.transfer_check_s", "ANSWER_S": "_former:LIMITS.answer_s",
+        "FULL_S": "_former:LIMITS.transfer_retry_s", "PROGRESS_S": "_former:LIMITS.progress_s",
+        "STOP_S": "_former:LIMITS.abandon_s",
+    },
+    "server.turns": {"REPEAT_S": "_former:LIMITS.turn_repeat_s"},
+    "sim.case": {
+        "troubles": "conditions", "EASY": "HARMLESS", "EASY_AT_EACH": "HARMLESS_AT_EACH", "TROUBLES": "CONDITIONS",
+    },
+    "sim.cell.handshake": {"Handshakes.lives": "processes"},
     "sim.cell.memory": {"WrongMemory": "MemoryCorrupt"},
+    "sim.cell.node": {
+        "Node.is_mute": "is_non_voting", "Node.is_of_this_life": "is_of_this_run", "Node.mute": "non_voting",
+    },
+    "sim.cell.replay": {"Replay.beyond": "made.beyond", "Replay.life": "made.incarnation"},
     "sim.cell.snapshots": {"Replaced": "Installed"},
+    "sim.cell.writer": {"Writer.write_span": "write_lease_duration", "Writer.write_span(span)": "duration_us"},
     "sim.faults.aimed": {
         "comeback": "master_returns", "inherit": "power_in_takeover", "starve": "withhold_entry",
-        "usurp": "stale_master",
+        "usurp": "stale_master", "*(o)": "ctx",
     },
-    "sim.faults.disk": {"outvote": "rollback_election", "put_back": "disk_rollback"},
+    "sim.faults.disk": {"outvote": "rollback_election", "put_back": "disk_rollback", "*(o)": "ctx"},
+    "sim.faults.lasting": {"LASTING": "PERMANENT", "draw_broken(sound)": "healthy", "draw_broken(room)": "most"},
+    "sim.faults.memory": {"*(o)": "ctx"},
     "sim.faults.network": {
         "depose": "isolate_master", "exchange": "isolate_voter", "pair": "cut_link", "partial": "partial_partition",
-        "relay": "double_failover", "sever": "disconnect_master",
+        "relay": "double_failover", "sever": "disconnect_master", "*(o)": "ctx", "RELAY_US": "POLL_US",
     },
     "sim.faults.occasion": {"Occasion": "FaultContext"},
-    "sim.judge.linear": {"Sights": "Observations"},
+    "sim.faults.operator": {"*(o)": "ctx"},
+    "sim.faults.peer": {"*(o)": "ctx"},
+    "sim.faults.process": {"*(o)": "ctx"},
+    "sim.faults.schedule": {"Schedule.happened": "world.happened"},
+    "sim.faults.unhandled": {"Unhandled(today)": "effect", "Unhandled.today": "effect"},
+    "sim.judge.linear": {"Sights": "Observations", "Search.sights": "observations"},
     "sim.judge.witness": {"Witness": "HistoryCheck"},
-    "sim.linear": {"Sights": "Observations"},
+    "sim.linear": {"Sights": "Observations", "Search.sights": "observations"},
     "sim.load.eager": {"EagerClient": "OpenLoopClient"},
+    "sim.node": {
+        "Node.durable": "writer.durable", "Node.read_at": "writer.read_at", "Node.syncing": "writer.syncing",
+        "Node.vouched": "writer.vouched", "Node.writing": "writer.writing",
+    },
     "sim.plan": {
         "relay_plan": "failover_plan", "aimed_plan": "targeted_plan", "doomed_plan": "majority_loss_plan",
         "pieces_plan": "fragments_plan", "usurp_plan": "stale_master_plan",
     },
-    "sim.runs.case": {"troubles": "conditions"},
+    "sim.runs.case": {
+        "troubles": "conditions", "EASY": "HARMLESS", "EASY_AT_EACH": "HARMLESS_AT_EACH", "TROUBLES": "CONDITIONS",
+    },
     "sim.runs.plans": {
         "polite_plan": "basic_plan", "relay_plan": "failover_plan", "aimed_plan": "targeted_plan",
         "doomed_plan": "majority_loss_plan", "pieces_plan": "fragments_plan", "usurp_plan": "stale_master_plan",
@@ -322,6 +464,7 @@ RENAMED = {
         "full_plan": "disk_full_plan", "sever_plan": "disconnect_plan", "images_plan": "vm_pause_plan",
         "backups_plan": "rollback_plan", "blocks_plan": "torn_blocks_plan", "ends_plan": "torn_tail_plan",
         "cuts_plan": "compaction_plan", "crammed_plan": "memory_full_plan", "crowd_plan": "large_cell_plan",
+        "APART": "NOT_IN_SWARM", "HARSH": "NOT_IN_BASIC", "POLITE_CELLS": "BASIC_CELLS",
     },
     "sim.strength": {"Planted": "Mutant"},
     "sim.witness": {"Witness": "HistoryCheck"},
@@ -329,68 +472,138 @@ RENAMED = {
     "spec.formats": {
         "HistoryRecord": "HashRecord", "HISTORY_BYTES": "HASH_RECORD_BYTES", "HISTORY_KNOWN": "HASH_KNOWN",
         "OF_LIFE": "OF_VOTERS", "WITH_SPAN": "WITH_LEASE", "FETCHED_GONE": "FETCHED_COMPACTED",
-        "FETCHED_DIFFERS": "FETCHED_DIVERGED",
+        "FETCHED_DIFFERS": "FETCHED_DIVERGED", "Head.mark": "commit",
     },
 }  # fmt: skip
 
 
 class Aliases:
-    """Finds the modules of one package that `moved` lists; `sys.meta_path` has it first."""
+    """Finds the modules of one package that `moved` or `renamed` lists; `sys.meta_path` has it first."""
 
-    def __init__(self, package: str, moved: Mapping[str, str], renamed: Mapping[str, Mapping[str, str]]) -> None:
+    def __init__(self, package: str, moved: Mapping[str, str], renamed: Mapping[str, Mapping[str, object]]) -> None:
+        self._package = package
         self._homes = {f"{package}.{old}": [f"{package}.{new}" for new in text.split()] for old, text in moved.items()}
-        self._renamed = {f"{package}.{old}": names for old, names in renamed.items()}
+        self._renamed = {f"{package}.{old}": rows for old, rows in renamed.items()}
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: object = None) -> ModuleSpec | None:
-        if name not in self._homes:
+        if name not in self._homes and name not in self._renamed:
             return None
         spec = PathFinder.find_spec(name, path)
         # An earlier build may have left a library there, or a folder with nothing but bytecode, which has no origin.
-        if spec is None or spec.origin is None or isinstance(spec.loader, ExtensionFileLoader):
+        if name in self._homes and (not spec or not spec.origin or isinstance(spec.loader, ExtensionFileLoader)):
             is_package = any(old.startswith(f"{name}.") for old in self._homes)
             return ModuleSpec(name, _Gone(name, self), is_package=is_package)
-        if isinstance(spec.loader, SourceFileLoader):
-            spec.loader = _Existing(name, spec.origin, self)
+        if spec and isinstance(spec.loader, SourceFileLoader | ExtensionFileLoader):
+            execute = spec.loader.exec_module
+
+            def exec_module(module: ModuleType) -> None:
+                execute(module)
+                self.complete(module, name)
+
+            vars(spec.loader)["exec_module"] = exec_module
         return spec
 
     def same_module(self, name: str) -> str | None:
         """Return today's path of a module that has only moved."""
         homes = self._homes[name]
-        return homes[0] if len(homes) == 1 and name not in self._renamed else None
+        return homes[0] if len(homes) == 1 and not self._names(name) else None
 
-    def complete(self, module: ModuleType) -> None:
-        """Let the module look up the names that it lacks in their homes."""
+    def _names(self, name: str) -> dict[str, object]:
+        return {old: today for old, today in self._renamed.get(name, {}).items() if old.isidentifier()}
+
+    def complete(self, module: ModuleType, name: str) -> None:
+        """Give a module what the one with that name had."""
+        if module.__name__ == name and (name in self._homes or self._names(name)):
+            vars(module)["__getattr__"] = self._look_up(module)
+        for row, today in self._renamed.get(name, {}).items():
+            path, _, keyword = row.removesuffix(")").partition("(")
+            if path == "*":
+                for key in getattr(module, "__all__", list(vars(module))):
+                    value = getattr(module, key)
+                    if isinstance(value, FunctionType) and today in value.__code__.co_varnames[:1] and key[0] != "_":
+                        _add_keyword(module, key, keyword, str(today))
+                continue
+            kind, _, attribute = path.rpartition(".")
+            if keyword:
+                _add_keyword(getattr(module, kind) if kind else module, attribute, keyword, str(today))
+            elif kind:
+                setattr(getattr(module, kind), attribute, _Attribute(self._package, str(today)))
+
+    def _look_up(self, module: ModuleType) -> Callable[[str], object]:
+        names = self._names(module.__name__)
+        homes = [module.__name__, *self._homes.get(module.__name__, ())]
 
         def look_up(name: str) -> object:
             if name == "__all__":  # for `import *`
-                names = {*vars(module), *self._renamed.get(module.__name__, {})}
-                for home in self._homes[module.__name__]:
+                found = set(names)
+                for home in homes:
                     with suppress(ModuleNotFoundError):
-                        names.update(vars(import_module(home)))
-                return sorted(each for each in names if not each.startswith("_") and hasattr(module, each))
-            today = self._renamed.get(module.__name__, {}).get(name, name)
+                        found.update(vars(import_module(home)))
+                return sorted(each for each in found if not each.startswith("_") and hasattr(module, each))
+            today = names.get(name, name)
+            if not isinstance(today, str):
+                return today
+            if ":" in today:
+                with suppress(ModuleNotFoundError):  # wheels lack the probe
+                    return _elsewhere(self._package, today)
             # `from . import part` asks the package before it imports the part.
             if not name.startswith("_") and not _has_part(module, name):
-                for home in self._homes[module.__name__]:
+                for home in homes:
                     with suppress(ModuleNotFoundError, KeyError):  # wheels lack the planted bugs
                         return vars(import_module(home))[today]
             raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
 
-        vars(module)["__getattr__"] = look_up
+        return look_up
 
 
 def _has_part(module: ModuleType, name: str) -> bool:
     return PathFinder.find_spec(f"{module.__name__}.{name}", vars(module).get("__path__", [])) is not None
 
 
-class _Existing(SourceFileLoader):
-    def __init__(self, name: str, path: str, aliases: Aliases) -> None:
-        super().__init__(name, path)
-        self._aliases = aliases
+def _elsewhere(package: str, name: str) -> Any:
+    module, _, path = name.partition(":")
+    return reduce(getattr, path.split("."), import_module(f"{package}.{module}"))
 
-    def exec_module(self, module: ModuleType) -> None:
-        super().exec_module(module)
-        self._aliases.complete(module)
+
+class _Attribute:
+    """The former name of a method or an attribute."""
+
+    def __init__(self, package: str, today: str) -> None:
+        self._package = package
+        self._today = today
+
+    def __get__(self, instance: object, kind: type) -> object:
+        if ":" in self._today:
+            return _elsewhere(self._package, self._today).__get__(instance, kind)
+        if instance is None:
+            return getattr(kind, self._today, self)
+        return reduce(getattr, self._today.split("."), instance)
+
+    def __set__(self, instance: object, value: object) -> None:
+        *path, name = self._today.split(".")
+        setattr(reduce(getattr, path, instance), name, value)
+
+
+def _add_keyword(owner: object, name: str, old: str, today: str) -> None:
+    """Let a function, a method or a constructor take an argument under its former keyword, too."""
+    function = getattr(owner, name)
+    if isinstance(function, type):
+        owner, name = function, "__new__" if issubclass(function, tuple) else "__init__"
+        function = getattr(owner, name)
+    if not hasattr(function, "former_keywords"):
+        keywords: dict[str, str] = {}
+
+        @wraps(function)
+        def call(*args: object, **given: object) -> object:
+            for former in keywords.keys() & given.keys() if given else ():
+                if keywords[former] in given:
+                    raise TypeError(f"{former!r} and {keywords[former]!r} name the same argument")
+                given[keywords[former]] = given.pop(former)
+            return function(*args, **given)
+
+        vars(call)["former_keywords"] = keywords
+        setattr(owner, name, staticmethod(call) if name == "__new__" else call)
+    getattr(owner, name).former_keywords[old] = today
 
 
 class _Gone(SourceFileLoader):
@@ -399,10 +612,9 @@ class _Gone(SourceFileLoader):
         self._aliases = aliases
 
     def exec_module(self, module: ModuleType) -> None:
-        if today := self._aliases.same_module(module.__name__):
-            sys.modules[module.__name__] = import_module(today)  # the import system returns this entry
-        else:
-            self._aliases.complete(module)
+        if today := self._aliases.same_module(self.name):
+            module = sys.modules[self.name] = import_module(today)  # the import system returns this entry
+        self._aliases.complete(module, self.name)
 
     def get_code(self, fullname: str) -> CodeType:
         """Return the program for `python -m`."""
@@ -411,6 +623,6 @@ class _Gone(SourceFileLoader):
         return compile(text, fullname, "exec")
 
 
-def install(package: str, moved: Mapping[str, str], renamed: Mapping[str, Mapping[str, str]]) -> None:
+def install(package: str, moved: Mapping[str, str], renamed: Mapping[str, Mapping[str, object]]) -> None:
     """Make the old paths and names of a package importable."""
     sys.meta_path.insert(0, Aliases(package, moved, renamed))

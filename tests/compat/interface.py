@@ -4,6 +4,7 @@
 """
 
 import ast
+import dis
 import inspect
 import json
 import pkgutil
@@ -12,7 +13,10 @@ import sys
 import tomllib
 import urllib.request
 from enum import EnumType
+from functools import cache, partial
 from importlib import import_module
+from importlib.util import find_spec
+from itertools import pairwise
 from pathlib import Path
 from typing import get_args
 
@@ -21,11 +25,6 @@ import typer
 import fastpaxos_live
 from fastpaxos_live.testing import LONG_LEASE, Cell, wait_until
 
-# Of these modules, constants, methods and parameters count, too. Of all others: functions and classes.
-LIBRARY = (
-    "_api", "client", "embed", "embed.log", "multiop", "testing", "server.config", "smc.compile", "smc.explore",
-    "smc.language", "smc.parse", "smc.ir",
-)  # fmt: skip
 BY_DATA = {"databases", "faults", "followers", "parts", "rows"}  # objects whose keys are data
 
 
@@ -40,23 +39,69 @@ def modules():
 
 
 def names():
-    """Yield the modules, their functions and classes, and the signatures of the library."""
+    """Yield a line for each module: `CONSTANT function(a,b=) Class(a) Class.method(*a) Class.attribute`."""
     for module, path in modules():
-        if module.endswith("__main__") or _is_for_the_compiler(path):
-            continue
-        yield f"module {module}"
-        if path.suffix != ".py":
-            continue
-        is_library = module.removeprefix("fastpaxos_live.") in LIBRARY
-        for node in ast.parse(path.read_text()).body:
-            if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef) and node.name[0] != "_":
-                yield f"name {module}:{node.name}"
-                if is_library:
-                    yield from _signatures(f"{module}:{node.name}", getattr(import_module(module), node.name))
-            elif is_library and isinstance(node, ast.Assign):
-                for target in node.targets:
-                    if isinstance(target, ast.Name) and target.id[0] != "_" and len(target.id) > 1:
-                        yield f"name {module}:{target.id}"
+        if not module.endswith("__main__") and not _is_for_the_compiler(path):
+            items = _items(import_module(module), path) if path.suffix == ".py" else _compiled(module)
+            yield " ".join(["module", module, *items])
+
+
+def _items(module, path):
+    for node in ast.parse(path.read_text()).body:
+        is_definition = isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef)
+        for name in [node.name] if is_definition else _assigned(node):
+            if name[0] == "_" or len(name) == 1 or name in ("log", "logger"):  # a single letter is a type variable
+                continue
+            thing = getattr(module, name)
+            yield name + (_call(thing) if is_definition else "")
+            if isinstance(node, ast.ClassDef):
+                yield from (f"{name}.{key}{_call(member(thing, key))}" for key in sorted(attributes(thing)))
+
+
+def _compiled(module):
+    for name, thing in vars(import_module(module)).items() if find_spec(module) else ():  # some are built on demand
+        if name[0] != "_" and (name.isupper() or getattr(thing, "__module__", None) == module):
+            yield name
+            yield from (f"{name}.{key}" for key in sorted(attributes(thing) if inspect.isclass(thing) else ()))
+
+
+def _assigned(node):
+    targets = getattr(node, "targets", [node.target] if isinstance(node, ast.AnnAssign) and node.value else [])
+    return [one.id for target in targets for one in getattr(target, "elts", [target]) if isinstance(one, ast.Name)]
+
+
+@cache
+def attributes(kind):
+    """Return the public names that the project gives to a class and to its instances."""
+    found = set()
+    for base in kind.__mro__:
+        if base.__module__.startswith(("fastpaxos_live", "bench")):
+            found.update(vars(base), inspect.get_annotations(base))
+            for method in filter(inspect.isfunction, vars(base).values()):
+                found.update(_stored(inspect.unwrap(method).__code__))
+    return {name for name in found if name[0] != "_"}
+
+
+def _stored(code):
+    """Yield the attributes of `self` that a method sets."""
+    if dis.opmap["STORE_ATTR"] in code.co_code[::2]:
+        for first, second in pairwise(dis.get_instructions(code)):
+            if second.opname == "STORE_ATTR" and first.argrepr.endswith("self"):  # 3.13 loads two variables at once
+                yield second.argval
+
+
+def member(kind, name):
+    """Return a method as an instance has it, or None for any other attribute."""
+    found = getattr(kind, name, None)
+    if not callable(found) or not inspect.isroutine(found):
+        return None
+    is_bound = inspect.ismethod(found) or isinstance(inspect.getattr_static(kind, name), staticmethod)
+    return found if is_bound else partial(found, None)
+
+
+def _call(thing):
+    words = parameters(thing)
+    return "" if words is None else f"({','.join(words)})"
 
 
 def _is_for_the_compiler(path):
@@ -64,22 +109,16 @@ def _is_for_the_compiler(path):
     return path.parent.name == "spec" and (path.stem.endswith("words") or "words import *" in path.read_text())
 
 
-def _signatures(name, thing):
-    if not inspect.isclass(thing):
-        yield f"call {name} {parameters(thing)}"
-        return
-    for key, member in vars(thing).items():
-        if inspect.isfunction(member) and (key == "__init__" or key[0] != "_"):
-            yield f"call {name}.{key} {parameters(member)}"
-
-
 def parameters(function):
-    """Return the parameters as words: `=` marks one with a default, `*` one that has no position."""
-    words = []
-    for one in inspect.signature(function).parameters.values():
-        if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD):
-            words.append("*" * (one.kind == one.KEYWORD_ONLY) + one.name + "=" * (one.default is not one.empty))
-    return " ".join(words)
+    """Return the parameters as words, if they are known: `=` marks one with a default, `*` one that has no position."""
+    if isinstance(function, EnumType) or getattr(function, "_is_protocol", False):
+        return None
+    try:
+        found = inspect.signature(function).parameters.values()
+    except (TypeError, ValueError):
+        return None
+    named = (one for one in found if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD))
+    return ["*" * (one.kind == one.KEYWORD_ONLY) + one.name + "=" * (one.default is not one.empty) for one in named]
 
 
 def flags():

@@ -4,7 +4,8 @@ from pathlib import Path
 
 from tests.compat import interface
 
-RELEASES = sorted((Path(__file__).parent / "releases").iterdir())
+FOLDER = Path(__file__).parent / "releases"
+RELEASES = sorted(path for path in FOLDER.iterdir() if path.is_dir())
 
 
 def recorded(release, *kinds):

@@ -1,34 +1,27 @@
 """A program that was written against a release keeps working. tests/bench checks the keys of the benchmarks."""
 
+import re
 import subprocess
 import sys
-from functools import reduce
+import tomllib
+from fnmatch import fnmatchcase
+from functools import cache, reduce
 from importlib import import_module
+from inspect import isclass
 from pathlib import Path
 
 import pytest
 from tests.compat import interface
-from tests.compat.recorded import RELEASES, recorded
+from tests.compat.recorded import FOLDER, RELEASES, recorded
 
 import fastpaxos_live
+from fastpaxos_live._aliases import RENAMED, _Attribute
 from fastpaxos_live.server.config import CellConfig, Lease, Limits, parse_fsync
 from fastpaxos_live.smc.__main__ import main as smc
 
 each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
 
-# Inner steps of the program whose job does not exist today, so that no alias could do it.
-GONE = {
-    # a handshake without proofs, and the parts of a core that read its frames and values
-    "log.handshake:decode_hello", "log.handshake:encode_hello", "log.handshake:hello_length", "sim.handshake:is_whole",
-    "reference.log_paxos:AtHand", "reference.replica_client:operations",
-    # patterns as regular expressions
-    "server.commands:glob", "server.commands:glob_class",
-    # steps of `up` and of `import`
-    "cli.local:write_draft", "cli.import_:is_string", "cli.import_:refusal", "cli.import_:short_strings",
-    "cli.import_:strings",
-    # separate rules for the speed of a snapshot
-    "server.pace:haste_for_log", "server.pace:haste_for_memory",
-}  # fmt: skip
+NOT_KEPT = tomllib.loads((FOLDER / "not_kept.toml").read_text())["group"]
 
 
 def look_up(name):
@@ -44,11 +37,80 @@ def exists(name):
     return True
 
 
-@each_release
-def test_modules_functions_and_classes_import(release):
-    names = [line.split()[1] for line in recorded(release, "module", "name")]
-    assert len(names) > 500
-    assert [name for name in names if exists(name) == (name.removeprefix("fastpaxos_live.") in GONE)] == []
+@cache
+def loss(module, item):
+    """Return what today's package lacks of a recorded item: `name`, `name()`, `name(positions)`, or None."""
+    name, is_called, words = item.removesuffix(")").partition("(")
+    first, _, attribute = name.partition(".")
+    if not hasattr(module, first):
+        return name
+    thing = getattr(module, first)
+    if attribute:
+        if not hasattr(thing, attribute) and not (isclass(thing) and attribute in interface.attributes(thing)):
+            return name
+        if is_called and isinstance(getattr(thing, attribute, None), _Attribute):
+            return None  # it forwards to a part of an instance
+        thing = interface.member(thing, attribute) if is_called else None
+    if not is_called:
+        return None
+    if (new := interface.parameters(thing)) is None:
+        return None if callable(thing) else f"{name}()"
+    function = (thing.__new__ if issubclass(thing, tuple) else thing.__init__) if isclass(thing) else thing
+    keywords = getattr(getattr(function, "func", function), "former_keywords", {})
+    old = re.sub(r"\w+", lambda word: keywords.get(word[0], word[0]), words).replace(",", " ").split()
+    if accepts(old, new):
+        return None
+    return f"{name}(positions)" if accepts([f"*{word.lstrip('*')}" for word in old], new) else f"{name}()"
+
+
+def losses(release):
+    for line in recorded(release, "module"):
+        _, name, *items = line.split()
+        module = import_module(name)
+        yield from (f"{name.removeprefix('fastpaxos_live.')}:{lost}" for item in items if (lost := loss(module, item)))
+
+
+def excuses(entry, lost):
+    """Return whether an entry of not_kept.toml covers a loss."""
+    module, _, name = lost.partition(":")
+    if ":" not in entry:
+        return fnmatchcase(module, entry) and (name.isupper() or not name.isidentifier())
+    return lost == entry or lost.startswith((f"{entry}.", f"{entry}("))
+
+
+def test_all_names_and_arguments_remain_but_those_that_are_listed():
+    unexcused, used = [], set()
+    for release in RELEASES:
+        assert len(recorded(release, "module")) > 100
+        groups = [group for group in NOT_KEPT if group.get("release", release.name) == release.name]
+        entries = [entry for group in groups for entry in group["names"].split()]
+        for lost in losses(release):
+            found = [entry for entry in entries if excuses(entry, lost)]
+            used.update(found)
+            unexcused += [] if found else [f"{release.name} {lost}"]
+    assert unexcused == []
+    assert [entry for group in NOT_KEPT for entry in group["names"].split() if entry not in used] == []
+
+
+@pytest.mark.parametrize(
+    ("item", "lost"),
+    [("DataDir.cut(begins)", None), ("DataDir.install(begins,*counts)", None), ("DataDir.alone", None),
+     ("NOTHING", "NOTHING"), ("DataDir.nothing", "DataDir.nothing"), ("DataDir.cut()", "DataDir.cut()"),
+     ("DataDir.alone()", "DataDir.alone()"), ("check_boot(boot_id,data_dir)", "check_boot(positions)")],
+)  # fmt: skip
+def test_a_loss_is_seen(item, lost):
+    assert loss(import_module("fastpaxos_live.disk.datadir"), item) == lost
+
+
+def test_each_row_of_the_aliases_leads_somewhere():
+    for package, table in (("fastpaxos_live", RENAMED), ("bench", import_module("bench").RENAMED)):
+        for name, rows in table.items():
+            for row, today in rows.items():
+                kind, _, attribute = row.partition(".")
+                if "(" not in row:
+                    thing = look_up(f"{package}.{name}:{kind}")
+                    if attribute and today[0] != "_":
+                        assert today.partition(".")[0] in interface.attributes(thing), (name, row)
 
 
 def accepts(old, new):
@@ -72,25 +134,11 @@ def test_a_changed_signature_is_seen(new, fits):
     assert accepts(["a", "b=", "*c="], new.split()) == fits
 
 
-@each_release
-def test_the_library_takes_the_same_arguments(release):
-    calls = [line.split()[1:] for line in recorded(release, "call")]
-    assert len(calls) > 50
-    refused = [name for name, *old in calls if not accepts(old, interface.parameters(look_up(name)).split())]
-    assert refused == ["fastpaxos_live.server.config:CellConfig.__init__"] * (release.name == "d43b661")  # see below
-
-
 def test_a_configuration_takes_the_positions_of_either_release():
     first = Path("cell.toml"), "name", 1, (), parse_fsync("always"), None, "auto"
     limits, lease = Limits(window=2), Lease(beat_ms=7)
     assert CellConfig(*first, limits, lease) == CellConfig(*first, "lease", 64, None, limits, lease)
     assert CellConfig(*first, limits, lease) == CellConfig(*first, limits=limits, lease=lease)
-
-
-def test_a_function_that_the_program_does_not_use_works(tmp_path):
-    (tmp_path / "keys").write_text('{"key": "k", "value": "v"}\n')
-    (entry,) = look_up("fastpaxos_live.cli.import_:from_lines")(str(tmp_path / "keys"))
-    assert (entry.key, entry.value) == (b"k", b"v")
 
 
 @each_release
