@@ -214,7 +214,7 @@ RENAMED: dict[str, dict[str, object]] = {
     "_core": {"Face": "LogInterface", "Probe": "_probe:Probe"},
     "_probe": {"MemoryProbe": "Probe", "SnapshotProbe": "Probe"},
     "check.connection": {"World.say": "reply", "Exploration.told": "path_to"},
-    "cli.asking": {"progress": "rebuild_progress", "names": "_former:names"},
+    "cli.asking": {"progress": "rebuild_progress", "names": "_former:names", "report": "_former:report"},
     "cli.child": {
         "STEADY_S": "STABLE_S", "PAUSE_S": "BACKOFF_S", "PAUSE_MAX_S": "BACKOFF_MAX_S", "Child.due": "restart_at",
         "Child.is_due": "should_restart", "Child.trouble": "problem",

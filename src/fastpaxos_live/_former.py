@@ -4,13 +4,15 @@ Only a program that uses one of them imports this module.
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from http import HTTPStatus
 from types import SimpleNamespace
 from typing import Any, NamedTuple, cast
 
 import structlog
 
+from .cli import status as status_command
+from .cli.query import Info, Member
 from .cli.sources import files, server
 from .cli.sources.tally import Tally
 from .codec.glob import Glob
@@ -50,6 +52,12 @@ def from_redis(url: str, longest: int, left: Counter[str]) -> Iterator[Entry]:
 def names(value: object) -> list[str]:
     """Return the parts of a comma-separated field of INFO, which redis-py has taken apart."""
     return [str(name) for name in (value if isinstance(value, list) else [value])]
+
+
+def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -> dict[str, Any]:
+    """Return the report of `status`, also from INFO as redis-py parses it."""
+    joined = [one and one | ({"heard": ",".join(names(one["heard"]))} if "heard" in one else {}) for one in infos]
+    return status_command.report(cell, members, joined)
 
 
 # --- the host, with the limits of production

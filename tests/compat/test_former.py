@@ -5,11 +5,13 @@ from contextlib import closing
 import pytest
 from fastpaxos_live.server.complaints import Few
 
+from fastpaxos_live.cli import asking
 from fastpaxos_live.cli.import_ import from_lines
 from fastpaxos_live.codec import ops
 from fastpaxos_live.peers.notes import Note
 from fastpaxos_live.reference import resp_bits, resp_databases, resp_fast, resp_multiop, resp_session, resp_values
 from fastpaxos_live.server import commands, pace, removals, snapshots
+from fastpaxos_live.server.config import Address
 from fastpaxos_live.server.files import OsDirectory
 from fastpaxos_live.spec.operations import FLAG_NX, OP_MOVE, OP_SESSION, OP_SETRANGE
 
@@ -34,6 +36,16 @@ def test_keys_are_read_from_lines(tmp_path):
     (tmp_path / "keys").write_text('{"key": "k", "value": "v"}\n')
     (entry,) = from_lines(str(tmp_path / "keys"))
     assert (entry.key, entry.value) == (b"k", b"v")
+
+
+def test_a_report_takes_info_as_redis_py_parses_it():
+    members = [asking.Member(name, Address("127.0.0.1", 7001), "", "") for name in ("r1", "r2")]
+    numbers = ["process_id", "serving", "voting", "incarnation", "sequence_number", "epoch", "instance_committed",
+               "instance_applied", "lease_ms_left", "operations_applied", "reads_answered", "failures_tolerated"]
+    master = dict.fromkeys(numbers, 1) | {"cell": "c", "cell_id": "0x1", "replica": "r1", "replica_role": "master"}
+    follower = master | {"replica": "r2", "replica_role": "replica", "serving": 0}
+    for heard, problems in ((["r1", "r2"], 0), ("r1,r2", 0), (["r1"], 1)):
+        assert len(asking.report("c", members, [master | {"heard": heard}, follower])["problems"]) == problems
 
 
 def test_haste_shortens_a_sleep():
