@@ -4,6 +4,7 @@ import sys
 from importlib.util import find_spec
 
 from fastpaxos_live import _aliases
+from fastpaxos_live.spec.limits import SEGMENT_BYTES
 
 if not find_spec("fastpaxos_live._probe"):  # as after `make run`
     sys.exit("bench: the benchmarks need the whole build: run `make build`")
@@ -45,5 +46,20 @@ MOVED = {
     "writes": "load.writes",
     "zookeeper": "systems.zookeeper",
 }
+# Names of a release, and today's: `_aliases.RENAMED` explains the rows.
+RENAMED: dict[str, dict[str, object]] = {
+    "failover": {"PATIENCE_S": "TIMEOUT_S"},
+    "load": {"PATIENCE": "TIMEOUT_FACTOR"},
+    "load.pieces": {"REST_S": "PAUSE_S"},
+    "load.redis_benchmark": {"PATIENCE": "TIMEOUT_FACTOR"},
+    "recovery": {"SEGMENT_BYTES": SEGMENT_BYTES},
+    "report.choice": {"Choice.told": "entry"},
+    "runs.failover": {"PATIENCE_S": "TIMEOUT_S"},
+    "runs.latency": {"bytes_of_a_set(person)": "system"},
+    "runs.peers": {"resp_peer(person)": "system"},
+    "runs.sweep": {"SEGMENT_BYTES": SEGMENT_BYTES},
+    "sweep": {"SEGMENT_BYTES": SEGMENT_BYTES},
+    "table1": {"SEGMENT_BYTES": SEGMENT_BYTES},
+}  # fmt: skip
 
-_aliases.install(__name__, MOVED, {})
+_aliases.install(__name__, MOVED, RENAMED)
