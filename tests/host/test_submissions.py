@@ -160,9 +160,9 @@ def test_only_what_can_be_read_back_is_proposed(core: str) -> None:
     for value in (b"no header", sealed[:-1], value_encode(CELL_ID + 1, 0, 0, 1, OPERATIONS, b"of another cell")):
         with pytest.raises(ValueError, match="a header that fits it"):
             member.propose(value)
-    with pytest.raises(ValueError, match="fits into a frame"):
+    with pytest.raises(ValueError, match="fit into a frame"):
         member.propose(value_encode(CELL_ID, 0, 0, 1, OPERATIONS, bytes(FRAME_BYTES_MAX)))
-    with pytest.raises(ValueError, match="fits into a frame"):
+    with pytest.raises(ValueError, match="fit into a frame"):
         member.send(cell.others(cell.master())[0], bytes(FRAME_BYTES_MAX))
     assert member.propose(sealed)
 

@@ -201,7 +201,7 @@ def test_no_descriptor_left(cell: Cell, port: int) -> None:
         try:
             with Connection(port) as waiting:
                 waiting.send(request(b"PING"))
-                wait_until(lambda: "can't accept" in cell.log(1).read_text(), "a warning")
+                wait_until(lambda: "accept failed" in cell.log(1).read_text(), "a warning")
                 assert first.ask(b"SET", b"key", b"value") == b"+OK"
                 resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
                 assert waiting.reply() == b"+PONG"
