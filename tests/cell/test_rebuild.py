@@ -19,7 +19,7 @@ from fastpaxos_live.disk.datadir import read_meta, write_meta
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES
 from fastpaxos_live.host.exits import AGAIN
 from fastpaxos_live.server.files import OsDirectory
-from fastpaxos_live.testing import Cell, connect, wait_until
+from fastpaxos_live.testing import Cell, connect, listens, wait_until
 
 Damage = Callable[[Path, Path, random.Random], None]
 
@@ -211,10 +211,11 @@ def test_a_crash_of_the_machine_under_a_relaxed_policy(tmp_path: Path) -> None:
         up = Up("--data", tmp_path, "--plain")
         up.wait_ready()
         assert any("the machine crashed with fsync interval:50" in line for line in up.lines)
+        # While the others join, the master may close a connection.
+        wait_until(lambda: status(port)["failures_tolerated"] == 1, "three votes")
         with connect(port) as client:
             assert client.get("k") == b"v"
             assert client.info()["epoch"] > epoch + 1000  # no epoch that was lost is used again
-        wait_until(lambda: status(port)["failures_tolerated"] == 1, "three votes")
     finally:
         up.close()
 
@@ -263,14 +264,15 @@ def test_up_goes_on_after_a_recovery(tmp_path: Path) -> None:
         up = Up("--data", tmp_path, "--plain")
         wait_until(lambda: any("no master" in line for line in up.lines), "its problem")
         assert f"recover {tmp_path}/r2" in up.lines[0]
+        wait_until(lambda: listens(port + 1), "r2 to run")
         assert_one_line(run("recover", tmp_path / "r2"), 1, "data directory in use")
         up.close()
         assert run("recover", tmp_path / "r2", "--yes").returncode == 0
         up = Up("--data", tmp_path, "--plain")
         up.wait_ready()
-        with connect(port + 1) as client:  # r2; the others may have to rebuild
-            assert client.get("k") == b"v"
         wait_until(lambda: status(port + 1)["failures_tolerated"] == 1, "three votes")
+        with connect(port + 1) as client:
+            assert client.get("k") == b"v"
     finally:
         up.close()
 
