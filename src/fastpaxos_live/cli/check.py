@@ -22,7 +22,7 @@ def check(
     mutants: Annotated[bool, typer.Option("--mutants", help="Plant known bugs: is each found?")] = False,
     seconds: Annotated[float, seconds_option("For each bounded scope.", 0.1)] = 30.0,
     jobs: Annotated[int, typer.Option(min=1, help="Worker processes.")] = 2,
-    rows: Annotated[bool, typer.Option("--rows", help="Print how often each row was taken.")] = False,
+    rows: Annotated[bool, typer.Option("--rows", help="Count each state machine transition.")] = False,
     charts: Annotated[bool, typer.Option("--charts", help="Print a counterexample for each bug.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:

@@ -27,7 +27,7 @@ def export(
     ] = Format.JSON,
     as_json: Annotated[bool, typer.Option("--json", help="The same as --format json.")] = False,
 ) -> None:
-    """Print all keys with their values and deadlines, as they were at one instant."""
+    """Print all keys with their values and expiry times, as they were at one instant."""
     if as_json and format != Format.JSON:
         raise typer.BadParameter(f"choose one of --json and --format {format}")
     if source == STANDARD or os.path.exists(source):

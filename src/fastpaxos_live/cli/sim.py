@@ -48,7 +48,7 @@ def sim(
         list[str] | None, typer.Option("--set", metavar="FIELD=VALUE", help="Set a field of the plan.")
     ] = None,
     trace: Annotated[bool, typer.Option("--trace", help="Print a line for each event (with --seed).")] = False,
-    rows: Annotated[bool, typer.Option("--rows", help="With --trace, also a line for each row taken.")] = False,
+    rows: Annotated[bool, typer.Option("--rows", help="With --trace, also print each state machine transition.")] = False,
     smaller: Annotated[bool, typer.Option("--shrink", help="Minimize a failing run (with --seed).")] = False,
     soak: Annotated[bool, typer.Option("--soak", help="Run new seeds until Ctrl-C.")] = False,
     mutants: Annotated[bool, typer.Option("--mutants", help="Plant known bugs: is each found?")] = False,
@@ -57,9 +57,11 @@ def sim(
     ] = False,
     jobs: Annotated[int, typer.Option(min=1, help="Worker processes.")] = 1,
     dask: Annotated[str | None, typer.Option(metavar="ADDRESS", help="Run on the Dask cluster there.")] = None,
-    coverage: Annotated[bool, typer.Option("--coverage", help="Count the rows taken and the faults.")] = False,
-    min_operations: Annotated[float | None, typer.Option(min=0, help="Fewest per virtual second.")] = None,
-    min_faults: Annotated[float | None, typer.Option(min=0, help="Fewest per virtual second.")] = None,
+    coverage: Annotated[bool, typer.Option("--coverage", help="Count state machine transitions and faults.")] = False,
+    min_operations: Annotated[
+        float | None, typer.Option(min=0, help="Fail if there are fewer operations per virtual second.")] = None,
+    min_faults: Annotated[
+        float | None, typer.Option(min=0, help="Fail if there are fewer faults per virtual second.")] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
     """Simulate cells with faults, and check every reply. The same seed gives the same run."""
