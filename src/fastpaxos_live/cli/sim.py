@@ -48,7 +48,7 @@ def sim(
         list[str] | None, typer.Option("--set", metavar="FIELD=VALUE", help="Set a field of the plan.")
     ] = None,
     trace: Annotated[bool, typer.Option("--trace", help="Print a line for each event (with --seed).")] = False,
-    rows: Annotated[bool, typer.Option("--rows", help="With --trace, also print each state machine transition.")] = False,
+    rows: Annotated[bool, typer.Option("--rows", help="With --trace, also print state machine transitions.")] = False,
     smaller: Annotated[bool, typer.Option("--shrink", help="Minimize a failing run (with --seed).")] = False,
     soak: Annotated[bool, typer.Option("--soak", help="Run new seeds until Ctrl-C.")] = False,
     mutants: Annotated[bool, typer.Option("--mutants", help="Plant known bugs: is each found?")] = False,
