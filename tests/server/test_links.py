@@ -330,7 +330,7 @@ def test_idle_strangers_do_not_keep_a_peer_out(monkeypatch: pytest.MonkeyPatch, 
         await until(lambda: not second.links._greetings)
 
     (line,) = run(test)
-    assert line["reason"] == "it opens many connections and proves nothing on them"
+    assert line["reason"] == "it opens many connections without authenticating"
 
 
 def test_one_address_takes_no_place_of_another() -> None:

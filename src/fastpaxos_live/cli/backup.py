@@ -49,7 +49,7 @@ def backup(
     ],
     limit: Annotated[
         float | None,
-        typer.Option(parser=megabytes, metavar="SIZE", help="Limit in megabytes a second, or as in 500KB."),
+        typer.Option(parser=megabytes, metavar="SIZE", help="Download at most this much a second: 20 (MB), or 500KB."),
     ] = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:

@@ -196,7 +196,7 @@ class Links:
         counts = Counter(greeting.host for greeting in unproved)
         most = max(counts.values())
         oldest = next(greeting for greeting in unproved if counts[greeting.host] == most)
-        self._warn_once(oldest.host, "it opens many connections and proves nothing on them")
+        self._warn_once(oldest.host, "it opens many connections without authenticating")
         self._greetings.remove(oldest)
         assert oldest.task is not None
         oldest.task.cancel()
