@@ -6,7 +6,7 @@ import pytest
 from tests.cell.test_rebuild import wait_whole
 from tests.cell.test_tools import asked
 
-from fastpaxos_live.server.again import AGAIN
+from fastpaxos_live.host.exits import AGAIN
 from fastpaxos_live.testing import HOST, Cell, wait_until
 
 

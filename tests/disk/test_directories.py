@@ -10,7 +10,6 @@ import subprocess
 import sys
 
 import pytest
-from fastpaxos_live.server.rebuild import warn_of_copy_on_write
 from structlog.testing import capture_logs
 from tests.cell.test_tools import asked
 from tests.disk.test_reconstruct import ME, SEGMENT, contents, flipped, lived
@@ -29,7 +28,7 @@ from fastpaxos_live.disk.startup import REFUSALS
 from fastpaxos_live.disk.storage import Storage
 from fastpaxos_live.peers.notes import is_restored
 from fastpaxos_live.server import files
-from fastpaxos_live.server.files import OsDirectory
+from fastpaxos_live.server.files import OsDirectory, warn_of_copy_on_write
 from fastpaxos_live.sim.cell.disk import Disk
 
 VOLUME = {"lost+found/": b"", ".snapshot/": b"", "..data/": b"", ".nfs000001": b"x", "aquota.user": b"x"}

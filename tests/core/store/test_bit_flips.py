@@ -9,13 +9,13 @@ from random import Random
 from typing import Any
 
 import pytest
-from fastpaxos_live.disk.evidence import KEPT, Fault, blame_memory, is_open, keep_evidence, text_of
 from tests.core.store.probes import KINDS, T, tidy
 from tests.disk.test_datadir import open_dir
 from tests.kit.hand import BEAT_US, LEASE_US, STEP_US, Cell
 
 from fastpaxos_live import _probe
 from fastpaxos_live.codec.ops import op_encode
+from fastpaxos_live.disk.memory_faults import KEPT, Fault, blame_memory, is_open, keep_evidence, text_of
 from fastpaxos_live.reference.store.databases import Databases
 from fastpaxos_live.spec.formats import (
     COMPARE,

@@ -115,9 +115,9 @@ class Memory:
                 raise Violation(f"replica {node.id} writes a corrupt value to {name}")
 
     def _weigh(self) -> None:
-        counted, anew = self.node.replica.weighed()
-        if counted != anew:
-            raise Violation(f"replica {self.node.id} counts {counted} bytes of memory for a store that takes {anew}")
+        counted, measured = self.node.replica.weighed()
+        if counted != measured:
+            raise Violation(f"replica {self.node.id} counts {counted} bytes of memory for a store that takes {measured}")
         limit = self.world.plan.memory_bytes_max
         if limit and counted > 2 * limit:
             raise Violation(f"the store of replica {self.node.id} takes {counted} bytes of memory, twice the limit")
