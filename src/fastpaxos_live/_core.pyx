@@ -3,8 +3,6 @@
 
 The core makes no system call, and only the classes at the end need the GIL.
 """
-from libc.stdlib cimport getenv
-from libc.string cimport strcmp
 
 include "core/layers.pxi"
 include "core/replica/all.pxi"

@@ -1,5 +1,8 @@
 # Checks at the end of each turn that the clients, lists and batches of a replica are consistent. Only debugging builds
 # run them: the cost grows with the number of clients and hooks.
+from libc.stdlib cimport getenv
+from libc.string cimport strcmp
+
 
 cdef enum ListedToo:  # lists that Client.lists does not cover
     IN_WAITING = 64

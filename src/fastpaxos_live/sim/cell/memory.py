@@ -115,9 +115,9 @@ class Memory:
                 raise Violation(f"replica {node.id} writes a corrupt value to {name}")
 
     def _weigh(self) -> None:
-        counted, measured = self.node.replica.weighed()
-        if counted != measured:
-            raise Violation(f"replica {self.node.id} counts {counted} bytes of memory for a store that takes {measured}")
+        counted, actual = self.node.replica.weighed()
+        if counted != actual:
+            raise Violation(f"replica {self.node.id} counts {counted} bytes of memory for a store that takes {actual}")
         limit = self.world.plan.memory_bytes_max
         if limit and counted > 2 * limit:
             raise Violation(f"the store of replica {self.node.id} takes {counted} bytes of memory, twice the limit")
