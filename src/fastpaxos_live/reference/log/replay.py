@@ -108,7 +108,8 @@ class Replay:
 
     def know_chosen(self, instance: int) -> None:
         """Commit up to an instance that this replica's snapshot covers: the log's last commit index may be older."""
-        if all(map(self.entries.holds, range(self.entries.applied + 1, instance + 1))):
+        applied = self.entries.applied
+        if applied <= instance and all(map(self.entries.holds, range(applied + 1, instance + 1))):
             self._record(commit=instance)
 
     def _record(self, **fields: int) -> None:
