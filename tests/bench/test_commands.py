@@ -231,6 +231,7 @@ def test_load_beside_redis_benchmark(tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("redis_tools")
+@pytest.mark.long
 def test_load_of_a_server(tmp_path: Path) -> None:
     with peers.contestants.redis_server(tmp_path / "redis") as port:
         arguments = ("--port", str(port), "--rate", "1000", "--seconds", "0.2", "--reads", "0.5", "--clients", "4")

@@ -62,6 +62,7 @@ def test_a_disk_that_was_not_restored_follows_the_majority(tmp_path, capsys):
         assert cell.client(3).get("k") == b"old"
 
 
+@pytest.mark.long
 def test_a_cell_of_one_grows_to_three(tmp_path, capsys):
     """Until another replica votes, the first one is the only member, as after a recovery: a backup waits for none."""
     with Cell(tmp_path, 1) as small:

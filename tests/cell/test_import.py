@@ -138,6 +138,7 @@ def is_whole(node):
     return b"cluster_state:ok" in node.execute_command("CLUSTER", "INFO")
 
 
+@pytest.mark.long
 def test_all_masters_of_a_cluster(client, address, capsys, tmp_path):
     with ExitStack() as stack:
         ports, buses = [], []

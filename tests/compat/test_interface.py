@@ -179,6 +179,7 @@ def test_the_five_machines_of_the_first_release_compile(capsys):
     assert capsys.readouterr().out.endswith("no findings\n")
 
 
+@pytest.mark.long
 def test_a_planted_bug_runs_under_its_former_name():
     words = ["sim", "--mutant", "expire keys by the own clock", "--plan", "relay", "--seeds", "0:1", "--seconds", "1"]
     done = subprocess.run([sys.executable, "-m", "fastpaxos_live", *words], capture_output=True, text=True)

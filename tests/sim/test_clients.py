@@ -218,6 +218,7 @@ def test_closed_loop_clients_wait() -> None:
     assert {type(client) for client in made.clients} == {Client}
 
 
+@pytest.mark.long
 def test_a_read_behind_a_write_in_flight_is_not_answered_without_a_lease() -> None:
     # The master is cut off but still gets reads. The next master commits its write in flight; the old one learns that
     # late.

@@ -198,6 +198,7 @@ def test_the_number_of_parts_has_a_bound(make: Any) -> None:
 
 @pytest.mark.sample(1)
 @PROBES
+@pytest.mark.long
 def test_values_that_come_packed_have_a_bound_together(make: Any) -> None:
     """Otherwise a small request would make an operation that is longer than any frame."""
     probe = make(SEED, 8 * MIB, 2)
