@@ -22,8 +22,8 @@ class Config(TypedDict, total=False):
 
     cell_id: int  # u64, seeds every checksum
     hash_seed: int  # u64, seeds the hash of the table, equal on all replicas; absent: the cell id
-    replica: int  # id of this replica, 1..replicas
-    replicas: int  # members are 1..replicas
+    replica: int  # id of this replica, 1..REPLICAS_MAX; above `replicas` only with `incarnation` 0
+    replicas: int  # members are 1..replicas, unless the last members entry is managed
     incarnation: int  # until a log entry names the members: 1, or 0 if this replica had another disk before
     disk_id: int  # u64, of its data directory (absent: the members are never named)
     seed: int  # u64, the source of all randomness of the replica
@@ -201,6 +201,17 @@ class PeerDisk(NamedTuple):
     instance: int  # that disk has the log up to here; 0: it has reported nothing
 
 
+class PeerState(NamedTuple):
+    """What a replica knows of another one since their last handshake. Only a master gets answers regularly."""
+
+    connected: bool  # both channels are open
+    disk_id: int  # 0: unknown
+    answered_us: int  # when it last answered, as a voter or not (boot_us); 0: never
+    voted_us: int  # when it last answered as a voter; 0: never
+    commit: int  # it has the log up to this instance, as it reported
+    behind: int  # chosen entries that it lacks; for a non-voting one, those that it lacked when it last answered
+
+
 class Levels(NamedTuple):
     """The levels of a replica (spec/levels.py)."""
 
@@ -357,7 +368,8 @@ class LogInterface(Protocol):
     def beyond(self) -> int:
         """Return how many members the log names that this replica's configuration lacks.
 
-        Without them a majority of the others may lack chosen entries, so such a replica must not start.
+        Without them a majority of the others may lack chosen entries, so such a replica must not start. With managed
+        members the result is 0.
         """
 
     def incarnation(self) -> int:
@@ -447,9 +459,6 @@ class LogInterface(Protocol):
     def reads_ahead(self) -> int:
         """Return how many parts of the log were sent ahead of their requests: it grows while a peer lags far."""
 
-    def members(self) -> bytes:
-        """Return a log entry that names the current members."""
-
     def drain_parts(self) -> list[SnapshotFrame]:
         """Return the frames about snapshots that peers have sent."""
 
@@ -458,6 +467,34 @@ class LogInterface(Protocol):
 
         Raises ValueError for another type, and for a part that is too long.
         """
+
+    # --- members. Any id up to REPLICAS_MAX may connect, whatever its standing. Lists by id end at the highest id that
+    # the configuration, a members entry or a handshake has had, except that of `peer_states`.
+    def members(self) -> bytes:
+        """Return a log entry that names the current members."""
+
+    def members_instance(self) -> int:
+        """Return the instance of the last members entry applied, or of a later snapshot that the log began with."""
+
+    def change_members(self, members: bytes) -> int:
+        """Begin to change the members to those of this entry; return 0, or a reason (CHANGE_* in spec/formats.py).
+
+        Only the records of the entry count. They are those of `members` with other standings and texts, and perhaps
+        further ones. The log sets the disk id and the incarnation of each new voter, and marks the entry as managed.
+
+        A majority of the new voters must first promise the master's number. If they don't within two election
+        timeouts, the change ends without any effect. Raises ValueError for bytes that are no list of records.
+        """
+
+    def is_changing(self) -> bool:
+        """Return whether this master is busy with a members entry.
+
+        Once that is over, a change has taken effect if `members_instance` has moved and `members` shows it. If not, it
+        never will, provided that the mastership has lasted.
+        """
+
+    def peer_states(self) -> list[PeerState]:
+        """Return the state of each replica by id, from 0 to REPLICAS_MAX; this one is connected and answers now."""
 
     # --- levels (spec/levels.py)
     def levels(self) -> Levels: ...

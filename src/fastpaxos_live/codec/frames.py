@@ -13,7 +13,10 @@ from ..spec.formats import (
     HEADER_BYTES,
     MEMBER_BYTES,
     MEMBERS,
+    MEMBERS_MANAGED,
     OPERATIONS,
+    REMOVED,
+    RETURNING,
     VALUE_BYTES,
     VERSION,
     VERSION_CHAINED,
@@ -24,7 +27,7 @@ from ..spec.formats import (
     ValueHead,
     packing,
 )
-from ..spec.levels import LEVEL_MAX, LEVEL_XXH3
+from ..spec.levels import LEVEL_MAX, LEVEL_MEMBERS, LEVEL_XXH3
 from ..spec.limits import (
     FRAME_BYTES_MAX,
     GROUP_ALIGN,
@@ -76,10 +79,15 @@ class Member(NamedTuple):
     """What a members entry says of one replica."""
 
     replica: int  # id
-    out: int  # 1: it is no member: it does not vote, and no majority needs it
-    incarnation: int  # how many disks it has had, from 1
+    out: int  # its standing: VOTER, which is 0, RETURNING, LEARNER or REMOVED
+    incarnation: int  # from 1; it rises whenever the replica begins to vote anew
     disk_id: int  # of the data directory with which it votes; 0: any
     text: bytes  # its name and addresses, with spaces between them; empty: unknown
+
+    @property
+    def standing(self) -> int:
+        """Another name of `out`."""
+        return self.out
 
 
 class WriteGroup(NamedTuple):
@@ -200,16 +208,21 @@ def value_level(value: bytes) -> int:
     """Return the level that a value needs: the one that a members entry states, or else that of its checksum."""
     header = value_header(value)
     if header.kind == MEMBERS:
-        return max(1, header.operations)
+        return max(1, header.operations & ~MEMBERS_MANAGED)
     return LEVEL_XXH3 if value_hash(value) == HASH_XXH3 else 1
 
 
-def members_encode(seed: int, epoch: int, members: Iterable[Member], level: int = 1) -> bytes:
+def members_encode(seed: int, epoch: int, members: Iterable[Member], level: int = 1, managed: bool = False) -> bytes:
     """Return a members entry; from then on the epoch and the level are at least these."""
     body = b"".join(
         _MEMBER.pack(member.replica, member.out, member.incarnation, len(member.text), member.disk_id) + member.text
         for member in members)
-    return value_encode(seed, 0, epoch, level if level > 1 else 0, MEMBERS, body)
+    return value_encode(seed, 0, epoch, (level if level > 1 else 0) | MEMBERS_MANAGED * managed, MEMBERS, body)
+
+
+def members_managed(value: bytes) -> bool:
+    """Return whether a members entry says that the log alone decides the members, and no configuration file."""
+    return bool(value_header(value).operations & MEMBERS_MANAGED)
 
 
 def members_decode(value: bytes) -> list[Member]:
@@ -234,8 +247,11 @@ def members_are_sound(value: bytes) -> bool:
         members = members_decode(value)
     except ValueError:
         return False
-    return 0 < len(members) <= REPLICAS_MAX and value_level(value) <= LEVEL_MAX and all(
-        replica == number and out <= 1 and incarnation and len(text) <= MEMBER_TEXT_BYTES_MAX
+    if not 0 < len(members) <= REPLICAS_MAX:
+        return False
+    least, last = (LEVEL_MEMBERS, REMOVED) if members_managed(value) else (1, RETURNING)
+    return least <= value_level(value) <= LEVEL_MAX and all(
+        replica == number and out <= last and incarnation and len(text) <= MEMBER_TEXT_BYTES_MAX
         for number, (replica, out, incarnation, _, text) in enumerate(members, 1)
     )  # fmt: skip
 

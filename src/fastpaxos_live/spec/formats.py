@@ -139,6 +139,34 @@ NOOP = 2
 MEMBERS = 3
 """members (payload: a MemberRecord for each replica)"""
 
+# --- standings of a replica in a members entry
+VOTER = 0
+"""a member: it votes, and majorities are counted among these"""
+RETURNING = 1
+"""it does not vote until the master admits its new disk, which needs no request"""
+LEARNER = 2
+"""it follows the log and forwards clients, but votes only once a change says so; only in a managed entry"""
+REMOVED = 3
+"""nobody connects to it, and its id is free; only in a managed entry"""
+
+# --- flags of a members entry, in its `count`
+MEMBERS_MANAGED = 1 << 16
+"""the members were changed on request, so configuration files no longer count; from level 2 on"""
+
+# --- why a change of members does not begin
+CHANGE_NOT_MASTER = 1
+"""this replica is not the serving master"""
+CHANGE_LEVEL = 2
+"""the level of the cell is too low"""
+CHANGE_BUSY = 3
+"""another change, or a boost, is under way"""
+CHANGE_OWN = 4
+"""the master itself would no longer vote"""
+CHANGE_STALE = 5
+"""the entry is not made from the present one: it lacks a record, has another incarnation, or a new RETURNING"""
+CHANGE_ABSENT = 6
+"""a new voter is not a connected learner or returning replica"""
+
 # --- checksums of log entries
 HASH_XXH64 = 0
 """XXH64"""
@@ -268,7 +296,7 @@ class ValueHead:
     epoch: u64
     """epoch in which it was proposed; for kind 3 the least epoch from then on"""
     count: u32
-    """of operations; for kind 3 the level from then on, 0: level 1"""
+    """of operations; for kind 3 the level from then on, 0: level 1, plus 65536 if the members are managed"""
     kind: u16
     """0 operations, 1 epoch (payload: u64 number of the master that opens, u64 features), 2 no-op, 3 members (payload:
     a MemberRecord for each replica)"""
@@ -282,9 +310,9 @@ class MemberRecord:
     replica: u8
     """id"""
     out: u8
-    """1: no member: it does not vote, and no majority needs it"""
+    """its standing: 0 voter, 1 returning, 2 learner, 3 removed"""
     incarnation: u16
-    """how many disks the replica has had, from 1"""
+    """from 1; it rises whenever the replica begins to vote anew, with whichever disk"""
     text: u32
     """bytes of text that follow: the name and the addresses of the replica, with spaces between them"""
     disk_id: u64
