@@ -9,6 +9,9 @@ reply. Each request in flight has its own session: threads and tasks may share a
 requests are in flight (100), and the others wait, so a client has no more sessions than that. `close` ends the
 sessions; otherwise they last ten more minutes, and a cell has only 16,384.
 
+It also follows changes of members: while it is in use, it asks for their addresses once a second, and whenever another
+replica begins to answer it.
+
 A pipeline is one request as well, and executed at one moment (FPL.MULTIOP). There is no WATCH: `fastpaxos_live.multiop`
 has tests of values and versions. If a pipeline or a MultiOp has a write, it can't have commands to which replicas may
 reply differently: `ttl`, `pttl`, `object`, `scan`, `keys` and `randomkey` are errors. Use `pexpiretime` instead of
@@ -20,6 +23,7 @@ There is no SELECT, since requests use many connections: the option `db` chooses
 
 import asyncio
 import os
+import re
 import socket
 import threading
 import time
@@ -27,6 +31,7 @@ from collections import deque
 from collections.abc import Generator
 from contextlib import closing, suppress
 from ipaddress import ip_address
+from math import inf
 from typing import Any, NamedTuple, NoReturn
 from urllib.parse import urlencode
 
@@ -53,6 +58,8 @@ CONNECTIONS = 100  # to one replica, unless `max_connections` is given
 WAIT_S_MAX = 1e9  # `retry_timeout` may be infinite, but not the timeout of a lock
 FRESH_S = SESSION_MS / 2000  # a session that was not used for longer may expire soon
 UNREACHED_S = 10.0  # after a failed attempt at the master, other replicas forward requests to it for that long
+LISTED_S = 1.0  # after this time the members are listed again; a new one takes longer to start and catch up
+NODE = re.compile(r"\b([0-9a-f]{40}) (\S+)@")  # in CLUSTER NODES: a replica's id, and its address for clients
 CODES: dict[type, str] = {MovedError: "MOVED", ClusterDownError: "CLUSTERDOWN", TryAgainError: "TRYAGAIN"}
 NOT_DONE = {*CODES.values()}  # another replica, or this one later, can execute the request
 # First words of errors that say nothing about earlier attempts: no session, or a lower limit than elsewhere, ...
@@ -175,6 +182,10 @@ class Following:
     def _follow(self, kind: Any, replicas: list[Address], retry_s: float, options: dict[str, Any]) -> None:
         self._kind, self._addresses, self._retry_s, self._options = kind, tuple(map(str, replicas)), retry_s, options
         self._address = self._addresses[0]  # of the master, as far as known
+        self._given = self._addresses
+        self._spare: tuple[str, ...] = ()  # for when none of `_addresses` is reached
+        self._nodes: dict[str, str] = {}  # by address, the ids of the members that were listed and not given
+        self._listed = "", 0.0  # which replica was last asked for the members, and when
         self._places: dict[Any, Any] = {}  # see `_places_of`
         self._replicas: dict[tuple[str, bool], Any] = {}
         self._unreached: dict[str, float] = {}  # when an attempt at an address failed last
@@ -203,14 +214,47 @@ class Following:
 
     def _leave(self, address: str) -> None:
         # Chooses the next replica, unless another request has done so.
-        if self._address == address:
-            at = self._addresses.index(address) + 1 if address in self._addresses else 0
-            self._address = self._addresses[at % len(self._addresses)]
+        if self._address != address:
+            return
+        usual, spare = self._addresses, self._spare
+        at = usual.index(address) + 1 if address in usual else 0
+        if at == len(usual) and spare and all(map(self._is_unreached, usual)):
+            self._address = min(spare, key=lambda each: self._unreached.get(each, -inf))
+        else:
+            self._address = usual[at % len(usual)]
+
+    def _list_members(self) -> Generator[Attempt, Any, None]:
+        # Learns the members from the replica that has just answered. If that has another address here than in the cell,
+        # there may be a NAT between, and each attempt at a listed address may cost a timeout: they are only spares.
+        address, (asked, asked_at) = self._address, self._listed
+        if address == asked and time.monotonic() < asked_at + LISTED_S:
+            return
+        self._listed = address, time.monotonic()
+        with suppress(redis.RedisError, InputError):  # the request itself has succeeded
+            reply = yield Attempt(self._replica(address), ("CLUSTER", "NODES"), {}, 0.0)
+            nodes = {str(parse_address(place)): node for node, place in NODE.findall(name_of(reply))}
+            usual, others = ((*nodes,), self._given) if address in nodes else (self._given, (*nodes,))
+            self._nodes = {place: node for place, node in nodes.items() if place not in self._given}
+            self._addresses, self._spare = usual, tuple(place for place in others if place not in usual)
+
+    def _identify(self, address: str, pause_s: float) -> Generator[Attempt, Any, None]:
+        # Behind a tunnel, another cell may have a listed address here. It must not get the request.
+        node = self._nodes.get(address)
+        if node is not None and address != self._listed[0]:
+            if name_of((yield Attempt(self._replica(address), ("CLUSTER", "MYID"), {}, pause_s))) != node:
+                raise redis.ConnectionError(f"{address} is not the replica that the cell lists there")
 
     def _asked(
         self, args: tuple[Any, ...], options: dict[str, Any], deadline: float
     ) -> Generator[Attempt, Any, Any]:
         """Return the reply to a command."""
+        reply = yield from self._executed(args, options, deadline)
+        yield from self._list_members()
+        return reply
+
+    def _executed(
+        self, args: tuple[Any, ...], options: dict[str, Any], deadline: float
+    ) -> Generator[Attempt, Any, Any]:
         words = split(args)
         name = name_of(words[0])
         full_name = " ".join(map(name_of, words[:2])) if name == "client" else name
@@ -252,6 +296,7 @@ class Following:
         while True:
             address = self._address
             try:
+                yield from self._identify(address, pause_s)
                 return (yield Attempt(self._replica(address, forwards), args, options, pause_s))
             except (AuthenticationError, AuthorizationError) as error:  # for redis-py these are errors of connections
                 if unknown is not None:
@@ -383,11 +428,11 @@ class Client(Following, redis.Redis):
                     time.sleep(attempt.pause_s)
                 try:
                     reply = attempt.replica.execute_command(*attempt.args, **attempt.options)
+                    resume = steps.send
                 except redis.RedisError as error:
-                    attempt = steps.throw(error)
-                    continue
+                    reply, resume = error, steps.throw
                 try:
-                    attempt = steps.send(reply)
+                    attempt = resume(reply)
                 except StopIteration as done:
                     return done.value
 
@@ -506,11 +551,11 @@ class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redi
                     await asyncio.sleep(attempt.pause_s)
                 try:
                     reply = await attempt.replica.execute_command(*attempt.args, **attempt.options)
+                    resume = steps.send
                 except redis.RedisError as error:
-                    attempt = steps.throw(error)
-                    continue
+                    reply, resume = error, steps.throw
                 try:
-                    attempt = steps.send(reply)
+                    attempt = resume(reply)
                 except StopIteration as done:
                     return done.value
 

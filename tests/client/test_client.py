@@ -21,6 +21,10 @@ class Replicas:
         self.replies = [*replies]
         self.ports: list[str] = []  # of the attempts, with a + if the replica does not name the master
         self.asked: list[str] = []
+        self.members = [1, 2, 3]  # their ports, as they list them
+        self.host = "h"  # the same
+        self.strangers: set[int] = set()  # ports at which another cell answers
+        self.lists = 0
 
     def client(self, kind: Any, connect: Any = None) -> Any:
         client = kind("h:1", "h:2", "h:3")
@@ -29,6 +33,13 @@ class Replicas:
 
     def connect(self, port: int, redis_connect_func: Any, **_: Any) -> Any:
         def execute_command(*args: Any, **_: Any) -> Any:
+            if args == ("CLUSTER", "MYID"):
+                return b"%040x" % (0 if port in self.strangers else port)
+            if args == ("CLUSTER", "NODES"):
+                self.lists += 1
+                if not self.members:
+                    raise SLOW
+                return "".join(f"{at:040x} {self.host}:{at}@8001 slave - 0 0 1 connected\n" for at in self.members)
             self.ports.append(f"{port}{'' if redis_connect_func else '+'}")
             self.asked.append(" ".join(map(str, args)))
             reply = self.replies.pop(0)
@@ -84,6 +95,46 @@ def test_where_a_write_is_repeated(case: str, words: tuple[str, ...]) -> None:
     assert [*dict.fromkeys(replicas.asked)] == ["FPL.SESSION OPEN", "FPL.SESSION s 1 INCR n"]
 
 
+def test_a_client_outlives_all_its_first_addresses() -> None:
+    replicas = Replicas(b"v", MovedError("1 h:4"), b"v", REFUSED, REFUSED, REFUSED, REFUSED, b"v")
+    client = replicas.client(Client)
+    client.get("k")
+    replicas.members = [4, 5, 6]
+    assert (client.get("k"), client.get("k")) == (b"v", b"v")
+    assert replicas.ports == "1 1 4 4 5 6 1 4".split()  # a first address is tried only when no member is reached
+
+
+def test_members_are_listed_once_a_period(monkeypatch: pytest.MonkeyPatch) -> None:
+    replicas = Replicas(*[b"v"] * 4)
+    client = replicas.client(Client)
+    monkeypatch.setattr(module, "LISTED_S", 1e9)
+    client.get("k"), client.get("k")
+    assert replicas.lists == 1
+    monkeypatch.setattr(module, "LISTED_S", 0)
+    replicas.members = [1, 4, 5]
+    client.get("k")
+    assert client._addresses == ("h:1", "h:4", "h:5")
+    replicas.members = []  # the list times out, which neither fails the request nor ends what is known
+    assert (client.get("k"), client._addresses) == (b"v", ("h:1", "h:4", "h:5"))
+
+
+def test_behind_a_nat_listed_addresses_are_spares() -> None:
+    again = redis.ResponseError("TRYAGAIN no master")
+    replicas = Replicas(b"v", REFUSED, again, again, REFUSED, REFUSED, REFUSED, REFUSED, b"v")
+    replicas.host, replicas.members = "inside", [4, 5, 6]
+    client = replicas.client(Client)
+    assert (client.get("k"), client.get("k")) == (b"v", b"v")
+    assert replicas.ports == "1 1 2 3 1 2 3 4 1".split()
+
+
+def test_another_cell_at_a_listed_address_gets_no_request() -> None:
+    replicas = Replicas(b"v", REFUSED, b"v")
+    replicas.members, replicas.strangers = [1, 4, 5], {4}
+    client = replicas.client(Client)
+    client.get("k"), client.get("k")
+    assert replicas.ports == ["1", "1", "5"]
+
+
 def test_a_full_memory_does_not_hide_what_is_unknown() -> None:
     """Memory stays full until the client gives up."""
     client = Replicas("s", SLOW, MEMORY).client(Client)
@@ -131,9 +182,9 @@ def test_a_master_on_ipv6_is_followed() -> None:
 def test_a_thread_waits_for_its_turn_no_longer_than_the_retry_timeout() -> None:
     sent, answered = threading.Event(), threading.Event()
 
-    def execute_command(*_: Any, **__: Any) -> bool:
+    def execute_command(*_: Any, **__: Any) -> bytes:
         sent.set()
-        return answered.wait(60)
+        return b"PONG" if answered.wait(60) else b""
 
     client = Client("h:1", max_connections=1, patience=0.01)
     client._kind = lambda **_: SimpleNamespace(execute_command=execute_command)
@@ -149,8 +200,13 @@ def test_a_thread_waits_for_its_turn_no_longer_than_the_retry_timeout() -> None:
 def test_a_task_waits_for_its_turn_no_longer_than_the_retry_timeout() -> None:
     async def main() -> None:
         answered = asyncio.Event()
+
+        async def execute_command(*_: Any, **__: Any) -> bytes:
+            await answered.wait()
+            return b"PONG"
+
         client = AsyncClient("h:1", max_connections=1, retry_timeout=0.01)
-        client._kind = lambda **_: SimpleNamespace(execute_command=lambda *_, **__: answered.wait())
+        client._kind = lambda **_: SimpleNamespace(execute_command=execute_command)
         first = asyncio.ensure_future(client.ping())
         with pytest.raises(redis.ConnectionError, match="Too many connections"):
             await asyncio.ensure_future(client.ping())
