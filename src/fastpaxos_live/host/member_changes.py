@@ -1,0 +1,189 @@
+"""Changes of members as an operator asks for them (PML 5.4): which entry follows, when it is refused, and its outcome.
+
+The log keeps any change safe. These rules keep the cell available: a change begins only if majorities of the old and
+of the new voters are *fit*. A replica is fit if it has answered since the request came, and has all that was committed
+then. That needs no threshold for "lately" or "nearly caught up", and holds at any rate of writes.
+
+A request states a goal, so it may be repeated after a lost reply.
+"""
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import NamedTuple
+
+from .._api import PeerState
+from ..codec.frames import Member
+from ..spec.formats import LEARNER, REMOVED, RETURNING, VOTER
+from ..spec.limits import MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX
+
+_ROLES = ("client", "peer", "admin")
+
+
+class Request(NamedTuple):
+    """What the members are to become. A text is "name client peer admin"; a replacement promotes and removes."""
+
+    add: tuple[str, ...] = ()  # texts of new learners
+    move: tuple[str, ...] = ()  # new texts of members
+    promote: tuple[str, ...] = ()  # names, like the next
+    remove: tuple[str, ...] = ()
+    force: bool = False  # allows an even number of voters, and new addresses for a majority
+    dry_run: bool = False  # only check it, as if the new voters had caught up
+
+
+class Outcome(NamedTuple):
+    members: list[Member]  # after the change, with the removed ones
+    changed: bool
+
+
+class Refused(Exception):
+    """A request was not carried out; the text is one line that says why."""
+
+    is_transient = False
+
+
+class NoSuchMember(Refused):
+    """No member has that name."""
+
+    def __init__(self, name: str, names: Sequence[str]) -> None:
+        super().__init__(f"no member is called {name!r}")
+        self.name, self.names = name, names
+
+
+class NotYet(Refused):
+    """The request may succeed if it is repeated, at whichever replica is master then."""
+
+    is_transient = True
+
+
+class Undecided(NotYet):
+    """The entry was proposed, and may still be chosen."""
+
+
+class _Seat(NamedTuple):
+    name: str
+    client: str
+    peer: str
+    admin: str
+
+
+def seat_of(member: Member) -> _Seat:
+    return _Seat(*(*member.text.decode(errors="replace").split(" "), "", "", "")[:4])
+
+
+def name_of(member: Member) -> str:
+    return seat_of(member).name
+
+
+def voters_of(members: Sequence[Member]) -> set[int]:
+    return {member.replica for member in members if member.out == VOTER}
+
+
+def next_members(present: Sequence[Member], request: Request) -> list[Member]:
+    """Return the records that a request asks for; `present` if it is fulfilled already. Raises Refused."""
+    for texts in (request.add + request.move, request.promote + request.remove, request.move + request.remove):
+        names = [text.partition(" ")[0] for text in texts]
+        if twice := next((name for name in names if names.count(name) > 1), None):
+            raise Refused(f"{twice} is named twice")
+    members = list(present)
+    for text in request.add:
+        _add(members, text.encode())
+    for text in request.move:
+        _set(members, _find(members, text.partition(" ")[0])._replace(text=text.encode()))
+    if request.add or request.move:  # with those that leave, since a learner runs beside the voter that it replaces
+        _check_addresses(members)
+    for name in request.promote:
+        _set(members, _find(members, name)._replace(out=VOTER))
+    for name in request.remove:
+        _set(members, _find(members, name, may_be_removed=True)._replace(out=REMOVED))
+    if not voters_of(members):
+        raise Refused("a cell needs at least one voter")
+    before, after = ({each.replica for each in some if each.out in (VOTER, RETURNING)} for some in (present, members))
+    if after != before and len(after) % 2 == 0 and not request.force:
+        raise Refused(
+            f"{len(after)} voters tolerate no more failures than {len(after) - 1}, and need a larger majority: change "
+            "two at once, or use `member replace`; --force allows an even number")
+    return members
+
+
+def _set(members: list[Member], member: Member) -> None:
+    members[member.replica - 1 : member.replica] = [member]
+
+
+def _find(members: Sequence[Member], name: str, may_be_removed: bool = False) -> Member:
+    found = min((each for each in members if name_of(each) == name), key=lambda each: each.out, default=None)
+    if found is None:
+        raise NoSuchMember(name, [name_of(each) for each in members if each.out != REMOVED])
+    if found.out == REMOVED and not may_be_removed:
+        raise Refused(f"{name} was removed; `member add` names it again")
+    return found
+
+
+def _add(members: list[Member], text: bytes) -> None:
+    new = Member(len(members) + 1, LEARNER, 1, 0, text)
+    same = next((each for each in members if name_of(each) == name_of(new)), None)
+    if same is not None and same.out != REMOVED:
+        if same.text != text:
+            seat = seat_of(same)
+            raise Refused(f"{seat.name} is a member already, at {seat.client}; `member move` gives it new addresses")
+        return
+    # One record for a name. Otherwise an id is used again as late as possible: its removed process may still run.
+    if same is None and new.replica > REPLICAS_MAX:
+        same = next((each for each in members if each.out == REMOVED), None)
+        if same is None:
+            raise Refused(f"a cell has at most {REPLICAS_MAX} members, learners included: remove one first")
+    _set(members, new if same is None else same._replace(out=LEARNER, text=text))
+
+
+def _check_addresses(members: Sequence[Member]) -> None:
+    uses: dict[tuple[str, str], str] = {}
+    for member in members:
+        seat = seat_of(member)
+        if len(member.text) > MEMBER_TEXT_BYTES_MAX:
+            raise Refused(f"the name and addresses of {seat.name} are longer than {MEMBER_TEXT_BYTES_MAX} bytes")
+        if member.out == REMOVED:
+            continue
+        for role in ("peer",) if seat.client == seat.peer == seat.admin else _ROLES:  # `embed` has one address
+            address, use = getattr(seat, role), f"the {role} address of {seat.name}"
+            host, _, port = address.lower().rpartition(":")
+            host = "localhost" if host in ("127.0.0.1", "[::1]") else host.removesuffix(".")
+            if address and (other := uses.setdefault((host, port), use)) != use:
+                raise Refused(f"{address} would be {other} and {use}")
+
+
+def check_majorities(
+    present: Sequence[Member], wanted: Sequence[Member], unfit: Mapping[int, str], request: Request
+) -> None:
+    """Raise Refused unless the cell serves during and after a change. `unfit` says by id why a replica is not fit."""
+    old, new = voters_of(present), voters_of(wanted)
+    names = {member.replica: name_of(member) for member in wanted}
+
+    def shortfall(voters: Collection[int], reasons: Mapping[int, str]) -> str:
+        lacking, quorum = sorted(id for id in voters if id in reasons), len(voters) // 2 + 1
+        causes = " and ".join(f"{names[id]} {reasons[id]}" for id in lacking)
+        return f"{quorum} of {len(voters)} voters must answer, but {causes}" * (len(voters) - len(lacking) < quorum)
+
+    reasons = {id: reason for id, reason in unfit.items() if id in old}
+    if text := shortfall(old, reasons):
+        raise NotYet(f"the master has no majority: {text}")  # another one may have
+    if text := shortfall(new, reasons):
+        raise Refused(f"that would lose the majority: {text}")
+    if len(new) > 1 and not request.force:  # a wrong address cuts a replica off, and only a majority can correct it
+        moved = [id for id in old & new if seat_of(present[id - 1]).peer != seat_of(wanted[id - 1]).peer]
+        if text := shortfall(new, dict.fromkeys(moved, "would move") | reasons):
+            raise Refused(f"that would lose the majority: {text}; move fewer at once, or use --force")
+    if request.dry_run:
+        return
+    if unnamed := [names[id] for id in sorted(new) if id > len(present) or present[id - 1].out == REMOVED]:
+        raise Refused(f"{' and '.join(unnamed)} must be added, and catch up, before a promotion")
+    if late := [f"{names[id]} {unfit[id]}" for id in sorted(new - old) if id in unfit]:
+        raise NotYet("; ".join(late))
+
+
+def why_unfit(peer: PeerState, is_voter: bool, since_us: int, committed: int) -> str:
+    """Return why a replica is not fit for a request that came at that time and commit index, or ""."""
+    reasons = (
+        (not peer.connected, "is not connected"),
+        (peer.answered_us < since_us, "does not answer"),
+        (is_voter and peer.voted_us < since_us, "does not vote yet"),
+        (peer.commit < committed, f"is {committed - peer.commit} instances behind"),
+    )
+    return next((reason for applies, reason in reasons if applies), "")
