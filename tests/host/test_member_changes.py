@@ -15,6 +15,7 @@ from fastpaxos_live.host.member_changes import (
     why_unfit,
 )
 from fastpaxos_live.spec.formats import LEARNER, REMOVED, RETURNING, VOTER
+from fastpaxos_live.spec.limits import MEMBER_TEXT_BYTES_MAX
 
 STANDINGS = {"V": VOTER, "R": RETURNING, "L": LEARNER, "-": REMOVED}
 DEAD = "is not connected"
@@ -80,7 +81,7 @@ def test_a_change_is_one_entry_and_may_be_repeated(before: str, asked: Request, 
     ("VVV", Request(add=(text("d", "B."),)), "", False, "would be the client address of b and the client address of d"),
     ("V", Request(add=("b 127.0.0.1:1 localhost:1 h:2",)), "", False, "client address of b and the peer address of b"),
     ("VVV", Request(add=(text("d", "c"),), remove=("c",), promote=("d",)), "", False, "client address of c"),
-    ("V", Request(add=(text("b", "x" * 250),)), "", False, "longer than"),
+    ("V", Request(add=(text("b", "x" * MEMBER_TEXT_BYTES_MAX),)), "", False, "longer than"),
     ("VVV", Request(move=(text("b", "x"), text("c", "y"))), "", False, "b would move and c would move"),
     ("VVV", Request(move=(text("b", "x"),)), "c", False, "b would move and c is not connected"),
 ])  # fmt: skip
