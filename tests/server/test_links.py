@@ -215,7 +215,6 @@ def test_it_calls_until_the_other_is_there_and_complains_once() -> None:
         (hello(4, "r4", 5), "unknown replica 'r4' (id 4), expected one of [r1 (id 1), "),
         (hello(1, "rX", 5), "unknown replica 'rX' (id 1), expected one of [r1 (id 1), "),
         (hello(2, "r2", 5), "it is r2, as this replica: two run, or an address is wrong"),
-        (hello(3, "r3", 5), "replica r3 must wait to be called: the lower id calls"),
         (hello(1, "r1", 5, channel=2), "unknown channel 2"),
         (hello(1, "r1", 5, NAMES[:2]), "members mismatch: r1 has r1,r2, this replica has r1,r2,r3"),
     ],
@@ -369,3 +368,15 @@ def test_a_silent_connection_is_closed(monkeypatch: pytest.MonkeyPatch) -> None:
             assert await ends(sock)
 
     assert run(test) == []
+
+
+def test_the_call_of_a_higher_id_gets_a_hello_and_no_connection_or_warning() -> None:
+    async def test() -> None:
+        places = addresses()
+        node = Node(2, places)
+        sock, answer = await call(places[1], hello(3, "r3", 5))
+        assert answer.name == "r2" and await ends(sock)
+        sock.close()
+        assert node.sockets == {}
+
+    assert [line for line in run(test) if line["address"] == HOST] == []

@@ -35,6 +35,7 @@ from ..server.files import OsDirectory, kernel_boot_id
 from ..server.layout import ADMIN_OFFSET as ADMIN_OFFSET
 from ..server.layout import PEER_OFFSET as PEER_OFFSET
 from ..server.layout import PORT, Place
+from ..server.members import on_this_machine
 from ..text import escape
 from .errors import CommandFailed
 from .files import sync
@@ -109,8 +110,13 @@ def repair_directories(cell: CellConfig) -> None:
     has to decide. Raises CommandFailed if no replica has its data.
     """
     states: dict[str, list[Path]] = {"sound": [], "crashed": [], "lost": []}
-    for replica in cell.replicas:
-        replica.data.mkdir(mode=0o700, exist_ok=True)
+    places = {replica.data for replica in cell.replicas}
+    for place in places:
+        place.mkdir(mode=0o700, exist_ok=True)
+    cell = on_this_machine(cell)
+    if not places.issuperset(replica.data for replica in cell.voters):
+        return  # the newest log may be that of a replica which has joined
+    for replica in cell.voters:
         states[state_of(replica.data)].append(replica.data)
     if len(states["sound"]) >= cell.quorum or len(cell.replicas) == 1:
         return

@@ -6,23 +6,43 @@ import select
 import signal
 import sys
 import time
+from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, TypeVar
 
 import typer
 
 from .._select import CORES
+from ..peers.seats import Membership
 from ..server import restart as restarts
 from ..server.config import CellConfig, ConfigError
-from ..server.environment import CONFIG, NAME, load_settings
+from ..server.environment import CONFIG, NAME, load_settings, with_options
 from ..server.restart import Restart
 from ..text import escape
 from .choices import Core, LogFormat, LogLevel
 from .errors import CommandFailed
 from .serve_early import LOG_FORMAT
 
+T = TypeVar("T")
+
 PR_SET_PDEATHSIG = 1
 POLL_S = 0.25  # while a restart waits
+
+RestartOption = Annotated[bool, typer.Option(
+    envvar="FASTPAXOS_RESTART",
+    help="Where a new start helps, as after a peer's snapshot: restart in this process, or exit with code 75.")]
+JoinOption = Annotated[str | None, typer.Option(
+    metavar="HOST:PORT", envvar="FASTPAXOS_JOIN",
+    help="Join the running cell that has this client address, as a learner. The cell's settings stay in the data "
+    "directory, so later starts don't need that address.")]
+AddressOption = Annotated[str | None, typer.Option(
+    metavar="HOST[:PORT]", envvar="FASTPAXOS_ADDRESS",
+    help="With --join: where clients reach this replica; the ports for peers and admin HTTP are 1000 and 2000 higher. "
+    "Default: as the cell lists it, else this machine's address and the first free port from 7001.")]
+DataOption = Annotated[Path | None, typer.Option(help="The data directory, in place of the configured one.")]
+SecretOption = Annotated[Path | None, typer.Option(
+    help="The file with the cell's secret, in place of the configured one.")]
 
 
 def serve(
@@ -59,39 +79,52 @@ def serve(
         LogFormat,
         typer.Option(envvar=LOG_FORMAT, case_sensitive=False, help="json writes one object a line, errors included."),
     ] = LogFormat.TEXT,
-    restart: Annotated[
-        bool,
-        typer.Option(
-            envvar="FASTPAXOS_RESTART",
-            help="Where a new start helps, as after a peer's snapshot: restart in this process, or exit with code 75.",
-        ),
-    ] = True,
+    restart: RestartOption = True,
+    join: JoinOption = None,
+    address: AddressOption = None,
+    data: DataOption = None,
+    secret_file: SecretOption = None,
 ) -> None:
     """Run one replica in the foreground, until SIGINT or SIGTERM.
 
     It then answers the requests that it has taken, and refuses the rest; a second signal cuts that short. After exit
-    code 65 it must stay down until an operator has decided.
+    code 65 it must stay down: it was removed from the cell, or an operator has to decide.
     """
     again = restarts.own if restart else None
     if again is not None and not again.count and config is not None and not config.is_file():
         again = None  # a pipe can't be read twice
     if with_parent:
         end_with_parent(check=again is None or not again.count)
-    cell = load_settings(config, name) if again is None or not again.count else settings_after(again, config, name)
+    settings = partial(settings_for, config, name, join, address, with_options({"data": data, "secret": secret_file}))
+    cell, known = settings() if again is None or not again.count else when_valid(again, settings)
     chosen = choose_core(core, cell)
-    new = new and not (again is not None and again.has_opened)
+    new = new and join is None and not (again is not None and again.has_opened)
     os.environ[LOG_FORMAT] = log_format.value  # for the last line of a compiled core that fails
     from ..server.main import run  # late, since the other commands don't need its imports
 
     try:
         code = run(
-            cell, name, new=new, core=chosen, log_level=log_level.value, log_format=log_format.value, restart=again)
+            cell, name, new=new, core=chosen, log_level=log_level.value, log_format=log_format.value, restart=again,
+            known=known)
     except ImportError as error:
         raise CommandFailed(f"the core {chosen!r} can't be loaded: {error}") from None
     raise typer.Exit(code)
 
 
-def settings_after(restart: Restart, config: Path | None, name: str) -> CellConfig:
+def settings_for(
+    config: Path | None, name: str, join: str | None, address: str | None, environ: Mapping[str, str]
+) -> tuple[CellConfig, Membership | None]:
+    """Return the configuration for these options, and the first members of a replica that has joined."""
+    if join is not None:
+        from .join import Join  # late, like `run`
+
+        return Join(join, name, config, address, environ).settings()
+    if address is not None:
+        raise typer.BadParameter("--address goes with --join")
+    return load_settings(config, name, environ), None
+
+
+def when_valid(restart: Restart, settings: Callable[[], T]) -> T:
     """Pause before a restart, and return the settings. Wait while they are invalid: an operator may be editing them."""
     from ..server.systemd import Notifier  # late, like `run`
 
@@ -101,7 +134,7 @@ def settings_after(restart: Restart, config: Path | None, name: str) -> CellConf
         notifier.alive()
         if time.monotonic() >= resume_at:
             try:
-                return load_settings(config, name)
+                return settings()
             except ConfigError as error:
                 if problem != (problem := f"waiting for valid settings: {escape(str(error))}"):
                     print(f"fastpaxos-live: {problem}", file=sys.stderr)

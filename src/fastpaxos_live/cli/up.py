@@ -19,6 +19,7 @@ from rich.live import Live
 from ..host.exits import AGAIN, STAY_DOWN
 from ..server.config import CellConfig, parse_fsync
 from ..server.environment import ignored_by_up, local_environment
+from ..server.members import on_this_machine
 from ..spec.levels import LEVEL_MAX
 from ..text import escape
 from .choices import Core
@@ -74,7 +75,7 @@ def up(
 
     The first start writes DATA/cell.toml and DATA/secret. If --replicas, --port or --fsync are given later, they must
     match that file. DATA/rN.log has the output of replica N. A replica that dies is restarted, with a back-off of up to
-    5 s if it keeps dying.
+    5 s if it keeps dying. After a change of members, `up` runs those of the file that are left, and shows all.
     """
     policy = parse_fsync(fsync) if fsync is not None else None
     lock_directory(data)
@@ -281,26 +282,34 @@ class Supervisor:
         live: bool,
         is_new: bool = False,
     ) -> None:
-        self.cell = cell
+        self._configured = cell
         self.restart = restart
         self.signals = signals
         self.console = output()
         self.live = live
         self.is_new = is_new  # then it is ready only with the highest level, which its first master proposes
         self.asker = Asker(ASK_TIMEOUT_S)
-        self.members = [
-            Member(replica.name, replica.client, str(replica.peer), str(replica.admin))
-            for replica in cell.replicas
-        ]
-        self.children = [
-            Child(cell.path, replica.name, directory, core) for replica in cell.replicas
-        ]
+        self.children = [Child(cell.path, replica.name, directory, core) for replica in cell.replicas]
+        self.follow()
         self.ready = False
         self.printed: set[str] = set()  # the facts printed so far that still hold
         self.rates = Rates()
 
+    def follow(self) -> None:
+        """Take the members that the replicas have recorded. A removed one is not started again."""
+        self.cell = on_this_machine(self._configured)
+        self.members = [
+            Member(replica.name, replica.client, str(replica.peer), str(replica.admin))
+            for replica in self.cell.replicas
+        ]
+        names = {replica.name for replica in self.cell.replicas}
+        self.children = [child for child in self.children if child.name in names or child.is_running()]
+
     def run(self) -> None:
         """Run until a stop is requested. Raises CommandFailed if the cell can't start."""
+        if not self.children:
+            clients = ",".join(str(replica.client) for replica in self.cell.replicas)
+            raise CommandFailed(f"all replicas of {self.cell.path} were removed from the cell, which is at {clients}")
         for replica in self.cell.replicas:
             self.print_line(f"{replica.name}: peers {replica.peer}, admin http://{replica.admin}/status")
         first, *others = self.children
@@ -310,6 +319,7 @@ class Supervisor:
         for child in others:
             child.start()
         quiet_until = time.monotonic() + READY_S
+        others_run = {member.name for member in self.members} - {child.name for child in self.children}
         give_up_at = math.inf  # silent replicas are waited for until then
         while True:
             if self.signals.wait(self.pause(POLL_S)):
@@ -317,7 +327,7 @@ class Supervisor:
             result = self.poll()
             now = time.monotonic()
             answering = {child.name for child in self.children if child.answered}
-            if result["master"] in answering:
+            if result["master"] in answering | others_run:
                 give_up_at = min(give_up_at, now + READY_S)
                 has_level = not self.is_new or result["level"] == LEVEL_MAX
                 if now >= give_up_at or has_level and len(answering) == len(self.children):
@@ -354,16 +364,18 @@ class Supervisor:
     def poll(self) -> dict[str, Any]:
         """Query all replicas, and return the report. Restart those that died, also while another one hangs."""
         self.supervise()
+        self.follow()
         asked = self.asker.begin(self.members)
         asked.add_done_callback(lambda _: self.signals.wake())
         while not asked.done() and not self.signals.wait(self.pause(ASK_TIMEOUT_S)):
             self.supervise()
         infos = asked.result()
-        for child, info in zip(self.children, infos, strict=True):
-            if info is not None and info["process_id"] == child.pid:
+        by_name = {member.name: info for member, info in zip(self.members, infos, strict=True)}
+        for child in self.children:
+            if (info := by_name.get(child.name)) is not None and info["process_id"] == child.pid:
                 child.answers()
         result = report(self.cell.name, self.members, infos)
-        result["problems"] += [child.problem for child in self.children if child.problem]
+        result["problems"] += [child.problem for child in self.children if child.problem and child.name in by_name]
         return result
 
     def supervise(self) -> None:

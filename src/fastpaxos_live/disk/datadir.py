@@ -25,7 +25,9 @@ from .compaction import U64, Beginning
 from .files import ARRIVING, EXHAUSTED, TRANSIENT, UNFINISHED, Directory, File, LostState
 from .names import (
     FAULTS,
+    JOINED,
     LOCK,
+    MEMBERS,
     META,
     NOTES,
     RESERVE,
@@ -128,7 +130,7 @@ class DataDir:
         self.directory = directory
         self.meta = meta
         self.is_new = is_new  # it was formatted just now, for a new cell
-        self.alone = alone  # the cell has no other replica
+        self.alone = alone  # the cell has no other replica; this changes with its members
         self._saving = saving
         self.lost = lost  # why the replica rebuilds, "" if it does not
         self.aside = _is_aside(directory)  # files were set aside
@@ -140,7 +142,7 @@ class DataDir:
 
     def begin_rebuild(self, lost: LostState) -> None:
         """Set all files aside, and format the directory for a rebuild. Raises `lost` if there are no other replicas."""
-        if self._rebuild_meta is None:
+        if self._rebuild_meta is None or self.alone:
             raise lost
         set_aside(self.directory)
         self.meta = msgspec.structs.replace(self._rebuild_meta, lease_us=self.meta.lease_us)
@@ -149,7 +151,7 @@ class DataDir:
 
     def require_rebuild(self) -> None:
         """Record that the log has lost data, so that the next start rebuilds, if there are other replicas."""
-        if self._rebuild_meta is not None:
+        if self._rebuild_meta is not None and not self.alone:
             with self._saving:
                 require_rebuild(self.directory)
 
@@ -258,6 +260,13 @@ class DataDir:
         """Make the notes about other replicas durable; they belong to that generation of the cell."""
         fields = {str(replica): list(note) for replica, note in notes.items()}
         _write_file(self.directory, NOTES, _sealed({"generation": generation, **fields}))
+
+    def keep_members(self, founders: int, lines: Mapping[str, str]) -> None:
+        """Make the newest known members durable; see `host.roster.recall`."""
+        meta = self.meta
+        owner = {"cell_id": meta.cell_id, "replica_id": meta.replica_id, "replica": meta.replica}
+        with self._saving:
+            write_fields(self.directory, MEMBERS, {**owner, "founders": founders, "members": dict(lines)})
 
     def faults(self) -> list[dict[str, Any]]:
         """Return the evidence of memory faults, the newest last; `memory_faults.py` knows the fields."""
@@ -397,8 +406,7 @@ def open_data_dir(
     except OSError as error:
         kind = NoSpaceToStart if error.errno in EXHAUSTED else DataDirError
         raise kind(f"data directory {directory.path}: {error.strerror or error}") from None
-    rebuild_meta = fresh if may_rebuild else None
-    return DataDir(directory, meta, rebuild_meta, lost, replicas == 1, saving or nullcontext(), is_new)
+    return DataDir(directory, meta, fresh if replicas else None, lost, replicas == 1, saving or nullcontext(), is_new)
 
 def _enter(directory: Directory, *, make: bool) -> None:
     try:
@@ -644,12 +652,27 @@ def read_meta(directory: Directory, name: str = META, *, level_max: int = LEVEL_
     except msgspec.ValidationError as error:
         raise LostState(f"lost state: {where} is damaged: {error}") from None
 
+def read_fields(directory: Directory, name: str) -> dict[str, Any] | None:
+    """Return the fields of a file that `write_fields` wrote; None if it or the directory is missing or damaged.
+
+    This needs no lock, since such a file is replaced as a whole.
+    """
+    try:
+        directory.enter(make=False)
+        return _read_json(directory, name) if name in directory.names() else None
+    except (LostState, OSError):
+        return None
+
+def write_fields(directory: Directory, name: str, fields: dict[str, Any]) -> None:
+    """Replace a file of JSON in a locked directory, atomically and durably. Raises OSError."""
+    _write_file(directory, name, _sealed(fields))
+
 def damaged_texts(directory: Directory) -> Iterator[tuple[str, str]]:
     """Yield the names of files of text that have changed since they were written, with the reason.
 
     A start can do without them, or, if `read_meta` accepts meta.json, without the part that has changed.
     """
-    for name in (META, NOTES, FAULTS):
+    for name in (META, NOTES, FAULTS, MEMBERS, JOINED):
         if name in directory.names():
             try:
                 _read_json(directory, name, exactly=True)

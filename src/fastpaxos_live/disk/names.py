@@ -8,6 +8,8 @@ from .segments import file_number
 META = "meta.json"
 NOTES = "peers.json"  # about the disks of the other replicas; it may be missing
 FAULTS = "faults.json"  # of the memory, see `memory_faults.py`; it may be missing
+MEMBERS = "members.json"  # the newest members that the replica knows; only after a change through the log
+JOINED = "cell.json"  # the settings of the cell, if the replica got them by `serve --join`
 LOCK = "lock"
 RESERVE = "reserve"  # reserves space for meta.json on a full disk; it holds the previous one
 ASIDE = "lost."  # prefix of files that were set aside (`removal.py`)
@@ -62,14 +64,14 @@ def is_data(name: str) -> bool:
 def is_leftover(name: str) -> bool:
     """Return whether this is the name of a file that was being written or removed."""
     stem = name.removesuffix(OBSOLETE).removesuffix(UNFINISHED)
-    return stem != name and (stem in (NOTES, FAULTS) or is_data(stem))
+    return stem != name and (stem in (NOTES, FAULTS, MEMBERS, JOINED) or is_data(stem))
 
 
 def is_own(name: str) -> bool:
     """Return whether a replica writes files with this name."""
     return (
-        name in (NOTES, FAULTS, LOCK, RESERVE) or is_data(name) or is_leftover(name) or is_aside(name)
-        or arriving_instance(name) is not None)
+        name in (NOTES, FAULTS, MEMBERS, JOINED, LOCK, RESERVE) or is_data(name) or is_leftover(name)
+        or is_aside(name) or arriving_instance(name) is not None)
 
 
 def is_aside(name: str) -> bool:

@@ -16,7 +16,9 @@ from itertools import chain, count
 from .files import Directory
 from .names import (
     ASIDE,
+    JOINED,
     LOCK,
+    MEMBERS,
     META,
     RESERVE,
     arriving_instance,
@@ -124,6 +126,12 @@ def remove_unfinished(directory: Directory, name: str, remove: Remove | None = N
 def remove_unused(directory: Directory, name: str) -> None:
     """Unlink a file that holds no complete write group: it lies after the log's end, or the log is empty."""
     directory.unlink(name)
+
+
+def remove_members(directory: Directory) -> None:
+    """Unlink what a directory knows of its cell's members: a restored cell has those of its configuration."""
+    for name in sorted({MEMBERS, JOINED}.intersection(directory.names())):
+        directory.unlink(name)
 
 
 def remove_restored(directory: Directory) -> None:

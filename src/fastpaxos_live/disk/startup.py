@@ -4,6 +4,8 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager
 from typing import Generic, NamedTuple, Protocol, TypeVar
 
+from ..codec.frames import members_decode, members_managed
+from ..spec.formats import REMOVED
 from .datadir import DataDir, DataDirError, check_boot
 from .files import Directory, LostState
 from .groups import Progress
@@ -66,12 +68,17 @@ def start_up(
             proof = reconstruct(
                 directory, files if load else files._replace(snapshots={}), lambda: make_replica(meta.incarnation),
                 load_one, progress=progress, strict=storage.read)
-            check_members(proof.replica, data_dir, smaller)
+            is_managed = members_managed(members := proof.replica.members())
+            if not is_managed:
+                check_members(proof.replica, data_dir, smaller)
+            elif data_dir.alone and sum(member.out != REMOVED for member in members_decode(members)) > 1:
+                data_dir.alone = False  # the cell has grown, and only the log says so
+                check_boot(data_dir, boot_id)
             if load:
                 drop_unused(directory, begins.instance, proof.snapshot)
             storage.drop_before(begins.position)  # that may have been interrupted
             storage.settle(proof.found, _unsynced_from(data_dir, proof.found))
-            found = grow(proof.replica, data_dir, storage, proof.found, boot_id)
+            found = proof.found if is_managed else grow(proof.replica, data_dir, storage, proof.found, boot_id)
         except BaseException:  # also the error of a program that got an entry
             storage.close()
             raise

@@ -14,11 +14,6 @@ from ..server.files import OsDirectory
 class KeptDirectory(OsDirectory):
     """A directory that stays open and locked across a member's restarts, until `release`."""
 
-    def enter(self, *, make: bool) -> None:
-        """Open the directory, unless it is open."""
-        if self._directory < 0:
-            super().enter(make=make)
-
     def lock(self, name: str) -> None:
         """Take the lock, unless it is held."""
         if self._lock < 0:

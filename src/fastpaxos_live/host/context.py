@@ -10,6 +10,7 @@ from ..disk.datadir import DataDir
 from ..disk.storage import Storage
 from .exits import Fatal
 from .limits import HostLimits
+from .roster import Roster
 from .runtime import ANY_THREAD, Event, Job, Runtime, Task
 
 T = TypeVar("T")
@@ -24,10 +25,11 @@ class Context:
     replica: ReplicaDriver  # under `embed` it has only the methods of a log
     data_dir: DataDir
     storage: Storage
-    peers: Collection[int]  # all other replicas of the cell
+    peers: Collection[int]  # all other replicas of the cell, learners included; it follows the roster
     touch: Callable[[], None]  # asks for a turn, since the replica has something to send
     fail: Callable[[Fatal], None]  # ends the process
     stopping: Event = field(default_factory=Event)
+    roster: Roster = field(init=False)  # the host sets it
 
     @property
     def log(self) -> Any:

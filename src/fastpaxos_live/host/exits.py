@@ -33,6 +33,20 @@ class LevelUnsupported(Fatal):
     exit_code = STAY_DOWN
 
 
+class Removed(Fatal):
+    """This replica is no member of its cell any more. It leaves its files alone."""
+
+    exit_code = STAY_DOWN
+    expected = True
+
+
+class Moved(Fatal):
+    """The cell has new addresses for this replica, and the next start listens there."""
+
+    exit_code = AGAIN
+    expected = True
+
+
 class MemoryCorrupt(Fatal):
     """The memory has changed by itself. The next start restores the state from the disk."""
 

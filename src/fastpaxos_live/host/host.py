@@ -10,7 +10,7 @@ A `Host` is one process run. Its driver owns the sockets, the replica's turns an
 After a verdict whose exit code is AGAIN, the driver may stop the host and go on with a new one in the same process.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Protocol, cast
 
 from .._api import Config, ReplicaDriver
@@ -20,14 +20,17 @@ from ..disk.groups import Progress
 from ..disk.startup import SMALLER, Load, R, Started, start_up
 from ..disk.transfer import Part
 from ..peers.handshake import COUNTER_SHIFT, Greeter, Terms
+from ..peers.seats import Membership, Seat
 from ..spec.formats import SNAPSHOT_TURN
 from ..spec.levels import LEVEL_MAX
 from .context import Context
 from .exits import Fatal, LevelUnsupported, MustRebuild
 from .faults import MemoryFaults
+from .following import Following, check_member
 from .headroom import Headroom
 from .limits import HostLimits
 from .rebuild import keep_notes, load_notes, log_if_rebuilding, watch_rebuild
+from .roster import Roster, recall
 from .runtime import ANY_THREAD, Runtime, join
 from .saving import Saving
 from .snapshot_files import SnapshotFiles
@@ -52,15 +55,24 @@ class Host:
     def __init__(
         self, runtime: Runtime, limits: HostLimits, directory: Directory, identity: Identity, *, new: bool,
         replicas: int, fsync: str, segment_bytes: int, level_max: int = LEVEL_MAX, reuse: bool = True,
+        seats: Sequence[Seat] = (), known: Membership | None = None,
     ) -> None:
         """Lock the directory; see `open_data_dir` for `new` and `reuse`. Raises one of `disk.startup.REFUSALS`.
 
+        `seats` are the `replicas` members of the configuration. A replica that joins has got `known` from the cell.
         With a lower `level_max` the host acts as an older program.
         """
         self.runtime = runtime
         self.limits = limits
         self.verdict: Fatal | None = None  # the first reason to end, also one during a stop
-        self._peers = [id for id in range(1, replicas + 1) if id != identity.replica_id]
+        self._configured = seats or [Seat(id, "") for id in range(1, replicas + 1)]
+        self._founders, self._kept = max(known.present()) if known else replicas, None
+        if recalled := recall(directory, identity.cell_id, identity.replica):
+            _, self._founders, self._kept = recalled
+        self._known = max(filter(None, (known, self._kept)), key=lambda each: each[:2], default=None)
+        if self._known is not None:
+            replicas = len({identity.replica_id, *self._known.present()})
+            new = new and replicas == 1  # an empty directory must not found that cell again
         self._fsync = fsync
         self._level_max = level_max
         self.data_dir = open_data_dir(
@@ -71,7 +83,7 @@ class Host:
         self, make_replica: Callable[[Config], R], load: Load[R], *, beat_us: int, touch: Callable[[], None],
         on_end: Callable[[Fatal], None], progress: Progress | None = None, smaller: str = SMALLER,
     ) -> Started[R]:
-        """Restore the replica from its files, or begin a rebuild. Raises as `disk.startup.start_up` does.
+        """Restore the replica from its files, or begin a rebuild. Raises Removed, and as `start_up` does.
 
         `make_replica` gets the settings that come from the directory. Later the host calls `touch` when the replica
         needs a turn, and `on_end` once with its verdict.
@@ -80,14 +92,21 @@ class Host:
 
         def make(incarnation: int) -> R:
             meta = data_dir.meta
-            return make_replica(Config(
+            own = Config(
                 incarnation=incarnation, silence_us=meta.lease_us, disk_id=meta.disk_id,
-                segment_bytes=meta.segment_bytes, level_max=self._level_max, level_stored=meta.level))
+                segment_bytes=meta.segment_bytes, level_max=self._level_max, level_stored=meta.level)
+            if self._known is not None:  # the configuration has no say any more
+                own["replica"], own["replicas"] = meta.replica_id, self._founders
+                own["texts"], own["clients"] = [], [""] * self._founders
+            return make_replica(own)
 
+        if self._known is not None and self._known.generation >= data_dir.meta.generation:
+            check_member(self._known, data_dir)  # before anything is repaired
         began = runtime.now()
         started = start_up(data_dir, runtime.boot_id(), make, runtime.new_lock(), progress, load, smaller)
         found = started.found
-        log_if_rebuilding(data_dir, log)
+        seat = self._known.named(data_dir.meta.replica) if self._known is not None else None
+        log_if_rebuilding(data_dir, log, is_learner=seat is not None and not seat.is_voter and not found.position)
         for reason in started.unused:
             log.warning("a snapshot can't be used", reason=reason)
         if found.tail != "clean":
@@ -95,9 +114,12 @@ class Host:
         seconds = round(runtime.now() - began, 3)
         log.info("log replayed", position=found.position, snapshot=started.snapshot, seconds=seconds)
         self._on_end = on_end
+        replica = cast(ReplicaDriver, started.replica)
+        roster = self.roster = Roster(replica, data_dir, self._configured, self._known, runtime.now)
         context = self.context = Context(
-            runtime, self.limits, cast(ReplicaDriver, started.replica), data_dir, started.storage, self._peers, touch,
-            self.fail)
+            runtime, self.limits, replica, data_dir, started.storage, roster.peers, touch, self.fail)
+        context.roster = roster
+        self.following = Following(context, roster, self._founders, self._kept)
         self.notes = load_notes(context)
         self.first_call = (data_dir.meta.boots + 1) << COUNTER_SHIFT  # above all calls of earlier runs
         self.catch_up = CatchUpThrottle(self.limits, beat_us / 1e6)
@@ -111,7 +133,8 @@ class Host:
         """Return the maker of this run's handshakes."""
         meta = self.data_dir.meta
         greeter = Greeter(
-            terms, meta.replica_id, meta.incarnation, self.notes, lambda text: self.fail(LevelUnsupported(text)))
+            terms, meta.replica_id, meta.incarnation, self.notes, lambda text: self.fail(LevelUnsupported(text)),
+            self.roster)
         if awaited := greeter.awaited():
             self.runtime.log.info("the data directory is new: waiting for all peers, or one with data", peers=awaited)
         return greeter
@@ -126,8 +149,8 @@ class Host:
         context, runtime = self.context, self.runtime
         self.data_dir.begin(self._fsync, runtime.boot_id(), lease_us, context.replica.highest())
         self._application = application
-        self._recording = [context.spawn(keep_notes, context, self.notes)]
-        if not self.data_dir.meta.incarnation or self._peers and not context.replica.highest():
+        self._recording = [context.spawn(keep_notes, context, self.notes), context.spawn(self.following.run)]
+        if not self.data_dir.meta.incarnation or context.peers and not context.replica.highest():
             self._recording.append(context.spawn(watch_rebuild, context))
         self.faults.start()
         application.start()
@@ -156,6 +179,7 @@ class Host:
     def on_state_lost(self, what: str) -> None:
         """End, since a peer knows that this disk has lost something. The next start rebuilds the replica."""
         try:
+            self.following.record()  # they may be news, and the next start needs to know that there are peers
             self.data_dir.require_rebuild()
         except OSError as error:
             self.fail(self.disk_failed(error))
@@ -183,6 +207,7 @@ class Host:
         """
         context = self.context
         context.stopping.set()
+        self.following.wake()
         if not await join(self.runtime, [task.ended for task in self._recording], self.limits.stop_s):
             raise self.disk_hangs()
         await self._application.stop()

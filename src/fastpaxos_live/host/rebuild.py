@@ -37,9 +37,11 @@ async def keep_notes(context: Context, notes: Notes) -> None:
         kept = past
 
 
-def log_if_rebuilding(data_dir: DataDir, log: Any) -> None:
+def log_if_rebuilding(data_dir: DataDir, log: Any, is_learner: bool = False) -> None:
     """Log why this start begins a rebuild, if it does."""
-    if data_dir.lost:
+    if is_learner:
+        log.info("this replica is a learner: it copies the data from its peers, and does not vote")
+    elif data_dir.lost:
         log.warning(f"{REBUILDS}; to create a new cell, start all replicas as new", reason=data_dir.lost)
 
 
@@ -58,11 +60,13 @@ async def watch_rebuild(context: Context) -> None:
     """Log the progress of a non-voting replica, and record in its directory when it votes again."""
     if context.data_dir.meta.incarnation and not await _finds_data(context):
         return
-    logged_at = context.now()
+    logged_at, was_learner = context.now(), False
     while not context.replica.is_back():
         if await context.stopping.wait(context.limits.vote_check_s):
             return
-        if context.now() - logged_at >= context.limits.progress_s:
+        if (me := context.roster.me) is not None and not me.is_voter:
+            was_learner = True  # that may last; `server/joining.py` shows its progress
+        elif context.now() - logged_at >= context.limits.progress_s:
             logged_at = context.now()
             context.log.info("rebuilding from the peers", instance=context.replica.highest())
     try:
@@ -70,4 +74,4 @@ async def watch_rebuild(context: Context) -> None:
     except (OSError, RuntimeError) as error:
         context.log.warning("meta.json can't be written", reason=reason_of(error))
     else:
-        context.log.info("this replica votes again")
+        context.log.info("this replica votes now" if was_learner else "this replica votes again")

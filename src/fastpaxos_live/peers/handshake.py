@@ -15,6 +15,10 @@ another handshake.
 The side that dials numbers its connections. Of two connections for the same channel, the one with the higher number is
 valid.
 
+The lower id dials. Once the members were changed through the log, a HELLO states the newest ones that its sender knows,
+and the other side adopts them before it judges the sender. So after any handshake both agree on who is who. A replica
+also calls a lower id that does not call it: such an *inquiry* only exchanges the members, and ends with the handshake.
+
 Two programs connect if each supports the level that the other one's disk needs. One that states no level has level 1.
 """
 
@@ -22,20 +26,22 @@ from collections.abc import Callable, Mapping
 from hashlib import sha256
 from hmac import compare_digest, digest
 from struct import Struct
-from typing import NamedTuple
+from typing import NamedTuple, Protocol
 
 from .._api import Levels
 from ..codec.frames import BadFrame, frame_decode, frame_encode
-from ..spec.formats import CHALLENGE, FIRST_GENERATION, FRAME_MAGIC, HEADER_BYTES, HELLO, PROOF, VERSION
-from ..spec.levels import RELEASES
+from ..spec.formats import CHALLENGE, FIRST_GENERATION, FRAME_MAGIC, HEADER_BYTES, HELLO, PROOF, REMOVED, VERSION
+from ..spec.levels import LEVEL_MEMBERS, RELEASES
 from .notes import Notes, Past, past_lines, past_of
+from .refusals import Refusals
+from .seats import LINES_BYTES_MAX, Membership, Seat, listing, membership_lines, membership_of
 
 CHANNELS = 2
 NONCE_BYTES = 32
 SECRET_BYTES = 32
 COUNTER_SHIFT = 32  # connection numbers count the process's starts above this bit, its connections below
 COUNTER_END = 1 << 63  # no directory is started that often; a larger number would lock out the real replica
-TEXT_BYTES_MAX = 4096  # of a HELLO: its name, settings and disk state; the longest are the lists of nine members
+TEXT_BYTES_MAX = 4096 + LINES_BYTES_MAX  # of a HELLO: its name, settings and disk state, and the newest members
 
 LEVEL_1_TERMS = {
     "frame_version": "1", "log_version": "1", "snapshot_version": "2", "operations": "52", "frames": "26",
@@ -46,6 +52,7 @@ LEVEL_1_TERMS = {
 _MAC_BYTES = 32
 _LEVEL_END = 1 << 16
 _RULES = "rules"  # the setting with which a replica keeps out programs that know nothing of levels
+_APPLIED = "members_applied"
 _SHORT_BYTES = HEADER_BYTES + 32  # a CHALLENGE or a PROOF
 _NAMES = {CHALLENGE: "CHALLENGE", PROOF: "PROOF", HELLO: "HELLO"}
 CALLER_PROOF, CALLED_HELLO, CALLER_HELLO = b"\1", b"\2", b"\3"  # the purpose of an HMAC
@@ -55,6 +62,23 @@ _START = Struct("<QIBBBBI")  # the frame header up to its length
 
 class Refused(Exception):
     """The other side is not the expected replica; the text is one line that says why."""
+
+
+class Inquiry(Refused):
+    """The handshake only exchanged the members, with a lower id or a removed replica. Nothing is wrong."""
+
+
+class Seating(Protocol):
+    """The part of `host.roster.Roster` that this module needs."""
+
+    name: str
+    known: Membership | None
+    reachable: dict[int, Seat]
+    is_applied: bool
+    refusals: Refusals
+
+    def poll(self) -> None: ...
+    def hear(self, peer: int, theirs: Membership, is_applied: bool) -> None: ...
 
 
 def handshake_key(cell_id: int, secret: bytes | None) -> bytes:
@@ -78,7 +102,7 @@ class Terms(NamedTuple):
     """The settings that two replicas must share to accept each other's connections."""
 
     cell_id: int
-    names: tuple[str, ...]  # of the members, by id - 1
+    names: tuple[str, ...]  # of the members in the configuration
     key: bytes
     settings: Mapping[str, str]  # other settings on which safety depends
     begins_with_all: bool = False  # a new cell needs all its replicas, not a majority; they need not agree on this
@@ -107,6 +131,8 @@ class Hello(NamedTuple):
     past: Past = Past()
     level: int = 1  # in force at the replica; `past` has the one that its disk needs
     level_max: int = 1  # of its program
+    members: Membership | None = None  # the newest that it knows, if they were ever changed through the log
+    is_applied: bool = False  # its own log has come as far as these
 
 
 class Handshake:
@@ -227,7 +253,9 @@ def _short_payload(kind: int, frame: bytes) -> bytes:
 
 def hello_frame(hello: Hello, key: bytes, use: bytes, nonces: bytes) -> bytes:
     """Return a HELLO, proof included."""
-    said = {"name": hello.name, **hello.settings, **past_lines(hello.past)}
+    said = {"name": hello.name, **hello.settings, **past_lines(hello.past), **membership_lines(hello.members)}
+    if hello.is_applied:
+        said[_APPLIED] = "1"
     if hello.level_max > 1:
         said |= {"level": str(hello.level), "level_needed": str(hello.past.level), "level_max": str(hello.level_max)}
     lines = [f"{name}={value}" for name, value in said.items()]
@@ -257,9 +285,9 @@ def _text_of(frame: bytes) -> str:
 def _hello_of(data: bytes, text: str) -> Hello:
     frame = frame_decode(0, data, 0, len(data))
     settings = {key: value for key, _, value in (line.partition("=") for line in text.split("\n"))}
-    name = settings.pop("name", "")
+    name, is_applied = settings.pop("name", ""), settings.pop(_APPLIED, "") == "1"
     try:
-        past = past_of(settings)
+        past, members = past_of(settings), membership_of(settings)
         level, needed, level_max = (int(settings.pop(key, "1")) for key in ("level", "level_needed", "level_max"))
     except ValueError:
         raise Refused("its HELLO is damaged") from None
@@ -267,7 +295,7 @@ def _hello_of(data: bytes, text: str) -> Hello:
         raise Refused("its HELLO is damaged")
     return Hello(
         frame.extra, frame.sender, name, frame.incarnation, settings, frame.flags, frame.instance, frame.number,
-        frame.mark, frame.sent != 0, past._replace(level=needed), level, level_max,
+        frame.mark, frame.sent != 0, past._replace(level=needed), level, level_max, members, is_applied,
     )
 
 
@@ -276,12 +304,16 @@ class Greeter:
 
     def __init__(
         self, terms: Terms, own: int, incarnation: int, notes: Notes | None = None,
-        on_outdated: Callable[[str], None] = lambda text: None,
+        on_outdated: Callable[[str], None] = lambda text: None, roster: Seating | None = None,
     ) -> None:
         """Start without connections; `own` is the id of this replica. Without notes, disks are not compared.
 
         `on_outdated` is called with one line if a peer shows that the cell has left this program's levels for good.
+        Without a roster, the members are always those of the terms.
         """
+        self.refusals = Refusals() if roster is None else roster.refusals
+        self._roster = roster
+        self._name = roster.name if roster is not None else terms.names[own - 1]
         self._on_outdated = on_outdated
         self._terms = terms
         self._own = own
@@ -299,10 +331,26 @@ class Greeter:
         """Return the handshake of a connection that another host dialled."""
         return Handshake(self._terms.key, self._own_hello(), nonce, calls=False)
 
+    def inquires(self) -> bool:
+        """Return whether the members may have changed without this replica, so that it should call lower ids."""
+        return self._notes is not None and (self._levels().needed >= LEVEL_MEMBERS or not self._notes.begun())
+
+    def _known(self) -> Membership | None:
+        if self._roster is None:
+            return None
+        self._roster.poll()
+        return self._roster.known
+
+    def _seats(self) -> dict[int, Seat]:
+        if self._known() is None or self._roster is None:
+            return {id: Seat(id, name) for id, name in enumerate(self._terms.names, 1)}
+        return self._roster.reachable
+
     def _own_hello(self) -> Hello:
         terms = self._terms
-        name = terms.names[self._own - 1]
-        hello = Hello(terms.cell_id, self._own, name, self._incarnation, terms.said())
+        hello = Hello(terms.cell_id, self._own, self._name, self._incarnation, terms.said(), members=self._known())
+        if self._roster is not None and hello.members is not None:
+            hello = hello._replace(is_applied=self._roster.is_applied)
         if self._notes is None:
             return hello
         notes, levels = self._notes, self._levels()
@@ -318,25 +366,43 @@ class Greeter:
     def _levels(self) -> Levels:
         return self._notes.log.levels() if self._notes is not None else Levels(1, 1, 1, [])
 
-    def accept(self, hello: Hello, dialled: int | None = None) -> None:
-        """Accept this connection as the newest of its channel, or raise Refused and remember nothing.
+    def accept(self, hello: Hello, dialled: int | None = None, address: str = "") -> None:
+        """Accept this connection as the newest of its channel, or raise Refused and add that to `refusals`.
 
         `dialled` is the id of the replica that this one dialled; None if the other side dialled. Raises Forgotten if
         the peer knows that this replica's disk has lost something.
         """
-        self._check_identity(hello)
+        self.refusals.clear(None, address)
+        try:
+            self._accept(hello, dialled)
+        except Inquiry:
+            raise
+        except Refused as error:
+            self.refusals.add(hello.name, hello.replica, address, str(error))
+            raise
+        self.refusals.clear(hello.name, address)
+
+    def _accept(self, hello: Hello, dialled: int | None) -> None:
+        if hello.cell_id != self._terms.cell_id:
+            raise Refused(f"cell mismatch: got {hello.cell_id}, want {self._terms.cell_id}")
+        if self._roster is not None and hello.members is not None:
+            self._roster.hear(hello.replica, hello.members, hello.is_applied)
+        seats = self._seats()
+        self._check_identity(hello, seats)
         self._check_level(hello)
         self._check_settings(hello)
+        if hello.replica > self._own if dialled is None else hello.replica == dialled < self._own:
+            raise Inquiry(f"replica {hello.name} must wait to be called: the lower id calls")
         if self._notes is not None:
             self._notes.join_if_blank(hello.past)
             # Disks that were wiped and started as new must not outvote one that has data.
             votes = hello.incarnation > 0 and hello.begun
-            self._notes.check_majority(hello.replica, votes, hello.past, len(self._terms.names))
+            self._notes.check_majority(hello.replica, votes, hello.past, sum(seat.is_voter for seat in seats.values()))
             self._notes.check_own(self._own, hello.past)
         if dialled is None:
             self._check_call(hello)
         elif hello.replica != dialled:
-            raise Refused(f"reached replica {hello.name}, want {self._terms.names[dialled - 1]}")
+            raise Refused(f"reached replica {hello.name}, want {seats[dialled].name if dialled in seats else dialled}")
         if self._notes is not None:
             if not hello.begun and hello.past.generation == FIRST_GENERATION < self._notes.past().generation:
                 raise Refused(f"{hello.name} has a new disk, which must first adopt the generation of the cell")
@@ -348,13 +414,16 @@ class Greeter:
         if dialled is None:
             self._counters[hello.replica, hello.disk_id, hello.channel] = hello.counter
 
-    def _check_identity(self, hello: Hello) -> None:
-        terms = self._terms
-        if hello.cell_id != terms.cell_id:
-            raise Refused(f"cell mismatch: got {hello.cell_id}, want {terms.cell_id}")
-        known = 1 <= hello.replica <= len(terms.names)
-        if not known or terms.names[hello.replica - 1] != hello.name:
-            members = ", ".join(f"{name} (id {at})" for at, name in enumerate(terms.names, 1))
+    def _check_identity(self, hello: Hello, seats: Mapping[int, Seat]) -> None:
+        own = seats.get(self._own)
+        is_needed = hello.incarnation and not hello.is_applied
+        if own is None or own.name != self._name or own.standing == REMOVED and not is_needed:
+            raise Inquiry(f"this replica, {self._name}, is no member any more")
+        if hello.replica not in seats or seats[hello.replica].name != hello.name:
+            known = self._known()
+            if known is not None and any(seat[:2] == (hello.replica, hello.name) for seat in known.seats):
+                raise Inquiry(f"{hello.name} was removed")  # this replica's HELLO has told it so
+            members = listing(seats.values())
             raise Refused(f"unknown replica {hello.name!r} (id {hello.replica}), expected one of [{members}]")
         if hello.replica == self._own:
             raise Refused(f"it is {hello.name}, as this replica: two run, or an address is wrong")
@@ -402,6 +471,8 @@ class Greeter:
         for key, want in self._terms.said().items():
             if key == _RULES and hello.level_max > 1:
                 continue
+            if key == "members" and (hello.members or self._known()):
+                continue  # the log has them, whatever a configuration says
             got = hello.settings.get(key)
             if got is None:
                 raise Refused(f"{hello.name} does not state its {key} (here it is {want})")
@@ -409,8 +480,6 @@ class Greeter:
                 raise Refused(f"{key} mismatch: {hello.name} has {got}, this replica has {want}")
 
     def _check_call(self, hello: Hello) -> None:
-        if hello.replica > self._own:
-            raise Refused(f"replica {hello.name} must wait to be called: the lower id calls")
         if hello.called != self._own:  # else a host at a dead replica's address could relay the call to this one
             raise Refused(f"{hello.name} called replica {hello.called}, this is {self._own}: an address is wrong")
         if hello.channel >= CHANNELS:

@@ -3,6 +3,7 @@
 import structlog
 
 from .._api import ReplicaDriver, Status
+from .joining import LearnerLog
 from .readiness import Readiness
 
 log = structlog.get_logger()
@@ -22,6 +23,7 @@ class Changes:
         self._reign = 0, 0  # the last master, and the last epoch seen under it
         self._is_returning = False  # that master was seen again at the last poll
         self._level = replica.levels().current
+        self._learner = LearnerLog()
         self.summary = "starting"  # one line, for a service manager
 
     def poll(self) -> None:
@@ -29,7 +31,10 @@ class Changes:
         status = self._replica.status()
         linked = {self._own, *status["linked"]}
         for peer in sorted(self._linked - linked):
-            log.warning("peer lost", peer=peer)
+            if self._readiness.cell.by_id(peer) is None:
+                self._met.discard(peer)  # it was removed
+            else:
+                log.warning("peer lost", peer=peer)
         for peer in sorted(linked - self._linked):
             log.info("peer back" if peer in self._met else "peer connected", peer=peer)
         self._linked = linked
@@ -38,6 +43,9 @@ class Changes:
         if (level := self._replica.levels().current) != self._level:
             log.info("level raised", before=self._level, now=level)
             self._level = level
+        cell = self._readiness.cell
+        if self._readiness.is_learner and (me := cell.by_id(self._own)) is not None:
+            self._learner.poll(cell, me, status)
         self.summary = self._summary(status)
 
     def _poll_master(self, status: Status) -> None:
@@ -58,6 +66,7 @@ class Changes:
             self._master, self._reign = master, (master, epoch)
 
     def _summary(self, status: Status) -> str:
-        replicas, master = self._readiness.cell.replicas, status["master"]
-        role = "master" if master == self._own else f"following {replicas[master - 1].name}"
-        return f"{self._readiness.why_not(status) or role}; {len(self._linked)} of {len(replicas)} replicas connected"
+        cell, master = self._readiness.cell, status["master"]
+        role = "master" if master == self._own else f"following {cell.name_of(master)}"
+        state = self._readiness.why_not(status) or role
+        return f"{state}; {len(self._linked)} of {len(cell.replicas)} replicas connected"

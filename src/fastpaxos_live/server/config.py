@@ -16,6 +16,8 @@ from msgspec.structs import replace
 
 from .._api import Config
 from ..peers.handshake import LEVEL_1_TERMS, Terms, handshake_key, table_hash_seed
+from ..peers.seats import Seat
+from ..spec.formats import VOTER
 from ..spec.limits import MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX, REQUEST_SLACK, SLOTS
 from ..text import Address, InputError, did_you_mean, parse_address, parse_duration, read_text
 from ..text.hosts import ANY, is_loopback, is_unspecified, parse_endpoint, split_list
@@ -55,7 +57,7 @@ class FsyncPolicy(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ReplicaConfig:
-    """A member of the cell; its id is its place in the file, from 1."""
+    """A member of the cell; its id is its place in the file, from 1, until the log has changed the members."""
 
     id: int
     name: str
@@ -64,6 +66,7 @@ class ReplicaConfig:
     admin: Address
     data: Path  # absolute; no other replica on its host uses it
     listen: Mapping[str, tuple[Address, ...]] = field(default_factory=dict, hash=False)  # by role; absent: "auto"
+    standing: int = VOTER
 
     def __post_init__(self) -> None:
         """Raise ConfigError for names that are too long for the log."""
@@ -74,10 +77,14 @@ class ReplicaConfig:
         """Return this replica's entry in the log's member list: its name, and its three addresses."""
         return f"{self.name} {self.client} {self.peer} {self.admin}"
 
+    def seat(self) -> Seat:
+        """Return this replica as a host knows it."""
+        return Seat(self.id, self.name, str(self.client), str(self.peer), str(self.admin), self.standing)
+
 
 @dataclass(frozen=True, slots=True)
 class CellConfig:
-    """The whole file, validated."""
+    """The whole file, validated. `server/members.py` replaces its replicas by those of the log."""
 
     path: Path
     name: str
@@ -95,6 +102,7 @@ class CellConfig:
     insecure: bool = True  # replicas may listen beyond loopback; a file has to say so
     secret_value: bytes | None = field(default=None, repr=False)  # from the environment, in place of a file
     secret_setting: str = "[cell] secret"  # what named the file, for errors
+    is_managed: bool = False  # the replicas are those of the log: there may be learners, and gaps between the ids
 
     def __post_init__(self) -> None:
         if isinstance(self.reads, Limits):  # the first release takes `limits` and `lease` in these two positions
@@ -104,7 +112,20 @@ class CellConfig:
     @property
     def quorum(self) -> int:
         """The number of replicas in a majority."""
-        return len(self.replicas) // 2 + 1
+        return len(self.voters) // 2 + 1
+
+    @property
+    def voters(self) -> tuple[ReplicaConfig, ...]:
+        """The replicas without the learners."""
+        return tuple(replica for replica in self.replicas if replica.seat().is_voter)
+
+    def by_id(self, id: int) -> ReplicaConfig | None:
+        """Return the member with that id, if there is one. A core that catches up may name one that has gone."""
+        return next((replica for replica in self.replicas if replica.id == id), None)
+
+    def name_of(self, id: int) -> str:
+        """Return the name of a member, or "#" and the id of one that has gone."""
+        return replica.name if (replica := self.by_id(id)) else f"#{id}"
 
     def replica(self, name: str) -> ReplicaConfig:
         """Return the member of that name. Raises ConfigError if it does not exist."""
@@ -407,17 +428,18 @@ def replica_config(
     `seed` (u64) decides everything random in the replica. `incarnation` comes from its data directory, `secret` is the
     cell's. Raises ConfigError if there is no such replica.
     """
+    by_id = [cell.by_id(id) for id in range(1, cell.replicas[-1].id + 1)]
     return Config(
         cell_id=cell.id,
         replica=cell.replica(name).id,
-        replicas=len(cell.replicas),
+        replicas=len(by_id),
         incarnation=incarnation,
         seed=seed,
         align=cell.align,
         hash_seed=table_hash_seed(cell.id, secret),
         # As Redis writes addresses in MOVED: an IPv6 address has no brackets.
-        clients=[f"{replica.client.host}:{replica.client.port}" for replica in cell.replicas],
-        texts=[replica.text() for replica in cell.replicas],
+        clients=[f"{each.client.host}:{each.client.port}" if each else "" for each in by_id],
+        texts=[each.text() if each else "" for each in by_id],
         lease_us=cell.lease.replica_ms * 1000,
         lease_master_us=cell.lease.master_ms * 1000,
         beat_us=cell.lease.beat_ms * 1000,

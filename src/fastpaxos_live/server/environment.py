@@ -29,7 +29,8 @@ REPLICAS = "FASTPAXOS_REPLICAS"
 SECRET = "FASTPAXOS_SECRET"  # the digits themselves; as in most images, the name of their file is in ..._FILE
 # Read by the commands, as their options. FASTPAXOS_CORE yields to the file, unlike the others.
 OF_ANY_REPLICA = ("FASTPAXOS_CORE", "FASTPAXOS_LOG_LEVEL")
-OF_ONE_REPLICA = (CONFIG, NAME, "FASTPAXOS_NEW", "FASTPAXOS_RESTART", "FASTPAXOS_LOG_FORMAT")
+OF_ONE_REPLICA = (
+    CONFIG, NAME, "FASTPAXOS_NEW", "FASTPAXOS_RESTART", "FASTPAXOS_LOG_FORMAT", "FASTPAXOS_JOIN", "FASTPAXOS_ADDRESS")
 # What Kubernetes and Docker's links define for a service or container whose name begins with "fastpaxos".
 LINKS = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?)\Z|\AFASTPAXOS_(\w+_)?ENV_")
 
@@ -76,6 +77,14 @@ def variable_of(table: str, key: str) -> str | None:
     return next((name for name, setting in settings if (setting.table, setting.key) == (table, key)), None)
 
 
+def with_options(options: Mapping[str, Path | None], environ: Mapping[str, str] = os.environ) -> dict[str, str]:
+    """Return the environment in which these paths, by the key of their setting, replace its variables."""
+    given = {key: str(path).replace("$", "$$") for key, path in options.items() if path is not None}
+    replaced = {name for name, setting in VARIABLES.items() if setting.key in given} | {SECRET * ("secret" in given)}
+    kept = {name: value for name, value in environ.items() if name not in replaced}
+    return kept | {setting.variables[0]: given[setting.key] for setting in SETTINGS if setting.key in given}
+
+
 def named_replica(config: Path | None, name: str | None) -> tuple[Path | None, str | None]:
     """Return the options --config and --name, with the variables for those that are not given."""
     given = variables()
@@ -114,11 +123,14 @@ def load_settings(path: Path | None, name: str, environ: Mapping[str, str] = os.
 
     Raises ConfigError, also if there is no such replica.
     """
-    given = variables(environ)
-    tables = {"cell": dict(WITHOUT_FILE)} if path is None else read_tables(path)
     if path is None:
-        _require(given)
-    overlay = _Overlay(tables, name, given)
+        _require(variables(environ))
+    return settings_of({"cell": dict(WITHOUT_FILE)} if path is None else read_tables(path), path, name, environ)
+
+
+def settings_of(tables: dict[str, Any], path: Path | None, name: str, environ: Mapping[str, str]) -> CellConfig:
+    """Return the configuration in these tables, which come from that file, under the variables. Raises ConfigError."""
+    overlay = _Overlay(tables, name, variables(environ))
     secret = overlay.take_secret(environ)
     try:
         cell = config_of(tables, path or NO_FILE)

@@ -96,6 +96,8 @@ class OsDirectory:
 
     def enter(self, *, make: bool) -> None:
         """See `Directory`."""
+        if self._directory >= 0:
+            return
         if make:
             Path(self.path).mkdir(mode=0o700, parents=True, exist_ok=True)
         self._directory = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)

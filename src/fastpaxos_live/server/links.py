@@ -1,7 +1,8 @@
 """Connections between replicas: dialling, the handshake, and dialling again.
 
 The replica with the lower id dials, once for each channel. After the handshake the socket goes to the edge, which
-reports here when the connection is lost.
+reports here when the connection is lost. While a lower id does not call, the replica inquires there now and then: one
+of the two may have missed a change of members. Whom to dial, where, and which connections to close follows the roster.
 
 Any host may connect to the peer port, and occupy one of GREETINGS_MAX places there until its handshake ends. When all
 are taken, a new connection replaces an unproved one: the oldest from the address that has most of them. So no host can
@@ -21,8 +22,10 @@ from typing import Any
 
 import structlog
 
-from ..peers.handshake import CHANNELS, NONCE_BYTES, Greeter, Handshake, Hello, Refused
+from ..host.roster import Roster
+from ..peers.handshake import CHANNELS, NONCE_BYTES, Greeter, Handshake, Hello, Inquiry, Refused
 from ..peers.notes import Forgotten
+from ..text import InputError, parse_address
 from .resolver import Resolver
 from .sockets import Binding, Endpoint, Listener, address_text, error_text, tune
 
@@ -34,6 +37,8 @@ ACCEPTS_MAX = 8  # in one go, so that a flood doesn't replace connections that h
 WARNINGS_MAX = 256  # remembered, so that each is logged once
 REDIAL_MIN_S = 0.02
 REDIAL_MAX_S = 0.1  # a replica that restarts can't serve before its peers have called it
+INQUIRE_MIN_S = 0.2  # by then a lower id that knows this replica has called it
+INQUIRE_MAX_S = 1.0
 BAD_FRAMES = "it sent damaged bytes, or frames that no replica of this version sends"
 STEADY_S = 1.0  # after a connection that lived this long, dial again at once
 USER_TIMEOUT_MS = 3000  # a connection with unacknowledged bytes this old is dead
@@ -59,19 +64,26 @@ class Links:
         self, loop: asyncio.AbstractEventLoop, greeter: Greeter, own: int,
         addresses: list[tuple[str, int]], counter: int,
         meet: Callable[[int, int, bool], None], adopt: Callable[[socket.socket, int, int], None],
-        forgotten: Callable[[str], None], *, listen: Binding | None = None,
+        forgotten: Callable[[str], None], *, listen: Binding | None = None, roster: Roster | None = None,
+        drop: Callable[[int, int], None] = lambda peer, channel: None,
     ) -> None:
         """Bind `listen`, or else the peer address. Raises OSError.
 
         `addresses` has the index id - 1. Dialled connections are numbered from `counter` + 1. `meet` is called before
         `adopt` of channel 0, with the arguments of the replica's `meet_peer`. `forgotten` is called if a peer knows
-        that this replica's disk has lost something, and says what.
+        that this replica's disk has lost something, and says what. With a roster, its addresses replace the given ones,
+        and `drop` closes a connection that the edge owns.
         """
         self._loop = loop
         self._greeter = greeter
         self._own = own
-        self._addresses = addresses
-        self._resolvers = [Resolver(loop, address) for address in addresses]
+        self._roster = roster
+        self._drop = drop
+        self._addresses = {id: address for id, address in enumerate(addresses, 1) if id != own}
+        self._resolvers: dict[tuple[str, int], Resolver] = {}
+        self._callers: dict[int, list[asyncio.Task[None]]] = {}  # by peer
+        self._open: dict[tuple[int, int], str] = {}  # the name of the peer, for each connection that the edge owns
+        self._is_closed = False
         self._counter = counter
         self._meet = meet
         self._adopt = adopt
@@ -84,14 +96,40 @@ class Links:
         self._listener = Listener(loop, listen or addresses[own - 1], self._on_socket, ACCEPTS_MAX)
 
     def start(self) -> None:
-        """Accept connections, and dial all replicas with a higher id."""
+        """Accept connections, and dial the other replicas."""
         self._listener.start()
-        for peer in range(self._own + 1, len(self._addresses) + 1):
-            for channel in range(CHANNELS):
-                self._spawn(self._stay_connected(peer, channel))
+        if self._roster is not None:  # later, since the roster may change within a turn of the edge
+            self._roster.subscribe(lambda: self._loop.call_soon(self._follow))
+        self._follow()
+
+    def _follow(self) -> None:
+        if self._is_closed:
+            return
+        if (roster := self._roster) is not None:
+            self._addresses = {}
+            for peer, seat in roster.calls().items():
+                try:
+                    self._addresses[peer] = parse_address(seat.peer)
+                except InputError as error:
+                    self._warn_once(seat.peer, str(error))
+            for (peer, channel), name in list(self._open.items()):
+                if not roster.keeps(peer, name):
+                    self._drop(peer, channel)
+        self._resolvers = {
+            address: self._resolvers.get(address) or Resolver(self._loop, address)
+            for address in self._addresses.values()}
+        for peer in self._callers.keys() - self._addresses.keys():
+            for task in self._callers.pop(peer):
+                task.cancel()
+        for peer in sorted(self._addresses.keys() - self._callers.keys()):
+            if peer > self._own:
+                self._callers[peer] = [self._spawn(self._stay_connected(peer, channel)) for channel in range(CHANNELS)]
+            else:
+                self._callers[peer] = [self._spawn(self._inquire(peer))]
 
     def lost(self, peer: int, channel: int, refused: bool) -> None:
         """Note that the edge lost this connection; `refused`: it ended it because of invalid data from the peer."""
+        self._open.pop((peer, channel), None)
         place = self._address_of(peer)
         if self._loop.time() - self._since.get((peer, channel), 0) > STEADY_S:
             self._warned.discard((place, BAD_FRAMES))  # it worked for a while: log the next failure, but not each one
@@ -101,10 +139,11 @@ class Links:
             event.set()
 
     def _address_of(self, peer: int) -> str:
-        return address_text(self._addresses[peer - 1])
+        return address_text(self._addresses[peer]) if peer in self._addresses else f"replica {peer}"
 
-    def _connected(self, peer: int, channel: int) -> None:
+    def _connected(self, peer: int, channel: int, name: str) -> None:
         # Problems from now on are logged again.
+        self._open[peer, channel] = name
         self._since[peer, channel] = self._loop.time()
         place = self._address_of(peer)
         self._warned = {each for each in self._warned if each[0] != place or each[1] == BAD_FRAMES}
@@ -112,6 +151,7 @@ class Links:
 
     async def close(self) -> None:
         """Stop accepting and dialling. Connections that the edge owns stay open."""
+        self._is_closed = True
         self._listener.close()
         tasks = list(self._tasks)
         for task in tasks:
@@ -131,7 +171,9 @@ class Links:
             began = self._loop.time()
             place = self._address_of(peer)
             try:
-                sock = await self._dial(peer, channel)
+                sock, hello = await self._dial(peer, channel)
+            except Inquiry:
+                pass  # one of the two is no member any more, and the roster follows
             except OSError as error:
                 self._warn_once(place, error_text(error))
             except Forgotten as error:
@@ -140,7 +182,7 @@ class Links:
             except Exception as error:  # such as a lack of threads or memory: keep trying
                 self._warn_once(place, repr(error))
             else:
-                self._connected(peer, channel)
+                self._connected(peer, channel, hello.name)
                 event = self._lost[peer, channel] = asyncio.Event()
                 self._adopt(sock, peer, channel)
                 await event.wait()
@@ -149,25 +191,50 @@ class Links:
             await asyncio.sleep(delay * (0.5 + random() / 2))
             delay = min(delay * 2, REDIAL_MAX_S)
 
-    async def _dial(self, peer: int, channel: int) -> socket.socket:
+    async def _inquire(self, peer: int) -> None:
+        # Calls a lower id for as long as it does not call.
+        delay = INQUIRE_MIN_S
+        while True:
+            if (peer, 0) in self._open:
+                event = self._lost[peer, 0] = asyncio.Event()
+                await event.wait()
+                delay = INQUIRE_MIN_S
+            await asyncio.sleep(delay)
+            delay = min(delay * 2, INQUIRE_MAX_S)
+            if (peer, 0) in self._open or not self._greeter.inquires():
+                continue
+            try:
+                await self._dial(peer, 0)
+            except Inquiry:
+                pass
+            except Forgotten as error:
+                self._forgotten(str(error))
+                return
+            except Exception as error:
+                if self._roster is not None and self._roster.is_managed:  # else that replica's log says why
+                    self._warn_once(self._address_of(peer), _reason(error))
+
+    async def _dial(self, peer: int, channel: int) -> tuple[socket.socket, Hello]:
         # Calls one address of the peer after the other.
-        resolver = self._resolvers[peer - 1]
+        resolver = self._resolvers[self._addresses[peer]]
         reasons = {}
         for endpoint in await resolver.endpoints():
             try:
                 async with asyncio.timeout(HANDSHAKE_S):
-                    sock = await self._call(peer, channel, endpoint)
+                    called = await self._call(peer, channel, endpoint)
+            except Inquiry:
+                raise
             except (OSError, Refused) as error:
                 reasons[endpoint[1][0]] = _reason(error)
             else:
                 resolver.prefer(endpoint)
-                return sock
+                return called
         if len(alike := set(reasons.values())) == 1:
             raise OSError(alike.pop())
         raise OSError("; ".join(f"at {host}: {reason}" for host, reason in sorted(reasons.items())))
 
-    async def _call(self, peer: int, channel: int, endpoint: Endpoint) -> socket.socket:
-        family, address = endpoint
+    async def _call(self, peer: int, channel: int, endpoint: Endpoint) -> tuple[socket.socket, Hello]:
+        (family, address), place = endpoint, self._address_of(peer)
         sock = socket.socket(family, socket.SOCK_STREAM)
         try:
             _tune_peer(sock)
@@ -175,14 +242,14 @@ class Links:
             self._counter += 1
             handshake = self._greeter.call(peer, channel, self._counter, token_bytes(NONCE_BYTES))
             await self._loop.sock_sendall(sock, handshake.begin())
-            hello = await self._handshake(sock, handshake)
-            self._greeter.accept(hello, dialled=peer)
+            hello = await self._handshake(sock, handshake, place)
+            self._greeter.accept(hello, peer, place)
             if channel == 0:
                 self._meet(peer, hello.disk_id, hello.begun)
         except BaseException:
             sock.close()
             raise
-        return sock
+        return sock, hello
 
     def _on_socket(self, sock: socket.socket, address: tuple) -> None:
         if len(self._greetings) >= GREETINGS_MAX:
@@ -208,9 +275,9 @@ class Links:
         try:
             async with asyncio.timeout(HANDSHAKE_S):
                 _tune_peer(sock)
-                hello = await self._handshake(sock, greeting.handshake)
-            self._greeter.accept(hello)
-        except OSError:
+                hello = await self._handshake(sock, greeting.handshake, greeting.host)
+            self._greeter.accept(hello, address=greeting.host)
+        except (OSError, Inquiry):
             return
         except Refused as error:
             self._warn_once(greeting.host, str(error))
@@ -219,7 +286,7 @@ class Links:
             self._forgotten(str(error))
             return
         greeting.sock = None
-        self._connected(hello.replica, hello.channel)
+        self._connected(hello.replica, hello.channel, hello.name)
         if hello.channel == 0:
             self._meet(hello.replica, hello.disk_id, hello.begun)
         self._adopt(sock, hello.replica, hello.channel)
@@ -231,7 +298,7 @@ class Links:
         if greeting.sock is not None:
             greeting.sock.close()
 
-    async def _handshake(self, sock: socket.socket, handshake: Handshake) -> Hello:
+    async def _handshake(self, sock: socket.socket, handshake: Handshake, place: str) -> Hello:
         while handshake.wanted:
             try:
                 data = await self._loop.sock_recv(sock, handshake.wanted)
@@ -239,7 +306,12 @@ class Links:
                 data = b""
             if not data:
                 raise OSError(handshake.end_text())
-            if said := handshake.feed(data):
+            try:
+                said = handshake.feed(data)
+            except Refused as error:
+                self._greeter.refusals.add("", 0, place, str(error))
+                raise
+            if said:
                 await self._loop.sock_sendall(sock, said)
         assert handshake.peer is not None
         return handshake.peer
@@ -252,12 +324,12 @@ class Links:
             if len(self._warned) >= WARNINGS_MAX:
                 self._warned.clear()
             self._warned.add(warning)
-            places = [address_text(address) for address in self._addresses]
-            peer = {"peer": places.index(place) + 1} if place in places else {}
+            ids = {address_text(address): id for id, address in self._addresses.items()}
+            peer = {"peer": ids[place]} if place in ids else {}
             log.warning("no connection to a peer", **peer, address=place, reason=reason)
 
 
-def _reason(error: OSError | Refused) -> str:
+def _reason(error: Exception) -> str:
     if isinstance(error, TimeoutError):
         return "no answer"
     return error_text(error) if isinstance(error, OSError) else str(error)

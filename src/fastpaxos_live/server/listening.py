@@ -66,15 +66,15 @@ def _automatic(cell: CellConfig, me: ReplicaConfig, role: str) -> list[Endpoint]
                         host=announced.host)
         return endpoints
     # Not all interfaces: beside the cell's network the machine may have a public one, and clients need no password.
-    facing = [own for found in elsewhere.values() for peer in found if (own := _facing(peer, announced.port))]
-    if not facing:
+    towards = [own for found in elsewhere.values() for peer in found if (own := facing(peer, announced.port))]
+    if not towards:
         raise OSError(errno.ENETUNREACH, (
             f"can't listen on {announced}: this machine knows that name only as loopback, and finds no way to "
             f"{' or '.join(elsewhere)}; check those names and the network, or give its address in [cell] listen"))
     if role == "client":
         log.info("this machine knows its own name only as loopback, so it also listens on its address towards its "
                  "peers; [cell] listen chooses others", host=announced.host)
-    return list(dict.fromkeys(endpoints + facing))
+    return list(dict.fromkeys(endpoints + towards))
 
 
 def _are_private(endpoints: list[Endpoint]) -> bool:
@@ -90,8 +90,8 @@ def _addresses_of(host: str) -> list[Endpoint]:
         return []  # a machine that has no address yet: names for loopback come from /etc/hosts, and always resolve
 
 
-def _facing(peer: Endpoint, port: int) -> Endpoint | None:
-    # The source address of the route to a peer. Connecting a datagram socket looks it up, and sends nothing.
+def facing(peer: Endpoint, port: int) -> Endpoint | None:
+    """Return the source address of the route to a peer. Connecting a datagram socket looks it up, and sends nothing."""
     family, place = peer
     try:
         with socket.socket(family, socket.SOCK_DGRAM) as probe:

@@ -148,10 +148,11 @@ def queue_stderr(replica: str) -> None:
     atexit.register(drain_stderr)
 
 
-def configure_logging(level: str = "info", log_format: str = "text", names: Sequence[str] = ()) -> None:
+def configure_logging(level: str = "info", log_format: str = "text", names: Sequence[object] = ()) -> None:
     """Log events of at least this level to stderr, one line each, as "text" or "json".
 
-    `names` are those of the cell's replicas. They replace the ids in the fields `peer`, `peers`, `source` and `master`.
+    `names` are those of the cell's replicas, in a list that may change. They replace the ids in the fields `peer`,
+    `peers`, `source` and `master`.
     """
     def name_of(id: object) -> object:
         return names[id - 1] if isinstance(id, int) and 0 < id <= len(names) else id

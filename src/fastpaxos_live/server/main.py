@@ -6,7 +6,7 @@ import secrets
 import signal
 import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -23,10 +23,11 @@ from ..disk.files import EXHAUSTED, TRANSIENT, LostState
 from ..disk.snapshots import load_snapshot
 from ..disk.startup import REFUSALS, Started
 from ..host.drain import Drain
-from ..host.exits import AGAIN, STAY_DOWN, Fatal, LogDiverged
+from ..host.exits import AGAIN, STAY_DOWN, Fatal, LogDiverged, Moved, Removed
 from ..host.host import Host
 from ..host.limits import HostLimits
-from ..spec.limits import REPLAY_WORK_MAX
+from ..peers.seats import Membership, Seat
+from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX
 from ..text import escape
 from .access.secret import cell_secret
 from .admin.http import Admin
@@ -40,14 +41,14 @@ from .files import OsDirectory, warn_of_copy_on_write
 from .json_lines import stderr_as_json
 from .linger import close_gently
 from .links import Links
-from .listening import binding
 from .logging import DisconnectLog, RowLog, configure_logging, drain_stderr, queue_stderr
+from .members import Listening, at_start, log_differences, with_seats
 from .memory import give_back, settle
 from .monitors import FullMemory, SlowDisk
 from .restart import STOPS, Restart
 from .runtime import AsyncioRuntime
 from .signals import Stopped, StopRequest, survive_signals
-from .sockets import Binding, Listener, address_text, raise_file_limit
+from .sockets import Listener, address_text, raise_file_limit
 from .systemd import Notifier
 
 log = structlog.get_logger()
@@ -55,6 +56,7 @@ log = structlog.get_logger()
 PROGRESS_S = 2.0  # a longer replay logs its progress at this interval
 TICK_S = 0.05  # between two polls for signals and for changes in the cell
 CLIENTS_FULL = b"-ERR max number of clients reached\r\n"
+NAMES: list[object] = list(range(1, REPLICAS_MAX + 1))  # for the log, by id - 1
 
 
 class ServeError(Exception):
@@ -63,12 +65,12 @@ class ServeError(Exception):
 
 def run(
     config: CellConfig, name: str, *, new: bool, core: str, log_level: str = "info", log_format: str = "text",
-    restart: Restart | None = None,
+    restart: Restart | None = None, known: Membership | None = None,
 ) -> int:
     """Serve until SIGINT or SIGTERM, and end the process. If it never served, return the exit code.
 
     `new` formats the data directory first. Where the next start helps, `restart` makes it; without one the exit code
-    is AGAIN.
+    is AGAIN. A replica that has joined got `known` from the cell.
     """
     blocked = signal.pthread_sigmask(signal.SIG_BLOCK, STOPS)  # before the first thread: see StopRequest
     stop = StopRequest()
@@ -76,13 +78,13 @@ def run(
     if log_format == "json":
         stderr_as_json()
     queue_stderr(name)
-    configure_logging(log_level, log_format, [replica.name for replica in config.replicas])
+    configure_logging(log_level, log_format, NAMES)
     give_back()
     structlog.contextvars.bind_contextvars(replica=name)
     for text in misspelled_variables():
         log.warning(text)
     try:
-        uvloop.run(serve(config, name, stop, new=new, core=core, restart=restart))
+        uvloop.run(serve(config, name, stop, new=new, core=core, restart=restart, known=known))
     except Stopped:
         log.info("stopped before it served")
     except (ServeError, *REFUSALS) as error:
@@ -114,19 +116,19 @@ def go_on(restart: Restart, stop: StopRequest, reason: Exception) -> int:
 
 
 async def serve(
-    config: CellConfig, name: str, stop: StopRequest, *, new: bool, core: str, restart: Restart | None = None
+    config: CellConfig, name: str, stop: StopRequest, *, new: bool, core: str, restart: Restart | None = None,
+    known: Membership | None = None,
 ) -> None:
     """Run one replica until it is asked to stop or must not go on; then end the process, or restart it.
 
     Raises Stopped, and ServeError, ConfigError or one of REFUSALS when it can't start.
     """
-    me, limits = config.replica(name), config.limits
+    cell = at_start(config, name, known)
+    me, limits = cell.replica(name), config.limits
     secret = cell_secret(config, new=new)
-    bindings = {role: binding(config, me, role) for role in ("client", "peer")}
-    try:
-        for each in bindings.values():  # first, or another machine's --name would claim this one's data directory
-            stop.check()
-            each.endpoints()
+    _name_in_log(cell)
+    try:  # first, or another machine's --name would claim this one's data directory
+        listening = Listening(cell, me, config.replica(name), stop.check)
     except OSError as error:
         raise ServeError(error.strerror or str(error)) from None
     stop.check()
@@ -135,19 +137,22 @@ async def serve(
         limits.snapshot_log_bytes, limits.snapshot_s, Retention(limits.past_s * 1000, limits.past_log_bytes))
     host = Host(
         runtime, host_limits, OsDirectory(me.data), Identity(config.id, config.name, me.id, me.name), new=new,
-        replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=limits.segment_bytes)
+        replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=limits.segment_bytes,
+        seats=[replica.seat() for replica in config.replicas], known=known)
     if new and len(config.replicas) > 1 and config.bootstrap != "all" and not host.data_dir.is_new:
         log.warning('--new is safe on every start only with [cell] bootstrap = "all"')
     if restart is not None:
         restart.has_opened = True
     code = 0
     try:
-        await Process(config, me, secret, runtime, host, stop, core, bindings).run(stop)
+        await Process(config, me, secret, runtime, host, stop, core, listening).run(stop)
         log.info("stopped")
     except Fatal as error:
         code = error.exit_code
         if code == AGAIN and restart is not None:
             code = go_on(restart, stop, error)
+        elif isinstance(error, Removed):
+            log.error(str(error))
         elif error.expected:
             log.info(str(error))
         else:
@@ -158,6 +163,11 @@ async def serve(
     drain_stderr()
     # At once: a normal exit would wait for a thread that hangs on a broken disk, as in the sync of a snapshot.
     os._exit(code)
+
+
+def _name_in_log(cell: CellConfig) -> None:
+    for replica in cell.replicas:
+        NAMES[replica.id - 1] = replica.name
 
 
 def replay_progress(stop: StopRequest, on_step: Callable[[], None] = lambda: None) -> Callable[[int, int], None]:
@@ -180,11 +190,12 @@ class Process:
 
     def __init__(
         self, config: CellConfig, me: ReplicaConfig, secret: bytes | None, runtime: AsyncioRuntime, host: Host,
-        stop: StopRequest, core: str, bindings: Mapping[str, Binding],
+        stop: StopRequest, core: str, listening: Listening,
     ) -> None:
         """Recover the replica, and bind the addresses for clients and peers. Raises as `serve` does."""
         self.loop = asyncio.get_running_loop()
         self.me = me
+        self._listening = listening
         self.runtime = runtime
         self.host = host
         self.lease_us = config.lease.replica_ms * 1000
@@ -199,31 +210,52 @@ class Process:
         self.commands.context.counters.memory_faults = host.faults.known
         self.readiness = self.commands.context.readiness
         self.admin = Admin(
-            replica, config, me.name, lambda: self.edge.profile(), host.data_dir.directory, self.readiness)
+            replica, config, me.name, lambda: self.edge.profile(), host.data_dir.directory, self.readiness,
+            listening.bindings["admin"])
         self.monitors = (
             RowLog(self.loop, replica), SlowDisk(self.loop, replica, config.lease.replica_ms),
             FullMemory(self.loop, replica))
         greeter = host.greeter(cell_terms(config, secret))
         self.readiness.awaited = greeter.awaited
         self.changes = Changes(replica, self.readiness, me.id)
-        peers: list[tuple[str, int]] = [member.peer for member in config.replicas]
+        self._config, self._replica = config, replica
+        self.commands.context.roster = host.roster
+        host.roster.subscribe(self._follow)
+        host.following.watch_own(self._on_own_seat)
+        self._follow()
+        log_differences(config, self.commands.context.cell)
         try:
-            self.listener = Listener(self.loop, bindings["client"], self._on_client)
+            self.listener = Listener(self.loop, listening.bindings["client"], self._on_client)
             self.links = Links(
-                self.loop, greeter, me.id, peers, host.first_call, replica.meet_peer, self._on_peer, host.on_state_lost,
-                listen=bindings["peer"])
+                self.loop, greeter, me.id, [], host.first_call, replica.meet_peer, self._on_peer, host.on_state_lost,
+                listen=listening.bindings["peer"], roster=host.roster, drop=lambda *link: self.edge.drop_peer(*link))
         except OSError as error:
             raise ServeError(error.strerror or str(error)) from None
 
         def on_divergence(master: int, instance: int) -> None:
-            host.fail(LogDiverged(me.name, config.replicas[master - 1].name, instance, str(me.data)))
+            host.fail(LogDiverged(me.name, self.commands.context.cell.name_of(master), instance, str(me.data)))
 
         hooks = Hooks(
             self.commands.handle, self.commands.on_open, self.commands.on_close, self.links.lost, host.fail,
             on_divergence, host.faults.found, host.on_disk_full, DisconnectLog(self._address).tell, host.on_parts,
             host.data_dir.record_lease, host.catch_up.begins_at, host.data_dir.record_level,
         )
-        self.edge = load_edge(core)(self.loop, replica, len(peers), me.id, storage, found.position, config.fsync, hooks)
+        self.edge = load_edge(core)(
+            self.loop, replica, len(config.replicas), me.id, storage, found.position, config.fsync, hooks)
+
+    def _follow(self) -> None:
+        # Tells all that shows the members to clients.
+        roster = self.host.roster
+        cell = with_seats(self._config, roster.seats.values(), is_managed=roster.is_managed)
+        self.commands.context.follow(cell)
+        self.admin.cell = cell
+        _name_in_log(cell)
+        for each in cell.replicas if hasattr(self._replica, "set_address") else ():
+            self._replica.set_address(each.id, f"{each.client.host}:{each.client.port}")
+
+    def _on_own_seat(self, seat: Seat) -> None:
+        if self._listening.is_outdated(seat):
+            self.host.fail(Moved(f"this replica has new addresses: {seat.client} for clients, {seat.peer} for peers"))
 
     def _recover(self, config: CellConfig, secret: bytes | None, stop: StopRequest, core: str) -> Started[Replica]:
         def make_replica(own: Config) -> Replica:
@@ -235,7 +267,7 @@ class Process:
             stop.check()
             self.notifier.progress()
 
-        with answering_probes(binding(config, self.me, "admin")._replace(role="")):
+        with answering_probes(self._listening.bindings["admin"]._replace(role="")):
             try:
                 return self.host.recover(
                     make_replica, partial(load_snapshot, step=on_chunk), beat_us=config.lease.beat_ms * 1000,
@@ -249,7 +281,7 @@ class Process:
         """Serve until a stop is requested, then shut down cleanly. Raises ServeError, and the host's verdict."""
         self._start()
         stop.on_request(lambda: self.loop.call_soon_threadsafe(self.ended.set))
-        log.info("serving", client=str(self.me.client), peer=str(self.me.peer), pid=os.getpid())
+        log.info("serving", client=str(self._listening.me.client), peer=str(self._listening.me.peer), pid=os.getpid())
         self.notifier.ready()
         self._tick(stop)
         await self.ended.wait()
@@ -282,6 +314,7 @@ class Process:
     def _tick(self, stop: StopRequest) -> None:
         self.loop.call_later(TICK_S, self._tick, stop)
         signals = stop.poll()
+        self.host.roster.poll()
         self.notifier.alive()
         if self._drain is None:
             self.changes.poll()

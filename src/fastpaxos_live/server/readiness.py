@@ -11,22 +11,25 @@ WAITS = "a new cell waits for"
 
 @dataclass(slots=True)
 class Readiness:
-    """The facts of one replica that its status lacks. The process sets the last two."""
+    """The facts of one replica that its status lacks. The process sets the last three."""
 
     replica: ReplicaDriver
     cell: CellConfig
     awaited: Callable[[], list[int]] = list  # as `peers.handshake.Greeter.awaited`
     is_stopping: bool = False
+    is_learner: bool = False
 
     def why_not(self, status: Status) -> str:
         """Return `why_not_ready` for the replica's present status."""
-        awaited = [self.cell.replicas[id - 1].name for id in self.awaited()]
+        awaited = [self.cell.name_of(id) for id in self.awaited()]
         return why_not_ready(
-            status, needs_snapshot=bool(self.replica.lacks()), is_stopping=self.is_stopping, awaited=awaited)
+            status, needs_snapshot=bool(self.replica.lacks()), is_stopping=self.is_stopping, awaited=awaited,
+            is_learner=self.is_learner)
 
 
 def why_not_ready(
-    status: Status, *, needs_snapshot: bool = False, is_stopping: bool = False, awaited: Sequence[str] = ()
+    status: Status, *, needs_snapshot: bool = False, is_stopping: bool = False, awaited: Sequence[str] = (),
+    is_learner: bool = False,
 ) -> str:
     """Return why the cell can't count on this replica in a majority right now, in one line; "" if it can.
 
@@ -40,6 +43,8 @@ def why_not_ready(
         (status["disk_full"], "the disk is full"),
         (awaited and not status["master"], f"{WAITS} {' and '.join(awaited)}"),
         (needs_snapshot and not status["caught_up"], "receiving a snapshot"),
+        (is_learner and not status["caught_up"], f"joining{behind}"),
+        (is_learner, "a learner: it has caught up and awaits `member promote`"),
         (not status["incarnation"], f"rebuilding from its peers{behind}"),
         (not status["master"], "no master"),
         (status["serving"] and not has_majority, "the master hears no majority"),

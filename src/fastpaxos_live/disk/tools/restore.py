@@ -21,7 +21,7 @@ from ..compaction import Beginning
 from ..datadir import DataDirError, Identity, Meta, check_owner, format_of, lock, write_meta
 from ..files import UNFINISHED, Directory, File, Readable
 from ..groups import learned_group, members_value
-from ..removal import log_sets, remove_unfinished, set_aside
+from ..removal import log_sets, remove_members, remove_unfinished, set_aside
 from ..snapshots import OF_DATABASES, Handle, cell_of, check_snapshot, snapshot_name
 from ..storage import Storage
 from .recover import DAY_S
@@ -162,6 +162,7 @@ def fill(
             raise
     if log_sets(directory)[""]:
         set_aside(directory)
+    remove_members(directory)
     directory.rename(name + UNFINISHED, name)
     level = value_level(handle.members)
     meta = Meta(

@@ -197,14 +197,14 @@ class Admin(HttpServer):
 
     def __init__(
         self, replica: ReplicaDriver, cell: CellConfig, name: str, counters: Callable[[], dict[str, Any]],
-        directory: Directory, readiness: Readiness | None = None,
+        directory: Directory, readiness: Readiness | None = None, listen: Binding | None = None,
     ) -> None:
         self.replica = replica
         self.counters = counters
         self.directory = directory
         self.cell = cell
         self.me = cell.replica(name)
-        super().__init__(asyncio.get_running_loop(), binding(cell, self.me, "admin"))
+        super().__init__(asyncio.get_running_loop(), listen or binding(cell, self.me, "admin"))
         self.readiness = readiness or Readiness(replica, cell)
         self._routes: dict[str, Callable[[], Answer]] = {
             "/status": lambda: (200, json.dumps(self.status())),
@@ -274,17 +274,18 @@ class Admin(HttpServer):
     def status(self) -> dict[str, Any]:
         """Return the replica's status, with names instead of ids."""
         status = self.replica.status()
+        name_of = self.cell.name_of
         replicas, reason, levels = self.cell.replicas, self.readiness.why_not(status), self.replica.levels()
         fields: dict[str, Any] = {
             **status,
             "state_sum": state_checksum(status),
             "cell": self.cell.name,
             "replica": self.me.name,
-            "master": replicas[status["master"] - 1].name if status["master"] else None,
-            "last_master": replicas[status["last_master"] - 1].name if status["last_master"] else None,
-            "heard": [replicas[member - 1].name for member in status["heard"]],
-            "followers": {replicas[id - 1].name: what for id, what in status["followers"].items()},
-            "linked": [replicas[id - 1].name for id in status["linked"]],
+            "master": name_of(status["master"]) if status["master"] else None,
+            "last_master": name_of(status["last_master"]) if status["last_master"] else None,
+            "heard": [name_of(member) for member in status["heard"]],
+            "followers": {name_of(id): what for id, what in status["followers"].items()},
+            "linked": [name_of(id) for id in status["linked"]],
             "ready": not reason,
             "not_ready_reason": reason,
             "version": __version__,
@@ -292,7 +293,7 @@ class Admin(HttpServer):
             "level_needed": levels.needed,
             "level_supported": levels.supported,
             "fsync": str(self.cell.fsync),
-            "failures_configured": len(replicas) - self.cell.quorum,
+            "failures_configured": len(self.cell.voters) - self.cell.quorum,
             "failures_tolerated": failures_tolerated(status),
             "cell_id": f"{self.cell.id:#018x}",
             "members": [

@@ -32,7 +32,7 @@ class Cluster:
         """
         if replica is self.me:
             return False
-        if status["role"] == "master":
+        if status["role"] == "master" and replica.seat().is_voter:  # a learner acknowledges nothing
             return replica.id not in status["heard"]
         if replica is self.master(status):
             return not status["master"]
@@ -41,7 +41,7 @@ class Cluster:
     def master(self, status: Status) -> ReplicaConfig:
         """Return the master, or the last one while none is known, since clients want all slots covered."""
         id = status["master"] or status["last_master"]
-        return self.cell.replicas[id - 1] if id else self.me
+        return self.cell.by_id(id) or self.me
 
     def node_id(self, replica: ReplicaConfig) -> str:
         """Return the replica's node id: 40 hexadecimal digits, the same at every replica and after every restart."""

@@ -12,6 +12,7 @@ import structlog
 
 from ..._api import Counts as CoreCounts
 from ..._api import ReplicaDriver
+from ...host.roster import Roster
 from ...host.saving import Saving
 from ..config import CellConfig
 from ..logging import RateLimit
@@ -149,7 +150,8 @@ class Context:
         self.replica = replica
         self.later = later
         self.touch = touch
-        self.cell = cell
+        self.cell = cell  # replaced, like `me`, when the members change
+        self.roster: Roster | None = None  # the process sets it
         self.me = cell.replica(name)
         self.settings = Settings(cell, self.me, replica)
         self.counters = Counters()
@@ -159,6 +161,12 @@ class Context:
         self.failures = RateLimit("suppressed messages about failed requests")
         self.clients: dict[int, Client] = {}
         self.numbered: dict[int, Client] = {}  # the same clients, by CLIENT ID, until they are killed
+
+    def follow(self, cell: CellConfig) -> None:
+        """Take the cell with its new members."""
+        self.cell = self.readiness.cell = cell
+        self.me = next((each for each in cell.replicas if each.name == self.me.name), self.me)
+        self.readiness.is_learner = not self.me.seat().is_voter
 
     def update_core(self, client: Client) -> None:
         self.replica.set_client(client.conn, client.resp, client.redirect, client.readonly)

@@ -101,6 +101,8 @@ class Commands:
         client = self.context.clients[conn]
         counters = self.context.counters
         try:
+            if self.context.roster is not None:
+                self.context.roster.poll()
             if (hint := hint_of(text(args[0]))) is not None:
                 self._hints.tell(client.address, text(args[0]), hint)
             command = find(args)

@@ -11,7 +11,7 @@ log = structlog.get_logger()
 
 def fpl_upgrade(context: Context, client: Client, args: Args) -> object:
     # The request names the level, so that a repetition can't raise the cell further than its sender meant.
-    level, levels, replicas = parse_integer(args[1]), context.replica.levels(), context.cell.replicas
+    level, levels, cell = parse_integer(args[1]), context.replica.levels(), context.cell
     if level is None:
         raise CommandError(BAD_INTEGER)
     if 1 <= level <= levels.current:
@@ -20,10 +20,10 @@ def fpl_upgrade(context: Context, client: Client, args: Args) -> object:
         raise CommandError(f"ERR this version raises a cell to level {levels.supported}")
     status = context.replica.status()
     if not status["serving"]:
-        master = f"it is at {replicas[status['master'] - 1].client}" if status["master"] else "there is none now"
+        master = f"it is at {known.client}" if (known := cell.by_id(status["master"])) else "there is none now"
         raise CommandError(f"TRYAGAIN only the master raises the level; {master}")
     if against := context.replica.raise_level():
-        reasons = (f"{replicas[id - 1].name} {_trouble(levels.peers[id])}" for id in against)
+        reasons = (f"{cell.name_of(id)} {_trouble(levels.peers[id])}" for id in against)
         raise CommandError(f"ERR level {level} needs all replicas: {', '.join(reasons)}")
     if levels.needed < level:
         log.info("raising the level, which ends rollback", to=level, client=client.address)

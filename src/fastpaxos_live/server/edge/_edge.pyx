@@ -233,6 +233,7 @@ cdef class Edge:
             replica_peer_close(self.state, peer, channel)
             close(link.file)
         limit_unsent(sock, channel)
+        self.peers = max(self.peers, <int>peer)   # a turn looks no further than the highest id that has connected
         link.file = sock.detach()
         link.readable = link.hung_up = link.blocked = 0
         replica_peer_open(self.state, peer, channel)
@@ -242,6 +243,12 @@ cdef class Edge:
         ):
             edge_close_peer(self, peer, channel, False)
         self.touch()
+
+    def drop_peer(self, uint32_t peer, uint32_t channel):
+        if self.links[peer][channel].file >= 0:
+            edge_close_peer(self, peer, channel, False)
+            self._report_closed()
+            self.touch()
 
     def profile(self):
         cdef Profile *p = &self.profiled

@@ -70,6 +70,9 @@ class Edge(Protocol):
     def adopt_peer(self, sock: socket, peer: int, channel: int) -> None:
         """Serve a peer after the handshake; close an older connection of the same channel without notice."""
 
+    def drop_peer(self, peer: int, channel: int) -> None:
+        """Close a peer's connection, if there is one, and report it as lost."""
+
     def touch(self) -> None:
         """Take a turn soon: the replica was given something to send."""
 

@@ -102,6 +102,11 @@ class Edge:
         limit_unsent(sock, channel)
         self._connect(link, sock)
 
+    def drop_peer(self, peer: int, channel: int) -> None:
+        if (link := self._links.get((peer, channel))) is not None:
+            self.forget_peer(link)
+            link.abort()
+
     def profile(self) -> dict[str, Any]:
         """Return nothing: a clock read in Python would cost more than the work that it measures."""
         return {}

@@ -1,0 +1,230 @@
+"""`serve --join`: a new replica gets its settings from a running cell, and has itself named as a learner.
+
+It checks all that it can before it changes the cell: its directory, its ports and the secret. What the cell told it
+stays in its directory, so later starts with the same command line ask nobody.
+"""
+
+import errno
+import json
+import socket
+import sys
+from collections.abc import Mapping
+from contextlib import closing
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from ..codec.frames import Member
+from ..disk.datadir import read_fields, write_fields
+from ..disk.names import JOINED, is_data
+from ..host.member_changes import Request
+from ..peers.handshake import Refused, handshake_key
+from ..peers.seats import Membership, Seat, membership_of, seat_of
+from ..server.access.secret import cell_secret
+from ..server.config import CellConfig, ConfigError, parse_cell_id, parse_path, read_tables
+from ..server.environment import NO_FILE, REPLICAS, VARIABLES, load_settings, settings_of, variables
+from ..server.files import OsDirectory
+from ..server.joining import hello_of
+from ..server.layout import PORT, Place, parse_places
+from ..server.listening import ANY_PORT, binding, facing
+from ..server.settings import ROLES
+from ..server.sockets import error_text, resolve
+from ..spec.formats import VOTER
+from ..text import Address, escape, parse_address
+from ..text.hosts import parse_endpoint
+from .errors import CommandFailed
+from .member_requests import Remote
+from .recover import opened
+
+PORTS_TRIED = 100  # from PORT on, if none is given
+
+
+class Told(NamedTuple):
+    """The reply to FPL.MEMBER CELL."""
+
+    settings: dict[str, Any]  # the tables of a configuration, without the replicas
+    has_secret: bool
+    replicas: list[str]  # name and addresses of each
+    members: dict[str, str]  # as `membership_lines`
+
+    @property
+    def known(self) -> Membership | None:
+        return membership_of(dict(self.members))
+
+    @property
+    def seats(self) -> dict[str, Seat]:
+        """The replicas by name; their ids are only their places."""
+        seats = (seat_of(Member(id, VOTER, 1, 0, text.encode())) for id, text in enumerate(self.replicas, 1))
+        return {seat.name: seat for seat in seats}
+
+
+@dataclass(frozen=True)
+class Join:
+    """The command line of a replica that joins, or has joined."""
+
+    cell: str  # client addresses
+    name: str
+    config: Path | None
+    address: str | None
+    environ: Mapping[str, str]
+
+    def settings(self) -> tuple[CellConfig, Membership | None]:
+        """Return the replica's configuration and its first members. Raises ConfigError and CommandFailed."""
+        written = self._written()
+        data = written.replica(self.name).data if written else self._data()
+        with closing(OsDirectory(data)) as directory:
+            kept = read_fields(directory, JOINED)
+        if kept is not None and kept.pop("replica", None) == self.name and kept.keys() == set(Told._fields):
+            told = Told(**kept)
+        else:
+            with opened(data, changes=True, make=True) as directory, closing(Remote(self.cell)) as remote:
+                told = self._enter(remote, written, data, is_used=any(map(is_data, directory.names())))
+                write_fields(directory, JOINED, {"replica": self.name, **told._asdict()})
+        return self._configured(told, written, self._own_seat(told, written)), told.known
+
+    def _written(self) -> CellConfig | None:
+        # The configuration, if there is one that has this replica.
+        if self.config is not None:
+            rows = read_tables(self.config).get("replica")
+            if not isinstance(rows, list) or not any(isinstance(r, dict) and r.get("name") == self.name for r in rows):
+                return None
+        elif REPLICAS not in variables(self.environ):
+            return None
+        if self.address is not None:
+            raise ConfigError(f"--address: the configuration has the addresses of {self.name!r} already")
+        return load_settings(self.config, self.name, self.environ)
+
+    def _data(self) -> Path:
+        for variable, value in variables(self.environ).items():
+            if variable in VARIABLES and VARIABLES[variable].key == "data":
+                return parse_path(value, "directory", variable, Path.cwd())
+        raise ConfigError("--join needs --data DIR, the new replica's data directory")
+
+    def _enter(self, remote: Remote, written: CellConfig | None, data: Path, *, is_used: bool) -> Told:
+        # Returns what the cell tells once it has this replica.
+        told = _ask(remote)
+        own, present = self._own_seat(told, written), told.seats.get(self.name)
+        if present is not None and present.text() != own.text():
+            raise CommandFailed(
+                f"{self.name} is a member already, at {present.client}: choose another --name, or change its "
+                "addresses first (`fastpaxos-live member --help`)")
+        if present is None and is_used:
+            raise CommandFailed(
+                f"{data} has the data of a replica, and {self.name} is no member of the cell: a new one needs an "
+                "empty directory")
+        cell = self._configured(told, written, own)
+        _check_ports(cell, self.name)
+        _check_peers(cell, told, self.name)
+        if present is None:
+            remote.change(Request(add=(own.text().decode(),)))
+            _say(f"{self.name} is now a learner of cell {cell.name}, at {own.client}")
+            if self.name not in (told := _ask(remote)).seats:
+                raise CommandFailed(f"the cell does not list {self.name} yet, or any more: try again")
+        return told
+
+    def _own_seat(self, told: Told, written: CellConfig | None) -> Seat:
+        if written is not None:
+            return written.replica(self.name).seat()
+        present = told.seats.get(self.name)
+        try:
+            host, port = parse_endpoint(self.address) if self.address is not None else (None, None)
+        except ConfigError as error:
+            raise ConfigError(f"--address: {error}") from None
+        if present is not None and (client := parse_address(present.client)) == (host or client[0], port or client[1]):
+            return present
+        host = host or _own_host(told)
+        port = port or (parse_address(present.client).port if present else _free_port(told, host))
+        (place,) = parse_places(f"{self.name}={Address(host, port)}")
+        return Seat(0, *place.row().values())
+
+    def _configured(self, told: Told, written: CellConfig | None, own: Seat) -> CellConfig:
+        cell = written or self._described(told, own)
+        if cell.id != (cell_id := parse_cell_id(told.settings["cell"]["id"])):
+            raise ConfigError(f"the configuration is for cell {cell.id:#x}, and --join names cell {cell_id:#x}")
+        if told.has_secret and cell.secret is None and cell.secret_value is None:
+            raise ConfigError("the cell has a secret: copy it from another replica, and name it with --secret-file")
+        return cell
+
+    def _described(self, told: Told, own: Seat) -> CellConfig:
+        # The cell's settings, or those of the file, with the cell's replicas and this one.
+        tables = read_tables(self.config) if self.config else json.loads(json.dumps(told.settings))
+        tables["replica"] = [
+            {"name": name, "data": str(NO_FILE / name), **{role: getattr(seat, role) for role in ROLES}}
+            for name, seat in (told.seats | {self.name: own}).items()]
+        cell = settings_of(tables, self.config, self.name, self.environ)
+        return replace(cell, is_managed=True, secret_setting=cell.secret_setting if self.config else "--secret-file")
+
+
+def _ask(remote: Remote) -> Told:
+    def attempt() -> dict[str, Any]:
+        remote.members()
+        reply: dict[str, Any] = json.loads(remote.send("FPL.MEMBER", "CELL"))
+        return reply
+
+    reply = remote.repeat(attempt)
+    return Told(*(reply[key] for key in Told._fields))
+
+
+def _say(line: str) -> None:
+    print(f"fastpaxos-live: {escape(line)}", file=sys.stderr, flush=True)
+
+
+def _own_host(told: Told) -> str:
+    # This machine's address on the way to the others.
+    for seat in told.seats.values():
+        try:
+            found = [facing(endpoint, ANY_PORT) for endpoint in resolve(parse_address(seat.peer).host, ANY_PORT)]
+        except OSError:
+            continue
+        if own := next(filter(None, found), None):
+            return str(own[1][0])
+    raise CommandFailed("this machine finds no way to any replica's peer address; check the names and the network")
+
+
+def _free_port(told: Told, host: str) -> int:
+    taken = {getattr(seat, role) for seat in told.seats.values() for role in ROLES}
+    for port in range(PORT, PORT + PORTS_TRIED):
+        places = [Place("", host, port).row()[role] for role in ROLES]
+        if taken.isdisjoint(places) and not any(_is_in_use(parse_address(place)) for place in places):
+            return port
+    raise CommandFailed(f"no port from {PORT} on is free: choose one with --address HOST:PORT")
+
+
+def _is_in_use(place: tuple[Any, ...]) -> bool:
+    try:
+        family = socket.AF_INET6 if ":" in place[0] else socket.AF_INET
+        socket.create_server(tuple(place), family=family).close()
+    except OSError as error:
+        return error.errno == errno.EADDRINUSE
+    return False
+
+
+def _check_ports(cell: CellConfig, name: str) -> None:
+    me = cell.replica(name)
+    for role in ROLES:
+        try:
+            endpoints = binding(cell, me, role).endpoints()
+        except OSError as error:
+            raise CommandFailed(error.strerror or str(error)) from None
+        if any(_is_in_use(place) for _, place in endpoints):
+            raise CommandFailed(f"can't listen on {getattr(me, role)}: it is in use. Does {name} run already?")
+
+
+def _check_peers(cell: CellConfig, told: Told, name: str) -> None:
+    # One replica must answer at its peer address, and agree about the secret and the fsync policy.
+    has_secret = cell.secret is not None or cell.secret_value is not None
+    key, troubles = handshake_key(cell.id, cell_secret(cell, new=False) if has_secret else None), []
+    for seat in told.seats.values():
+        if seat.name == name:
+            continue
+        try:
+            theirs = hello_of(parse_address(seat.peer), key).settings.get("fsync")
+        except (OSError, Refused) as error:
+            reason = error_text(error) if isinstance(error, OSError) else error
+            troubles.append(f"{seat.name} at {seat.peer}: {reason}")
+            continue
+        if theirs != str(cell.fsync):
+            raise CommandFailed(f"fsync mismatch: {seat.name} has {theirs}, this replica has {cell.fsync}")
+        return
+    if troubles:
+        raise CommandFailed(f"{name} can't join, and the cell is unchanged: {'; '.join(troubles)}")

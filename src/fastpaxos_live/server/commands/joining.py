@@ -1,0 +1,25 @@
+"""FPL.MEMBER CELL: what a new replica must know of its cell (`serve --join`). The secret is not part of it."""
+
+import json
+
+import msgspec
+
+from ...peers.seats import membership_lines
+from .context import Args, Client, Context
+
+
+def fpl_member_cell(context: Context, client: Client, args: Args) -> object:
+    cell, roster = context.cell, context.roster
+    shared = {
+        "name": cell.name, "id": f"{cell.id:#018x}", "fsync": str(cell.fsync), "redirect": cell.redirect,
+        "reads": cell.reads, "align": cell.align, "insecure": cell.insecure, "bootstrap": cell.bootstrap,
+    }  # fmt: skip
+    if cell.secret is not None:
+        shared["secret"] = str(cell.secret)  # most machines have it in the same place
+    return json.dumps({
+        "settings": {
+            "cell": shared, "limits": msgspec.to_builtins(cell.limits), "lease": msgspec.to_builtins(cell.lease)},
+        "has_secret": cell.secret is not None or cell.secret_value is not None,
+        "replicas": [replica.text() for replica in cell.replicas],
+        "members": membership_lines(roster.known if roster is not None else None),
+    })

@@ -1,0 +1,113 @@
+"""A replica's configuration under the members of its log, which win over those of the file."""
+
+from collections.abc import Callable, Iterable
+from contextlib import closing
+from dataclasses import replace
+
+import structlog
+
+from ..host.roster import recall
+from ..peers.seats import Membership, Seat
+from ..text import Address, InputError, parse_address
+from .config import CellConfig, ReplicaConfig
+from .environment import NO_FILE
+from .files import OsDirectory
+from .listening import binding
+from .settings import ROLES
+
+log = structlog.get_logger()
+
+
+def with_seats(config: CellConfig, seats: Iterable[Seat], *, is_managed: bool = True) -> CellConfig:
+    """Return the configuration with these members in place of its own."""
+    written = {replica.name: replica for replica in config.replicas}
+    replicas = filter(None, (_seated(seat, written.get(seat.name)) for seat in seats))
+    return replace(config, replicas=tuple(replicas), is_managed=is_managed)
+
+
+def _seated(seat: Seat, written: ReplicaConfig | None) -> ReplicaConfig | None:
+    try:
+        client, peer, admin = addresses = [parse_address(getattr(seat, role)) for role in ROLES]
+    except InputError:  # no command writes such an entry
+        return written and replace(written, id=seat.id, standing=seat.standing)
+    if written is None:
+        return ReplicaConfig(seat.id, seat.name, client, peer, admin, NO_FILE / seat.name, standing=seat.standing)
+    # `listen` names interfaces. Where its port is the announced one, it follows that.
+    ports = {role: {getattr(written, role).port: new.port} for role, new in zip(ROLES, addresses, strict=True)}
+    listen = {
+        role: tuple(Address(host, ports[role].get(port, port)) for host, port in places)
+        for role, places in written.listen.items()}
+    return ReplicaConfig(seat.id, seat.name, client, peer, admin, written.data, listen, seat.standing)
+
+
+def at_start(config: CellConfig, name: str, known: Membership | None = None) -> CellConfig:
+    """Return the configuration with the members that the replica's directory has recorded, or else `known`.
+
+    The replica itself is among them, with the id of its directory, even if it was removed.
+    """
+    written = config.replica(name)
+    with closing(OsDirectory(written.data)) as directory:
+        recalled = recall(directory, config.id, name)
+    if recalled is None:
+        return config if known is None else with_seats(config, known.present().values())
+    seats = recalled.known.present()
+    if recalled.own not in seats or seats[recalled.own].name != name:
+        seats = {id: seat for id, seat in seats.items() if seat.name != name}
+        seats[recalled.own] = written.seat()._replace(id=recalled.own)
+    return with_seats(config, sorted(seats.values()))
+
+
+def on_this_machine(config: CellConfig) -> CellConfig:
+    """Return the configuration with the newest members that any of its data directories has recorded."""
+    found = []
+    for replica in config.replicas:
+        with closing(OsDirectory(replica.data)) as directory:
+            if recalled := recall(directory, config.id, replica.name):
+                found.append(recalled.known)
+    return with_seats(config, max(found).present().values()) if found else config
+
+
+def log_differences(config: CellConfig, cell: CellConfig) -> None:
+    """Log how the members of the configuration differ from those of the log."""
+    if not cell.is_managed or config.is_managed:  # a replica that has joined has no list of its own
+        return
+    written, real = ({each.name: each.text() for each in some.replicas} for some in (config, cell))
+    found = {
+        "lacks": [name for name in real if name not in written],
+        "removed": [name for name in written if name not in real],
+        "moved": [name for name in real if written.get(name, real[name]) != real[name]],
+    }
+    if differences := {key: ",".join(names) for key, names in found.items() if names}:
+        log.warning("the configuration has other members than the log, which wins", **differences)
+
+
+class Listening:
+    """Where a process listens: at its addresses in the log, or if they are another machine's, in its configuration.
+
+    A replica that was moved while it was down knows only its old addresses, and must start to hear of the new ones.
+    """
+
+    def __init__(
+        self, cell: CellConfig, me: ReplicaConfig, written: ReplicaConfig, on_step: Callable[[], None] = lambda: None
+    ) -> None:
+        """Look the addresses up, with a call of `on_step` before each. Raises OSError."""
+        self._cell, self._on_step = cell, on_step
+        self._wanted = me.text()
+        try:
+            self._choose(me)
+        except OSError as error:
+            if written.text() == me.text():
+                raise
+            self._choose(written)
+            log.warning("listening at the configured addresses, and not at those in the log", reason=error.strerror)
+
+    def _choose(self, me: ReplicaConfig) -> None:
+        self.me = me
+        self.bindings = {role: binding(self._cell, me, role) for role in ROLES}
+        for role in ("client", "peer"):
+            self._on_step()
+            self.bindings[role].endpoints()
+
+    def is_outdated(self, seat: Seat) -> bool:
+        """Return whether the next start would try other addresses than this one did."""
+        return seat.text().decode() not in (self._wanted, self.me.text())
