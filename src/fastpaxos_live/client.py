@@ -18,7 +18,8 @@ reply differently: `ttl`, `pttl`, `object`, `scan`, `keys` and `randomkey` are e
 `ttl`. A command with wrong arguments makes the whole pipeline raise an error, and nothing is executed. So does one that
 is not about data, such as `time`, `wait` or `info`.
 
-There is no SELECT, since requests use many connections: the option `db` chooses the database.
+There is no SELECT, since requests use many connections: the option `db` chooses the database. Without the options
+`username` and `password`, the variables of `fastpaxos_live.login` apply.
 """
 
 import asyncio
@@ -45,9 +46,11 @@ from redis.exceptions import (
     BusyLoadingError,
     ClusterDownError,
     MovedError,
+    NoPermissionError,
     TryAgainError,
 )
 
+from .login import Login
 from .multiop import MultiOp, raise_first, split
 from .spec.commands import COMMANDS
 from .spec.limits import SESSION_MS
@@ -384,6 +387,8 @@ def settings(options: dict[str, Any], on_connect: Any) -> dict[str, Any]:
     timeout = options.get("socket_timeout", 2.0)  # also to connect: redis-py has a longer one for that
     times = {"socket_timeout": timeout, "socket_connect_timeout": timeout}
     connections = options.get("max_connections") or CONNECTIONS
+    is_named = any(options.get(name) for name in ("username", "password", "credential_provider"))
+    options = options if is_named else options | Login.of_environment().options()
     return {**times, **options, "max_connections": connections, "retry": None, "redis_connect_func": on_connect}
 
 
@@ -391,7 +396,8 @@ def ask_redirects(connection: Any) -> None:
     """Prepare a connection, and have the replica answer MOVED instead of forwarding requests."""
     connection.on_connect()
     connection.send_command("READWRITE")
-    connection.read_response()
+    with suppress(NoPermissionError):  # then the replica forwards them
+        connection.read_response()
 
 
 class Client(Following, redis.Redis):
@@ -479,7 +485,8 @@ async def ask_redirects_async(connection: Any) -> None:
     """Do the same as `ask_redirects`."""
     await connection.on_connect()
     await connection.send_command("READWRITE")
-    await connection.read_response()
+    with suppress(NoPermissionError):
+        await connection.read_response()
 
 
 class NamedConnection(redis.asyncio.Connection):

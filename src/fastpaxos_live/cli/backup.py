@@ -7,7 +7,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from http.client import HTTPConnection, HTTPException
+from http.client import HTTPException
 from pathlib import Path
 from typing import Annotated
 
@@ -16,6 +16,7 @@ import typer
 from ..disk.files import EXHAUSTED, UNFINISHED
 from ..disk.snapshots import BadSnapshot, Handle, keys_in, snapshot_name
 from ..disk.tools.backup import OtherCell, check_download
+from ..login import Login, status_text
 from ..server.files import OsDirectory
 from ..text import STANDARD, Address, InputError, escape, parse_size
 from .choices import number_or
@@ -118,17 +119,16 @@ def fetch(taken: Taken, directory: OsDirectory, limit: float | None = None) -> H
     """
     name = "backup" + UNFINISHED
     copy = directory.create(name)
-    connection = HTTPConnection(taken.admin.host, taken.admin.port, timeout=TIMEOUT_S)
+    connection = Login.of_environment().admin(taken.admin, TIMEOUT_S)
     try:
         with progress(size=True) as bar:
             try:
-                connection.request("GET", "/snapshot")
-                response = connection.getresponse()
+                response = connection.get("/snapshot")
             except OSError as error:
                 raise CommandFailed(
                     f"the admin address {taken.admin} of {taken.replica}: {error.strerror or error}") from None
             if response.status != 200:
-                raise CommandFailed(f"{taken.replica}: {response.status} {response.reason}")
+                raise CommandFailed(f"{taken.replica}: {status_text(response)}")
             task = bar.add_task(taken.replica, total=response.length)
             size, began = 0, time.monotonic()
             while part := response.read(PART_BYTES):

@@ -11,11 +11,10 @@ from typing import Annotated, Any
 
 import redis
 import typer
-from redis.backoff import NoBackoff
-from redis.retry import Retry
 
 from ..client import code_of
 from ..disk.snapshots import Entry
+from ..login import Login
 from ..spec.limits import VALUE_BYTES_MAX
 from ..text import STANDARD, Address, InputError, escape, is_url, parse_addresses, parse_url, read_text
 from .entries import request_of
@@ -51,7 +50,7 @@ class Target:
         self._connect(address)
 
     def _connect(self, address: Address) -> None:
-        self.client = redis.Redis(address.host, address.port, socket_timeout=TIMEOUT_S, retry=Retry(NoBackoff(), 0))
+        self.client = Login.of_environment().connect(address, socket_timeout=TIMEOUT_S)
 
     def follow_master(self) -> None:
         """Connect to the master, if one answers."""

@@ -5,13 +5,12 @@ import re
 from collections.abc import Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import closing
-from http.client import HTTPConnection, HTTPException
+from http.client import HTTPException
 from typing import Any, NamedTuple
 
 import redis
-from redis.backoff import NoBackoff
-from redis.retry import Retry
 
+from ..login import Login, refusal_of, status_text
 from ..spec.limits import REPLICAS_MAX
 from ..text import Address, parse_address, parse_addresses
 from .errors import CommandFailed
@@ -43,8 +42,10 @@ class Member(NamedTuple):
 class Asker:
     """A client that keeps its connections to the replicas from one query to the next."""
 
-    def __init__(self, timeout_s: float = TIMEOUT_S) -> None:
+    def __init__(self, timeout_s: float = TIMEOUT_S, login: Login | None = None) -> None:
+        """Ask as that user; by default as that of the environment. Raises InputError."""
         self._timeout_s = timeout_s
+        self._login = login or Login.of_environment()
         self._connections: dict[Address, redis.Redis] = {}
         self._pool = ThreadPoolExecutor(REPLICAS_MAX + 1, thread_name_prefix="ask")  # and one for `begin`
         self._errors: dict[Address, str] = {}  # why the last query there failed
@@ -96,7 +97,7 @@ class Asker:
         return info
 
     def _ask_admin(self, admin: Address) -> Info:
-        status = fetch(admin, "/status", self._timeout_s)
+        status = fetch(admin, "/status", self._timeout_s, self._login)
         try:
             return info_of(status)
         except (KeyError, TypeError):
@@ -106,14 +107,8 @@ class Asker:
         """Return the client for that address; it never repeats a request."""
         connection = self._connections.get(address)
         if connection is None:
-            connection = self._connections[address] = redis.Redis(
-                address.host,
-                address.port,
-                socket_timeout=self._timeout_s,
-                socket_connect_timeout=self._timeout_s,
-                retry=Retry(NoBackoff(), 0),
-                single_connection_client=False,
-            )
+            connection = self._connections[address] = self._login.connect(
+                address, socket_timeout=self._timeout_s, socket_connect_timeout=self._timeout_s)
             connection.set_response_callback("INFO", parse_info)
         return connection
 
@@ -168,6 +163,8 @@ def trouble_text(error: BaseException) -> str:
     """Return in a few words why a query failed."""
     if CLIENTS_FULL in str(error):
         return CLIENTS_FULL
+    if refusal := refusal_of(error):
+        return refusal
     if isinstance(error, TimeoutError | redis.TimeoutError):
         return "timed out"
     for each in (error, error.__context__):
@@ -176,17 +173,14 @@ def trouble_text(error: BaseException) -> str:
     return "connection closed" if isinstance(error, redis.ConnectionError) else "not a fastpaxos-live replica"
 
 
-def fetch(admin: Address, path: str, timeout_s: float = TIMEOUT_S) -> dict[str, Any]:
-    """Return the JSON at a path of admin HTTP. Raises CommandFailed.
-
-    It connects directly, like all else here: urllib would send the request to the host in `http_proxy`.
-    """
+def fetch(admin: Address, path: str, timeout_s: float = TIMEOUT_S, login: Login | None = None) -> dict[str, Any]:
+    """Return the JSON at a path of admin HTTP. Raises CommandFailed, InputError."""
+    login = login or Login.of_environment()
     try:
-        with closing(HTTPConnection(admin.host, admin.port, timeout=timeout_s)) as connection:
-            connection.request("GET", path)
-            response = connection.getresponse()
+        with closing(login.admin(admin, timeout_s)) as connection:
+            response = connection.get(path)
             if response.status != 200:
-                cause = f"{response.status} {response.reason}"
+                cause = status_text(response)
             elif isinstance(found := json.load(response), dict) and "replica" in found:
                 return found
             else:
