@@ -129,7 +129,7 @@ def remove_unused(directory: Directory, name: str) -> None:
 
 
 def remove_members(directory: Directory) -> None:
-    """Unlink what a directory knows of its cell's members: a restored cell has those of its configuration."""
+    """Unlink what a directory knows of its cell's members, once the configuration counts again."""
     for name in sorted({MEMBERS, JOINED}.intersection(directory.names())):
         directory.unlink(name)
 

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 from ..disk.datadir import DataDir
+from ..disk.removal import remove_members
 from ..peers.seats import Membership, Seat, listing, membership_lines
 from ..spec.formats import LEARNER
 from .context import Context
@@ -88,6 +89,13 @@ class Following:
         if (known := self._unrecorded()) is not None:
             self._context.data_dir.keep_members(self._founders, membership_lines(known))
             self._kept = known
+        elif self._is_abandoned():
+            remove_members(self._context.data_dir.directory)
+            self._kept = None
+
+    def _is_abandoned(self) -> bool:
+        # Whether the cell was restored, or recovered from a log without them, since the members were recorded.
+        return self._roster.known is None and self._kept is not None
 
     def _unrecorded(self) -> Membership | None:
         # A record of the own removal keeps the replica from starting, so it waits until nobody needs the replica.
@@ -97,7 +105,7 @@ class Following:
         return known if is_due else None
 
     async def _record(self) -> None:
-        if self._unrecorded() is None:
+        if self._unrecorded() is None and not self._is_abandoned():
             return
         try:
             await self._context.run(self.record)

@@ -9,7 +9,7 @@ from ...codec.check import operations_are_sound
 from ...codec.frames import BadFrame, frame_decode, frame_length, members_decode, value_header
 from ...codec.ops import op_database, op_decode, op_parts, op_places
 from ...spec import operations
-from ...spec.formats import EPOCH, FRAMES, HEADER_BYTES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
+from ...spec.formats import EPOCH, FRAMES, HEADER_BYTES, LEARNER, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES, VOTER
 from ...spec.limits import GROUP_ALIGN
 from ...spec.operations import CONTAINERS, TO_DATABASE
 from ..files import Readable
@@ -152,10 +152,10 @@ def _operation(data: bytes, at: int) -> str:
 def _members(value: bytes) -> list[Fields]:
     members = []
     for member in members_decode(value):
-        if not member.out:
+        if member.out in (VOTER, LEARNER):
             name, _, addresses = member.text.decode(errors="backslashreplace").partition(" ")
             members.append({
                 "replica": member.replica, "name": name, "addresses": addresses, "incarnation": member.incarnation,
-                "disk_id": f"{member.disk_id:#018x}",
+                "disk_id": f"{member.disk_id:#018x}", **({"learner": True} if member.out else {}),
             })  # fmt: skip
     return members

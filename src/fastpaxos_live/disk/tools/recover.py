@@ -12,13 +12,16 @@ from contextlib import closing
 
 import msgspec
 
+from ...codec.frames import members_decode, members_encode, members_managed
 from ...peers.notes import RANDOM_BITS
+from ...peers.seats import seat_of
+from ...spec.formats import RETURNING, VOTER
 from ..datadir import Meta, read_meta, write_meta
 from ..files import UNFINISHED, Directory
 from ..groups import learned_group, members_value, read_file
 from ..names import META, snapshot_instance, split_name
 from ..recovery import Recovery
-from ..removal import log_sets, move, set_aside, set_single_aside, single_name
+from ..removal import log_sets, move, remove_members, set_aside, set_single_aside, single_name
 from ..segments import SEGMENT_HEADER_BYTES, encode_header, file_name, pieces
 from ..storage import Storage
 from .survey import EPOCHS, FoundLog
@@ -53,14 +56,32 @@ def salvage(directory: Directory, log: FoundLog, generation: int, boot_id: str) 
     _repair(directory, log)
     storage = Storage(directory, meta.segment_header(), fresh=True, begins=meta.begins.position)
     storage.settle(Recovery(log.position, storage.end, "torn", log.last), log.last)
-    incarnation = log.incarnation + 1
-    value = members_value(meta.cell_id, log.epoch + EPOCHS, incarnation, {meta.replica_id: meta.disk_id}, meta.level)
+    named = members_decode(log.members)[meta.replica_id - 1 :][:1]  # a learner has none now, and may have had one
+    incarnation = 1 + max([log.incarnation, *(each.incarnation for each in named if each.out > RETURNING)])
+    if not (value := _managed_value(log, incarnation)):
+        remove_members(directory)
+        disks = {meta.replica_id: meta.disk_id}
+        value = members_value(meta.cell_id, log.epoch + EPOCHS, incarnation, disks, meta.level)
     storage.write(log.position, learned_group(
         meta, incarnation, log.position, log.promised, [(log.instances + 1, value)]))
     storage.sync()
     storage.close()
     write_meta(directory, msgspec.structs.replace(
         meta, incarnation=1, boots=meta.boots + 1, clean=True, boot_id=boot_id))
+
+
+def _managed_value(log: FoundLog, incarnation: int) -> bytes:
+    # Returns the entry after which only this disk votes, if the log has managed members and this replica among them.
+    meta = log.meta
+    members = members_decode(log.members) if log.members and members_managed(log.members) else []
+    if (meta.replica_id, meta.replica) not in (seat_of(member)[:2] for member in members):
+        return b""
+    for at, member in enumerate(members):
+        if member.replica == meta.replica_id:
+            members[at] = member._replace(out=VOTER, incarnation=incarnation, disk_id=meta.disk_id)
+        elif member.out == VOTER:
+            members[at] = member._replace(out=RETURNING, disk_id=0)
+    return members_encode(meta.cell_id, log.epoch + EPOCHS, members, meta.level, managed=True)
 
 
 def _put_in_use(directory: Directory, log: FoundLog, meta: Meta) -> None:

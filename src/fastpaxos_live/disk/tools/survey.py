@@ -43,6 +43,7 @@ class FoundLog(NamedTuple):
     harmless: tuple[Damage, ...] = ()  # damages that cost no entry
     is_abandoned: bool = False  # it was set aside, and its replica went on in another generation
     last_write: tuple[int, int] = (0, 0)  # its epoch and instance, or those of a later entry that is chosen
+    members: bytes = b""  # the members entry in force once all its entries are chosen
 
     @property
     def rank(self) -> tuple[int, int, int]:
@@ -114,7 +115,7 @@ def _read_log(directory: Directory, files: LogFiles, make: MakeReplica) -> Found
         replica.status()["time_ms"], max(progress.promised, newest), progress.epoch,
         max(incarnation, replica.incarnation()),
         known[snapshot] + snapshot_name(snapshot) if snapshot else "", best.missing, files.prefix,
-        () if best.missing else tuple(best.damages), last_write=last_write)
+        () if best.missing else tuple(best.damages), last_write=last_write, members=replica.members())
 
 
 def _commit_all(replica: Replica, meta: Meta, position: int) -> tuple[int, int]:
