@@ -91,7 +91,6 @@ GROUP_ALIGN_MAX = 4096  # ... or of this, for disks that may destroy the sectors
 SECTOR_BYTES = 512  # the unit that a disk writes completely or not at all
 SMALL_GROUP_BYTES = 32 << 10  # writing this many zeros takes less time than a sync of a file's metadata
 ZEROS_AHEAD_BYTES = 256 << 10  # written at once ahead of groups that are smaller: a fraction of a millisecond
-ALIGNED_GROUP_BYTES = 32 << 10  # a group of this size is written from where it is, if it lies in memory as in its file
 GROUP_BYTES_MAX = 256 << 20  # longest write group; if the disk lags, clients wait much earlier, at DISK_BYTES_HIGH
 DISK_BYTES_HIGH = 32 << 20  # log bytes not yet durable, above which clients wait
 TRANSITIONS_MAX = 4096  # transitions recorded and not drained

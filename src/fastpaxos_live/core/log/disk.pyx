@@ -46,20 +46,13 @@ cdef inline uint64_t disk_size(LogDisk *d) noexcept nogil:
     return buf_size(&d.open) - HEADER_BYTES if buf_size(&d.open) else 0
 
 
-cdef inline void disk_begin_group(LogDisk *d, size_t length) noexcept nogil:
-    # Leave space for the header, and for a frame of this length. Unless the buffer grows later, the group lies in its
-    # pages as it will in the blocks of its file. Then a direct write needs no copy.
-    buf_reserve(&d.open, GROUP_ALIGN_MAX + HEADER_BYTES + length)
-    d.open.start = (d.base - <size_t>d.open.data) % GROUP_ALIGN_MAX
-    d.open.end = d.open.start + HEADER_BYTES
-
-
 cdef uint64_t disk_append(LogDisk *d, const Head *h, const char *payload) noexcept nogil:
     # Add a frame to the open group, and return the position it will have.
     cdef uint64_t position = d.base + HEADER_BYTES + disk_size(d)
     debug_expect(h.magic == FRAME_MAGIC and h.length >= HEADER_BYTES, b"a log record must have a complete header")
     if not buf_size(&d.open):
-        disk_begin_group(d, h.length)
+        buf_reserve(&d.open, HEADER_BYTES + h.length)
+        d.open.end += HEADER_BYTES   # space for the header of the group
     frame_put(&d.open, h, payload)
     d.sealed = 0
     if h.type == PROMISED:

@@ -183,12 +183,9 @@ cdef class Edge:
         w.ready = storage.files
         w.allocates = allocates_safely(storage.directory.path)
         w.open_flags = O_RDWR | O_CLOEXEC | (O_DIRECT if w.policy == SYNC_ALWAYS else 0)
-        if posix_memalign(<void **>&w.header, BLOCK_BYTES, SEGMENT_HEADER + 2 * SLICE_BYTES):
+        if not writer_map(w):
             raise MemoryError
         memcpy(w.header, <const char *>header, SEGMENT_HEADER)
-        w.zeros = w.header + SEGMENT_HEADER
-        w.stage = w.zeros + SLICE_BYTES
-        memset(w.zeros, 0, SLICE_BYTES)
         return 0
 
     def start(self):

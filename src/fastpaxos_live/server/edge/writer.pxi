@@ -18,8 +18,12 @@
 # in the file. So a torn block harms an earlier group no more than a page that is written twice. Other sync policies use
 # the page cache, which saves them the wait.
 #
-# The core places a long group in memory as it will lie in the file's blocks. Then only its first and last block are
-# staged, and the device reads the others from the core's buffer.
+# `stage` and `zeros` are huge pages where the kernel has them. A write is then one piece of physical memory instead of
+# hundreds, which saves the kernel and the device, a virtual one above all, more than the copy costs.
+
+from posix.mman cimport (
+    MADV_HUGEPAGE, MAP_ANONYMOUS, MAP_FAILED, MAP_PRIVATE, PROT_READ, PROT_WRITE, madvise, mmap, munmap,
+)
 
 cdef extern from *:
     """
@@ -34,7 +38,6 @@ cdef extern from *:
     #include <sys/stat.h>
     #include <sys/statvfs.h>
     #include <sys/syscall.h>
-    #include <sys/uio.h>
     #include <time.h>
     #include <unistd.h>
 
@@ -93,19 +96,6 @@ cdef extern from *:
         }
         return 0;
     }
-    static int writer_pwritev(int file, const struct iovec *parts, int count, uint64_t offset) {
-        ssize_t written = pwritev(file, parts, count, offset);
-        if (written < 0 && errno != EINTR && errno != EINVAL) return errno;
-        size_t done = written < 0 ? 0 : written;
-        for (int i = 0; i < count; offset += parts[i++].iov_len) {  /* usually nothing is left */
-            size_t skipped = done < parts[i].iov_len ? done : parts[i].iov_len;
-            const char *rest = (const char *)parts[i].iov_base + skipped;
-            int error = writer_pwrite(file, rest, parts[i].iov_len - skipped, offset + skipped);
-            if (error) return error;
-            done -= skipped;
-        }
-        return 0;
-    }
     static int writer_fallocate(int file, uint64_t offset, uint64_t size) {
         while (fallocate(file, 0, offset, size))
             if (errno != EINTR) return errno;
@@ -126,9 +116,6 @@ cdef extern from *:
         pass
     ctypedef struct pthread_cond_t:
         pass
-    struct iovec:
-        void *iov_base
-        size_t iov_len
     int pthread_mutex_init(pthread_mutex_t *, void *) nogil
     int pthread_mutex_lock(pthread_mutex_t *) nogil
     int pthread_mutex_unlock(pthread_mutex_t *) nogil
@@ -145,10 +132,8 @@ cdef extern from *:
     uint64_t writer_clock_us() nogil
     int writer_open(int, const char *, int) nogil
     int writer_pwrite(int, const char *, size_t, uint64_t) nogil
-    int writer_pwritev(int, const iovec *, int, uint64_t) nogil
     int writer_fallocate(int, uint64_t, uint64_t) nogil
     int writer_pread(int, char *, size_t, uint64_t) nogil
-    int posix_memalign(void **, size_t, size_t) nogil
     int fdatasync(int) nogil
     int fsync(int) nogil
     int close(int) nogil
@@ -165,6 +150,8 @@ cdef enum:
     SEGMENT_HEADER = 4096
     SEGMENT_NUMBER_AT = 32  # of the file number in a segment header
     SLICE_BYTES = 1 << 20
+    STAGE_BYTES = 2 << 20   # a huge page
+    MAPPED_BYTES = 3 * STAGE_BYTES + SEGMENT_HEADER
     BLOCK_BYTES = 4096      # unit of direct writes; divides a segment, and is the size of its header
     FILES_OPEN = 2          # the current file and the one before it
     RETRY_US = 1000000      # before retrying to prepare a file
@@ -208,11 +195,12 @@ cdef struct Writer:
     uint64_t interval_us
     uint64_t segment_bytes
     int open_flags         # of log files
+    char *mapped           # MAPPED_BYTES: the next two and `stage`
     char *header           # of a segment file; number and checksum are filled in
-    char *zeros            # SLICE_BYTES
+    char *zeros            # STAGE_BYTES; never written, so they take no memory
     uint64_t reserve       # bytes of the last file to keep free if the next one can't be prepared
     # The thread's fields.
-    char *stage            # SLICE_BYTES, the source of direct writes
+    char *stage            # STAGE_BYTES, the source of direct writes
     uint64_t staged        # if the log ends at this position, the first block of `stage` is its last one
     SegmentFile files[FILES_OPEN]
     SegmentFile made       # the last file prepared, until it is written to
@@ -227,6 +215,19 @@ cdef struct Writer:
     uint64_t credit        # bytes that may still be zeroed before the waiting group
     uint64_t sync_at_us    # when an interval ends; 0: nothing to sync
     uint64_t retry_at_us   # nothing is prepared before this time; 0: no limit
+
+
+cdef bint writer_map(Writer *w) noexcept nogil:
+    # Map the writer's buffers. Return False if memory is lacking.
+    cdef void *mapped = mmap(NULL, MAPPED_BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
+    if mapped == MAP_FAILED:
+        return False
+    w.mapped = <char *>mapped
+    w.stage = w.mapped + -<size_t>mapped % STAGE_BYTES
+    w.zeros = w.stage + STAGE_BYTES
+    w.header = w.zeros + STAGE_BYTES
+    madvise(w.stage, 2 * STAGE_BYTES, MADV_HUGEPAGE)
+    return True
 
 
 cdef int writer_fail(Writer *w, const char *what, int error) noexcept nogil:
@@ -427,11 +428,8 @@ cdef int writer_put(Writer *w, int file, const char *data, size_t size, uint64_t
         error = writer_pread(file, w.stage, BLOCK_BYTES, at - before)
         if error:
             return error
-    if size >= ALIGNED_GROUP_BYTES and <size_t>data % BLOCK_BYTES == before:
-        w.staged = position + size
-        return writer_put_aligned(w, file, data, size, at)
     while size:
-        part = min(size, SLICE_BYTES - before)
+        part = min(size, STAGE_BYTES - before)
         whole = (before + part + BLOCK_BYTES - 1) & ~<size_t>(BLOCK_BYTES - 1)
         memcpy(w.stage + before, data, part)
         memset(w.stage + before + part, 0, whole - before - part)
@@ -446,23 +444,6 @@ cdef int writer_put(Writer *w, int file, const char *data, size_t size, uint64_t
         before = position % BLOCK_BYTES
     w.staged = position
     return 0
-
-
-cdef int writer_put_aligned(Writer *w, int file, const char *data, size_t size, uint64_t at) noexcept nogil:
-    # Write several blocks at this offset of the file, without a copy of those in the middle. Return an errno.
-    cdef size_t before = at % BLOCK_BYTES, head = BLOCK_BYTES - before, tail = (at + size) % BLOCK_BYTES
-    cdef char *last = w.stage + BLOCK_BYTES
-    cdef iovec parts[3]
-    cdef int error
-    memcpy(w.stage + before, data, head)
-    memcpy(last, data + size - tail, tail)
-    memset(last + tail, 0, BLOCK_BYTES - tail)
-    parts[0].iov_base, parts[0].iov_len = w.stage, BLOCK_BYTES
-    parts[1].iov_base, parts[1].iov_len = <char *>data + head, size - head - tail
-    parts[2].iov_base, parts[2].iov_len = last, BLOCK_BYTES
-    error = writer_pwritev(file, parts, 3 if tail else 2, at - before)
-    memcpy(w.stage, last, BLOCK_BYTES)
-    return error
 
 
 cdef int writer_zero_ahead(Writer *w, SegmentFile *file) noexcept nogil:
@@ -621,5 +602,6 @@ cdef void writer_free(Writer *w) noexcept nogil:
             close(files[i])
     pthread_cond_destroy(&w.idle)
     pthread_mutex_destroy(&w.lock)
-    free(w.header)
+    if w.mapped != NULL:
+        munmap(w.mapped, MAPPED_BYTES)
     free(w)
