@@ -72,6 +72,11 @@ cdef bint replica_client_closing(ReplicaState *replica, uint32_t conn) noexcept 
     return c.connection == CONNECTION_CLOSING and c.sending != SENDING_HELD
 
 
+cdef bint replica_client_awaits(ReplicaState *replica, uint32_t conn) noexcept nogil:
+    cdef Client *c = replica.clients.items[conn]
+    return c.batch != NULL and c.pending > 0 and c.hearing == HEARING_ALL
+
+
 cdef bint replica_touched_next(ReplicaState *replica, uint32_t *conn) noexcept nogil:
     cdef Client *c
     cdef bint alive

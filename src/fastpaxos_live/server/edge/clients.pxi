@@ -20,6 +20,7 @@ cdef struct Socket:
     uint8_t watched         # hung up, and a Python timer runs
     uint8_t blocked         # the kernel's buffer is full: wait for EPOLLOUT
     uint8_t lingering       # to be closed, and a Python timer runs
+    uint8_t pipelined       # its last requests came when it awaited no reply, and none of them is answered yet
     uint8_t queued[QUEUES]  # it is in that queue
     uint32_t next[QUEUES]   # the next one in that queue
     uint32_t generation     # distinguishes successive connections with this number

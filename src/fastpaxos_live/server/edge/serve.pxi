@@ -58,6 +58,7 @@ cdef void edge_read_client(Edge self, uint32_t conn) noexcept nogil:
         self.profiled.recv_calls += 1
         if size > 0:
             self.profiled.recv_bytes += size
+            client.pipelined = not replica_client_awaits(self.state, conn)
             replica_client_fed(self.state, conn, size)
             taken += size
             if <size_t>size < room:
@@ -96,6 +97,8 @@ cdef size_t edge_send_client(Edge self, uint32_t conn) noexcept nogil:
     cdef const char *data = NULL
     cdef size_t size = 0, total = 0
     cdef ssize_t sent
+    # The reads at the head of a pipeline leave in one packet with the replies of its writes, or else after 200 ms.
+    cdef int more = MSG_MORE if client.pipelined and replica_client_awaits(self.state, conn) else 0
     while not client.blocked:
         if total >= CLIENT_SEND_BYTES:
             edge_push(self, TO_SEND, conn)
@@ -103,11 +106,12 @@ cdef size_t edge_send_client(Edge self, uint32_t conn) noexcept nogil:
         size = replica_client_output(self.state, conn, &data)
         if not size:
             break
-        sent = send(client.file, data, min(size, <size_t>CLIENT_SEND_BYTES), MSG_DONTWAIT | MSG_NOSIGNAL)
+        sent = send(client.file, data, min(size, <size_t>CLIENT_SEND_BYTES), MSG_DONTWAIT | MSG_NOSIGNAL | more)
         self.profiled.send_calls += 1
         if sent >= 0:
             self.profiled.send_bytes += sent
             client.sent += sent
+            client.pipelined = 0
             total += sent
             replica_client_sent(self.state, conn, sent)
         elif errno == EAGAIN:

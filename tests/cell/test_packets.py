@@ -1,0 +1,37 @@
+"""The compiled edge answers a pipeline of reads and writes in one packet, and holds no reply for good."""
+
+import socket
+import struct
+
+import pytest
+
+from fastpaxos_live.testing import Connection, request
+
+pytestmark = pytest.mark.parametrize("shared_cell", ["cython"], indirect=True)
+
+PIPELINE = request(b"GET", b"missing") + request(b"SET", b"k", b"v")
+DATA_SEGMENTS_IN_AT = 152  # in struct tcp_info
+
+
+def test_reads_before_a_write_share_its_packet(cell):
+    with Connection(cell.ports[cell.wait_ready()]) as connection:
+        for _ in range(50):
+            connection.send(PIPELINE)
+            assert (connection.reply(), connection.reply()) == (b"$-1", b"+OK")
+        info = connection.socket.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 256)
+    assert 50 <= struct.unpack_from("I", info, DATA_SEGMENTS_IN_AT)[0] < 75
+
+
+def test_a_read_is_answered_while_the_write_behind_it_waits(cell):
+    master = cell.wait_ready()
+    followers = [i for i in cell.ids if i != master]
+    with Connection(cell.ports[master]) as connection:
+        for i in followers:
+            cell.pause(i)
+        try:
+            connection.send(PIPELINE)
+            assert connection.reply() == b"$-1"
+        finally:
+            for i in followers:
+                cell.resume(i)
+        assert connection.reply() == b"+OK"
