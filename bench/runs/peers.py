@@ -317,8 +317,10 @@ def show(result: dict[str, Any], console: Console) -> None:
             rates.add_row(f" {name}", *rps, f"{of['p50_ms']:.3g}", f"{of['p99_ms']:.3g}", *more)
         if faster := line["faster"]:
             spread = f"{faster['low']:.2f} to {faster['high']:.2f}"
-            target = _target(line, FASTER) or _target(line, ALONE[0])
+            target = _target(line, FASTER) or _target(line, faster["name"])
             ratios.add_row(line["load"], faster["name"].split()[0], f"{faster['ratio']:.2f}", spread, target)
+            if not target and ALONE[0] in line["targets"]:
+                ratios.add_row("", "redis", f"{line['ratios'][ALONE[0]]:.2f}", "", _target(line, ALONE[0]))
         if "etcd" in line["ratios"]:
             ratio = f"{line['ratios']['etcd']:.1f}"
             ratios.add_row("" if faster else line["load"], "etcd", ratio, "", _target(line, "etcd"))
