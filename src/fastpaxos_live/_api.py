@@ -221,6 +221,13 @@ class Levels(NamedTuple):
     peers: list[int]  # by id, `supported` of each connected replica and of this one; 0: it is not connected
 
 
+class HandOverState(NamedTuple):
+    """How far a replica's last hand-over has got."""
+
+    outcome: int  # a code of spec/handover_codes.py
+    master: int  # the master that can be reached now, or 0
+
+
 class Divergence(NamedTuple):
     """A master whose log hash differs from this replica's."""
 
@@ -514,6 +521,19 @@ class LogInterface(Protocol):
 
     def level_stored(self, level: int) -> None:
         """Note that the result of `level_wanted` is durable. It is the `level_stored` of the next start."""
+
+    # --- hand-over
+    def hand_over(self, to: int) -> int:
+        """Begin to pass the mastership to that replica, or to the best one for 0. A turn must follow.
+
+        Return 0, or the code of spec/handover_codes.py that says why it can't begin. Within HANDOVER_LEASES leases this
+        replica has stepped down, or given up. `host/handover.py` waits for that.
+        """
+
+    def abort_hand_over(self) -> None:
+        """Stay master, unless this replica has stepped down already. A turn must follow."""
+
+    def hand_over_state(self) -> HandOverState: ...
 
     # --- leases
     def lease_duration_wanted(self) -> int:

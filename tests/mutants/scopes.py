@@ -23,6 +23,10 @@ SCOPE_OF = {
     "a heartbeat of an old number renews": "lease and reads",
     "the epoch instance counts when it is proposed": "two in flight",
     "a read is confirmed by an older answer": "held reads",
+    "the grants are released before the reign has ended": "hand-over",
+    "the grants are released when a hand-over begins": "hand-over",
+    "the release of an older number ends a newer grant": "hand-over, elected again",
+    "a release commits what the replica does not have": "hand-over",
     "a boost goes on after a foreign entry": "boost",
     "a boost counts a promise without its entries": "boost",
     "a replica with a new disk votes at once": "rebuild of three",
@@ -33,7 +37,10 @@ SCOPE_OF = {
 # No scope can show it, only a disk that forgets: the static check finds it.
 UNEXPLORED = {"a refused propose raises the refuser"}
 # Messages that make no difference to the correct protocol may make one to these.
-NOTHING_FORGOTTEN = {"accepted below the promise", "acknowledgements of an older number count"}
+NOTHING_FORGOTTEN = {
+    "accepted below the promise", "acknowledgements of an older number count",
+    "the release of an older number ends a newer grant",
+}  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)

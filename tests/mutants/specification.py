@@ -145,6 +145,25 @@ MUTANTS = (
         "return since <= r.base(now)", "return since <= now",
     ),
     SpecMutant(
+        "the grants are released before the reign has ended", "handover",
+        "        send(me, Lost())\n", "        send(me, Stay())\n",
+    ),
+    SpecMutant(
+        "the grants are released when a hand-over begins", "handover",
+        'become("leaving")', 'become("leaving"); send(OTHERS, Release(own.reign.number, own.acceptor.chosen, me))',
+    ),
+    SpecMutant(
+        "the release of an older number ends a newer grant", "acceptor",
+        "when(m.number >= a.promised, owner(m.number) == a.master)", "when(owner(m.number) == a.master)",
+    ),
+    SpecMutant(
+        "a release commits what the replica does not have", "acceptor",
+        "a.until = min(a.until, m.now)\n"
+        "        a.chosen = max(a.chosen, min(m.commit, a.last) if m.number == a.reign else 0)",
+        "a.until = min(a.until, m.now)\n"
+        "        a.chosen = max(a.chosen, m.commit)",
+    ),
+    SpecMutant(
         "a boost goes on after a foreign entry", "boost",
         "return m.commit > own.acceptor.chosen or b.newest > own.reign.number", "return m.commit > own.acceptor.chosen",
     ),

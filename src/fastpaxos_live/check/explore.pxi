@@ -15,12 +15,14 @@ cdef enum Kind:
     KEEP
     LOSE
     JOIN
+    LEAVE
+    RESIGN
     CUT
     INSTALL
 
 KINDS = (
     "deliver", "sync", "crash", "stand", "tick", "submit", "teach", "challenge", "pass", "hold", "keep", "lose", "join",
-    "cut", "install",
+    "leave", "resign", "cut", "install",
 )  # fmt: skip
 
 cdef struct Table:         # open addressing; 0 is free
@@ -209,6 +211,8 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
     if kind == TICK:
         if s.acceptor.state == ACCEPTOR_SILENT and n.clock >= s.acceptor.silent_until:
             return True
+        if s.handover.state == HANDOVER_SUCCEEDING:
+            return may_stand(w, n)
         if s.reign.state == REIGN_OPENING and (s.reign.proposed < s.reign.offered or s.reign.epoch == 0):
             return fits(n) and not reign_waits(s)
         if s.membership.state == MEMBERSHIP_DRAINING:
@@ -254,6 +258,10 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
             and s.reign.state == REIGN_SERVING and s.boost.state == BOOST_IDLE
             and s.membership.state == MEMBERSHIP_STABLE and n.named < 2 and not bounds.paper_rule
         )
+    if kind == LEAVE:
+        return w.used.leaves < bounds.leaves and s.reign.state == REIGN_SERVING and s.handover.state == HANDOVER_IDLE
+    if kind == RESIGN:   # whatever the successor has, and whatever is under way
+        return s.handover.state == HANDOVER_LEAVING and 0 < arg <= bounds.coordinators and arg != r
     if kind == CUT:
         return w.used.cuts < bounds.cuts and n.applied > n.base
     if kind == INSTALL:
@@ -319,6 +327,13 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
         m.sender = bounds.loser
         m.number = s.reign.number
         m.commit = w.nodes[bounds.loser].machines.acceptor.chosen
+        world_step(w, n, &m, 0)
+    elif kind == LEAVE:
+        w.used.leaves += 1
+        world_happen(w, n, M_LEAVE)
+    elif kind == RESIGN:
+        m.type = M_RESIGN
+        m.source = arg
         world_step(w, n, &m, 0)
     elif kind == CUT or kind == INSTALL:
         world_compact(w, n, &w.nodes[arg if kind == INSTALL else r])
@@ -476,7 +491,7 @@ cdef class Explorer:
         world_unpack(&self.world, state)
         for kind in range(SYNC, INSTALL + 1):
             for r in range(1, bounds.replicas + 1):
-                for arg in range(bounds.replicas + 1 if kind in (TEACH, CHALLENGE, INSTALL) else 1):
+                for arg in range(bounds.replicas + 1 if kind in (TEACH, CHALLENGE, RESIGN, INSTALL) else 1):
                     if possible(&self.world, kind, r, arg):
                         if not self.follow(id, kind, r, arg):
                             return False

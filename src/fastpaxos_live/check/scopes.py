@@ -14,8 +14,12 @@ SNAPSHOT = {
     "installs": 1,
 }  # fmt: skip
 
+# No time passes, so only a RELEASE ends a grant.
+HAND_OVER = {"lease": 3, "master": 1, "founded": 1, "instances": 3, "coordinators": 2, "leaves": 1, "teach": 0}
+
 # Openings: for each step its kind, the replica, and the message that it gets or the other replica.
 LOST_PROMISE = (("stand", 2, 0), ("deliver", 5, "Propose"), ("deliver", 2, "Promise"), ("lose", 5, 0))
+RELEASED = (("leave", 1, 0), ("resign", 1, 2), ("stand", 1, 0))
 THREE_TICKS = tuple(("pass", replica, 0) for replica in range(1, 6)) * 3  # all grants end, if none is renewed
 NEW_DISK = (
     *THREE_TICKS, *LOST_PROMISE, ("join", 1, 0), ("tick", 1, 0), ("deliver", 3, "Accept"), ("deliver", 4, "Accept"),
@@ -95,6 +99,14 @@ SCOPES = (
         "lease and writes", "four ticks, a write that is sent again, an election",
         {"instances": 3, "rounds": 2, "coordinators": 2, "stands": 1, "crashes": 0, "beats": 2, "ticks": 4,
          "submits": 1, "teach": 0, **TIME},
+    ),
+    Scope(
+        "hand-over", "a master with a write in flight hands over while all grants last; a restart",
+        {**HAND_OVER, "rounds": 2, "stands": 1, "crashes": 1, "submits": 1},
+    ),
+    Scope(
+        "hand-over, elected again", "a master hands over and is elected again, while its RELEASE is still under way",
+        {**HAND_OVER, "rounds": 3, "stands": 2, "crashes": 0, "opening": RELEASED},
     ),
     Scope(
         "four replicas", "four replicas of which two are interchangeable, two elections",

@@ -54,7 +54,7 @@ cdef struct Node:
     Waiting waiting[WAITING_MAX]
 
 cdef struct Used:          # how much of each bound the steps so far have used
-    uint8_t crashes, stands, boosts, submits, beats, losses, cuts, installs
+    uint8_t crashes, stands, boosts, submits, beats, losses, cuts, installs, leaves
 
 cdef struct World:
     Node nodes[REPLICAS_MAX + 1]
@@ -93,6 +93,7 @@ cdef struct Bounds:
     uint8_t sweep          # forget messages that can no longer make a difference
     uint8_t cuts           # logs are compacted, up to this number of times
     uint8_t installs       # replicas get another one's snapshot, up to this number of times
+    uint8_t leaves         # masters begin a hand-over, up to this number of times
     uint8_t mistake        # a Mistake
 
 cdef enum Mistake:         # about snapshots; they are the host's, so no mutant of the machines has them
@@ -495,6 +496,7 @@ cdef void world_crash(World *w, Node *n) noexcept nogil:
     memset(&s.reign, 0, sizeof(Reign))
     memset(&s.boost, 0, sizeof(Boost))
     memset(&s.membership, 0, sizeof(Membership))
+    memset(&s.handover, 0, sizeof(Handover))
     world_begin(w, n)
     memcpy(n.log, n.disk, sizeof(n.log))
     for i in range(1, n.base + 1):
@@ -547,6 +549,8 @@ cdef bint world_is_obsolete(World *w, uint64_t x) noexcept nogil:
         return True
     if s.me == bounds.loser and w.used.losses < bounds.losses:
         return False               # its promises may be lost
+    if m.type == M_RELEASE:
+        return m.number < n.disk_promised
     if m.type == M_PROPOSE:
         return m.number < n.disk_promised or (m.number == n.disk_promised and m.number == n.disk_reign)
     if bounds.ticks and (m.type == M_HEARTBEAT or m.type == M_HEARTBEAT_ACK):

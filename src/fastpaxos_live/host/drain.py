@@ -1,5 +1,7 @@
 """The last part of a replica's service before a clean stop: each request gets a reply that tells its outcome.
 
+A master first hands over (handover.py), and then stops like any follower. Step 2 is for one that could not.
+
 1. The replica refuses new requests with TRYAGAIN, and waits for the outcome of those that it has admitted or forwarded.
 2. A master then falls silent, but stays connected. Its followers forward requests until their grants end, and get them
    refused. If it closed its connections instead, the requests under way would end in UNKNOWN. The followers could not
@@ -11,7 +13,9 @@ The driver accepts no new connections meanwhile, and closes the others afterward
 
 from collections.abc import Callable
 
+from ..spec.levels import LEVEL_HANDOVER
 from .context import Context
+from .handover import hand_over_before_stop
 from .runtime import Event
 
 
@@ -34,6 +38,10 @@ class Drain:
         """Drain the replica, within `drain_s`. The driver must go on with its turns."""
         context, replica, limits = self._context, self._replica, self._limits
         self._deadline = context.now() + limits.drain_s
+        if replica.status()["serving"] and replica.levels().current >= LEVEL_HANDOVER:
+            handing_over = context.spawn(hand_over_before_stop, context)
+            await self._wait(lambda: handing_over.ended.is_set)
+            handing_over.cancel()
         replica.refuse_requests()
         context.touch()
         await self._wait(lambda: not replica.backlog().taken or self._is_cut_off())

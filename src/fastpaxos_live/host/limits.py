@@ -55,6 +55,9 @@ class HostLimits:
     progress_s: float = 10.0  # between two log lines about a rebuild or a transfer
     notes_s: float = 1.0  # between two writes of the notes about the peers' disks
     evidence_s: float = 1.0  # for writing down a memory fault: the disk may hang, and the peers need a new master
+    hand_over_s: float = 2.0  # for a successor to get ready (handover.py), and again for its election
+    hand_over_retry_s: float = 0.05
+    hand_over_poll_s: float = 0.002
     drain_s: float = 5.0  # for the last replies at a stop (drain.py), in all
     drain_quiet_s: float = 0.05  # clients that have sent nothing for this long have paused ...
     drain_grace_s: float = 0.5  # ... and those that never do are refused for this long

@@ -3,8 +3,11 @@
 from pathlib import Path
 
 # In the order in which the machines take an event.
-MACHINES = ("acceptor", "election", "coordinator", "boost", "membership", "reign")
-TABLES = [Path(__file__).parent / f"{name}.py" for name in ("formats", "limits", "operations", "drops", "levels")]
+MACHINES = ("acceptor", "election", "coordinator", "boost", "membership", "reign", "handover")
+TABLES = [
+    Path(__file__).parent / f"{name}.py"
+    for name in ("formats", "limits", "operations", "drops", "levels", "handover_codes")
+]
 SPECS = [Path(__file__).parent / f"{name}.py" for name in MACHINES]
 CONNECTION = [Path(__file__).parent / f"{name}.py" for name in ("replies", "connection")]
 

@@ -77,6 +77,11 @@ class Acceptor:
         if m.instance >= a.next(m.number):
             reply(Nack(m.number, a.next(m.number)))
 
+    def release(a: "silent | voting", m: Release):  # no grant is for a higher number than the promised one
+        when(m.number >= a.promised, owner(m.number) == a.master)
+        a.until = min(a.until, m.now)
+        a.chosen = max(a.chosen, min(m.commit, a.last) if m.number == a.reign else 0)
+
     def nack(a: "silent | voting", m: Accept | Heartbeat):  # a gap, or no entry of this master yet
         when(otherwise, m.number >= a.promised)
         reply(Nack(m.number, a.next(m.number)))
@@ -120,5 +125,5 @@ class Acceptor:
     def include(a: "nonvoting", m: Included):  # the others chose this without it, and it has all earlier entries
         become("silent")
 
-    ignore(Logged, Learn, Tick, Included, Excluded)
+    ignore(Logged, Learn, Release, Tick, Included, Excluded)
     ignore("nonvoting", Prevote, Propose, Accept)

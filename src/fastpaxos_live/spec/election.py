@@ -92,6 +92,11 @@ class Election:
         e.grace_until = m.now + grace_period()
         become("idle")
 
+    def released(e, m: Release):  # give the successor time to win
+        when(m.number >= own.acceptor.promised)
+        e.pause = m.now + grace_period() + jitter()
+        become("idle")
+
     def timed_out(e: "asking", m: Tick):
         when(m.now >= e.deadline, e.free == 0)
         e.backoff = min(LEASE_GRANT, e.backoff + e.backoff + HEARTBEAT_PERIOD)  # answers may still be on their way
@@ -105,4 +110,4 @@ class Election:
     def lost(e, m: Lost):
         e.back_off(m)
 
-    ignore(Tick, Followed, Logged, Disconnected, Prevote)
+    ignore(Tick, Followed, Logged, Disconnected, Prevote, Release)

@@ -43,6 +43,8 @@ PROMISE = 10
 commit+1..instance go before it"""
 REJECT = 11
 """number (refused), extra = promised"""
+RELEASE = 27
+"""number of a reign that is over, commit, extra = the successor, which passes the frame on. From level 2 on"""
 REJOIN = 22
 """from a non-voting replica: number, commit, instance = the commit index of the heartbeat that it answers"""
 
@@ -66,6 +68,12 @@ STREAM_RESET = 17
 """extra = stream: its client has gone"""
 STREAM_WINDOW = 19
 """extra = stream, sent = bytes of its replies that its client has taken"""
+STREAM_WATCHES = 35
+"""extra = stream, flags 1 = the origin asks for the tests of its watched keys; in the answer number = requests
+answered, payload = a MultiOp of these tests, or nothing if they are too long. From level 2 on"""
+PAUSE = 28
+"""number of a master that hands over, sent = when it first asked, extra = how long to pause (us), flags = 0 pause, 1 go
+on; in the answer 2 = no request is under way, 3 = and the sender can be master. From level 2 on"""
 SNAPSHOT_FETCH = 23
 """instance = the snapshot wanted, 0: the newest, extra = bytes of it that are here"""
 SNAPSHOT_PART = 24
@@ -94,10 +102,10 @@ FRAMES = {type: name for name, type in [*globals().items()] if name.isupper()}
 """The name of each type."""
 
 CHANNELS = {
-    "0": {ACCEPT, ACK, HEARTBEAT, HEARTBEAT_ACK, NACK, PREVOTE, PREVOTE_REPLY, PROPOSE, ENTRY, PROMISE, REJECT,
+    "0": {ACCEPT, ACK, HEARTBEAT, HEARTBEAT_ACK, NACK, PREVOTE, PREVOTE_REPLY, PROPOSE, ENTRY, PROMISE, REJECT, RELEASE,
           REJOIN},
     "1": {FETCH, LEARN, FETCHED, SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, COMPARE, STREAM_DATA, STREAM_REPLIES,
-          STREAM_RESET, STREAM_WINDOW},
+          STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PAUSE},
     "both": {HELLO, CHALLENGE, PROOF},
     "disk": {PROMISED},
 }
@@ -128,6 +136,18 @@ FETCHED_DIVERGED = 1
 """the log hash before it differs"""
 FETCHED_COMPACTED = 2
 """only a snapshot has it"""
+
+# --- flags of PAUSE and STREAM_WATCHES
+PAUSE_BEGIN = 0
+"""hold back new requests"""
+PAUSE_END = 1
+"""the master stays"""
+PAUSE_QUIET = 2
+"""no request is under way"""
+PAUSE_ABLE = 3
+"""no request is under way, and the sender can be master"""
+WATCHES_ASKED = 1
+"""the origin asks"""
 
 # --- kinds of log entries
 OPERATIONS = 0

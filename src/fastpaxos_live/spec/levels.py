@@ -26,5 +26,7 @@ LEVEL_NUMBERS = 2
 """the number of a command in a forwarded transaction has two bytes"""
 LEVEL_MEMBERS = 2
 """members are changed on request: managed members entries, learners, ENLIST and ENLISTED"""
+LEVEL_HANDOVER = 2
+"""a master hands over: it has its followers pause, and releases their grants"""
 LEVEL_XXH3 = 2
 """entries with operations have an XXH3 checksum, and their frames do not hash them again"""

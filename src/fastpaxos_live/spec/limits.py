@@ -32,6 +32,7 @@ FETCH_AHEAD_MAX = 32  # such reads in flight to one peer: more than an untuned L
 APPLY_WORK_MAX = 16 << 20  # bytes of stored values that one turn handles for log entries from peers: a few milliseconds
 REPLAY_WORK_MAX = 1 << 30  # the same for one step of the replay at startup; then it can report progress, or stop
 PENDING_BYTES_MAX = 64 << 20  # received log entries that wait to be processed: twice all catch-up reads
+HANDOVER_LEASES = 2  # a master gives up a hand-over after this many lease durations
 LAG_US_MIN = 2_000_000  # a follower lags if it lacks log entries that were chosen this long ago, ...
 LAG_LEASES = 8  # ... and this many lease durations ago
 WORK_MAX = 1 << 20  # budget of one turn for new client input, and again for resumed requests: bytes ...

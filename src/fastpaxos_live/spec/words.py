@@ -21,6 +21,8 @@ Heartbeat = message(number=Number, instance=Instance, commit=Instance, sent=Time
 HeartbeatAck = message(number=Number, sent=Time)
 Nack = message(number=Number, instance=Instance)  # the next instance that the sender can accept
 Learn = message(number=Number, instance=Instance, value=Span)  # a chosen entry from a peer's log
+# The reign of this number is over, so nobody relies on the grants for it. to: the replica that is to succeed.
+Release = message(number=Number, commit=Instance, to=Replica)
 # From a non-voting replica to the master that it hears. instance: the commit index of the master's heartbeat.
 Rejoin = message(number=Number, commit=Instance, instance=Instance)
 
@@ -43,6 +45,9 @@ Go = event()  # the commit index has grown
 Elected = event(number=Number, high=Instance)
 Boosted = event(number=Number)
 Lost = event()  # the attempt or the mastership is over
+Leave = event()  # prepare to hand the mastership over ...
+Resign = event(source=Replica)  # ... do it: no request is under way, and this replica is ready to succeed ...
+Stay = event()  # ... or don't
 Change = event()  # propose a members entry
 Reconfigured = event(members=Replicas)  # a chosen members entry names these voters ...
 Included = event()  # ... including this replica with its current disk ...

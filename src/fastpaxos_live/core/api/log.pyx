@@ -265,6 +265,15 @@ cdef class LogInterface:
     def level_stored(self, uint32_t level):
         log_level_stored(self.log, level)
 
+    def hand_over(self, uint32_t to) -> int:
+        return log_hand_over(self.log, to)
+
+    def abort_hand_over(self):
+        log_give_up_hand_over(self.log, HAND_ABORTED)
+
+    def hand_over_state(self):
+        return _api.HandOverState(log_hand_over_outcome(self.log), log_master(self.log))
+
     def rows(self) -> dict:
         cdef uint32_t i
         return {name: log_row(self.log, i + 1) for i, name in enumerate(ROW_NAMES)}

@@ -70,7 +70,7 @@ cdef bint member_may(Member *m, size_t size) noexcept nogil:
     # Whether the log takes a value of this size now.
     cdef uint64_t flying
     cdef uint32_t count
-    if not log_may_propose(&m.log) or log_full(&m.log, size):
+    if not log_may_propose(&m.log) or log_is_paused(&m.log) or log_full(&m.log, size):
         return False
     count = log_in_flight(&m.log, &flying)
     return count < m.window and (not count or flying + size <= FLIGHT_BYTES_MAX)
@@ -85,6 +85,8 @@ cdef void member_turn(Member *m, uint64_t boot_us, uint64_t wall_ms) noexcept no
         member_gap_value(m, NULL, &value)
         log_propose(&m.log, &value)
         buf_free(&value)
+    if log_awaits_quiet(&m.log):   # what a member has sent to the old master, it sends again
+        log_note_quiet(&m.log, True)
 
 
 cdef void member_clock(Member *m, uint64_t boot_us, uint64_t wall_ms) noexcept nogil:

@@ -2,6 +2,7 @@
 include "../../generated/formats.pxi"
 include "../../generated/drops.pxi"
 include "../../generated/levels.pxi"
+include "../../generated/handover_codes.pxi"
 include "../../generated/operations.pxi"
 include "../../generated/errors.pxi"
 include "integer.pyx"

@@ -15,6 +15,7 @@ include "lag.pyx"         # how far this replica lags behind its master
 include "catchup.pyx"     # fetching and serving chosen entries
 include "questions.pyx"   # what the machines ask their host
 include "events.pyx"      # runs the machines; sends; applies
+include "handover.pyx"    # pauses requests for a change of master
 include "arrival.pyx"     # the sources of events: frames, ...
 include "replay.pyx"      # ... the log on disk, ...
 include "timers.pyx"      # ... and time

@@ -88,6 +88,8 @@ cdef bint arrival_is_valid(Log *log, uint32_t peer, const Head *h, const char *d
         return False
     if WITH_LEASE[type] and h.extra > <uint64_t>SPAN_US_MAX:
         return False
+    if type == RELEASE and h.extra > REPLICAS_MAX:
+        return False
     if not WITH_VALUE[type]:
         return True
     return (
@@ -145,6 +147,8 @@ cdef bint arrival_on_frame(Log *log, uint32_t peer, const Head *h, const char *d
         catchup_on_fetch(log, peer, h)
     elif h.type == FETCHED:
         catchup_on_fetched(log, peer, h)
+    elif h.type == PAUSE:
+        return handover_on_frame(log, peer, h)
     elif OF_DRIVER[h.type]:
         pending_keep_for_driver(log, peer, data, h.length)
     else:
@@ -165,6 +169,7 @@ cdef inline Message arrival_message(Log *log, uint32_t sender, const Head *h) no
     m.sent = h.sent
     m.wait = h.sent
     m.lease = h.extra
+    m.to = <uint32_t>h.extra if h.type == RELEASE else 0
     return m
 
 

@@ -293,6 +293,8 @@ cdef inline Head paxos_head(Log *log, const Message *m) noexcept nogil:
         h.instance, h.sent, h.extra = m.high, disk_free_bytes(&log.disk), log.wall
     elif m.type == M_PREVOTE_REPLY:
         h.sent = m.wait
+    elif m.type == M_RELEASE:
+        h.extra = m.to
     return h
 
 

@@ -43,6 +43,7 @@ cdef struct Log:
     PendingFrames pending           # received frames that wait
     Divergence divergence           # comparisons with the master
     Lag lag                         # behind the master
+    HandOver handover               # of the mastership
     CatchUp catchup                 # from a peer ...
     FetchServer server              # ... and from this replica
     uint64_t dropped[DROP_REASONS]  # frames, by reason (spec/drops.py)
@@ -97,6 +98,7 @@ cdef void log_init(Log *log, const LogSettings *settings, const Host *host) noex
     log.disk.incarnation = settings.incarnation
     log.disk.stall_us = u64_max(STALL_US_MIN, STALL_LEASES * settings.lease_us)
     log.disk.group = 1
+    log.handover.outcome = HAND_NOT_MASTER
     levels_init(log)
     members_summarize(log)
 
@@ -154,6 +156,8 @@ cdef void log_tick(Log *log, bint nudge) noexcept nogil:
     disk_seal(log)
     catchup_poll(log)
     timers_tick(log, nudge)
+    if not nudge:
+        handover_tick(log)
 
 
 cdef uint64_t log_wakeup(Log *log) noexcept nogil:

@@ -46,6 +46,7 @@ cdef struct Peer:
     uint64_t voter_heard_at      # when its voting incarnation replied last, in this mastership
     uint64_t round_trip_us       # the shortest lately, on this connection; 0: unknown
     uint64_t answered_at         # when it last answered a heartbeat
+    uint64_t heard_at            # when its last frame came
     bint bulk_blocked            # channel 1 refused a bulk frame in this turn
     # Its log.
     uint64_t stored              # its disk has all entries up to here, as it reported
@@ -246,6 +247,7 @@ cdef void peer_note_progress(Log *log, uint32_t id, const Head *h) noexcept nogi
     # Note what a frame says about the log of its sender.
     cdef Peer *peer = &log.peers[id]
     debug_expect(h.sender == id, b"a frame must report the progress of its sender")
+    peer.heard_at = log.now
     if h.type == ACK:
         peer.stored = u64_max(peer.stored, h.instance)
         peer.paused_until = 0

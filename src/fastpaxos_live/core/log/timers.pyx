@@ -13,6 +13,8 @@ cdef void timers_tick(Log *log, bint nudge) noexcept nogil:
 cdef inline bint timers_wait_for_condition(Log *log) noexcept nogil:
     # Whether a machine may have a row for a tick that depends on no time.
     cdef Machines *s = &log.machines
+    if s.handover.state != HANDOVER_IDLE:
+        return True
     return s.reign.state == REIGN_OPENING or s.boost.state == BOOST_DRAINING or (
         s.membership.state == MEMBERSHIP_DRAINING or (log_may_propose(log) and members_need_entry(log)))
 

@@ -304,6 +304,13 @@ cdef bint replica_wait(ReplicaState *replica, Client *c) noexcept nogil:
     return False
 
 
+cdef bint replica_wait_for_successor(ReplicaState *replica, Client *c) noexcept nogil:
+    # Retry the request after the pause for a hand-over, which the log bounds.
+    if connection_quiet(c):   # else its replies give it a turn
+        client_push(&replica.waiting, c)
+    return False
+
+
 cdef bint replica_wait_for_expiry(ReplicaState *replica, Client *c) noexcept nogil:
     # Retry the request after a log entry has advanced the log time.
     replica.open.force = True

@@ -46,10 +46,15 @@ cdef struct Complaint:
     uint32_t conn  # number of the connection
     uint32_t what  # the reason
 
+cdef enum:
+    RECALLED = 1  # as Queue.watch_stream, which no stream has: all tests have come back from the master
+
 cdef struct Queue:         # what a client has prepared for EXEC: see transaction.pyx
     Buf watched            # a test for each key that is watched here ...
     uint32_t watching      # ... and their number
     uint64_t watch_stream  # the stream with which the master watches the other keys; 0: none
+    Buf recalled           # tests that came back from masters that handed over ...
+    uint32_t recalled_count  # ... and their number
     Buf op                 # since MULTI: a MultiOp whose head is still empty, with these tests and then operations
     Buf commands           # the number of each command in it
     uint32_t counts[3]     # lengths of its three lists
@@ -72,6 +77,7 @@ cdef struct Stream:
     uint64_t progress_at     # when replies last came, or the oldest unanswered request left or found the channel full
     uint64_t received_bytes  # of replies
     uint64_t reported_bytes  # of these, reported to the master as read by the client
+    uint64_t recalled_in     # the pause in which it asked for the tests of its watched keys
     # At the master.
     uint64_t expected        # the number of the next request
     uint64_t sent_bytes      # of replies
@@ -236,6 +242,7 @@ cdef inline uint64_t client_bytes(const Client *c) noexcept nogil:
     # Return the bytes buffered for the client. Both cores compute the same number.
     cdef uint64_t bytes = buf_size(&c.input) + buf_size(&c.output) + buf_size(&c.stream.outbox)
     bytes += buf_size(&c.queue.op) + buf_size(&c.queue.commands) + buf_size(&c.queue.watched)
+    bytes += buf_size(&c.queue.recalled)
     if c.parser.left or c.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING:
         bytes += <uint64_t>ARGUMENT_BYTES * c.parser.argc
     if c.kind != RESP_NOTHING:
@@ -265,6 +272,11 @@ cdef inline void queue_drop(Queue *q) noexcept nogil:
     buf_trim(&q.commands, IDLE_BYTES)
 
 
+cdef inline void queue_drop_recalled(Queue *q) noexcept nogil:
+    buf_leave(&q.recalled)
+    q.recalled_count = 0
+
+
 cdef inline void queue_empty(Queue *q) noexcept nogil:
     buf_leave(&q.op)
     buf_leave(&q.commands)
@@ -280,6 +292,7 @@ cdef void client_drop_requests(Client *c) noexcept nogil:
     buf_leave(&c.input)
     buf_leave(&c.stream.outbox)
     queue_empty(&c.queue)
+    queue_drop_recalled(&c.queue)
     c.consume = c.stream.unsent = 0
     c.kind = RESP_NOTHING
 

@@ -23,6 +23,8 @@ cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char 
         else:
             assembly_add(&replica.assemblies[peer], h, payload, size)
         return True
+    if h.type == STREAM_WATCHES:
+        return pause_on_frame(replica, peer, h, payload, size)
     if h.type == STREAM_RESET:
         assembly_drop(&replica.assemblies[peer], h.extra)
     if h.type == STREAM_REPLIES:
@@ -96,7 +98,7 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
         replica.stream_generation += 1
         c.stream.id = replica.stream_generation << 32 | c.id
         c.stream.master = master
-        c.stream.sent = c.stream.answered = c.stream.received_bytes = c.stream.reported_bytes = 0
+        c.stream.sent = c.stream.answered = c.stream.received_bytes = c.stream.reported_bytes = c.stream.recalled_in = 0
     if busy and c.stream.request_bytes > FORWARD_BYTES_MAX:
         return False
     if not busy:
@@ -113,7 +115,7 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
             reply_bulk(&c.stream.outbox, resp_arg(&c.parser, data, i), c.parser.args[i].size)
     c.stream.unsent += 1
     c.stream.request_bytes += buf_size(&c.stream.outbox) - before
-    if c.kind == RESP_WATCH and not c.queue.watch_stream:
+    if c.kind == RESP_WATCH and c.queue.watch_stream <= RECALLED:
         c.queue.watch_stream = c.stream.id
     return True
 
@@ -234,17 +236,20 @@ cdef inline bint stream_must_report(Client *c) noexcept nogil:
 
 cdef void stream_report(ReplicaState *replica, Client *c) noexcept nogil:
     # Report to the master now and then how much the client has read, as soon as the channel takes more.
-    cdef Head h
     debug_expect(c.stream.received_bytes >= c.stream.reported_bytes, b"reported bytes must not exceed received bytes")
-    if not stream_must_report(c):
-        return
-    h = log_head(&replica.log, STREAM_WINDOW, 0)
+    if stream_must_report(c) and not stream_open_window(replica, c):
+        stream_block(replica, c)
+
+
+cdef bint stream_open_window(ReplicaState *replica, Client *c) noexcept nogil:
+    # Let the master send more replies; return False if the channel is full.
+    cdef Head h = log_head(&replica.log, STREAM_WINDOW, 0)
     h.sent = c.stream.received_bytes
     h.extra = c.stream.id
-    if log_offer(&replica.log, c.stream.master, 1, &h, NULL, 0):
-        c.stream.reported_bytes = c.stream.received_bytes
-    else:
-        stream_block(replica, c)
+    if not log_offer(&replica.log, c.stream.master, 1, &h, NULL, 0):
+        return False
+    c.stream.reported_bytes = c.stream.received_bytes
+    return True
 
 
 cdef void stream_on_replies(

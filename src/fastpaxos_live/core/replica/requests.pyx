@@ -152,6 +152,8 @@ cdef bint replica_execute(ReplicaState *replica, Client *c) noexcept nogil:
 cdef inline bint replica_execute_data(ReplicaState *replica, Client *c) noexcept nogil:
     if replica.stopping:
         return replica_refuse_stopping(replica, c)
+    if log_is_paused(&replica.log) and not c.peer:
+        return replica_wait_for_successor(replica, c)
     if replica_serving(replica):
         return replica_read(replica, c) if c.kind == RESP_READ else admit_write(replica, c)
     return replica_route(replica, c)
@@ -188,9 +190,13 @@ cdef bint replica_execute_other(ReplicaState *replica, Client *c) noexcept nogil
         return True
     if replica.stopping:
         return replica_refuse_stopping(replica, c)
+    if log_is_paused(&replica.log) and not c.peer:
+        return replica_wait_for_successor(replica, c)
     if c.kind == RESP_WATCH:
         return transaction_watch(replica, c) if replica_serving(replica) else replica_route(replica, c)
-    return transaction_exec_remote(replica, c) if client_is_exec(c) else replica_execute_data(replica, c)
+    if client_is_exec(c) and not transaction_add_recalled(c):
+        return transaction_exec_remote(replica, c)
+    return replica_execute_data(replica, c)
 
 
 cdef bint replica_execute_newer(ReplicaState *replica, Client *c) noexcept nogil:

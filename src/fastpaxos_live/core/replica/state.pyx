@@ -162,6 +162,8 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     replica_evict(replica)
     replica_release_reads(replica)
     replica_send_streams(replica)
+    if log_awaits_quiet(&replica.log) and pause_settle(replica):
+        log_note_quiet(&replica.log, not replica.stopping)
     replica.memory_peak = u64_max(replica.memory_peak, replica_memory_used(replica))
     replica.work = replica.call_work = 0
     if DEBUGGING:

@@ -6,7 +6,8 @@
 # After the operation come the numbers of its commands, for the error counters.
 #
 # The master keeps the tests of watched keys. For the client of another replica it keeps them with the stream of its
-# requests. Once that stream has ended, the next EXEC replies as if a key had changed.
+# requests. Once that stream has ended, the next EXEC replies as if a key had changed, unless the tests came back before
+# a hand-over (pause.pyx).
 
 cdef const char *QUEUED = b"+QUEUED\r\n"
 cdef const char *ERR_NESTED = b"-ERR MULTI calls can not be nested\r\n"
@@ -294,6 +295,36 @@ cdef void transaction_unwatch(ReplicaState *replica, Client *c) noexcept nogil:
     if c.queue.watch_stream:
         stream_hang_up(replica, c)   # the master forgets them with the stream
     c.queue.watch_stream = 0
+    queue_drop_recalled(&c.queue)
+
+
+cdef bint transaction_add_recalled(Client *c) noexcept nogil:
+    # Add the tests that came back from earlier masters to a transaction; return whether it has all its tests.
+    cdef Queue *q = &c.queue
+    cdef const char *op = c.data.data
+    cdef size_t head = OP_BYTES + ITEM_BYTES, size = db_op_size(op) + buf_size(&q.recalled)
+    cdef uint32_t counts[3]
+    cdef Buf joined
+    cdef int i
+    if not q.recalled_count:
+        return False
+    for i in range(3):
+        counts[i] = db_op_counted(db_op_arg(op), i)
+    counts[0] += q.recalled_count
+    if transaction_refusal(<uint64_t>counts[0] + counts[1], size, db_op_keys(op) + q.recalled_count) != NULL:
+        q.watch_stream = RECALLED   # which names no stream, so the transaction fails
+        return False
+    memset(&joined, 0, sizeof(joined))
+    buf_add(&joined, op, head)
+    buf_add(&joined, q.recalled.data + q.recalled.start, buf_size(&q.recalled))
+    buf_add(&joined, op + head, buf_size(&c.data) - head)
+    db_op_multiop(joined.data, <uint32_t>size, counts, db_op_code(op) == OP_MULTIOP, MULTIOP_PLAIN)
+    buf_free(&c.data)
+    c.data = joined
+    queue_drop_recalled(q)
+    if q.watch_stream == RECALLED:
+        q.watch_stream = 0
+    return not q.watch_stream
 
 
 cdef bint transaction_exec_remote(ReplicaState *replica, Client *c) noexcept nogil:

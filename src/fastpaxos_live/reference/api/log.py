@@ -153,6 +153,15 @@ class LogInterface:
     def level_stored(self, level: int) -> None:
         self.log.level_stored(level)
 
+    def hand_over(self, to: int) -> int:
+        return self.log.hand_over(to)
+
+    def abort_hand_over(self) -> None:
+        self.log.abort_hand_over()
+
+    def hand_over_state(self) -> _api.HandOverState:
+        return _api.HandOverState(self.log.hand_over_outcome(), self.log.master())
+
     def rows(self) -> dict[str, int]:
         return dict(zip(ROWS, self.log.taken(), strict=True))
 

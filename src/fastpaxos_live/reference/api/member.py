@@ -81,13 +81,15 @@ class LogMember(LogInterface):
         self.log.tick()
         if self.log.wants_value() and self._may(VALUE_BYTES):
             self.log.propose(self.host.gap_value(b""))
+        if self.log.awaits_quiet():  # what a member has sent to the old master, it sends again
+            self.log.note_quiet(True)
 
     def wakeup(self) -> int:
         return max(self.now, self.log.wakeup())
 
     def _may(self, size: int) -> bool:
         # Whether the log takes a value of `size` bytes now.
-        if not self.log.may_propose() or self.log.full(size - VALUE_BYTES):
+        if not self.log.may_propose() or self.log.is_paused() or self.log.full(size - VALUE_BYTES):
             return False
         count, flying = self.log.in_flight()
         return count < self.window and (not count or flying + size <= FLIGHT_BYTES_MAX)

@@ -5,11 +5,12 @@ from dataclasses import dataclass
 from ...codec.frames import BadFrame, Frame, frame_decode, frame_length, value_level
 from ...spec import formats as F
 from ...spec.drops import DROP_FAR, DROP_NEEDLESS, DROP_REPLACED, DROP_SOON, DROP_UNASKED
-from ...spec.limits import CHANNEL_RESERVE, INSTANCE_MAX, ROUNDS_AHEAD_MAX, SLOTS, SPAN_US_MAX
+from ...spec.limits import CHANNEL_RESERVE, INSTANCE_MAX, REPLICAS_MAX, ROUNDS_AHEAD_MAX, SLOTS, SPAN_US_MAX
 from . import machines as M
 from .catchup import CatchUp, FetchServer
 from .divergence import Divergence
 from .events import FRAME_OF, Events, EventSource
+from .handover import HandOver
 from .lag import Lag
 from .members import Members
 from .peer import Peer, Progress
@@ -54,6 +55,7 @@ class Arrival:
     events: Events
     dropped: list[int]
     lag: Lag
+    handover: HandOver
 
     def feed(self, id: int, channel: int, data: bytes) -> bool:
         """See `_api.LogInterface.feed_peer`."""
@@ -105,6 +107,8 @@ class Arrival:
             return False
         if type in F.WITH_LEASE and frame.extra > SPAN_US_MAX:
             return False
+        if type == F.RELEASE and frame.extra > REPLICAS_MAX:
+            return False
         if type not in F.WITH_VALUE:
             return True
         value = frame.payload
@@ -147,6 +151,9 @@ class Arrival:
             self.server.on_fetch(id, frame)
         elif type == F.FETCHED:
             self.catchup.on_fetched(id, frame)
+        elif type == F.PAUSE:
+            if not self.handover.on_frame(id, frame):
+                raise BadFrame
         elif type in F.OF_DRIVER:
             self.pending.keep_for_driver(frame)
         elif not self.host.on_frame(id, frame):
@@ -154,6 +161,8 @@ class Arrival:
 
     def _step(self, frame: Frame, data: bytes) -> int:
         m = message(MESSAGE_OF[frame.type], frame.sender, self.clock.now, frame)
+        if frame.type == F.RELEASE:
+            m.to = frame.extra
         return self.events.step(m, EventSource(data, frame.payload, frame.extra))
 
     def _on_message(self, frame: Frame, data: bytes) -> None:

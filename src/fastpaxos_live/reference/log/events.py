@@ -268,6 +268,8 @@ class Events:
             instance, sent, extra = m.high, disk.free_bytes(), self.clock.wall
         elif type == M.M_PREVOTE_REPLY:
             sent = m.wait
+        elif type == M.M_RELEASE:
+            extra = m.to
         return frame_encode(
             disk.seed, FRAME_OF[type], me, self.members.incarnation, m.number, instance, commit, sent, extra, flags,
             payload)

@@ -11,7 +11,7 @@ gets what it uses, and uses only those before it:
     levels      the level of the cell                 events      runs the machines; sends; applies
     members     who votes, with which disk            lag         how far this replica is behind its master
     window      entries in flight                     arrival, replay, timers: the sources of events
-    space       free space on all disks
+    space       free space on all disks               handover    pauses requests for a change of master
 """
 
 from collections import deque
@@ -20,6 +20,7 @@ from typing import Any, NamedTuple
 from ... import _api
 from ..._api import Channel, DiskRead, DiskWrite, PeerDisk, SnapshotFrame
 from ...spec.drops import DROP_REASONS
+from ...spec.handover_codes import HAND_ABORTED
 from ...spec.limits import BULK_WAITING_BYTES, MEMBER_TEXT_BYTES_MAX, PLACE_BYTES, SLOTS, TRANSITIONS_MAX
 from . import machines as M
 from .arrival import Arrival
@@ -28,6 +29,7 @@ from .disk import disk_of
 from .divergence import Divergence
 from .entries import LOW_HALF, Entries, InFlight
 from .events import Events, EventSource, Step
+from .handover import HandOver
 from .lag import Lag
 from .levels import Levels
 from .members import Members
@@ -113,9 +115,10 @@ class PaxosLog:
             s, host, clock, machines, self.questions, disk, entries, peers, members, pending, divergence, self.catchup,
             dropped)
         self.lag = Lag(s, clock, acceptor)
+        self.handover = HandOver(s, clock, machines, disk, peers, self.progress, members, events)
         self.arrival = Arrival(
             s, host, clock, machines, peers, self.progress, members, space, pending, divergence, self.catchup,
-            self.server, events, dropped, self.lag)
+            self.server, events, dropped, self.lag, self.handover)
         self.replayer = Replay(s, host, machines, disk, entries, members, pending, events)
         self.timers = Timers(clock, machines, disk, peers, members, space, events)
         self.links = {Channel(id, channel): peers[id].links[channel] for id in members.ids for channel in (0, 1)}
@@ -146,6 +149,8 @@ class PaxosLog:
         self.disk.seal(self.time.now, self.acceptor.promised)
         self.catchup.poll()
         self.timers.tick(nudge)
+        if not nudge:
+            self.handover.tick()
 
     def wakeup(self) -> int:
         """Return when the next tick has work to do, if nothing happens before."""
@@ -184,6 +189,33 @@ class PaxosLog:
         """Step down for no reason."""
         self.events.raise_event(M.M_LOST)
         self.events.apply_chosen()
+
+    # --- hand-over
+    def hand_over(self, to: int) -> int:
+        return self.handover.begin(to)
+
+    def abort_hand_over(self) -> None:
+        self.handover.give_up(HAND_ABORTED)
+
+    def hand_over_outcome(self) -> int:
+        """Return the code of spec/handover_codes.py for this replica's last attempt."""
+        return self.handover.outcome
+
+    def is_paused(self) -> bool:
+        """Return whether new requests of this replica's clients must wait, since the master is about to change."""
+        return self.handover.is_paused
+
+    def pause_name(self) -> int:
+        """Return a number that differs from one pause of a master to the next."""
+        return self.handover.began
+
+    def awaits_quiet(self) -> bool:
+        """See `HandOver.awaits_quiet`."""
+        return self.handover.awaits_quiet()
+
+    def note_quiet(self, is_willing: bool) -> None:
+        """See `HandOver.note_quiet`."""
+        self.handover.note_quiet(is_willing)
 
     # --- the master's lease
     def may_read(self) -> bool:

@@ -113,6 +113,7 @@ class Peer:
     voter_heard_at: int = 0  # when its voting incarnation replied last, in this mastership
     round_trip_us: int = 0  # the shortest lately, on this connection; 0: unknown
     answered_at: int = 0  # when it last answered a heartbeat
+    heard_at: int = 0  # when its last frame came
     bulk_blocked: bool = False  # channel 1 refused a bulk frame in this turn
     # Its log.
     stored: int = 0  # its disk has all entries up to here, as it reported
@@ -152,6 +153,7 @@ class Progress:
     def note(self, sender: int, frame: Frame, is_voter: bool) -> None:
         """Note what a frame says about the log of its sender."""
         peer, type = self.peers[sender], frame.type
+        peer.heard_at = self.clock.now
         if type == ACK:
             peer.stored = max(peer.stored, frame.instance)
             peer.paused_until = 0
@@ -159,7 +161,7 @@ class Progress:
         elif type == HEARTBEAT_ACK:
             peer.stored = max(peer.stored, frame.instance)
             peer.committed = max(peer.committed, frame.instance)
-            self._measure_lag(peer, self._has(sender))
+            self._measure_lag(peer, self.has(sender))
             self._measure_round_trip(peer, frame.sent)
         elif type == HEARTBEAT and is_voter and frame.flags < LATE_MAX:
             peer.stored = max(peer.stored, frame.instance - frame.flags)
@@ -201,10 +203,11 @@ class Progress:
             return False
         return now < peer.answered_at + m.give_up or now < peer.resent_at + m.heartbeat_period
 
-    def _has(self, id: int) -> int:
+    def has(self, id: int) -> int:
+        """Return the instance up to which a peer of this master has all entries."""
         return max(self.machines.reign.acked[id], self.peers[id].committed, self.peers[id].before_gap)
 
     def lags(self, id: int) -> bool:
         """Return whether a peer lacks entries that were chosen long ago."""
         limit = max(LAG_US_MIN, LAG_LEASES * self.machines.lease_grant)
-        return self._has(id) < self.machines.acceptor.chosen and self.clock.now > self.peers[id].caught_up_at + limit
+        return self.has(id) < self.machines.acceptor.chosen and self.clock.now > self.peers[id].caught_up_at + limit

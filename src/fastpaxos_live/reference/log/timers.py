@@ -33,6 +33,8 @@ class Timers:
     def _waits_for_condition(self) -> bool:
         # Whether a machine may have a row for a tick that depends on no time.
         m = self.machines
+        if m.handover.state != M.HANDOVER_IDLE:
+            return True
         return m.reign.state == M.REIGN_OPENING or m.boost.state == M.BOOST_DRAINING or (
             m.membership.state == M.MEMBERSHIP_DRAINING or self.events.may_propose() and self.members.needs_entry())
 

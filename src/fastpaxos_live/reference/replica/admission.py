@@ -270,6 +270,12 @@ class Admission:
         self.scheduler.waiting.append(client)
         return False
 
+    def wait_for_successor(self, client: Client) -> bool:
+        """Retry the request after the pause for a hand-over, which the log bounds."""
+        if machine.connection_quiet(client):  # else its replies give it a turn
+            self.scheduler.waiting.append(client)
+        return False
+
     def wait_for_expiry(self, client: Client) -> bool:
         """Retry the request after a log entry has advanced the log time."""
         self.batches.open.force = True

@@ -21,6 +21,8 @@ WRITE_HOOK, READ_HOOK, LATE_READ_HOOK, LITERAL_HOOK = range(4)  # late: the read
 
 IN_READY, IN_TOUCHED, IN_BLOCKED = 1, 2, 4  # bits of `Client.lists`: the lists that contain the client
 
+RECALLED = 1  # as `Queue.watch_stream`, which no stream has: all tests have come back from the master
+
 LISTING_BYTES = 40  # of a `Listing` in the compiled core, without its keys
 
 
@@ -40,6 +42,7 @@ class Stream:
     progress_at: int = 0  # when replies last came, or the oldest unanswered request left or found the channel full
     received_bytes: int = 0  # of replies
     reported_bytes: int = 0  # of these, reported to the master as read by the client
+    recalled_in: int = 0  # the pause in which it asked for the tests of its watched keys
     # At the master.
     expected: int = 0  # the number of the next request
     sent_bytes: int = 0  # of replies
@@ -54,6 +57,8 @@ class Queue:
     watched: bytearray = field(default_factory=bytearray)  # a test for each key that is watched here ...
     watching: int = 0  # ... and their number
     watch_stream: int = 0  # the stream with which the master watches the other keys; 0: none
+    recalled: bytearray = field(default_factory=bytearray)  # tests that came back from masters that handed over ...
+    recalled_count: int = 0  # ... and their number
     parts: bytearray | None = None  # since MULTI: these tests, then operations
     commands: bytearray = field(default_factory=bytearray)  # the number of each command in `parts`
     counts: list[int] = field(default_factory=lambda: [0, 0, 0])  # the lengths of the three lists of a MultiOp
@@ -64,12 +69,16 @@ class Queue:
     def size(self) -> int:
         """Return the number of buffered bytes, which is the same in both cores."""
         size = 0 if self.parts is None else OP_BYTES + ITEM_BYTES + len(self.parts)
-        return size + len(self.commands) + len(self.watched)
+        return size + len(self.commands) + len(self.watched) + len(self.recalled)
 
     def drop(self) -> None:
         """Drop everything since MULTI."""
         self.parts = None
         self.commands.clear()
+
+    def drop_recalled(self) -> None:
+        self.recalled.clear()
+        self.recalled_count = 0
 
     def clear(self) -> None:
         """Drop the watched keys, too."""
@@ -212,6 +221,7 @@ class Client:
         self.stream.outbox.clear()
         self.stream.unsent = 0
         self.queue.clear()
+        self.queue.drop_recalled()
         self.kind, self.data, self.listing = NOTHING, b"", None
 
 

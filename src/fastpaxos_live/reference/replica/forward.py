@@ -21,7 +21,7 @@ from ...spec.limits import (
 from ..commands.request import WATCH
 from ..log.paxos import PaxosLog
 from . import connection as machine
-from .client import IN_BLOCKED, IN_TOUCHED, Client, Clients, Scheduler, Stream, is_exec
+from .client import IN_BLOCKED, IN_TOUCHED, RECALLED, Client, Clients, Scheduler, Stream, is_exec
 from .clock import Clock
 from .parts import Assembly
 from .replies import CUT_OFF, ERR_NOT_DONE, MASTER_CHANGED, TIMED_OUT, Replies
@@ -144,8 +144,8 @@ class Forwarding:
         stream.outbox += request
         stream.unsent += 1
         stream.request_bytes += len(request)
-        if client.kind == WATCH:
-            client.queue.watch_stream = client.queue.watch_stream or stream.id
+        if client.kind == WATCH and client.queue.watch_stream <= RECALLED:
+            client.queue.watch_stream = stream.id
         return True
 
     def flush(self, client: Client) -> None:
@@ -226,13 +226,17 @@ class Forwarding:
 
     def report(self, client: Client) -> None:
         """Report to the master how much the client has read, if it is time to, as soon as the channel takes it."""
-        if not client.must_report():
-            return
-        stream = client.stream
-        if self.log.offer(stream.master, 1, self.log.frame(STREAM_WINDOW, sent=stream.received_bytes, extra=stream.id)):
-            stream.reported_bytes = stream.received_bytes
-        else:
+        if client.must_report() and not self.open_window(client):
             self._block(client)
+
+    def open_window(self, client: Client) -> bool:
+        """Let the master send more replies; return False if the channel is full."""
+        stream = client.stream
+        frame = self.log.frame(STREAM_WINDOW, sent=stream.received_bytes, extra=stream.id)
+        if not self.log.offer(stream.master, 1, frame):
+            return False
+        stream.reported_bytes = stream.received_bytes
+        return True
 
     def _on_replies(self, peer: int, frame: Frame) -> None:
         client = self.clients.local.get(frame.extra & ID_MASK)

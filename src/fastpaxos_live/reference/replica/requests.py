@@ -169,10 +169,13 @@ class Requests:
             return self._call(client)
         if self.is_stopping:
             return self.admission.refuse(client, stopping_error(client))
+        if self.log.is_paused() and not client.peer:
+            return self.admission.wait_for_successor(client)
         if client.kind == WATCH and self.log.serving():
             return self.transactions.watch(client)
         if client.queue.watch_stream and client.kind != WATCH and is_exec(client):
-            return self.transactions.exec_remote(client)
+            if not self.transactions.add_recalled(client):
+                return self.transactions.exec_remote(client)
         if self.log.serving():
             return self.reads.read(client) if client.kind == READ else self.admission.admit_write(client)
         return self.admission.route(client)

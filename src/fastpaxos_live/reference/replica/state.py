@@ -7,7 +7,7 @@ Each part gets the parts that it uses, which are made before it. A SET takes thi
 from collections import deque
 
 from ...codec.frames import Frame, value_header, value_level
-from ...spec.formats import COMPARE
+from ...spec.formats import COMPARE, STREAM_WATCHES
 from ...spec.levels import LEVEL_MAX
 from ...spec.limits import WORK_MAX
 from ..commands.apply import operations_level, value_is_sound
@@ -20,6 +20,7 @@ from .clock import Clock
 from .compare import Comparing
 from .counts import Counts
 from .forward import Forwarding
+from .pause import Pause
 from .reads import Reads
 from .replies import MASTER_CHANGED, Replies
 from .requests import Requests
@@ -46,6 +47,7 @@ class ReplicaState:
         self.forwarding = forwarding = Forwarding(clock, log, clients, scheduler, replies)
         self.admission = admission = Admission(config, clock, log, dbs, scheduler, replies, batches, forwarding)
         self.limits = ClientLimits(config, clock, clients, replies, forwarding)
+        self.pause = Pause(log, clients, replies, batches, forwarding, self.limits)
         self.reads = Reads(config, clock, log, dbs, clients, scheduler, replies, batches, forwarding, admission)
         transactions = Transactions(clock, log, dbs, scheduler, replies, batches, forwarding, admission)
         self.requests = Requests(log, dbs, clients, scheduler, replies, forwarding, admission, self.reads, transactions)
@@ -87,6 +89,8 @@ class ReplicaState:
         if self.replies.held:
             self.reads.release()
         self.forwarding.send()
+        if self.log.awaits_quiet() and self.pause.settle():
+            self.log.note_quiet(not self.requests.is_stopping)
         self.memory_peak = max(self.memory_peak, self.memory_used())
         self.scheduler.spent = self.requests.call_work = 0
 
@@ -151,6 +155,8 @@ class ReplicaState:
         return value_is_sound(self.config["cell_id"], value) and (most == LEVEL_MAX or operations_level(value) <= most)
 
     def on_frame(self, peer: int, frame: Frame) -> bool:
+        if frame.type == STREAM_WATCHES:
+            return self.pause.on_frame(peer, frame)
         if frame.type != COMPARE:
             return self.forwarding.on_frame(peer, frame)
         self.comparing.on_frame(peer, frame)

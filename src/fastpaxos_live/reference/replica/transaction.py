@@ -7,7 +7,8 @@ master.
 After the operation come the numbers of its commands, for the error counters.
 
 The master keeps the tests of watched keys. For the client of another replica it keeps them with the stream of its
-requests. Once that stream has ended, the next EXEC replies as if a key had changed.
+requests. Once that stream has ended, the next EXEC replies as if a key had changed, unless the tests came back before
+a hand-over (pause.py).
 """
 
 from ...codec.ops import (
@@ -21,6 +22,7 @@ from ...codec.ops import (
     op_level,
     op_place,
     op_places,
+    op_size,
 )
 from ...codec.reply import OK, null_array
 from ...spec.formats import OP_BYTES
@@ -36,7 +38,7 @@ from ..store.databases import Databases
 from . import connection as machine
 from .admission import ERR_MANY_KEYS, Admission
 from .batch import Batches
-from .client import Client, Scheduler, is_malformed, is_reset
+from .client import RECALLED, Client, Scheduler, is_malformed, is_reset
 from .clock import Clock
 from .forward import FORWARDED_EXEC, Forwarding
 from .replies import Replies
@@ -248,6 +250,25 @@ class Transactions:
         if queue.watch_stream:
             self.forwarding.hang_up(client)  # the master forgets them with the stream
         queue.watch_stream = 0
+        queue.drop_recalled()
+
+    def add_recalled(self, client: Client) -> bool:
+        """Add the tests that came back from earlier masters to a transaction; return whether it has all its tests."""
+        queue = client.queue
+        if not queue.recalled_count:
+            return False
+        _, _, arg, [(_, parts)] = op_decode(client.data, 0)
+        counts, count = [*op_counts(arg)], queue.recalled_count
+        counts[0] += count
+        if _refusal(sum(counts), len(queue.recalled) + len(parts), op_keys(client.data) + count):
+            queue.watch_stream = RECALLED  # which names no stream, so the transaction fails
+            return False
+        numbers = client.data[op_size(client.data, 0) :]
+        client.data = op_join(bytes(queue.recalled) + parts, counts, MULTIOP_PLAIN) + numbers
+        queue.drop_recalled()
+        if queue.watch_stream == RECALLED:
+            queue.watch_stream = 0
+        return not queue.watch_stream
 
     def exec_remote(self, client: Client) -> bool:
         """Execute a transaction some of whose keys another replica watches; return False if it has to wait."""
