@@ -298,7 +298,9 @@ def failover(
     as_json: AsJson = False,
     out: Out = OUT,
     times: Annotated[int, typer.Option(min=1, help="How often the master fails.")] = 20,
-    fault: Annotated[Fault, typer.Option(help="SIGKILL, SIGSTOP, a partition, or a hung disk.")] = Fault.kill,
+    fault: Annotated[
+        Fault, typer.Option(help="SIGKILL, SIGSTOP, a partition, a hung disk, FAILOVER, or SIGTERM.")
+    ] = Fault.kill,
     replicas: Annotated[int, typer.Option(min=3, max=9, help="Size of the cell.")] = 3,
     loaded: Annotated[bool, typer.Option("--loaded", help="Under full write load.")] = False,
 ) -> None:

@@ -229,7 +229,10 @@ def _distance(runs: Sequence[Result]) -> str:
 
 
 def _failover(runs: dict[str, Result]) -> str:
-    faults = {"kill": "kill -9", "stop": "SIGSTOP", "cut": "no packets pass", "hang": "its disk hangs"}
+    faults = {
+        "kill": "kill -9", "stop": "SIGSTOP", "cut": "no packets pass", "hang": "its disk hangs",
+        "transfer": "FAILOVER", "term": "SIGTERM",
+    }  # fmt: skip
     rows = (
         [f"`{fault}`: {text}", *(f"{runs[fault]['summary'][f'{key}_ms']:,.0f}" for key in ("min", "median", "max"))]
         for fault, text in faults.items()

@@ -256,7 +256,7 @@ def show(result: dict[str, Any], console: Console) -> None:
     table = new_table(title, "clients", "min", "median", "p90", "max")
     rows = {"all": summary, "of other replicas": summary["survivors"], "of the master": summary["victims"]}
     for name, figures in rows.items():
-        table.add_row(name, *(f"{figures[f'{column}_ms']:,.0f}" for column in ("min", "median", "p90", "max")))
+        table.add_row(name, *(f"{figures[f'{column}_ms']:,.1f}" for column in ("min", "median", "p90", "max")))
     console.print(table)
     lease = settings["lease"]
     print_notes(
@@ -264,6 +264,7 @@ def show(result: dict[str, Any], console: Console) -> None:
         f"{settings['replicas']} replicas; lease {lease['replica_ms']} ms, election timeout {lease['patience_ms']} ms "
         f"plus up to {lease['election_ms']} ms, heartbeat every {lease['beat_ms']} ms",
         f"{settings['writers']} writers, one write every {settings['interval_ms']:g} ms each",
+        f"writes without OK: {sum(row['not_acknowledged'] for row in result['rows'])}",
         f"elections that failed: {sum(row['failed_elections'] for row in result['rows'])}",
         f"acknowledged writes: {summary['acknowledged']:,}; lost: {len(summary['lost'])}",
         *machine.lines(result),

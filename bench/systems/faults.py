@@ -1,20 +1,24 @@
-"""Cells whose master can be made to fail: the process dies or stops, its links are cut, or its disk hangs."""
+"""Cells whose master can be made to fail or leave: it dies, stops or hands over, or its links or its disk fail."""
 
 import asyncio
 import threading
+import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from enum import StrEnum
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import uvloop
 
-from fastpaxos_live.testing import Cell
+from fastpaxos_live.testing import Cell, Connection
 
 from .contestants import SHIPPED
 from .disks import HANGS, Disks
 from .relay import Link, LinkedCell, links_of
+
+UNWATCHED_S = 0.1  # after FAILOVER: asking the replicas who is master would delay the hand-over
 
 
 class Fault(StrEnum):
@@ -24,6 +28,8 @@ class Fault(StrEnum):
     stop = "stop"
     cut = "cut"
     hang = "hang"
+    transfer = "transfer"
+    term = "term"
 
 
 TEXTS = {
@@ -31,6 +37,8 @@ TEXTS = {
     Fault.stop: "SIGSTOP of the master",
     Fault.cut: "cutting the master's links",
     Fault.hang: "the master's disk hangs",
+    Fault.transfer: "FAILOVER at the master",
+    Fault.term: "SIGTERM of the master",
 }
 
 
@@ -63,7 +71,24 @@ def faulty_cell(fault: Fault, directory: Path, replicas: int) -> Iterator[Faulty
             yield Faulty(cell, lambda i: disks.strike(HANGS, i), disks.release)
         else:
             cell = stack.enter_context(Cell(directory / "cell", **options))
-            yield Faulty(cell, *((cell.kill, cell.start) if fault is Fault.kill else (cell.pause, cell.resume)))
+            strike, mend = {
+                Fault.kill: (cell.kill, cell.start),
+                Fault.stop: (cell.pause, cell.resume),
+                Fault.transfer: (partial(_transfer, cell), lambda _: None),
+                Fault.term: (partial(_terminate, cell), cell.start),
+            }[fault]
+            yield Faulty(cell, strike, mend)
+
+
+def _transfer(cell: Cell, i: int) -> None:
+    with Connection(cell.ports[i]) as connection:
+        if (reply := connection.ask(b"FAILOVER")) != b"+OK":
+            raise RuntimeError(f"FAILOVER was refused: {reply.decode()}")
+    time.sleep(UNWATCHED_S)
+
+
+def _terminate(cell: Cell, i: int) -> None:
+    cell.stop(i)
 
 
 @contextmanager

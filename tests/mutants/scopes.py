@@ -26,7 +26,6 @@ SCOPE_OF = {
     "the grants are released before the reign has ended": "hand-over",
     "the grants are released when a hand-over begins": "hand-over",
     "the release of an older number ends a newer grant": "hand-over, elected again",
-    "a release commits what the replica does not have": "hand-over",
     "a boost goes on after a foreign entry": "boost",
     "a boost counts a promise without its entries": "boost",
     "a replica with a new disk votes at once": "rebuild of three",

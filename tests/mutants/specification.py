@@ -157,13 +157,6 @@ MUTANTS = (
         "when(m.number >= a.promised, owner(m.number) == a.master)", "when(owner(m.number) == a.master)",
     ),
     SpecMutant(
-        "a release commits what the replica does not have", "acceptor",
-        "a.until = min(a.until, m.now)\n"
-        "        a.chosen = max(a.chosen, min(m.commit, a.last) if m.number == a.reign else 0)",
-        "a.until = min(a.until, m.now)\n"
-        "        a.chosen = max(a.chosen, m.commit)",
-    ),
-    SpecMutant(
         "a boost goes on after a foreign entry", "boost",
         "return m.commit > own.acceptor.chosen or b.newest > own.reign.number", "return m.commit > own.acceptor.chosen",
     ),

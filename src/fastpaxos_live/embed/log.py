@@ -22,6 +22,7 @@ from ..disk.datadir import Identity
 from ..disk.files import Directory
 from ..disk.startup import Started
 from ..host.exits import Fatal, Installed, LogDiverged
+from ..host.handover import hand_over_before_stop
 from ..host.host import Host
 from ..host.limits import HostLimits
 from ..peers.handshake import SECRET_BYTES
@@ -194,7 +195,7 @@ class Log:
             report.done[0].set_exception(Ended())
 
     def stop(self) -> None:
-        """End `run`. May be called from any thread."""
+        """End `run`; a master hands over first. May be called from any thread."""
         self._stopping = True
         self._wake(self._ended.set)
 
@@ -287,6 +288,8 @@ class Log:
         try:
             if not self._stopping:
                 await self._ended.wait()
+            if self._error is None and host.verdict is None:
+                await runtime.complete(partial(hand_over_before_stop, host.context))
         finally:  # also after Ctrl-C or the program's error
             with self._lock:
                 self._loop = None

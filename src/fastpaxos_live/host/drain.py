@@ -39,8 +39,8 @@ class Drain:
         context, replica, limits = self._context, self._replica, self._limits
         self._deadline = context.now() + limits.drain_s
         if replica.status()["serving"] and replica.levels().current >= LEVEL_HANDOVER:
-            handing_over = context.spawn(hand_over_before_stop, context)
-            await self._wait(lambda: handing_over.ended.is_set)
+            handing_over, until = context.spawn(hand_over_before_stop, context), context.now() + limits.hand_over_s
+            await self._wait(lambda: handing_over.ended.is_set or context.now() >= until)
             handing_over.cancel()
         replica.refuse_requests()
         context.touch()

@@ -207,6 +207,7 @@ class Process:
         self.clients_max = raise_file_limit(config.limits.clients_max)
         config = replace(config, limits=structs.replace(config.limits, clients_max=self.clients_max))
         self.commands = Commands(replica, config, me.name, lambda: self.edge.touch(), self.loop.call_later)
+        self.commands.context.host = host.context
         self.commands.context.counters.memory_faults = host.faults.known
         self.readiness = self.commands.context.readiness
         self.admin = Admin(

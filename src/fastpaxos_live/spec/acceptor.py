@@ -24,13 +24,16 @@ class Acceptor:
     def other(a, m): return own.election.grace_until if owner(a.promised) != m.sender else 0
     def busy(a, m): return max(a.grant(m), a.silent_until, a.rival(m), own.coordinator.receiving_until, a.other(m))
 
+    def note_commit(a, m):
+        a.chosen = max(a.chosen, min(m.commit, a.last) if m.number == a.reign else 0)
+
     def follow(a, m):  # a grant lasts at least as long as the sender's own grants
         if a.grants(m):
             a.longest = max(a.longest, m.lease)
             a.master, a.until = m.sender, max(a.until, m.now + max(LEASE_GRANT, m.lease))
         else:
             store_lease(m.lease)
-        a.chosen = max(a.chosen, min(m.commit, a.last) if m.number == a.reign else 0)
+        a.note_commit(m)
 
     def prevote(a: "silent | voting", m: Prevote):  # no, if another candidate is closer to being elected
         reply(PrevoteReply(m.number, a.yields(m) and m.now >= a.busy(m), a.chosen, a.promised, left(a.busy(m))))
@@ -80,7 +83,7 @@ class Acceptor:
     def release(a: "silent | voting", m: Release):  # no grant is for a higher number than the promised one
         when(m.number >= a.promised, owner(m.number) == a.master)
         a.until = min(a.until, m.now)
-        a.chosen = max(a.chosen, min(m.commit, a.last) if m.number == a.reign else 0)
+        a.note_commit(m)
 
     def nack(a: "silent | voting", m: Accept | Heartbeat):  # a gap, or no entry of this master yet
         when(otherwise, m.number >= a.promised)

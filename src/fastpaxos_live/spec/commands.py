@@ -355,6 +355,9 @@ GROUPS["server"] = [
         "save", "", "admin noscript no_async_loading no_multi", "1.0.0",
         "Takes a snapshot at this replica, and waits for it.", acl="@dangerous"),
     Command(
+        "failover", "[target=TO host port:integer [FORCE]] [ABORT] [TIMEOUT milliseconds]", "admin noscript stale",
+        "6.2.0", "Begins to hand the mastership over to another replica, at the master.", acl="@dangerous"),
+    Command(
         "fpl.upgrade", "level:integer", "admin noscript no_multi", "0.2.0",
         "Begins to raise the cell's level, at the master; `fastpaxos-live upgrade finish` sends it.", acl="@dangerous"),
     Command(

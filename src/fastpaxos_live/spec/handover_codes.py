@@ -1,4 +1,4 @@
-"""How a hand-over goes on, or why it did not happen. The text below a constant says it to an operator."""
+"""How a hand-over goes on, or why it did not happen. host/handover.py has the texts for users."""
 
 HAND_BEGUN = 0
 """the hand-over has begun"""

@@ -4,7 +4,7 @@
 # It holds back those of its own clients, too. When all is quiet, and a voter has all entries, it resigns in favour of
 # that one. If that takes too long, all go on as before. To the protocol, a pause only delays requests.
 
-cdef struct HandOver:
+cdef struct HandOverPause:
     # At each replica.
     bint is_paused    # new requests wait
     uint32_t master   # the replica that has asked for the pause; 0: there is none
@@ -22,7 +22,7 @@ cdef struct HandOver:
 
 cdef inline void handover_tick(Log *log) noexcept nogil:
     # Begin or end the pause, before the requests of a turn run.
-    cdef HandOver *o = &log.handover
+    cdef HandOverPause *o = &log.handover
     cdef Acceptor *a = &log.machines.acceptor
     if log.machines.handover.state == HANDOVER_LEAVING:
         handover_prepare(log)
@@ -35,7 +35,7 @@ cdef inline void handover_tick(Log *log) noexcept nogil:
 
 cdef bint handover_on_frame(Log *log, uint32_t id, const Head *h) noexcept nogil:
     # Take a PAUSE; return False if no replica sends such a frame.
-    cdef HandOver *o = &log.handover
+    cdef HandOverPause *o = &log.handover
     cdef bint asks = h.flags <= PAUSE_END
     cdef bint is_current = o.master != 0 and h.number == o.number and h.sent == o.began
     if h.flags > PAUSE_ABLE or h.extra > 2 * HANDOVER_LEASES * <uint64_t>SPAN_US_MAX:
@@ -89,7 +89,7 @@ cdef void handover_send(Log *log, uint32_t id, uint8_t flags, uint64_t wait_us) 
 # At the master.
 cdef uint32_t log_hand_over(Log *log, uint32_t to) noexcept nogil:
     # See _api.LogInterface.hand_over.
-    cdef HandOver *o = &log.handover
+    cdef HandOverPause *o = &log.handover
     cdef uint32_t obstacle
     if not log_serving(log):
         return HAND_NOT_MASTER
@@ -184,7 +184,7 @@ cdef bint handover_has_majority(Log *log) noexcept nogil:
 
 
 cdef void handover_prepare(Log *log) noexcept nogil:
-    cdef HandOver *o = &log.handover
+    cdef HandOverPause *o = &log.handover
     cdef bint is_answered = o.master != 0 and not handover_awaits_any(log)
     cdef uint32_t id, obstacle = handover_least_obstacle(log)
     if obstacle:
@@ -206,7 +206,7 @@ cdef void handover_prepare(Log *log) noexcept nogil:
 
 
 cdef void handover_step_down(Log *log) noexcept nogil:
-    cdef HandOver *o = &log.handover
+    cdef HandOverPause *o = &log.handover
     cdef Message m = paxos_event(log, M_RESIGN)
     if o.number != log.machines.reign.number or handover_awaits_any(log):
         return

@@ -43,7 +43,7 @@ cdef struct Log:
     PendingFrames pending           # received frames that wait
     Divergence divergence           # comparisons with the master
     Lag lag                         # behind the master
-    HandOver handover               # of the mastership
+    HandOverPause handover          # of the mastership
     CatchUp catchup                 # from a peer ...
     FetchServer server              # ... and from this replica
     uint64_t dropped[DROP_REASONS]  # frames, by reason (spec/drops.py)

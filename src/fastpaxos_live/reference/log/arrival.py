@@ -10,7 +10,7 @@ from . import machines as M
 from .catchup import CatchUp, FetchServer
 from .divergence import Divergence
 from .events import FRAME_OF, Events, EventSource
-from .handover import HandOver
+from .handover import HandOverPause
 from .lag import Lag
 from .members import Members
 from .peer import Peer, Progress
@@ -55,7 +55,7 @@ class Arrival:
     events: Events
     dropped: list[int]
     lag: Lag
-    handover: HandOver
+    handover: HandOverPause
 
     def feed(self, id: int, channel: int, data: bytes) -> bool:
         """See `_api.LogInterface.feed_peer`."""

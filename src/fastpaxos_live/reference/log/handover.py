@@ -22,7 +22,7 @@ from .settings import Clock, LogSettings
 
 
 @dataclass(slots=True)
-class HandOver:
+class HandOverPause:
     """One replica's part in hand-overs."""
 
     settings: LogSettings

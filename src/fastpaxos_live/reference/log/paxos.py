@@ -29,7 +29,7 @@ from .disk import disk_of
 from .divergence import Divergence
 from .entries import LOW_HALF, Entries, InFlight
 from .events import Events, EventSource, Step
-from .handover import HandOver
+from .handover import HandOverPause
 from .lag import Lag
 from .levels import Levels
 from .members import Members
@@ -115,7 +115,7 @@ class PaxosLog:
             s, host, clock, machines, self.questions, disk, entries, peers, members, pending, divergence, self.catchup,
             dropped)
         self.lag = Lag(s, clock, acceptor)
-        self.handover = HandOver(s, clock, machines, disk, peers, self.progress, members, events)
+        self.handover = HandOverPause(s, clock, machines, disk, peers, self.progress, members, events)
         self.arrival = Arrival(
             s, host, clock, machines, peers, self.progress, members, space, pending, divergence, self.catchup,
             self.server, events, dropped, self.lag, self.handover)
@@ -210,11 +210,11 @@ class PaxosLog:
         return self.handover.began
 
     def awaits_quiet(self) -> bool:
-        """See `HandOver.awaits_quiet`."""
+        """See `HandOverPause.awaits_quiet`."""
         return self.handover.awaits_quiet()
 
     def note_quiet(self, is_willing: bool) -> None:
-        """See `HandOver.note_quiet`."""
+        """See `HandOverPause.note_quiet`."""
         self.handover.note_quiet(is_willing)
 
     # --- the master's lease

@@ -12,6 +12,8 @@ import structlog
 
 from ..._api import Counts as CoreCounts
 from ..._api import ReplicaDriver
+from ...host.context import Context as HostContext
+from ...host.handover import Failover
 from ...host.roster import Roster
 from ...host.saving import Saving
 from ..config import CellConfig
@@ -143,6 +145,8 @@ def _less(counts: dict[str, int], base: dict[str, int]) -> dict[str, int]:
 class Context:
     """A replica, its cell, its clients and its counters."""
 
+    host: HostContext  # set by the process before it serves
+
     def __init__(
         self, replica: ReplicaDriver, cell: CellConfig, name: str, touch: Callable[[], None], later: Later
     ) -> None:
@@ -156,6 +160,7 @@ class Context:
         self.settings = Settings(cell, self.me, replica)
         self.counters = Counters()
         self.saving = Saving()
+        self.failover = Failover()
         self.readiness = Readiness(replica, cell)
         self.messages = RateLimit("suppressed DEBUG LOG messages")
         self.failures = RateLimit("suppressed messages about failed requests")
