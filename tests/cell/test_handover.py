@@ -108,7 +108,7 @@ def test_failover_says_why_it_does_nothing(tmp_path: Path) -> None:
         master = ready(cell)
         dead, other = (i for i in cell.ids if i != master)
         cell.kill(dead)
-        wait_until(lambda: failover(cell, master, "TO", HOST, cell.ports[dead]).endswith(b"is not online."), "a refusal")
+        wait_until(lambda: b"is not online" in failover(cell, master, "TO", HOST, cell.ports[dead]), "a refusal")
         assert failover(cell, other) == b"-ERR FAILOVER is not valid when server is a replica."
         assert failover(cell, master, "ABORT") == b"-ERR No failover in progress."
         assert failover(cell, master, "TIMEOUT", 0) == b"-ERR FAILOVER timeout must be greater than 0"

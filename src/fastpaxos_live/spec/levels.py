@@ -28,5 +28,7 @@ LEVEL_MEMBERS = 2
 """members are changed on request: managed members entries, learners, ENLIST and ENLISTED"""
 LEVEL_HANDOVER = 2
 """a master hands over: it has its followers pause, and releases their grants"""
+LEVEL_WATCHES = 2
+"""a new epoch does not count as a change of all watched keys"""
 LEVEL_XXH3 = 2
 """entries with operations have an XXH3 checksum, and their frames do not hash them again"""

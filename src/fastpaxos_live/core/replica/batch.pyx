@@ -241,7 +241,10 @@ cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t si
         memcpy(&features, value + VALUE_BYTES + EPOCH_BYTES, sizeof(features))
     if features & FEATURE_VERSIONS:
         db_count_versions(&replica.dbs)
-    created_begin(&replica.dbs.shared.created, db_stamp(&replica.dbs.shared))
+    if replica.dbs.level < LEVEL_WATCHES:
+        created_begin(&replica.dbs.shared.created, db_stamp(&replica.dbs.shared))
+    else:
+        created_free(&replica.dbs.shared.created)   # what only a master knows
 
 
 cdef void replica_note_applied(ReplicaState *replica, uint64_t instance, uint64_t checksum) noexcept nogil:

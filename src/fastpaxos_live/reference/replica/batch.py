@@ -3,6 +3,7 @@
 from ...codec.frames import value_encode, value_header
 from ...codec.ops import op_places, op_size
 from ...spec.formats import EPOCH, FEATURE_VERSIONS, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
+from ...spec.levels import LEVEL_WATCHES
 from ...spec.limits import FLIGHT_BYTES_MAX, SHOWN_AHEAD_MS
 from ..commands.apply import EPOCH_BYTES, reads_expired, run
 from ..commands.bounds import Growth
@@ -126,7 +127,10 @@ class Batches:
         self.opened = int.from_bytes(payload[:EPOCH_BYTES], "little")
         if int.from_bytes(payload[EPOCH_BYTES:], "little") & FEATURE_VERSIONS:
             self.dbs.count_versions()
-        shared.created.begin(shared.stamp)
+        if self.dbs.level < LEVEL_WATCHES:
+            shared.created.begin(shared.stamp)
+        else:
+            shared.created.forget_watched()
 
     def _apply_with_hooks(self, value: bytes, batch: Batch) -> None:
         at, replies = VALUE_BYTES, self.replies

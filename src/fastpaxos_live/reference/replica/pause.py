@@ -41,8 +41,8 @@ class Pause:
         if not stream.master or not machine.connection_hears(client):
             return True
         if client.away():
-            has_room = (
-                len(client.output) < limits.client_bytes_max // 2 and self.clients.bytes < limits.clients_bytes_max // 2)
+            has_room = len(client.output) < limits.client_bytes_max // 2
+            has_room &= self.clients.bytes < limits.clients_bytes_max // 2
             if has_room and stream.received_bytes - stream.reported_bytes >= OUTPUT_BYTES_MAX // 4:
                 self.forwarding.open_window(client)
             return False

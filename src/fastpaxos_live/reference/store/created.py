@@ -4,8 +4,8 @@ Such a client must notice if the key existed meanwhile, even if it is gone again
 write that created a key in it. Other keys may share the bucket, so it may show a creation that did not happen, but
 never misses one. SWAPDB gives a database other keys, so that is noted, too.
 
-Each epoch resets all of this, as if everything had changed just then. So all replicas agree, whichever snapshot they
-started from.
+At level 1 each epoch resets all of this, as if everything had changed just then. So all replicas agree, even those that
+started from a snapshot of a release without these notes. A cell that reaches level 2 has had such an epoch.
 
 The master also notes the creation of each missing key that a client has watched, by its whole hash. This is no part of
 the replicated state: the master uses it to rewrite tests before they enter the log.
@@ -43,6 +43,10 @@ class Created:
         """Begin an epoch."""
         self._begun = stamp
         self._places.clear()
+        self.forget_watched()
+
+    def forget_watched(self) -> None:
+        """Forget what only a master knows."""
         self._watched, self._earlier = {}, {}
 
     def _since(self, place: int) -> int:

@@ -77,5 +77,6 @@ def _find(context: Context, host: str, port: int) -> int:
     for replica in context.cell.replicas:
         if (replica.client.host.lower(), replica.client.port) == (host.strip("[]").lower(), port):
             return replica.id
-    others = ", ".join(f"{one.client.host} {one.client.port}" for one in context.cell.replicas if one.id != context.me.id)
+    addresses = [replica.client for replica in context.cell.replicas if replica.id != context.me.id]
+    others = ", ".join(f"{address.host} {address.port}" for address in addresses)
     raise CommandError(f"ERR {ERRORS[H.HAND_NO_VOTER]}" + (f" There are: {others}" if others else ""))

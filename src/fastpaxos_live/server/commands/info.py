@@ -10,7 +10,7 @@ import sys
 import time
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cache, cached_property
 from hashlib import sha256
 from typing import NamedTuple
@@ -18,7 +18,6 @@ from typing import NamedTuple
 from ... import __version__
 from ..._api import Checks, Levels, Memory, Status
 from ..._api import Counts as CoreCounts
-from ...host.handover import Failover
 from ...host.saving import Saving
 from ...spec.commands import COMMANDS
 from ..config import CellConfig, ReplicaConfig
@@ -83,7 +82,7 @@ class View:
     memory: Memory
     not_ready_reason: str = ""
     levels: Levels = FIRST_LEVELS
-    failover: Failover = field(default_factory=Failover)
+    failover: tuple[str, str] = ("no-failover", "")  # its state, and why the last one failed
 
     @cached_property
     def resident(self) -> int:
@@ -322,9 +321,9 @@ replication_section = Section(
     Field("connected_slaves", lambda v: len(_followers(v)), "Followers that answered the master within one lease."),
     Field("slaveN", _slaves,
           "One of these. `offset`: its disk has all instances up to this one. `lag`: seconds since it answered."),
-    Field("master_failover_state", lambda v: v.failover.state(),
+    Field("master_failover_state", lambda v: v.failover[0],
           "After FAILOVER: `waiting-for-sync`, then `failover-in-progress`. Else `no-failover`."),
-    Field("failover_error", lambda v: v.failover.error, "Why the last FAILOVER failed, or nothing."),
+    Field("failover_error", lambda v: v.failover[1], "Why the last FAILOVER failed, or nothing."),
     Field("master_replid", lambda v: shard_id(v.cell), "The id of the cell's only shard."),
     *_constants(master_replid2="0" * 40),
     Field("master_repl_offset", lambda v: v.status["instance_applied"], "The same as `instance_applied`."),

@@ -50,7 +50,8 @@ def info(context: Context, client: Client, args: Args) -> object:
         reason = context.readiness.why_not(status)
         view = View(
             status, counts, replica.drops(), context.cell, context.me, context.counters, context.saving,
-            replica.checks(), replica.memory(), reason, replica.levels(), failover=context.failover,
+            replica.checks(), replica.memory(), reason, replica.levels(),
+            failover=(context.failover.state(), context.failover.error),
         )  # fmt: skip
         return Verbatim(info_text(view, sections))
 

@@ -44,7 +44,8 @@ class Model:
         if header.kind == EPOCH:
             self.epoch += 1
             self.told_ms = self.time_ms + SHOWN_AHEAD_MS
-            self.created, self.began = {}, self.stamp
+            if self.level == 1:
+                self.created, self.began = {}, self.stamp
         elif header.kind == MEMBERS and header.epoch > self.epoch:  # after `recover` or `restore` no version repeats
             self.stamp += STAMPS_LOST + header.epoch - self.epoch
             self.epoch = header.epoch
@@ -180,7 +181,7 @@ class Model:
         if flags & operations.TEST_VERSION:
             return int(self._version(key) > arg if flags & operations.TEST_GREATER else self._version(key) == arg)
         if flags & operations.TEST_UNCHANGED:
-            # An epoch begins as if everything had changed. The databases of watched keys are never swapped.
+            # At level 1 an epoch begins as if everything had changed. Databases of watched keys are never swapped.
             there, was_there = key in self.entries, flags & operations.TEST_PRESENT > 0
             changed = self._version(key) if there else self.created.get(self._hash(key), 0)
             return int(there == was_there and max(changed, self.began) <= arg)
