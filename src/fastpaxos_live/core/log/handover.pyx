@@ -179,7 +179,8 @@ cdef bint handover_awaits_any(Log *log) noexcept nogil:
 cdef bint handover_has_majority(Log *log) noexcept nogil:
     cdef uint32_t id, able = 1
     for id in range(1, log.replicas + 1):
-        able += log.handover.able >> id & 1 and not log.members.records[id].out
+        if not log.members.records[id].out:
+            able += log.handover.able >> id & 1
     return able >= log_quorum(log)
 
 

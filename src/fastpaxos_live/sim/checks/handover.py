@@ -22,5 +22,5 @@ def check_unnoticed(world: "World", link: "Link", what: str) -> None:
     if not is_undisturbed(world) or link.opened_at <= world.elected[0][0] and not link.successes:
         return
     node = link.node
-    if node.replica is not None and not node.drain and not link.dead and node.links.get(link.id) is link:
+    if node.replica is not None and not node.drain and not link.dead:
         raise Violation(f"a hand-over gave client {link.client.id} of replica {node.id} {what}")

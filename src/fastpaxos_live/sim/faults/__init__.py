@@ -6,6 +6,7 @@ from .bootstrap import KINDS as BOOTSTRAP
 from .context import Fault
 from .disk import DAMAGE as DAMAGING
 from .disk import KINDS as DISK
+from .handover import KINDS as HAND_OVER
 from .memory import KINDS as MEMORY
 from .network import KINDS as NETWORK
 from .operator import KINDS as OPERATOR
@@ -19,6 +20,7 @@ KINDS: dict[str, Fault] = {
     fault.__name__: fault
     for fault in PROCESS + NETWORK + OPERATOR + TARGETED + DISK + PEER + MEMORY + RUNBOOK + UPGRADE + BOOTSTRAP
 }
+KINDS |= {fault.__name__: fault for fault in HAND_OVER}
 DAMAGE = tuple(fault.__name__ for fault in DAMAGING)
 
 # Names that faults had in a release.

@@ -21,7 +21,7 @@ def failover(ctx: FaultContext) -> str | None:
     node, successor = ctx.master() or ctx.target(), random.choice(ctx.nodes())
     if not _may_ask(node):
         return None
-    context, to = node.host.context, random.choice((0, successor.replica_id))
+    context, to = node.host.context, random.choice((0, successor.id))
 
     async def ask() -> None:
         try:
@@ -61,7 +61,7 @@ def _healthy_master(ctx: FaultContext) -> "Node | None":
         return None
     for node in ctx.nodes():
         status = node.replica.status()
-        if not (status["voting"] and status["caught_up"]) or status["master"] != master.replica_id:
+        if not (status["voting"] and status["caught_up"]) or status["master"] != master.id:
             return None
         if len(status["linked"]) < len(ctx.nodes()):
             return None
@@ -72,12 +72,12 @@ def transfer(ctx: FaultContext) -> str | None:
     """Hand over in a healthy cell. Without other faults, that must succeed."""
     if (master := _healthy_master(ctx)) is None or not ctx.others(master):
         return None
-    context, to = master.host.context, ctx.random.choice((0, ctx.random.choice(ctx.others(master)).replica_id))
+    context, to = master.host.context, ctx.random.choice((0, ctx.random.choice(ctx.others(master)).id))
 
     async def ask() -> None:
         try:
             found = await hand_over(context, to)
-            problem = "" if found == to or not to and found != master.replica_id else f"replica {found} took over"
+            problem = "" if found == to or not to and found != master.id else f"replica {found} took over"
         except HandOverFailed as error:
             problem = str(error)
         if problem and is_undisturbed(ctx.world):

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..cell.link import Error, Link, decode, encode
 from ..cell.plan import ALWAYS_MOVED
+from ..checks.handover import check_unnoticed
 from ..checks.invariants import Violation
 from ..checks.requests import ACCOUNTS, COMMANDS, DATABASES, SHUFFLED, Kind, Request, begin_value
 from .selection import Selection
@@ -253,6 +254,8 @@ class Client:
             world.count_reply(word.decode("ascii", "replace"))
             if not self._may_be(request, word, bytes(reply)):
                 raise Violation(f"{request} was answered {bytes(reply)!r:.200}")
+            if word != b"MOVED" and word in ERRORS:
+                check_unnoticed(world, self.link, bytes(reply).decode())
             self.refused = request.kind == Kind.QUEUED
             if word == b"UNKNOWN":
                 self.link.lost = True
@@ -327,12 +330,15 @@ class Client:
     def on_closed(self, link: Link) -> None:
         """Handle the end of a connection: the replica closed it, died or was not there."""
         if link is self.link:
+            check_unnoticed(self.world, link, "a closed connection")
             self._next_node()
             self._leave(closed=True)
 
     def _on_timeout(self, batch: int) -> None:
         if batch == self.batch and self.asked:
             self.world.count_reply("time-out")
+            if not self.slow:
+                check_unnoticed(self.world, self.link, "no reply in time")
             self._next_node()
             self._leave()
 

@@ -26,6 +26,7 @@ LEASES = ((120_000, 100_000, 15_000, 50_000), (240_000, 200_000, 30_000, 80_000)
 
 FAULTS = tuple(KINDS)
 NOT_IN_SWARM = frozenset((
+    "failover", "transfer", "restart_master",
     "malformed", "all_full", "isolate_master", "vm_pause", "disk_rollback", "rollback_election", "rot_end",
     "rot_snapshot", "power_in_takeover", "flip", "flip_sum", "outage", "sigterm", "recover", "backup",
     "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority",
@@ -35,6 +36,7 @@ DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
 
 RUNBOOK_SHARE = 0.1  # of the default plans, in which an operator runs `recover`, or `backup` and `restore`
 UPGRADE_SHARE = 0.3  # ... in which the cell begins with older programs
+HAND_OVER_SHARE = 0.3  # ... in which an operator asks for hand-overs
 ALWAYS_NEW_SHARE = 0.25  # ... in which each start has --new
 DRIFT_SMALL_PPM = 200  # the drift of quartz clocks
 
@@ -48,6 +50,8 @@ def draw_plan(random: Random) -> Plan:
     plan = _draw_clients(random, _harden(random, _draw_mix(random, CELLS, DRAWN)))
     plan = replace(plan, snapshot_us=random.choice((0, 0, 0, 200_000)))
     operator = Random(repr(plan))  # so that the run's other draws are as without an operator
+    if (mover := Random(f"hand-over {plan!r}")).random() < HAND_OVER_SHARE:
+        plan.faults["failover"] = mover.choice((2, 6)) * plan.lease_us
     if operator.random() < RUNBOOK_SHARE:
         plan.faults[operator.choice(("recover", "backup"))] = 2_000_000
     if operator.random() < UPGRADE_SHARE:
@@ -396,6 +400,26 @@ def watches_plan(random: Random) -> Plan:
     return replace(duel_plan(random), clients=8, readers=0, pipeline=1, think_us=50_000, watches=True)
 
 
+def hand_over_plan(random: Random) -> Plan:
+    """Draw a plan in which masters hand over, or stop cleanly, and nothing fails: no client may notice."""
+    replicas, (lease, lease_master, beat, election) = random.choice((2, 3, 3, 5)), LEASES[1]
+    return replace(
+        open_loop_plan(random), replicas=replicas, drift_ppm=(0,) * replicas, wall_offset_ms=(0,) * replicas,
+        lease_us=lease, lease_master_us=lease_master, beat_us=beat, election_us=election, lossy=False,
+        delay_us=random.choice(((30, 200), (100, 1500))), wait_master_us=2_000_000, write_timeout_us=4_000_000,
+        boost_us=random.choice((3 * beat, 600_000_000)), redirect=random.choice((0, 2)), eager=0.5,
+        sessions=random.choice((0.0, 0.5)), watches=random.random() < 0.2, send_bytes=4 << 20,
+        faults={"transfer": 100_000} | ({"restart_master": 500_000} if replicas > 2 else {}),
+    )  # fmt: skip
+
+
+def troubled_hand_over_plan(random: Random) -> Plan:
+    """Draw a plan like `failover` or `open_loop`, in which masters also hand over all the time, or try to."""
+    plan = random.choice((failover_plan, lossy_plan, drift_plan, boost_plan, open_loop_plan))(random)
+    faults = {kind: 4 * mean for kind, mean in plan.faults.items()}
+    return replace(plan, faults=faults | {"failover": 80_000, "sigterm": 1_000_000})
+
+
 def bit_rot_plan(random: Random) -> Plan:
     """Draw a plan like `restart`, in which log entries that peers ask for are missing or damaged."""
     return replace(
@@ -652,6 +676,7 @@ class _Plans(dict[str, Callable[[Random], Plan]]):
 
 PLANS = _Plans(swarm=draw_plan)
 PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
+    hand_over_plan, troubled_hand_over_plan,
     basic_plan, failover_plan, lossy_plan, restart_plan, boost_plan, drift_plan, targeted_plan, disk_plan,
     majority_loss_plan, fragments_plan, stale_master_plan, hang_plan, large_plan, mixed_plan, clocks_plan,
     large_cell_plan, open_loop_plan, partitions_plan, bulk_plan, backpressure_plan, malformed_plan, busy_plan,
