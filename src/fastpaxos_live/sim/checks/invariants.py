@@ -8,7 +8,8 @@
  5. The epoch never goes back. One mastership has one epoch, and no other has the same. Clients are shown the epoch of
     the mastership under way. So two replies agree if and only if one mastership lasted all the time between (PML 5.3).
  6. For one lease after a start a replica makes no new promise; it only repeats earlier ones. While a master may still
-    rely on an answer of this replica, also from before a restart, the replica promises nothing to any other.
+    rely on an answer of this replica, also from before a restart, the replica promises nothing to any other. A
+    master relies on none once it has sent RELEASE, which it does only after its mastership.
  7. A master relies on an answer for no longer than the replica would be silent after a restart. Promises, including the
     candidate's own, and acknowledgements are sent only when they are durable.
  8. A proposal at a number lies above the commit indexes in the promises of a majority for it. If a master goes
@@ -35,6 +36,7 @@ from ...spec.formats import (
     PROMISE,
     PROMISED,
     PROPOSE,
+    RELEASE,
 )
 from ...spec.limits import FLUSHED_SLOTS, MOVED_SLOTS, REMOVED_KEYS, REMOVED_KEYS_EACH, SWEPT_SLOTS
 from .trace import Fields, frames_of, number_text
@@ -157,6 +159,7 @@ class CellCheck:
         self.promises: dict[int, dict[int, list[tuple[int, dict[int, int]]]]] = {}
         """Number -> replica that promised it -> each time: its commit index, and the number of each entry it sent."""
         self.lowest: dict[int, int] = {}  # number -> the lowest instance that was proposed at it
+        self.released: dict[int, int] = {}  # master -> the last number for which it has sent RELEASE
         self._others = replicas // 2  # a majority together with the replica itself
 
     def applied(self, replica: int, entries: list[tuple[int, int]], now: int) -> None:
@@ -300,6 +303,8 @@ class CellCheck:
                 self._grants(replica, number, fields[8])
             elif kind == ACCEPT:
                 self._proposes(replica, number, fields[6])
+            elif kind == RELEASE and number >> 16 & 0xFF == replica:
+                self._releases(replica, number)
             elif kind == ENTRY:
                 shown[fields[6]] = fields[9]
             elif kind == PROPOSE:
@@ -359,6 +364,12 @@ class CellCheck:
                     f"replica {replica} grants replica {master} a longer lease than its silence after a start"
                 )
 
+    def _releases(self, replica: int, number: int) -> None:
+        view = self.views[replica]
+        if view.reigns is not None and view.leads <= number:
+            raise Violation(f"replica {replica} releases the grants for {number_text(number)}, while it serves")
+        self.released[replica] = max(number, self.released.get(replica, 0))
+
     def _is_kept(self, replica: int, number: int) -> None:
         if number > self.views[replica].kept:
             raise Violation(f"replica {replica} reports its promise {number_text(number)}, which is not durable")
@@ -373,7 +384,7 @@ class CellCheck:
         for master, (at, sent) in view.granted.items():
             if at < max(view.granted.values())[0] or at > number or master in (replica, number >> 16 & 0xFF):
                 continue  # or it promised before it answered, and both leave in one turn
-            if (left := self.relies(master, sent)) > 0:
+            if at > self.released.get(master, 0) and (left := self.relies(master, sent)) > 0:
                 raise Violation(
                     f"replica {replica} promises {number_text(number)}, and replica {master} may rely on its answer "
                     f"for {left} us more"
