@@ -709,6 +709,12 @@ class ReplicaDriver(LogInterface, Protocol):
         Only the master does so, before they get into the log.
         """
 
+    def explain_outage(self, error: bytes) -> None:
+        """Set the error reply, with its CRLF, for requests that have waited in vain for a master; b"": the plain one.
+
+        Raises ValueError unless it is shorter than OUTAGE_BYTES_MAX.
+        """
+
     def refuse_requests(self) -> None:
         """Answer each request about data with TRYAGAIN from now on, unless it is admitted or forwarded already."""
 

@@ -84,6 +84,9 @@ COMPARE = 25
 answers with that over its state"""
 SNAPSHOT_TURN = 26
 """extra = 1 while the sender writes a snapshot, 0 when that is over"""
+FACTS = 31
+"""from level 2 on: instance = the sender's stamp, extra = the last stamp that it got from the receiver, 0: none, sent =
+the time (us) since it got that, payload = what it knows of its health and its peers, as a MessagePack map"""
 
 # On both, when a connection begins.
 HELLO = 18
@@ -105,15 +108,15 @@ CHANNELS = {
     "0": {ACCEPT, ACK, HEARTBEAT, HEARTBEAT_ACK, NACK, PREVOTE, PREVOTE_REPLY, PROPOSE, ENTRY, PROMISE, REJECT, RELEASE,
           REJOIN},
     "1": {FETCH, LEARN, FETCHED, SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, COMPARE, STREAM_DATA, STREAM_REPLIES,
-          STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PAUSE},
+          STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PAUSE, FACTS},
     "both": {HELLO, CHALLENGE, PROOF},
     "disk": {PROMISED},
 }
 
 OF_MACHINES = {*CHANNELS["0"], LEARN}
 """Types that are messages of the specification, with the same name."""
-OF_DRIVER = {SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN}
-"""Types that the log passes on to its driver, which has the files of snapshots."""
+OF_DRIVER = {SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, FACTS}
+"""Types that the log passes on to its driver, which has the files of snapshots, and judges the cell's health."""
 
 # --- rules for a frame that a replica of the cell has sent
 OF_SENDER = {PREVOTE, PROPOSE, ACCEPT, HEARTBEAT}

@@ -20,6 +20,8 @@ LEVEL_GENERATIONS = 2
 """a directory of level 1 never outranks a majority by its generation, since 0.1.0 may have restored it"""
 LEVEL_CHANGES = 2
 """in a MultiOp and in a batch, only the first change in place of a long value counts all of it"""
+LEVEL_FACTS = 2
+"""replicas tell each other the facts about their health"""
 LEVEL_PARTS = 2
 """a long forwarded request travels in parts"""
 LEVEL_NUMBERS = 2

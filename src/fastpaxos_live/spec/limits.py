@@ -66,6 +66,7 @@ KEYS_SLOTS_MAX = 128 << 10  # KEYS takes steps in a larger table, or fails in a 
 KEYS_BYTES_MAX = 4 << 20  # ... and the same for longer keys. RANDOMKEY visits no more slots, either
 RANDOM_KEYS = 16  # RANDOMKEY chooses among this many neighbours: the first alone is biased by the gap before it
 LCS_WORK_MAX = 4 << 20  # product of the lengths of two values that LCS compares: some milliseconds
+OUTAGE_BYTES_MAX = 512  # of the error for a request that finds no master
 STALLED_BYTES_MAX = 64 << 10  # read ahead from a client whose request must wait
 FLIGHT_BYTES_MAX = 16 << 20  # log entries in flight: a promise must be able to carry them over one channel
 HOOKED_READS_MAX = 64  # reads of one client queued behind its own writes: they are answered without a pause

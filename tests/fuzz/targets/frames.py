@@ -17,6 +17,7 @@ from fastpaxos_live.spec.formats import (
     COMPARE,
     ENTRY,
     EPOCH,
+    FACTS,
     FETCH,
     FETCHED,
     HEARTBEAT,
@@ -94,7 +95,7 @@ def conversations() -> list[bytes]:
             (HEARTBEAT_ACK, OWN, 0),
             (NACK, OWN, 0), (PREVOTE_REPLY, OWN, OWN), (PROMISE, OWN, WALL_MS), (REJECT, OWN, OWN), (FETCH, 0, 0),
             (FETCHED, 0, 0), (STREAM_RESET, 0, 1), (SNAPSHOT_FETCH, 0, 0), (COMPARE, 0, 1), (SNAPSHOT_TURN, 0, 1),
-            (RELEASE, OTHER, 1), (PAUSE, OTHER, 1000), (STREAM_WATCHES, 0, 1),
+            (RELEASE, OTHER, 1), (PAUSE, OTHER, 1000), (STREAM_WATCHES, 0, 1), (FACTS, 0, 1),
         )
     ]  # fmt: skip
     forward = frame(STREAM_DATA, extra=1, flags=2, instance=1, payload=b"GET key\r\n")

@@ -175,6 +175,11 @@ cdef class Replica(LogInterface):
     def limit_memory(self, uint64_t size):
         self.state.settings.memory_bytes_max = size or <uint64_t>INSTANCE_MAX
 
+    def explain_outage(self, bytes error not None):
+        if len(error) >= OUTAGE_BYTES_MAX:
+            raise ValueError("the error is too long")
+        memcpy(self.state.outage, <const char *>error, len(error) + 1)
+
     def refuse_requests(self):
         self.state.stopping = True
 

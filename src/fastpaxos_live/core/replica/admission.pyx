@@ -94,7 +94,7 @@ cdef bint replica_route(ReplicaState *replica, Client *c) noexcept nogil:
     if master:
         return replica_forward(replica, c, master)
     if replica.masterless and replica.now - replica.masterless > replica.settings.wait_master_us:
-        return replica_refuse(replica, c, ERR_NO_MASTER)
+        return replica_refuse(replica, c, <const char *>replica.outage if replica.outage[0] else ERR_NO_MASTER)
     client_push(&replica.waiting, c)
     return False
 

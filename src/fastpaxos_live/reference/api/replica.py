@@ -3,7 +3,7 @@
 from typing import Any
 
 from ... import _api
-from ...spec.limits import INLINE_BYTES_MAX, INSTANCE_MAX, SESSIONS_AT, STALLED_BYTES_MAX
+from ...spec.limits import INLINE_BYTES_MAX, INSTANCE_MAX, OUTAGE_BYTES_MAX, SESSIONS_AT, STALLED_BYTES_MAX
 from ..replica import connection as machine
 from ..replica.client import IN_READY, IN_TOUCHED, Client
 from ..replica.state import ReplicaState
@@ -127,6 +127,11 @@ class Replica(LogInterface, ReplicaState):
 
     def limit_memory(self, size: int) -> None:
         self.admission.memory_max = size or INSTANCE_MAX
+
+    def explain_outage(self, error: bytes) -> None:
+        if len(error) >= OUTAGE_BYTES_MAX:
+            raise ValueError("the error is too long")
+        self.admission.outage = error
 
     def refuse_requests(self) -> None:
         self.requests.is_stopping = True

@@ -65,6 +65,7 @@ class Admission:
         self.memory_max = config.get("memory_bytes_max", 0) or INSTANCE_MAX  # for the store
         self.refused_memory = 0  # requests
         self.masterless = 0  # since when no master is known; 0: one is known
+        self.outage = b""  # the driver's error in place of ERR_NO_MASTER
         self.admitted_at = 0  # when a request last got into the open batch
 
     # --- 1. after parsing
@@ -118,7 +119,7 @@ class Admission:
         if master := self._remote_master(client):
             return self.forwarding.forward(client, master)
         if self.masterless and self.clock.now - self.masterless > self.config["wait_master_us"]:
-            return self.refuse(client, ERR_NO_MASTER)
+            return self.refuse(client, self.outage or ERR_NO_MASTER)
         self.scheduler.waiting.append(client)
         return False
 
