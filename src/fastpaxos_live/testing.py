@@ -261,6 +261,10 @@ class Cell:
         """Return the configuration with which replica i is started; a subclass may give each replica another one."""
         return self.config
 
+    def name_of(self, i: int) -> str:
+        """Return the name under which replica i is started."""
+        return f"r{i}"
+
     def log(self, i: int) -> Path:
         """Return the file with everything that replica i printed."""
         return self.directory / f"r{i}.log"
@@ -271,7 +275,7 @@ class Cell:
         """Start these replicas, or all. At its first start, a replica's empty directory is formatted for a new cell."""
         for i in ids or self.ids:
             command = [sys.executable, "-m", "fastpaxos_live", "serve", "--config", str(self.config_of(i))]
-            command += ["--name", f"r{i}", "--core", self.core]
+            command += ["--name", self.name_of(i), "--core", self.core]
             command += ["--with-parent"] if self._with_parent else []
             self.data(i).mkdir(exist_ok=True)
             if i not in self._begun and not any(self.data(i).iterdir()):

@@ -5,7 +5,9 @@ from typing import Any
 
 import pytest
 from rich.console import Console
+from tests.kit import ROOT
 
+from fastpaxos_live.cli.doctor import CHECK_OF, diagnosis
 from fastpaxos_live.cli.health import confirmed
 from fastpaxos_live.cli.query import Info, Member, info_of, members_of, parse_info
 from fastpaxos_live.cli.status import cell_table, report
@@ -163,17 +165,17 @@ def sound(**changes: object) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize(
-    ("changes", "problem"),
+    ("changes", "said"),
     [
-        ({"disk_full": 1}, "the disk of r3 is full"),
-        ({"disk_stalled_ms": 1500}, "the disk of r3 is stalled"),
-        ({"not_ready_reason": "stopping"}, "r3 is not ready: stopping"),
-        ({"master": ""}, "r3 does not follow r1"),
-        ({"connected_replicas": "r1,r3"}, "r2 and r3 are not connected"),
+        ({"disk_full": 1}, ["tolerates 0 of 1 failures", "the disk of r3 is full"]),
+        ({"disk_stalled_ms": 1500}, ["tolerates 0 of 1 failures", "the disk of r3 is stalled"]),
+        ({"not_ready_reason": "stopping"}, ["r3 is not ready: stopping"]),
+        ({"master": ""}, ["r3 does not follow r1"]),
+        ({"connected_replicas": "r1,r3"}, ["tolerates 0 of 1 failures", "r2 and r3 are not connected"]),
     ],
 )
-def test_a_replica_knows_what_its_master_does_not(changes: dict[str, object], problem: str) -> None:
-    assert (sound(**changes)["health"], sound(**changes)["problems"]) == ("degraded", [problem])
+def test_a_replica_knows_what_its_master_does_not(changes: dict[str, object], said: list[str]) -> None:
+    assert (sound(**changes)["health"], sound(**changes)["problems"]) == ("degraded", said)
 
 
 def test_a_master_without_its_lease_does_not_serve() -> None:
@@ -231,3 +233,58 @@ def test_a_rebuild_that_can_never_end_names_the_way_out() -> None:
     assert "fastpaxos-live recover" in hints(info(1), second, third)
     assert hints(info(1), second, None) == ""  # the one that is down may have its data
     assert hints(info(1, "master"), second, third) == ""  # after `recover`
+
+
+NEW = {"fastpaxos_version": "0.2.0", "level": 2, "level_needed": 2, "level_supported": 2, "instance_applied": 10}
+
+
+def cause(kind: str, severity: str, replicas: str, said: str) -> Info:
+    line = f"cause1:kind={kind},severity={severity},replicas={replicas},text={said},remedy=do this"
+    return parse_info(line.encode())
+
+
+def told(**master: object) -> dict[str, Any]:
+    """Return the report of a cell at level 2 whose master has these fields."""
+    fields = NEW | {"host_failures_tolerated": 1} | master
+    return report("test", MEMBERS, [info(1, "master", **fields), info(2, **NEW), info(3, **NEW)])
+
+
+def failed(result: dict[str, Any]) -> dict[str, str]:
+    return {check["name"]: check["result"] for check in diagnosis(result)["checks"] if check["result"] != "ok"}
+
+
+def test_the_number_comes_with_its_causes_and_their_remedies() -> None:
+    result = told(failures_tolerated=0, **cause("lagging", "problem", "r3", "r3 lags"))
+    assert shown(result, 200)[-2:] == ["! tolerates 0 of 1 failures: r3 lags", "-> r3: do this"]
+    assert failed(result) == {"voters": "failed"}
+
+
+@pytest.mark.parametrize(("severity", "checks"), [("warning", {"hosts": "failed"}), ("note", {})])
+def test_only_the_doctor_fails_for_a_warning_and_nobody_for_a_note(severity: str, checks: dict[str, str]) -> None:
+    result = told(host_failures_tolerated=0, **cause("shared_host", severity, "r1 r2", "r1 and r2 share a host"))
+    assert (result["health"], failed(result), diagnosis(result)["ok"]) == ("healthy", checks, not checks)
+    lines = shown(result, 200)
+    assert lines[0].endswith("1 of 1 failures of processes, 0 of hosts") and "share a host" in lines[-1]
+
+
+def test_at_level_1_each_replica_speaks_for_its_own_disk() -> None:
+    old = NEW | {"level": 1, "level_needed": 1}
+    slow = info(3, **old, **cause("slow_disk", "warning", "r3", "slow"))
+    result = report("test", MEMBERS, [info(1, "master", **old), info(2, **old), slow])
+    assert failed(result) == {"hosts": "unknown", "disks": "failed", "clocks": "unknown", "versions": "failed"}
+
+
+def test_a_learner_is_listed_and_neither_counts_nor_degrades() -> None:
+    members = [*MEMBERS, Member("r4", Address("127.0.0.1", 7004), "p4", "a4", "learner")]
+    voters = [info(1, "master", **NEW, heard="r1,r2,r3,r4"), info(2, **NEW), info(3, **NEW)]
+    up, down = (report("test", members, [*voters, each]) for each in (info(4, **NEW, voting=0, incarnation=0), None))
+    assert (up["failures_configured"], shown(up, 200)[-1].split()[2]) == (1, "learner")
+    assert confirmed(told(), up)["health"] == confirmed(up, down)["health"] == "healthy"
+    promoted = report("test", [*MEMBERS, members[3]._replace(standing="voter")], [*voters, info(4, **NEW)])
+    assert confirmed(up, promoted)["problems"] == ["r4 has just become a voter"]
+
+
+def test_each_documented_cause_belongs_to_a_check_of_the_doctor() -> None:
+    table = (ROOT / "docs/health.md").read_text().partition("| severity | kind |")[2].partition("\n\n")[0]
+    kinds = {kind for row in table.splitlines()[2:] for kind in re.findall("`(.*?)`", row.split("|")[2])}
+    assert kinds == CHECK_OF.keys() - {"no_master", "replica"}  # which only show from outside

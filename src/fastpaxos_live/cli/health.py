@@ -43,8 +43,13 @@ def confirmed(first: Report, second: Report) -> Report:
     master, problems = _master(first), []
     if (second["master"], _master(second)["epoch"]) != (first["master"], master["epoch"]):
         problems.append(f"{second['master']} has just become master")
-    for before, row in zip(first["replicas"], second["replicas"], strict=True):
-        if row["pid"] != before["pid"]:
+    pids = {row["name"]: row["pid"] for row in first["replicas"] if row["standing"] != "learner"}
+    for row in second["replicas"]:
+        if row["standing"] == "learner":
+            continue
+        if row["name"] not in pids:
+            problems.append(f"{row['name']} has just become a voter")
+        elif row["pid"] != pids[row["name"]]:
             problems.append(f"{row['name']} has just restarted")
         elif (lag := master["instance_committed"] - row["instance_applied"]) > 0:
             problems.append(f"{row['name']} lags by at least {lag} instances")

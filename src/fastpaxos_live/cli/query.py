@@ -20,6 +20,7 @@ TIMEOUT_S = 2.0
 # INFO fields that are text even if they are digits
 NAMES = {"cell", "cell_id", "replica", "master", "active_replicas", "heard", "lagging", "connected_replicas"}
 NUMBER = re.compile("-?[0-9]+")
+RECORD = re.compile("(member|cause)[0-9]+")  # INFO fields that consist of key=value
 ADMIN_URL = re.compile(r"\s*http://([^/]*)(?:/status|/)?\s*", re.IGNORECASE)
 FIRST_VERSION = "0.1.0"  # its /status does not state one
 LEVELS = ("level", "level_needed", "level_supported")
@@ -31,12 +32,18 @@ ADDRESS_HELP = "A replica's client address, or a comma-separated list; the first
 
 
 class Member(NamedTuple):
-    """A replica as listed in the cell's configuration."""
+    """A replica as listed in INFO."""
 
     name: str
     client: Address
     peer: str
     admin: str
+    standing: str = "voter"  # or "returning" after a recovery, or "learner"
+
+    @property
+    def is_voter(self) -> bool:
+        """Whether the cell is meant to count on it."""
+        return self.standing != "learner"
 
 
 class Asker:
@@ -147,6 +154,7 @@ class Survey:
         """Return the cell's name, its members, and INFO of each. Raises as `Asker.ask_any` does.
 
         If the address is that of a tunnel, another cell may have the members' addresses here: that is an error.
+        The members are those that the master lists, or else the replica that has applied most.
         """
         first = self._first = self._first or self._asker.ask_any(self._address)
         members = members_of(first)
@@ -156,6 +164,12 @@ class Survey:
             self._first = None
             raise CommandFailed(
                 f"another cell named {first['cell']} has the addresses of the members that {self._address} lists")
+        own = [info for info in infos if info and "members" in info and info["cell_id"] == first["cell_id"]]
+        newest = find_master(own) or max(own, key=lambda info: info["instance_applied"], default=first)
+        if members_of(newest) != members:
+            first = self._first = newest
+            members = members_of(first)
+            infos = self._asker.ask_all(members)
         return str(first["cell"]), members, infos
 
 
@@ -210,8 +224,10 @@ def info_of(status: dict[str, Any]) -> Info:
         "master": status.get("master") or "",
         "fastpaxos_version": status.get("version", FIRST_VERSION),
     }
-    optional = ("disk_full", "disk_stalled_ms", "not_ready_reason", *LEVELS)
+    optional = ("disk_full", "disk_stalled_ms", "not_ready_reason", "host_failures_tolerated", "quorum", *LEVELS)
     info |= {name: status[name] for name in optional if name in status}
+    for number, cause in enumerate(status.get("causes", ()), 1):
+        info[f"cause{number}"] = cause | {"replicas": " ".join(cause["replicas"])}
     if "linked" in status:
         info["connected_replicas"] = ",".join(status["linked"])
     if members := status.get("members"):
@@ -227,7 +243,7 @@ def parse_info(text: bytes, **_: Any) -> Info:
         name, colon, value = line.partition(":")
         if not colon or name.startswith("#"):
             continue
-        if name.removeprefix("member").isdigit():
+        if RECORD.fullmatch(name):
             info[name] = dict(part.partition("=")[::2] for part in value.split(","))
         else:
             info[name] = int(value) if name not in NAMES and NUMBER.fullmatch(value) else value
@@ -240,10 +256,19 @@ def members_of(info: Info) -> list[Member]:
     for number in range(1, int(info["members"]) + 1):
         fields = info[f"member{number}"]
         client = parse_address(str(fields["client"]))
-        members.append(
-            Member(str(fields["name"]), client, str(fields["peer"]), str(fields["admin"]))
-        )
+        standing = str(fields.get("standing", "voter"))
+        members.append(Member(str(fields["name"]), client, str(fields["peer"]), str(fields["admin"]), standing))
     return members
+
+
+def causes_of(info: Info) -> list[dict[str, Any]]:
+    """Return the causes in one replica's INFO, as `/status` has them."""
+    records = [fields for name, fields in info.items() if name.startswith("cause") and isinstance(fields, dict)]
+    return [
+        {key: str(fields.get(key, "")) for key in ("kind", "severity", "text", "remedy")}
+        | {"replicas": str(fields.get("replicas", "")).split()}
+        for fields in records
+    ]
 
 
 def find_master(infos: Sequence[Info]) -> Info | None:

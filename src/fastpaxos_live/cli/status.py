@@ -4,6 +4,7 @@ import json
 from collections.abc import Sequence
 from contextlib import closing
 from functools import partial
+from itertools import combinations
 from typing import Annotated, Any
 
 import typer
@@ -12,16 +13,28 @@ from rich.console import Console, ConsoleOptions, Group, RenderResult
 from rich.table import Table
 from rich.text import Text
 
+from ..host.tolerance import NOTE, PROBLEM, survived
 from ..server.readiness import WAITS
+from ..spec.levels import LEVEL_FACTS
 from ..text import escape
 from . import health
 from .choices import seconds_option
 from .errors import CommandFailed
-from .query import FIRST_VERSION, LEVELS, Asker, Info, Member, Survey, find_master
+from .query import FIRST_VERSION, LEVELS, Asker, Info, Member, Survey, causes_of, find_master
 from .terminal import number_text, output
 
 DEFAULT = "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003"  # the default addresses of `up`
 LAG_INSTANCES = 1000  # a replica that lags the master by more than this is a problem
+TOLERATES, NO_MASTER = "tolerates", "no master"  # how two problems begin
+# The causes that a replica knows of itself, also at a level at which it can't tell its peers.
+FIRST_HAND = {
+    "stopping", "disk_stalled", "disk_full", "disk_overdue", "rebuilding", "slow_disk", "diverged", "volatile",
+}  # fmt: skip
+
+ADDRESS = typer.Argument(
+    metavar="[HOST:PORT]",
+    help="A replica's client address, a comma-separated list, or an admin address as http://HOST:PORT.",
+)
 
 ROLE_STYLES = {"master": "bold green", "candidate": "yellow", "down": "bold red"}
 AT_LEFT = ("name", "client", "role", "voting", "version")
@@ -30,20 +43,14 @@ GAP = 2  # between two columns
 
 
 def status(
-    address: Annotated[
-        str,
-        typer.Argument(
-            metavar="[HOST:PORT]",
-            help="A replica's client address, a comma-separated list, or an admin address as http://HOST:PORT.",
-        ),
-    ] = DEFAULT,
+    address: Annotated[str, ADDRESS] = DEFAULT,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
     check: Annotated[
         bool, typer.Option("--check", help="Let the exit code say whether the cell serves with its full tolerance.")
     ] = False,
     wait: Annotated[float | None, seconds_option("Repeat --check until it passes, for at most this long.", 0)] = None,
 ) -> None:
-    """Show the replicas of a cell, how many failures it tolerates, and any problems.
+    """Show the replicas of a cell, how many failures it tolerates, and why not more.
 
     Exit code 1 means that no replica answered. With --check or --wait, 0 means that the cell serves and has no problem,
     3 that it serves but has one, and 1 that it does not serve. A narrow terminal gets fewer columns.
@@ -55,7 +62,8 @@ def status(
     if as_json:
         print(json.dumps(result, indent=2))
     elif result["replicas"]:
-        output().print(cell_table(result))
+        console = output()
+        console.print(cell_table(result), soft_wrap=not console.is_terminal)
     else:
         raise CommandFailed(result["problems"][0])
     if is_checked:
@@ -72,48 +80,77 @@ def look(cell: Survey) -> dict[str, Any]:
 
 def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -> dict[str, Any]:
     """Return the JSON of `status`: the cell, its replicas, and its problems."""
-    problems = []
-    answers: list[Info | None] = []
-    for member, info in zip(members, infos, strict=True):
-        if info is None:
-            problems.append(f"{member.name} ({member.client}) does not answer")
-        elif (str(info["cell"]), str(info["replica"])) != (cell, member.name):
-            problems.append(
-                f"{member.client} is replica {info['replica']} of cell {info['cell']}, "
-                f"not {member.name} of {cell}"
-            )
-            info = None
-        answers.append(info)
-    up = {member.name: info for member, info in zip(members, answers, strict=True) if info}
-    master = find_master(list(up.values()))
-    tolerated = int(master["failures_tolerated"]) if master else 0
-    configured = (len(members) - 1) // 2
+    answers = [info if info and not silence(cell, member, info) else None
+               for member, info in zip(members, infos, strict=True)]  # fmt: skip
+    # The cell does not count on a learner, so its troubles are only among the causes.
+    voters = [(member, info) for member, info in zip(members, answers, strict=True) if member.is_voter]
+    up = {member.name: info for member, info in voters if info}
+    master = find_master([info for info in answers if info])
+    causes = gather_causes(up, master)
+    tolerated, configured = tolerance(up, master, len(voters)) if master else 0, (len(voters) - 1) // 2
     serves = master is not None and master.get("lease_held", True)
-    if master is None:
-        problems.append("no master")
-    elif not serves:
-        problems.append(f"{master['replica']} has lost its lease")
-    elif tolerated < configured:
-        problems.append(f"tolerates {tolerated} of {configured} failures")
-    problems += [
-        problem
-        for member, info in zip(members, answers, strict=True)
-        if info
-        for problem in replica_problems(member, info, master)
-    ]
-    problems += id_problems(list(up.values()), master) + link_problems(up)
+    reasons = [cause["text"] for cause in causes if cause["severity"] == PROBLEM]
+    problems = [
+        said for member, info in zip(members, infos, strict=True)
+        if member.is_voter and (said := silence(cell, member, info))
+    ]  # fmt: skip
+    verdict = (
+        NO_MASTER if master is None else f"{master['replica']} has lost its lease" if not serves
+        else f"{TOLERATES} {tolerated} of {configured} failures" if tolerated < configured else "")
+    problems += [f"{verdict}: {'; '.join(reasons)}" if reasons else verdict] if verdict else reasons
+    seen = [problem for member, info in voters if info for problem in replica_problems(member, info, master)]
+    seen += id_problems(list(up.values()), master) + link_problems(up)
+    problems += [problem for problem in seen if problem not in reasons]
     rows = [replica_row(member, info, master) for member, info in zip(members, answers, strict=True)]
+    of_hosts = master.get("host_failures_tolerated") if master else 0
     return {
         "cell": cell,
         "master": str(master["replica"]) if master else None,
         "health": health.UNAVAILABLE if not serves else health.DEGRADED if problems else health.HEALTHY,
         "failures_tolerated": tolerated,
         "failures_configured": configured,
+        "host_failures_tolerated": min(of_hosts, tolerated) if isinstance(of_hosts, int) else None,
         "level": max((row["level"] for row in rows if row["level"]), default=None),
         "problems": problems,
-        "hints": hints(rows, has_master=master is not None) + loss_hints(answers, master),
+        "causes": causes,
+        "hints": hints(rows, has_master=master is not None) + loss_hints([info for _, info in voters], master),
         "replicas": rows,
     }
+
+
+def silence(cell: str, member: Member, info: Info | None) -> str:
+    """Return why that is no answer of this member, or ""."""
+    if info is None:
+        return f"{member.name} ({member.client}) does not answer"
+    if (str(info["cell"]), str(info["replica"])) != (cell, member.name):
+        return f"{member.client} is replica {info['replica']} of cell {info['cell']}, not {member.name} of {cell}"
+    return ""
+
+
+def gather_causes(up: dict[str, Info], master: Info | None) -> list[dict[str, Any]]:
+    """Return the causes that the master knows, or else the replica with the most connections."""
+    judge = master or max(up.values(), key=lambda info: info.get("connected_replicas", "").count(","), default=None)
+    if judge is None:
+        return []
+    causes = causes_of(judge)
+    if judge.get("level", 1) < LEVEL_FACTS:
+        causes += [
+            cause for name, info in up.items() if info is not judge for cause in causes_of(info)
+            if cause["kind"] in FIRST_HAND and cause["replicas"] == [name]
+        ]  # fmt: skip
+    return causes
+
+
+def tolerance(up: dict[str, Info], master: Info, voters: int) -> int:
+    """Return the master's number. At level 1 it knows neither its followers' disks nor their links, which INFO has."""
+    stated = master["failures_tolerated"] if isinstance(master["failures_tolerated"], int) else 0
+    if master.get("level", 1) >= LEVEL_FACTS:
+        return stated
+    names = sorted({*master["heard"].split(",")} - {*master.get("lagging", "").split(",")})
+    sound = [name for name in names if not any(up.get(name, {}).get(key) for key in ("disk_full", "disk_stalled_ms"))]
+    lacking = missing_links(up)
+    cut = [(one, other) for one, other in combinations(range(len(sound)), 2) if (sound[one], sound[other]) in lacking]
+    return min(stated, survived([[at] for at in range(len(sound))], cut, master.get("quorum", voters // 2 + 1)))
 
 
 def id_problems(up: list[Info], master: Info | None) -> list[str]:
@@ -130,16 +167,20 @@ def waits_to_begin(info: Info) -> bool:
     return str(info.get("not_ready_reason")).startswith(WAITS)
 
 
-def link_problems(up: dict[str, Info]) -> list[str]:
-    """Return the missing connections. Two followers need theirs only once the master fails."""
+def missing_links(up: dict[str, Info]) -> set[tuple[str, str]]:
+    """Return the pairs that are not connected, each in the order of their names."""
     up = {name: info for name, info in up.items() if not waits_to_begin(info)}
-    pairs = {
-        " and ".join(sorted((name, other)))
+    return {
+        (min(name, other), max(name, other))
         for name, info in up.items()
         if "connected_replicas" in info
         for other in up.keys() - info["connected_replicas"].split(",")
     }
-    return [f"{pair} are not connected" for pair in sorted(pairs)]
+
+
+def link_problems(up: dict[str, Info]) -> list[str]:
+    """Return the missing connections. Two followers need theirs only once the master fails."""
+    return [f"{one} and {other} are not connected" for one, other in sorted(missing_links(up))]
 
 
 def hints(rows: Sequence[dict[str, Any]], *, has_master: bool) -> list[str]:
@@ -201,6 +242,7 @@ def replica_row(member: Member, info: Info | None, master: Info | None) -> dict[
         "client": str(member.client),
         "peer": member.peer,
         "admin": member.admin,
+        "standing": member.standing,
     }
     if info is None:
         keys = ("sequence_number", "epoch", "instance_committed", "instance_applied")
@@ -246,13 +288,31 @@ class Columns:
         yield table
 
 
+def title(report: dict[str, Any]) -> str:
+    """Return the first line. It tells of hosts only where fewer of them may fail than of the replicas."""
+    tolerated, of_hosts = report["failures_tolerated"], report.get("host_failures_tolerated")
+    return (
+        f"cell {report['cell']}: master {report['master'] or 'none'}, "
+        f"tolerates {tolerated} of {report['failures_configured']} failures"
+        + (f" of processes, {of_hosts} of hosts" if of_hosts is not None and of_hosts < tolerated else "")
+    )
+
+
+def advice(causes: Sequence[dict[str, Any]]) -> list[Text]:
+    """Return the lines below the problems: what to do about them, and the lesser causes."""
+    lines = []
+    for cause in causes:
+        if cause["severity"] == PROBLEM:
+            lines.append(Text(text(f"-> {' and '.join(cause['replicas']) or 'the cell'}: {cause['remedy']}")))
+        elif cause["severity"] == NOTE:
+            lines.append(Text(text(cause["text"]), "dim"))
+        elif cause["kind"] != "version":  # a hint says that
+            lines.append(Text(text(f"{cause['severity']}: {cause['text']} -> {cause['remedy']}")))
+    return lines
+
+
 def cell_table(report: dict[str, Any], rates: dict[str, float] | None = None) -> Group:
     """Return the result of `report` as a table; `rates` are operations/s by replica name."""
-    tolerated, configured = report["failures_tolerated"], report["failures_configured"]
-    title = (
-        f"cell {report['cell']}: master {report['master'] or 'none'}, "
-        f"tolerates {tolerated} of {configured} failures"
-    )
     columns: dict[str, list[Text]] = {}
     for row in report["replicas"]:
         for heading, value in _values(row, rates).items():
@@ -260,14 +320,14 @@ def cell_table(report: dict[str, Any], rates: dict[str, float] | None = None) ->
             columns.setdefault(heading, []).append(Text(text(value), style))
     problems = [Text(f"! {text(problem)}", "yellow") for problem in report["problems"]]
     notes = [Text(text(hint)) for hint in report.get("hints", ())]
-    return Group(Text(text(title)), Columns(columns), *problems, *notes)
+    return Group(Text(text(title(report))), Columns(columns), *problems, *advice(report.get("causes", ())), *notes)
 
 
 def _values(row: dict[str, Any], rates: dict[str, float] | None) -> dict[str, object]:
     values = {
         "name": row["name"],
         "client": row["client"],
-        "role": row["role"],
+        "role": "learner" if (row.get("standing"), row["role"]) == ("learner", "replica") else row["role"],
         "seqno": number_text(row["sequence_number"]),
         "epoch": row["epoch"],
         "committed": row["instance_committed"],

@@ -21,13 +21,14 @@ from ..disk.startup import SMALLER, Load, R, Started, start_up
 from ..disk.transfer import Part
 from ..peers.handshake import COUNTER_SHIFT, Greeter, Terms
 from ..peers.seats import Membership, Seat
-from ..spec.formats import SNAPSHOT_TURN
+from ..spec.formats import FACTS, SNAPSHOT_TURN
 from ..spec.levels import LEVEL_MAX
 from .context import Context
 from .exits import Fatal, LevelUnsupported, MustRebuild
 from .faults import MemoryFaults
 from .following import Following, check_member
 from .headroom import Headroom
+from .health import Health
 from .limits import HostLimits
 from .rebuild import keep_notes, load_notes, log_if_rebuilding, watch_rebuild
 from .roster import Roster, recall
@@ -126,6 +127,7 @@ class Host:
         self.transfers = Transfers(context)
         self.files = SnapshotFiles(context, self.transfers.pinned)
         self.faults = MemoryFaults(context)
+        self.health = Health(context, self.notes)
         self._turns = Turns(context)
         return started
 
@@ -154,6 +156,8 @@ class Host:
             self._recording.append(context.spawn(watch_rebuild, context))
         self.faults.start()
         application.start()
+        if isinstance(application, Snapshots):  # a bare log has no status, and nobody to ask for it
+            self.health.start(lease_us)
         self.transfers.start()
         context.replica.start(runtime.boot_us(), runtime.wall_ms())
 
@@ -164,6 +168,8 @@ class Host:
             part = Part._make(fields)
             if type == SNAPSHOT_TURN:
                 self._turns.on_frame(peer, bool(part.offset))
+            elif type == FACTS:
+                self.health.on_frame(peer, part)
             else:
                 self.transfers.on_frame(peer, type, part)
 

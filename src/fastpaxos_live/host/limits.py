@@ -50,6 +50,11 @@ class HostLimits:
     pin_growth_bytes: int = 4 << 30  # ... until the log has grown by this much, besides a multiple of its size
     fetch_bytes: int = FETCH_BYTES  # a full read of the log for catch-up
 
+    # --- facts about health (health.py)
+    facts_check_s: float = 0.1  # between two checks whether they have changed
+    facts_s: float = 0.95  # until they are sent again in any case, at the next check
+    facts_age_s: float = 3.0  # for which they count: an echo may be two periods old before the next one arrives
+
     # --- life cycle
     vote_check_s: float = 0.5  # between two checks whether a rebuild is complete, or a memory fault is explained
     progress_s: float = 10.0  # between two log lines about a rebuild or a transfer

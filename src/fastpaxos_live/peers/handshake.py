@@ -162,6 +162,11 @@ class Handshake:
         """Whether the other side has proved that it knows the secret."""
         return len(self._expected) <= (0 if self._calls else 1)
 
+    @property
+    def is_proof_refused(self) -> bool:
+        """Whether an end of the connection at this point means that the other side has another secret."""
+        return self._calls and self._expected == [HELLO]
+
     def begin(self) -> bytes:
         """Return the first bytes to send, if any."""
         return short_frame(CHALLENGE, self._nonce) if self._calls else b""

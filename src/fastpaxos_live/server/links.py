@@ -305,6 +305,8 @@ class Links:
             except ConnectionError:  # the peer closed the connection with unread data
                 data = b""
             if not data:
+                if handshake.is_proof_refused:
+                    self._greeter.refusals.add("", 0, place, handshake.end_text())
                 raise OSError(handshake.end_text())
             try:
                 said = handshake.feed(data)

@@ -48,6 +48,7 @@ from .monitors import FullMemory, SlowDisk
 from .restart import STOPS, Restart
 from .runtime import AsyncioRuntime
 from .signals import Stopped, StopRequest, survive_signals
+from .site import site_of
 from .sockets import Listener, address_text, raise_file_limit
 from .systemd import Notifier
 
@@ -217,7 +218,8 @@ class Process:
             RowLog(self.loop, replica), SlowDisk(self.loop, replica, config.lease.replica_ms),
             FullMemory(self.loop, replica))
         greeter = host.greeter(cell_terms(config, secret))
-        self.readiness.awaited = greeter.awaited
+        self.readiness.awaited, self.readiness.assess = greeter.awaited, host.health.assessment
+        host.health.site = site_of(me)
         self.changes = Changes(replica, self.readiness, me.id)
         self._config, self._replica = config, replica
         self.commands.context.roster = host.roster
@@ -330,7 +332,7 @@ class Process:
 
     async def _end_service(self) -> None:
         # Answers the clients and closes all connections, unless something is wrong with the replica.
-        self.readiness.is_stopping = True
+        self.readiness.is_stopping = self.host.health.is_stopping = True
         self._drain = Drain(self.host.context, self.lease_us)
         self.listener.accept_waiting()
         self.listener.close()

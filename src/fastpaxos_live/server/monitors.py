@@ -5,11 +5,11 @@ import asyncio
 import structlog
 
 from .._api import ReplicaDriver
+from ..host.tolerance import LEASE_SYNCS as LEASE_SYNCS
 from .memory import PROCESS_BYTES, memory_bytes
 
 CHECK_S = 1.0  # between two checks of the memory
 CALM_S = 60.0  # without a refused write, until the memory counts as free again
-LEASE_SYNCS = 6  # a lease should last this many syncs, since each election needs several
 FIRST_S = 1.0  # until the first check of the disk: by then the replica has written something
 AGAIN_S = 60.0
 

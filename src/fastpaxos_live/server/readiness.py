@@ -4,6 +4,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from .._api import ReplicaDriver, Status
+from ..host.tolerance import Assessment
 from .config import CellConfig
 
 WAITS = "a new cell waits for"
@@ -11,13 +12,14 @@ WAITS = "a new cell waits for"
 
 @dataclass(slots=True)
 class Readiness:
-    """The facts of one replica that its status lacks. The process sets the last three."""
+    """The facts of one replica that its status lacks. The process sets all but the first two."""
 
     replica: ReplicaDriver
     cell: CellConfig
     awaited: Callable[[], list[int]] = list  # as `peers.handshake.Greeter.awaited`
     is_stopping: bool = False
     is_learner: bool = False
+    assess: Callable[[], Assessment] | None = None  # as `host.health.Health.assessment`
 
     def why_not(self, status: Status) -> str:
         """Return `why_not_ready` for the replica's present status."""

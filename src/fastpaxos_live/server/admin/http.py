@@ -24,7 +24,7 @@ from ... import __version__
 from ..._api import ReplicaDriver
 from ...disk.files import Directory, File
 from ...disk.snapshots import snapshot_name, snapshots
-from ..commands.info import ALIASES, failures_tolerated, state_checksum
+from ..commands.info import ALIASES, STANDINGS, assessment_of, state_checksum
 from ..config import CellConfig
 from ..edge.interface import EdgeFailed
 from ..listening import binding
@@ -268,13 +268,16 @@ class Admin(HttpServer):
 
     def ready(self) -> Answer:
         """Answer 200 while the cell can count on this replica, else 503 with the reason."""
-        reason = self.readiness.why_not(self.replica.status())
-        return (503, f"{reason}\n") if reason else (200, "ok\n")
+        status = self.replica.status()
+        if not (reason := self.readiness.why_not(status)):
+            return 200, "ok\n"
+        outage = assessment_of(status, self.cell, self.readiness.assess).outage
+        return 503, f"{reason}: {outage}\n" if outage else f"{reason}\n"
 
     def status(self) -> dict[str, Any]:
         """Return the replica's status, with names instead of ids."""
         status = self.replica.status()
-        name_of = self.cell.name_of
+        name_of, verdict = self.cell.name_of, assessment_of(status, self.cell, self.readiness.assess)
         replicas, reason, levels = self.cell.replicas, self.readiness.why_not(status), self.replica.levels()
         fields: dict[str, Any] = {
             **status,
@@ -293,11 +296,14 @@ class Admin(HttpServer):
             "level_needed": levels.needed,
             "level_supported": levels.supported,
             "fsync": str(self.cell.fsync),
-            "failures_configured": len(self.cell.voters) - self.cell.quorum,
-            "failures_tolerated": failures_tolerated(status),
+            "failures_configured": verdict.configured,
+            "failures_tolerated": verdict.tolerated,
+            "host_failures_tolerated": verdict.hosts_tolerated,
+            "causes": [cause._asdict() for cause in verdict.causes],
             "cell_id": f"{self.cell.id:#018x}",
             "members": [
-                {"name": each.name, "client": str(each.client), "peer": str(each.peer), "admin": str(each.admin)}
+                {"name": each.name, "client": str(each.client), "peer": str(each.peer), "admin": str(each.admin),
+                 "standing": STANDINGS[each.standing]}
                 for each in replicas
             ],
             "process_id": os.getpid(),

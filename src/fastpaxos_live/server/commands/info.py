@@ -19,14 +19,16 @@ from ... import __version__
 from ..._api import Checks, Levels, Memory, Status
 from ..._api import Counts as CoreCounts
 from ...host.saving import Saving
+from ...host.tolerance import Assessment
 from ...spec.commands import COMMANDS
+from ...spec.formats import LEARNER, RETURNING, VOTER
 from ..config import CellConfig, ReplicaConfig
 from ..logging import lines_dropped
 from .cluster import shard_id
 from .context import Counters
 
 VERSION_OF_REDIS = "7.2.5"  # the version whose commands and texts this program follows
-UNKNOWN = "unknown"  # for fields that only the master knows
+UNKNOWN = "unknown"  # for fields that this replica can't know
 STATM_BYTES_MAX = 256
 AS_IN_REDIS = "As in Redis."
 CONSTANT = "Constant, for monitors that expect Redis's fields."
@@ -34,6 +36,8 @@ CONSTANT = "Constant, for monitors that expect Redis's fields."
 FIRST_LEVELS = Levels(1, 1, 1, [])  # for callers that were written before there were levels
 
 CONTAINERS = {name for name, command in COMMANDS.items() if command.subcommands and not command.core}
+
+STANDINGS = {VOTER: "voter", RETURNING: "returning", LEARNER: "learner"}
 
 MAY_LOSE = {
     "always": "nothing",
@@ -58,13 +62,18 @@ def statm() -> int:
 
 
 def failures_tolerated(status: Status) -> int | None:
-    """Return how many more replicas may fail right now; None if this replica can't know.
+    """Return how many more replicas may fail by the acknowledgements alone; None except at the master.
 
-    A follower that lags can't take the place of another one: writes would wait until it has caught up.
+    That is all that can be known of a replica without a host. `host.tolerance.assess` has the whole rule.
     """
     if status["role"] != "master":
         return None
     return max(0, len(status["heard"]) - len(status["lagging"]) - status["quorum"]) if status["serving"] else 0
+
+
+def assessment_of(status: Status, cell: CellConfig, assess: Callable[[], Assessment] | None) -> Assessment:
+    """Return the host's assessment, or without a host what the status alone shows."""
+    return assess() if assess else Assessment(failures_tolerated(status), len(cell.voters) - cell.quorum, None, ())
 
 
 @dataclass
@@ -83,6 +92,11 @@ class View:
     not_ready_reason: str = ""
     levels: Levels = FIRST_LEVELS
     failover: tuple[str, str] = ("no-failover", "")  # its state, and why the last one failed
+    assess: Callable[[], Assessment] | None = None  # that of the host
+
+    @cached_property
+    def assessment(self) -> Assessment:
+        return assessment_of(self.status, self.cell, self.assess)
 
     @cached_property
     def resident(self) -> int:
@@ -98,7 +112,7 @@ class View:
 
     @property
     def master(self) -> ReplicaConfig | None:
-        return self.cell.replicas[self.status["master"] - 1] if self.status["master"] else None
+        return self.cell.by_id(self.status["master"])
 
 
 Fields = dict[str, object]
@@ -200,9 +214,24 @@ def _keyspace(view: View) -> Fields:
 
 def _members(view: View) -> Fields:
     return {
-        f"member{member.id}": f"name={member.name},client={member.client},peer={member.peer},admin={member.admin}"
-        for member in view.cell.replicas
+        f"member{number}": (
+            f"name={member.name},client={member.client},peer={member.peer},admin={member.admin},"
+            f"standing={STANDINGS[member.standing]}")
+        for number, member in enumerate(view.cell.replicas, 1)
     }
+
+
+def _causes(view: View) -> Fields:
+    return {
+        f"cause{number}": (
+            f"kind={cause.kind},severity={cause.severity},replicas={' '.join(cause.replicas)},text={cause.text},"
+            f"remedy={cause.remedy}")
+        for number, cause in enumerate(view.assessment.causes, 1)
+    }
+
+
+def _known(number: int | None) -> object:
+    return UNKNOWN if number is None else number
 
 
 def _names(view: View, ids: list[int]) -> str:
@@ -364,21 +393,30 @@ cell_section = Section(
     Field("level", lambda v: v.levels.current, "The cell's level, at the last instance that this replica has applied."),
     Field("level_needed", lambda v: v.levels.needed,
           "The level that a program needs for this replica's directory: above `level` while that rises."),
-    Field("members", lambda v: len(v.cell.replicas), "The number of replicas."),
+    Field("members", lambda v: len(v.cell.replicas), "The number of replicas, learners included."),
     Field("quorum", lambda v: v.status["quorum"], "The number of replicas in a majority."),
     Field("fsync", lambda v: v.cell.fsync, "The fsync policy."),
     Field("fsync_may_lose", lambda v: MAY_LOSE[v.cell.fsync.kind],
           "The acknowledged writes that may be lost under this policy.", "fsync_gives_up"),
-    Field("failures_configured", lambda v: len(v.cell.replicas) - v.cell.quorum,
+    Field("failures_configured", lambda v: v.assessment.configured,
           "How many replicas may fail if all are healthy."),
-    Field("failures_tolerated", lambda v: failures_tolerated(v.status) if v.is_master else UNKNOWN,
-          "How many more replicas may fail right now. `unknown` except at the master."),
+    Field("failures_tolerated", lambda v: _known(v.assessment.tolerated),
+          "How many more replicas [may fail right now](health.md#failures-tolerated). `unknown` at a follower that "
+          "lacks its master's facts, as always at level 1."),
+    Field("host_failures_tolerated", lambda v: _known(v.assessment.hosts_tolerated),
+          "The same for whole machines. `unknown` while the host of a voter is."),
+    Field("causes", lambda v: len(v.assessment.causes), "The number of the following fields."),
+    Field("causeN", _causes,
+          "A [cause](health.md#causes) for concern: `kind`, `severity`, `replicas` (with spaces between them), `text` "
+          "and `remedy`."),
     Field("active_replicas", lambda v: _names(v, v.status["heard"]) if v.is_master else UNKNOWN,
           "The master, and the followers that answered it within one lease. `unknown` except at the master.", "heard"),
     Field("lagging", lambda v: _names(v, v.status["lagging"]) if v.is_master else UNKNOWN,
           "Active followers that lack entries committed more than two seconds and eight leases ago; they do not count "
           "in `failures_tolerated`. `unknown` except at the master."),
-    Field("memberN", _members, "The name and addresses of each replica."),
+    Field("memberN", _members,
+          "The name and addresses of each replica, and its `standing`: `voter`, `learner`, or `returning` after a "
+          "recovery. N counts from 1, and is not the id."),
 )  # fmt: skip
 replica_section = Section(
     "Replica",

@@ -51,7 +51,7 @@ def info(context: Context, client: Client, args: Args) -> object:
         view = View(
             status, counts, replica.drops(), context.cell, context.me, context.counters, context.saving,
             replica.checks(), replica.memory(), reason, replica.levels(),
-            failover=(context.failover.state(), context.failover.error),
+            failover=(context.failover.state(), context.failover.error), assess=context.readiness.assess,
         )  # fmt: skip
         return Verbatim(info_text(view, sections))
 

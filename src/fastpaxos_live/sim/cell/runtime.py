@@ -22,6 +22,7 @@ from .plan import Plan
 
 NOTES_US = 1_000_000  # between two writes of the notes about the peers' disks
 PINNED_LEASES = 10  # a snapshot that a peer fetches is kept this long
+FACTS_AGE_LEASES = 3.5  # for which the facts of a peer count; they are sent once a lease
 LATE = 0.2  # a timer fires late by up to this share of its delay, so that replicas do not run in lockstep
 
 T = TypeVar("T")
@@ -42,6 +43,7 @@ def small_limits(plan: Plan, fetch_bytes: int) -> HostLimits:
         freed_s=lease_s, part_bytes=1 << 10, transfer_check_s=lease_s / 2, answer_s=2 * lease_s,
         transfer_retry_s=4 * lease_s, pin_s=PINNED_LEASES * lease_s, pin_growth_bytes=1 << 20, fetch_bytes=fetch_bytes,
         vote_check_s=lease_s / 4, notes_s=NOTES_US / 1e6 / (1 + LATE), evidence_s=lease_s,
+        facts_check_s=lease_s, facts_s=lease_s / 2, facts_age_s=FACTS_AGE_LEASES * lease_s,
         drain_s=4 * lease_s, drain_grace_s=lease_s / 2, drain_quiet_s=lease_s / 10, drain_poll_s=lease_s / 20)
     return replace(limits, **plan.limits)
 

@@ -1,0 +1,120 @@
+"""`fastpaxos-live doctor`: each check of a cell, with its result and what to do."""
+
+import json
+from contextlib import closing
+from functools import partial
+from typing import Annotated, Any
+
+import typer
+from rich.console import Group
+from rich.text import Text
+
+from ..host.tolerance import NOTE, PROBLEM, WARNING
+from ..spec.levels import LEVEL_FACTS
+from . import health
+from .errors import CommandFailed
+from .query import Asker, Survey
+from .status import ADDRESS, DEFAULT, NO_MASTER, TOLERATES, look, text, title
+from .terminal import output
+
+OK, FAILED, UNKNOWN = "ok", "failed", "unknown"
+STYLES = {OK: "green", FAILED: "bold red", UNKNOWN: "yellow"}
+INDENT = len(UNKNOWN) + 2
+
+CHECKS = {
+    "majority": ("a master has a majority", "no_majority no_master"),
+    "answers": ("each replica answers here, and is ready", "replica"),
+    "voters": ("each voter acknowledges, and keeps up",
+               "never_heard misspelled refused missing silent unheard unreported lagging rebuilding stopping"),
+    "links": ("the voters reach each other", "no_link"),
+    "members": ("the voters are an odd number, and nobody else wants in", "even_size stranger learner"),
+    "hosts": ("no voters share a host or a disk", "shared_host local"),
+    "disks": ("the disks are durable, have space, and sync within a sixth of a lease",
+              "disk_full disk_stalled disk_overdue slow_disk volatile"),
+    "clocks": ("the clocks agree in time and rate", "clock_offset clock_drift"),
+    "versions": ("all run one version, and no upgrade is unfinished", "version"),
+    "state": ("the replicas have the same data", "diverged"),
+}  # fmt: skip
+"""By name: what the check asks for, and the kinds of causes that belong to it."""
+CHECK_OF = {kind: name for name, (_, kinds) in CHECKS.items() for kind in kinds.split()}
+NEED_FACTS = ("hosts", "clocks")  # of all voters
+
+Finding = dict[str, Any]
+
+
+def doctor(
+    address: Annotated[str, ADDRESS] = DEFAULT,
+    as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+) -> None:
+    """Check everything that a cell's fault tolerance rests on, and say what to do.
+
+    Exit code 1 means that something is wrong, even if the cell serves with its full tolerance: an even number of
+    voters, a shared host, a lease shorter than six syncs, a wrong clock. It changes nothing.
+    """
+    with closing(Asker()) as asker:
+        report = health.check(partial(look, Survey(asker, address)))
+    result = diagnosis(report)
+    if as_json:
+        print(json.dumps(result, indent=2))
+    elif report["replicas"]:
+        output().print(listing(result), soft_wrap=True)  # a command in a remedy stays on one line
+    else:
+        raise CommandFailed(report["problems"][0])
+    raise typer.Exit(0 if result["ok"] else 1)
+
+
+def diagnosis(report: health.Report) -> dict[str, Any]:
+    """Return the JSON of `doctor`, from that of `status`."""
+    found: dict[str, list[Finding]] = {name: [] for name in CHECKS}
+    for finding in findings(report):
+        found[CHECK_OF.get(finding["kind"], "voters")].append(finding)  # a later version may know more kinds
+    has_facts = (report["level"] or 1) >= LEVEL_FACTS and report["host_failures_tolerated"] is not None
+
+    def result(name: str) -> str:
+        if any(finding["severity"] != NOTE for finding in found[name]):
+            return FAILED
+        is_open = not report["replicas"] or name in NEED_FACTS and not (has_facts and report["master"])
+        return UNKNOWN if is_open and not found[name] else OK
+
+    checks = [
+        {"name": name, "asks": asks, "result": result(name), "findings": found[name]}
+        for name, (asks, _) in CHECKS.items()
+    ]  # fmt: skip
+    same = ("cell", "master", "failures_tolerated", "failures_configured", "host_failures_tolerated")
+    return {key: report[key] for key in same} | {
+        "ok": all(check["result"] != FAILED for check in checks), "checks": checks}
+
+
+def findings(report: health.Report) -> list[Finding]:
+    """Return the causes that the replicas know, and what shows only from outside."""
+    def finding(kind: str, severity: str, said: str, remedy: str = "") -> Finding:
+        return {"kind": kind, "severity": severity, "replicas": [], "text": said, "remedy": remedy}
+
+    found = list(report["causes"])
+    told = {cause["text"] for cause in found}
+    for problem in report["problems"]:
+        if problem.startswith(NO_MASTER) or problem.endswith("has lost its lease"):
+            found.insert(0, finding("no_master", PROBLEM, problem.partition(":")[0]))
+        elif problem.endswith("are not connected") and problem not in told:
+            found.append(finding("no_link", PROBLEM, problem, "open the network between their peer addresses"))
+        elif problem not in told and not (problem.startswith(TOLERATES) and ":" in problem):
+            found.append(finding("replica", PROBLEM, problem))
+    for hint in report["hints"]:
+        found.append(finding("version" if "upgrade" in hint else "no_majority", WARNING, hint))
+    if {row["level_supported"] for row in report["replicas"]} - {None} == {1}:
+        found.append(finding("version", WARNING, "the replicas are too old to report causes", "upgrade them"))
+    return found
+
+
+def listing(result: dict[str, Any]) -> Group:
+    """Return the result of `diagnosis` for a terminal."""
+    lines: list[Text] = [Text(text(title(result)))]
+    for check in result["checks"]:
+        lines.append(Text.assemble((check["result"].ljust(INDENT), STYLES[check["result"]]), check["asks"]))
+        for finding in check["findings"]:
+            is_note = finding["severity"] == NOTE
+            said = Text(text(f"{'note: ' if is_note else ''}{finding['text']}"), "" if is_note else "yellow")
+            lines.append(Text(" " * INDENT) + said)
+            if finding["remedy"]:
+                lines.append(Text(text(f"{' ' * INDENT}-> {finding['remedy']}")))
+    return Group(*lines)

@@ -1,0 +1,91 @@
+"""What a replica knows first-hand about its health and its peers: the payload of a FACTS frame.
+
+The payload is a map, so a later version can add fields within the level. Ids are those of the members.
+"""
+
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta, Struct
+
+from ..spec.limits import REPLICAS_MAX
+
+TEXT_MAX = 300  # characters
+REFUSED_MAX = REPLICAS_MAX
+
+Id = Annotated[int, Meta(ge=0, le=REPLICAS_MAX)]
+Ids = Annotated[tuple[Id, ...], Meta(max_length=REPLICAS_MAX)]
+Count = Annotated[int, Meta(ge=0)]
+Text = Annotated[str, Meta(max_length=TEXT_MAX)]
+
+
+class Site(Struct, frozen=True, omit_defaults=True):
+    """The program and the machine of a replica, which only its driver knows. An empty text is unknown."""
+
+    version: Text = ""
+    host: Text = ""  # equal for processes under one running kernel
+    disk: Text = ""  # equal on one host for directories on one device
+    volatile: Text = ""  # the name of its file system, if that is in memory
+    is_local: bool = False  # only its own machine can reach it, as under `up`
+
+
+class Refused(Struct, frozen=True):
+    """A process with which handshakes fail; see `peers.refusals.Refusal`."""
+
+    name: Text
+    id: Count
+    address: Text
+    reason: Text
+
+
+class Reign(Struct, frozen=True):
+    """What only a master knows."""
+
+    voters: Ids  # by its log, which is the newest
+    active: Ids  # itself, and the followers that have answered it as voters within a lease
+    lagging: Ids = ()  # those of them that lack entries which were chosen seconds ago
+
+
+class Facts(Struct, frozen=True, omit_defaults=True):
+    """One replica's own account."""
+
+    id: Id
+    site: Site = Site()
+    master: Id = 0  # that it follows, or is
+    reign: Reign | None = None  # while it serves as the master
+    hears: Ids = ()  # peers with which facts have lately gone both ways
+    fit: Ids = ()  # those of them whose facts say `is_fit`
+    refused: Annotated[tuple[Refused, ...], Meta(max_length=REFUSED_MAX)] = ()
+    is_rebuilding: bool = False
+    is_behind: bool = False  # it has not caught up with a master
+    is_stopping: bool = False
+    is_disk_full: bool = False
+    is_disk_stalled: bool = False
+    is_disk_overdue: bool = False  # it is writing, and a sync takes longer than a lease
+    has_diverged: bool = False  # its state differs from a peer's, and no majority has settled which is right
+    lease_us: Count = 0
+    process: Count = 0  # random; the origin of its stamps
+    # These change all the time.
+    sync_us: Count = 0
+    wall_ms: Count = 0
+
+    @property
+    def is_fit(self) -> bool:
+        """Whether it could store a promise and further entries in time. Its master does not see that while idle."""
+        return not (self.is_stopping or self.is_disk_full or self.is_disk_stalled or self.is_disk_overdue)
+
+    def steady(self) -> "Facts":
+        """Return the part whose change the peers should know of at once."""
+        return msgspec.structs.replace(self, sync_us=0, wall_ms=0)
+
+
+encode_facts = msgspec.msgpack.Encoder().encode
+_decoder = msgspec.msgpack.Decoder(Facts)
+
+
+def decode_facts(payload: bytes) -> Facts | None:
+    """Return the facts of a frame; None if they are malformed."""
+    try:
+        return _decoder.decode(payload)
+    except (ValueError, msgspec.DecodeError, RecursionError):
+        return None

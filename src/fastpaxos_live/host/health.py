@@ -1,0 +1,218 @@
+"""A replica's watch over its cell: it exchanges facts with its peers, has them assessed, and tells of the result.
+
+Each frame has a stamp of its sender's clock, and echoes the last stamp from its receiver. Facts count for `facts_age_s`
+from the time of that echo, by the receiver's own clock. So facts that were held up on their way are never taken for
+fresh, and fresh ones prove that the link works in both directions. Nothing here touches the disk.
+"""
+
+from dataclasses import dataclass
+
+from .._api import Status
+from ..codec.frames import members_decode
+from ..disk.transfer import Part
+from ..peers.notes import Notes
+from ..spec.formats import FACTS, VOTER
+from ..spec.levels import LEVEL_FACTS
+from ..spec.limits import OUTAGE_BYTES_MAX
+from .context import Context
+from .facts import REFUSED_MAX, TEXT_MAX, Facts, Refused, Reign, Site, decode_facts, encode_facts
+from .peer_clock import PeerClock
+from .tolerance import PROBLEM, Assessment, Evidence, Peer, assess
+
+DRIFT_PERIODS = 5  # over which the rate of a peer's clock is measured
+STEADY_PERIODS = 2  # for which a number must hold before it is logged: an election or a restart is shorter
+NO_MASTER = b"-CLUSTERDOWN The cell has no master: "
+LONG_AGO = -1 << 62
+
+
+def outage_error(outage: str) -> bytes:
+    """Return the reply for `ReplicaDriver.explain_outage`. A long one loses its middle, and keeps what to run."""
+    if not outage:
+        return b""
+    error = NO_MASTER + outage.encode("ascii", "backslashreplace") + b"\r\n"
+    if len(error) < OUTAGE_BYTES_MAX:
+        return error
+    end = b"..." + error[error.rindex(b"; ") :][-OUTAGE_BYTES_MAX // 2 :]
+    return error[: OUTAGE_BYTES_MAX - 1 - len(end)] + end
+
+
+@dataclass(slots=True)
+class Contact:
+    """The exchange with one peer. Times are those of this replica's `boot_us`."""
+
+    name: str
+    clock: PeerClock
+    facts: Facts | None = None  # the last ones
+    made_after: int = LONG_AGO  # they are no older than this
+    stamp: int = 0  # that came with them ...
+    stamp_at: int = 0  # ... and when
+    replied_at: int = LONG_AGO  # when it last got an echo out of turn
+    seen_ms: int = 0  # as in `tolerance.Peer`
+
+
+class Health:
+    """The watch of one process over a cell of the store."""
+
+    def __init__(self, context: Context, notes: Notes) -> None:
+        self.site = Site()  # the driver sets this ...
+        self.is_stopping = False  # ... and this
+        self._context = context
+        self._replica = context.replica
+        self._notes = notes
+        self._id = context.data_dir.meta.replica_id
+        limits, runtime = context.limits, context.runtime
+        self._period_us, self._age_us = int(limits.facts_s * 1e6), int(limits.facts_age_s * 1e6)
+        self._process = runtime.random_id() >> 2  # added to each stamp, so that no echo fits another process
+        self._started_ms = runtime.wall_ms()
+        self._lease_us = 0
+        self._contacts: dict[int, Contact] = {}
+        self._level_at: int | None = None  # when the level that has facts came into force
+        self._position = self._wrote_at = 0  # the end of the log, and when it last moved
+        self._told: tuple[Facts, list[int]] | None = None  # the steady facts last sent, and the links then ...
+        self._told_at = LONG_AGO  # ... and when
+        self._outage = ""
+        self._logged: int | None = None  # the number that the log has last stated, in this mastership
+        self._number, self._number_at = 0, 0  # the present one, and since when
+
+    def start(self, lease_us: int) -> None:
+        """Begin to watch, for a replica that grants this lease."""
+        self._lease_us = lease_us
+        if self._replica.levels().current >= LEVEL_FACTS:
+            self._level_at = LONG_AGO
+        self._context.spawn(self._watch)
+
+    def assessment(self) -> Assessment:
+        """Return the verdict as of now."""
+        status, now = self._replica.status(), self._context.runtime.boot_us()
+        return self._assess(status, self._facts(status, now), now)
+
+    async def _watch(self) -> None:
+        context = self._context
+        while not await context.stopping.wait(context.limits.facts_check_s):
+            status, now = self._replica.status(), context.runtime.boot_us()
+            self._observe(status, now)
+            facts = self._facts(status, now)
+            if (news := (facts.steady(), status["linked"])) == self._told and now < self._told_at + self._period_us:
+                continue
+            self._told, self._told_at = news, now
+            self._send(facts, [id for id in status["linked"] if id in context.peers], now)
+            self._publish(status, facts, now)
+
+    # --- the facts of this replica
+    def _observe(self, status: Status, now: int) -> None:
+        if status["log_position"] != self._position:
+            self._position, self._wrote_at = status["log_position"], now
+        if self._level_at is None:
+            for id in status["heard"] or status["linked"]:
+                if contact := self._contact(id):
+                    contact.seen_ms = self._context.runtime.wall_ms()
+
+    def _contact(self, id: int) -> Contact | None:
+        seat, contact = self._context.roster.seats.get(id), self._contacts.get(id)
+        if seat is None or id == self._id:
+            return None
+        if contact is None or contact.name != seat.name:  # an id may be used again
+            contact = self._contacts[id] = Contact(seat.name, PeerClock(DRIFT_PERIODS * self._period_us))
+        return contact
+
+    def _is_fresh(self, contact: Contact, now: int) -> bool:
+        return now < contact.made_after + self._age_us
+
+    def _fresh(self, status: Status, now: int) -> dict[int, Facts]:
+        contacts = ((id, self._contact(id)) for id in status["linked"])
+        return {id: each.facts for id, each in contacts if each and each.facts and self._is_fresh(each, now)}
+
+    def _facts(self, status: Status, now: int) -> Facts:
+        fresh, reign = self._fresh(status, now), None
+        if status["serving"]:
+            voters = tuple(each.replica for each in members_decode(self._replica.members()) if each.out == VOTER)
+            reign = Reign(voters, tuple(status["heard"]), tuple(status["lagging"]))
+        return Facts(
+            id=self._id, site=self.site, master=status["master"], reign=reign, hears=tuple(fresh),
+            fit=tuple(id for id, facts in fresh.items() if facts.is_fit), refused=self._refused(),
+            is_rebuilding=not status["incarnation"], is_behind=not status["caught_up"], is_stopping=self.is_stopping,
+            is_disk_full=status["disk_full"], is_disk_stalled=status["disk_stalled_ms"] > 0,
+            # The average moves only with writes: one bad sync must not count against an idle cell for ever.
+            is_disk_overdue=status["disk_sync_us"] > self._lease_us and now < self._wrote_at + self._age_us,
+            has_diverged=self._replica.checks()["doubted"] > 0, lease_us=self._lease_us, process=self._process,
+            sync_us=status["disk_sync_us"], wall_ms=self._context.runtime.wall_ms())
+
+    def _refused(self) -> tuple[Refused, ...]:
+        # Any host may knock at the port. Only one with the secret, or at a member's address, says anything of the cell.
+        context = self._context
+        if not (refusals := context.roster.refusals.recent()):
+            return ()
+        since, places = context.now() - context.limits.facts_age_s, {s.peer for s in context.roster.seats.values()}
+        return tuple(
+            Refused(each.name[:TEXT_MAX], each.id, each.address[:TEXT_MAX], each.reason[:TEXT_MAX])
+            for each in sorted(refusals, key=lambda each: (not each.name, each.name, each.address))
+            if each.last_at > since and (each.name or each.address in places)
+        )[:REFUSED_MAX]  # fmt: skip
+
+    # --- the exchange
+    def _send(self, facts: Facts, peers: list[int], now: int) -> None:
+        if self._level_at is None:
+            if self._replica.levels().current < LEVEL_FACTS:
+                return
+            self._level_at = now
+        payload = encode_facts(facts)
+        for id in peers:
+            if contact := self._contact(id):  # a full channel loses the frame, and the next one follows
+                held_us = now - contact.stamp_at if contact.stamp else 0
+                self._replica.send_part(id, FACTS, self._process + now, contact.stamp, held_us, payload)
+        if peers:
+            self._context.touch()
+
+    def on_frame(self, peer: int, part: Part) -> None:
+        """Take a FACTS frame."""
+        stamp, echo, held_us, payload = part
+        contact, facts, runtime = self._contact(peer), decode_facts(payload), self._context.runtime
+        if contact is None or facts is None or facts.id != peer:
+            return
+        now, made_after = runtime.boot_us(), echo - self._process
+        was_fresh = self._is_fresh(contact, now)
+        contact.facts, contact.stamp, contact.stamp_at = facts, stamp, now
+        contact.made_after = made_after if echo and made_after <= now else LONG_AGO
+        if is_fresh := self._is_fresh(contact, now):
+            contact.seen_ms = runtime.wall_ms()
+            contact.clock.note(
+                facts.process, (stamp, facts.wall_ms), (now, contact.seen_ms), now - made_after - held_us)
+        # A new link needs an echo each way before it counts. The limit ends an exchange that is too slow for that.
+        if not was_fresh if is_fresh else now >= contact.replied_at + self._period_us:
+            contact.replied_at = now
+            self._send(self._facts(self._replica.status(), now), [peer], now)
+
+    # --- the result
+    def _assess(self, status: Status, facts: Facts, now: int) -> Assessment:
+        seats, fresh, met = self._context.roster.seats, self._fresh(status, now), self._notes.known()
+        peers = {
+            id: Peer(
+                fresh.get(id), id in status["linked"], id in met or seats[id].disk_id != 0, contact.seen_ms,
+                contact.clock.ahead_ms, contact.clock.drift_ppm)
+            for id in seats if (contact := self._contact(id))
+        }  # fmt: skip
+        # When the level rises, the peers get a moment to begin. Otherwise each upgrade would end with a false alarm.
+        is_complete = self._level_at is not None and now >= self._level_at + self._age_us
+        return assess(Evidence(seats, facts, peers, is_complete, self._started_ms))
+
+    def _publish(self, status: Status, facts: Facts, now: int) -> None:
+        # Tells clients why there is no master, and at the master the log when the number changes.
+        verdict = self._assess(status, facts, now) if status["serving"] or not status["master"] else None
+        if (outage := verdict.outage if verdict else "") != self._outage:
+            self._outage = outage
+            self._replica.explain_outage(outage_error(outage))
+        if verdict is None or not status["serving"]:
+            self._logged = None
+        elif self._logged is None or verdict.tolerated != self._number:
+            self._logged = verdict.configured if self._logged is None else self._logged
+            self._number, self._number_at = verdict.tolerated or 0, now
+        elif self._number != self._logged and now >= self._number_at + STEADY_PERIODS * self._period_us:
+            self._log(verdict, self._logged)
+            self._logged = self._number
+
+    def _log(self, verdict: Assessment, before: int) -> None:
+        log, fields = self._context.log, {"before": before, "now": self._number, "configured": verdict.configured}
+        causes = "; ".join(cause.text for cause in verdict.causes if cause.severity == PROBLEM)
+        tell = log.warning if self._number < verdict.configured else log.info
+        event = "the cell tolerates fewer failures" if self._number < before else "the cell tolerates more failures"
+        tell(event, **fields, causes=causes)
