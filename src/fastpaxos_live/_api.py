@@ -494,7 +494,7 @@ class LogInterface(Protocol):
         """
 
     def is_changing(self) -> bool:
-        """Return whether this master is busy with a members entry.
+        """Return whether this master is busy with a members entry, up to when its disk has that it is chosen.
 
         Once that is over, a change has taken effect if `members_instance` has moved and `members` shows it. If not, it
         never will, provided that the mastership has lasted.
@@ -699,6 +699,9 @@ class ReplicaDriver(LogInterface, Protocol):
         """Choose the database of a connection's next requests; SELECT does so, too."""
 
     def client_seen(self, conn: int) -> ClientInfo: ...
+
+    def set_address(self, id: int, address: str) -> None:
+        """Set where a replica listens for clients, for MOVED, in place of its entry in `Config.clients`."""
 
     def limit_idle(self, us: int) -> None:
         """Close each client that neither sends nor reads anything for `us`, and waits for nothing; 0: never."""

@@ -52,6 +52,7 @@ cdef size_t log_output(Log *log, uint32_t peer, uint32_t channel, const char **d
 cdef void log_sent(Log *log, uint32_t peer, uint32_t channel, size_t size) noexcept nogil
 
 # See the methods of `_api.ReplicaDriver` with these names.
+cdef uint64_t log_members_instance(Log *log) noexcept nogil
 cdef bint replica_wants_record(ReplicaState *replica) noexcept nogil
 cdef uint32_t replica_log_divergence(ReplicaState *replica, uint64_t *instance) noexcept nogil
 cdef bint replica_has_fault(ReplicaState *replica) noexcept nogil  # `fault` returns one: nothing may leave any more

@@ -42,6 +42,16 @@ UNSIMULATED = {
     "an attempt goes on with the promise of a lost disk",
     "a reign goes on with the promise of a lost disk",
     "values are proposed above a change that is not chosen",
+    # These need a change of members, and a fault at one of its steps.
+    "a change needs only the old voters",
+    "a new voter enlists without a promise",
+    "a new voter enlists before its promise is durable",
+    "a change is taken over without the new voters",
+    "a master writes while its change is in flight",
+    "the acknowledgement of a removed replica counts",
+    "the grant of a removed replica counts",
+    "the promise of a removed replica counts",
+    "a grant ends when another master is followed",
 }
 
 # Exceptions that they raise before any check finds them.

@@ -60,7 +60,7 @@ MUTANTS = (
     ),
     Mutant(
         "leave the level out of a snapshot", "reference/log/members",
-        "self.records[1:], self.levels.current)", "self.records[1:])",
+        "members, self.levels.current, self.managed)", "members)",
         "upgrade",
     ),
     Mutant(

@@ -94,7 +94,7 @@ MUTANTS = (
     ),
     Mutant(
         "redirect a client to the replica it is at", "reference/replica/admission",
-        'self.config["clients"][master - 1]', 'self.config["clients"][self.config["replica"] - 1]',
+        'self.addresses.get(master, "")', 'self.addresses[self.config["replica"]]',
         "restart",
     ),
     Mutant(

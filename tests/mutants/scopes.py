@@ -32,6 +32,15 @@ SCOPE_OF = {
     "an attempt goes on with the promise of a lost disk": "a lost promise",
     "a reign goes on with the promise of a lost disk": "a lost promise",
     "values are proposed above a change that is not chosen": "a lost promise",
+    "a change needs only the old voters": "one to three",
+    "a new voter enlists without a promise": "one to three",
+    "a new voter enlists before its promise is durable": "one to three",
+    "a change is taken over without the new voters": "a change taken over",
+    "a master writes while its change is in flight": "one to three",
+    "the acknowledgement of a removed replica counts": "lease and a removal",
+    "the grant of a removed replica counts": "lease and a removal",
+    "the promise of a removed replica counts": "lease and a removal",
+    "a grant ends when another master is followed": "an old majority",
 }
 # No scope can show it, only a disk that forgets: the static check finds it.
 UNEXPLORED = {"a refused propose raises the refuser"}

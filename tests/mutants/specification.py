@@ -52,7 +52,7 @@ MUTANTS = (
     ),
     SpecMutant(
         "open values are replaced", "reign",
-        "r.propose_at_next(m, OFFER)", "r.propose_at_next(m, EPOCH)",
+        "NOBODY)\n        r.propose_at_next(m, OFFER)", "NOBODY)\n        r.propose_at_next(m, EPOCH)",
     ),
     SpecMutant(
         "a promise counts without all its entries", "coordinator",
@@ -117,7 +117,7 @@ MUTANTS = (
     ),
     SpecMutant(
         "promises while it grants a lease to another", "acceptor",
-        "return a.master == m.sender or m.now >= a.until", "return m.now >= 0",
+        "return m.now >= a.grant(m)", "return m.now >= 0",
     ),
     SpecMutant(
         "promises in the silence after a restart", "acceptor",
@@ -201,16 +201,40 @@ MUTANTS = (
     ),
     SpecMutant(
         "a reign goes on with the promise of a lost disk", "reign",
-        "# other members or incarnations must promise\n"
-        "        send(me, Lost())",
-        "# other members or incarnations must promise\n"
-        "        r.beat = m.now",
+        "send(me, Lost())\n\n    def admitted", "r.beat = m.now\n\n    def admitted",
     ),
     SpecMutant(
         "values are proposed above a change that is not chosen", "reign",
         "return r.proposed > r.commit() and is_members_entry(r.proposed)",
         "return r.proposed > r.commit() + SLOTS and is_members_entry(r.proposed)",
     ),
+    SpecMutant("a change needs only the old voters", "membership", "of=g.next)", "of=g.members)"),
+    SpecMutant(
+        "a new voter enlists without a promise", "acceptor",
+        "when(m.number > a.promised)\n        a.promised = m.number\n", "when(m.number > a.promised)\n",
+    ),
+    SpecMutant(
+        "a new voter enlists before its promise is durable", "acceptor",
+        "reply(Enlisted(m.number), after=persist())\n\n    def enlist_again",
+        "reply(Enlisted(m.number))\n\n    def enlist_again",
+    ),
+    SpecMutant(
+        "a change is taken over without the new voters", "reign", ", voters_offered(r.proposed + 1) == NOBODY)", ")",
+    ),
+    SpecMutant("a master writes while its change is in flight", "membership", 'become("changing")', 'become("stable")'),
+    SpecMutant(
+        "the acknowledgement of a removed replica counts", "reign",
+        "kth(r.acked, of=own.membership.members)", "kth(r.acked)",
+    ),
+    SpecMutant(
+        "the grant of a removed replica counts", "reign",
+        "kth(r.heard, now, of=own.membership.members)", "kth(r.heard, now)",
+    ),
+    SpecMutant(
+        "the promise of a removed replica counts", "coordinator",
+        "quorum(c.votes | {m.sender}, of=own.membership.members)", "quorum(c.votes | {m.sender})",
+    ),
+    SpecMutant("a grant ends when another master is followed", "acceptor", "a.bound = a.grant(m)", "a.bound = 0"),
 )  # fmt: skip
 
 # Those of connection.py.

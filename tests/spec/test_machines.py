@@ -83,6 +83,9 @@ class Host:
     def is_members_entry(self, instance: int) -> bool:
         return False
 
+    def voters_offered(self, instance: int) -> int:
+        return 0
+
     def may_join(self, source: int) -> bool:
         return True
 

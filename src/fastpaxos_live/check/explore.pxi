@@ -17,12 +17,13 @@ cdef enum Kind:
     JOIN
     LEAVE
     RESIGN
+    REQUEST
     CUT
     INSTALL
 
 KINDS = (
     "deliver", "sync", "crash", "stand", "tick", "submit", "teach", "challenge", "pass", "hold", "keep", "lose", "join",
-    "leave", "resign", "cut", "install",
+    "leave", "resign", "request", "cut", "install",
 )  # fmt: skip
 
 cdef struct Table:         # open addressing; 0 is free
@@ -118,9 +119,13 @@ cdef void node_normalize(Node *n) noexcept nogil:
         s.reign.beat = 0
     if s.membership.state == MEMBERSHIP_STABLE:
         s.membership.joins = 0
+    s.membership.deadline = 200                  # a change that is abandoned is like one that never gets its answers
+    s.membership.enlisted &= s.membership.next if s.membership.state == MEMBERSHIP_ENLISTING else 0
     if s.boost.state != BOOST_PROPOSING:
         s.boost.newest = 0
     s.boost.at = 200                             # never due: CHALLENGE starts boosts instead
+    if s.acceptor.bound <= n.clock:
+        s.acceptor.bound = 0
     if s.acceptor.until <= n.clock:
         s.acceptor.until = 0
         s.acceptor.master = 0
@@ -179,6 +184,7 @@ cdef void world_init(World *w) noexcept nogil:
         s.lease_master = bounds.master
         s.heartbeat_period = 1 if bounds.ticks else 0
         s.boost_period = s.give_up = 200
+        s.patience = 100 if bounds.changes else 0   # a take-over that waits for the new voters does not give up
         s.slots = s.slots_for_epoch = INSTANCES_MAX
         world_begin(w, &w.nodes[r])
         s.acceptor.state = ACCEPTOR_VOTING if w.nodes[r].incarnation else ACCEPTOR_NONVOTING
@@ -213,6 +219,8 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
             return True
         if s.handover.state == HANDOVER_SUCCEEDING:
             return may_stand(w, n)
+        if s.reign.state == REIGN_OPENING and membership_offered(s) and not reign_waits(s):
+            return fits(n) and s.reign.proposed <= s.acceptor.chosen and s.membership.state != MEMBERSHIP_ENLISTING
         if s.reign.state == REIGN_OPENING and (s.reign.proposed < s.reign.offered or s.reign.epoch == 0):
             return fits(n) and not reign_waits(s)
         if s.membership.state == MEMBERSHIP_DRAINING:
@@ -226,7 +234,7 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
     if kind == SUBMIT:
         return (
             s.reign.state == REIGN_SERVING and s.boost.state == BOOST_IDLE and w.used.submits < bounds.submits
-            and fits(n) and s.membership.state == MEMBERSHIP_STABLE
+            and fits(n) and s.membership.state in (MEMBERSHIP_STABLE, MEMBERSHIP_ENLISTING)
             and s.reign.proposed < s.acceptor.chosen + bounds.window
         )
     if kind == TEACH:
@@ -262,6 +270,13 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
         return w.used.leaves < bounds.leaves and s.reign.state == REIGN_SERVING and s.handover.state == HANDOVER_IDLE
     if kind == RESIGN:   # whatever the successor has, and whatever is under way
         return s.handover.state == HANDOVER_LEAVING and 0 < arg <= bounds.coordinators and arg != r
+    if kind == REQUEST:
+        i = bounds.other if arg else bounds.one
+        return (
+            w.used.changes < bounds.changes and arg < 2 and i >> r & 1 and i != s.membership.members and fits(n)
+            and s.reign.state == REIGN_SERVING and s.boost.state == BOOST_IDLE
+            and s.membership.state == MEMBERSHIP_STABLE
+        )
     if kind == CUT:
         return w.used.cuts < bounds.cuts and n.applied > n.base
     if kind == INSTALL:
@@ -291,7 +306,7 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
     elif kind == TICK:
         before = rows_taken[ROW_REIGN_HEARTBEAT]
         world_happen(w, n, M_TICK)
-        w.used.beats += rows_taken[ROW_REIGN_HEARTBEAT] != before
+        w.used.beats += bounds.beats and rows_taken[ROW_REIGN_HEARTBEAT] != before
     elif kind == SUBMIT:
         w.used.submits += 1
         world_happen(w, n, M_SUBMIT)
@@ -335,6 +350,11 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
         m.type = M_RESIGN
         m.source = arg
         world_step(w, n, &m, 0)
+    elif kind == REQUEST:
+        w.used.changes += 1
+        m.type = M_REQUEST
+        m.members = bounds.other if arg else bounds.one
+        world_step(w, n, &m, 0)
     elif kind == CUT or kind == INSTALL:
         world_compact(w, n, &w.nodes[arg if kind == INSTALL else r])
     world_settle(w, n)
@@ -372,6 +392,7 @@ cdef void world_normalize(World *w) noexcept nogil:
 cdef void world_elect_first(World *w) noexcept nogil:
     # Make replica 1 master, and let each replica know: the start of scopes that explore later events.
     cdef uint32_t i, r, turn
+    w.nodes[1].machines.election.seen = bounds.head_start << 2
     world_act(w, STAND, 1, 0)
     for turn in range(8):
         for r in range(1, bounds.replicas + 1):
@@ -491,7 +512,7 @@ cdef class Explorer:
         world_unpack(&self.world, state)
         for kind in range(SYNC, INSTALL + 1):
             for r in range(1, bounds.replicas + 1):
-                for arg in range(bounds.replicas + 1 if kind in (TEACH, CHALLENGE, RESIGN, INSTALL) else 1):
+                for arg in range(bounds.replicas + 1 if kind in (TEACH, CHALLENGE, RESIGN, REQUEST, INSTALL) else 1):
                     if possible(&self.world, kind, r, arg):
                         if not self.follow(id, kind, r, arg):
                             return False

@@ -17,6 +17,20 @@ SNAPSHOT = {
 # No time passes, so only a RELEASE ends a grant.
 HAND_OVER = {"lease": 3, "master": 1, "founded": 1, "instances": 3, "coordinators": 2, "leaves": 1, "teach": 0}
 
+CHANGE = {
+    "instances": 3, "rounds": 3, "coordinators": 2, "stands": 1, "crashes": 0, "submits": 1, "founded": 1, "changes": 1,
+    "head_start": 1,
+}  # fmt: skip
+
+
+def voters(*replicas: int) -> int:
+    """Return a set of replicas, as bits."""
+    return sum(1 << replica for replica in replicas)
+
+
+# Only replicas 1 to 3 run for election, so the new voter is 2.
+REPLACE = {**CHANGE, "replicas": 4, "first": voters(1, 3, 4), "one": voters(1, 2, 3)}
+
 # Openings: for each step its kind, the replica, and the message that it gets or the other replica.
 LOST_PROMISE = (("stand", 2, 0), ("deliver", 5, "Propose"), ("deliver", 2, "Promise"), ("lose", 5, 0))
 RELEASED = (("leave", 1, 0), ("resign", 1, 2), ("stand", 1, 0))
@@ -26,6 +40,22 @@ NEW_DISK = (
     *THREE_TICKS, ("tick", 1, 0), ("deliver", 3, "Heartbeat"), ("deliver", 1, "HeartbeatAck"),
     ("deliver", 1, "Ack"), ("deliver", 4, "Propose"), ("teach", 5, 1),
 )  # fmt: skip
+# Replicas 4 and 5 choose their own removal, and only the master knows it.
+REMOVAL = (
+    ("request", 1, 0), ("deliver", 2, "Enlist"), ("deliver", 1, "Enlisted"), ("tick", 1, 0), ("deliver", 4, "Accept"),
+    ("deliver", 1, "Ack"), ("deliver", 5, "Accept"), ("deliver", 1, "Ack"), *THREE_TICKS,
+)  # fmt: skip
+# They elect replica 3, which takes the change over, while replica 2 grants the master its lease.
+OLD_MAJORITY = (
+    *REMOVAL, ("tick", 1, 0), ("deliver", 2, "Heartbeat"), ("deliver", 1, "HeartbeatAck"), ("stand", 3, 0),
+    ("deliver", 4, "Propose"), ("deliver", 3, "Entry"), ("deliver", 3, "Promise"), ("deliver", 5, "Propose"),
+    ("deliver", 3, "Entry"), ("deliver", 3, "Promise"), ("tick", 3, 0), ("deliver", 2, "Enlist"),
+    ("deliver", 3, "Enlisted"), ("tick", 3, 0),
+)  # fmt: skip
+FIVE_TO_THREE = {
+    **CHANGE, **TIME, "replicas": 5, "alike": 4, "one": voters(1, 2, 3), "head_start": 0, "beats": 9, "ticks": 3,
+    "teach": voters(2, 3),
+}  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,6 +156,35 @@ SCOPES = (
         "two take in a third", "two of three replicas are members, and add the third; another is elected",
         {"instances": 3, "rounds": 2, "coordinators": 2, "stands": 1, "crashes": 1, "submits": 1, "founded": 1,
          "loser": 3, "late": 1},
+    ),
+    Scope(
+        "one to three", "a single replica makes two learners voters; an election, a write, a crash",
+        {**CHANGE, "first": voters(1), "one": voters(1, 2, 3), "crashes": 1, "window": 2},
+    ),
+    Scope(
+        "three to one", "a master removes one or both of the others, twice; an election",
+        {**CHANGE, "one": voters(1), "other": voters(1, 2), "changes": 2},
+    ),
+    Scope(
+        "a replacement", "a master of three replaces a voter by a learner; an election, a write",
+        REPLACE,
+    ),
+    Scope(
+        "add or remove", "three voters add a fourth or remove one, twice; an election",
+        {**CHANGE, "replicas": 4, "first": voters(1, 2, 3), "one": voters(1, 2, 3, 4), "other": voters(1, 2),
+         "changes": 2},
+    ),
+    Scope(
+        "a change taken over", "a voter takes over its own replacement, and the new voter runs for election",
+        {**REPLACE, "one": voters(1, 2, 4), "coordinators": 3, "stands": 2, "rounds": 4, "submits": 0, "ordered": 1},
+    ),
+    Scope(
+        "lease and a removal", "two of five are removed and still answer; a lease, a write, an election",
+        {**FIVE_TO_THREE, "opening": REMOVAL},
+    ),
+    Scope(
+        "an old majority", "the two elect a third, which takes the removal over and runs again, under a lease",
+        {**FIVE_TO_THREE, "coordinators": 3, "stands": 2, "submits": 0, "opening": OLD_MAJORITY},
     ),
     Scope(
         "a snapshot", "a replica gets another one's snapshot, a log is compacted, another is elected",

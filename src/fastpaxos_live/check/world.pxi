@@ -13,6 +13,7 @@ cdef enum:
     WAITING_MAX = 12
     STATE_BYTES_MAX = 8192
     ADMIT = 254            # the members entry that names the new disk of the replica that lost one
+    CHANGE = 250           # the members entry for `Bounds.one`; that for `Bounds.other` is 2 more
 
 cdef struct Cell:          # one entry of a log
     uint8_t number
@@ -54,7 +55,7 @@ cdef struct Node:
     Waiting waiting[WAITING_MAX]
 
 cdef struct Used:          # how much of each bound the steps so far have used
-    uint8_t crashes, stands, boosts, submits, beats, losses, cuts, installs, leaves
+    uint8_t crashes, stands, boosts, submits, beats, losses, cuts, installs, leaves, changes
 
 cdef struct World:
     Node nodes[REPLICAS_MAX + 1]
@@ -71,6 +72,12 @@ cdef struct Bounds:
     uint8_t losses         # ... up to this number of times
     uint8_t late           # that replica is no member at first, and has no data
     uint8_t paper_rule     # no entry names its new disk: it votes again by the rule of PML 5.1
+    uint8_t first          # set of the voters at the start; 0: all
+    uint8_t one            # a set of voters that a master may change to ...
+    uint8_t other          # ... and another one; 0: there is none
+    uint8_t changes        # how often a master begins to do so
+    uint8_t head_start     # replica 1 begins in round 2, so a replica that has promised nothing gets a lower number
+    uint8_t ordered        # check that the numbers above a change are not below the one that chose it
     uint8_t instances
     uint8_t rounds
     uint8_t coordinators   # replicas 1..coordinators run for election
@@ -114,6 +121,17 @@ cdef inline void fail(const char *text) noexcept nogil:
         broken = text
 
 
+cdef inline uint32_t world_first_voters() noexcept nogil:
+    return bounds.first if bounds.first else world_voters(ADMIT, 0) & ~(<uint32_t>bounds.late << bounds.loser)
+
+
+cdef inline uint32_t world_voters(uint8_t value, uint32_t before) noexcept nogil:
+    # Return the voters after this entry.
+    if value == ADMIT:
+        return (<uint32_t>2 << bounds.replicas) - 2
+    return before if value < CHANGE else bounds.one if value == CHANGE else bounds.other
+
+
 # Answers of the host to its machines.
 cdef uint64_t host_high(Machines *s) noexcept nogil:
     cdef Node *n = <Node *>s.host
@@ -140,11 +158,17 @@ cdef bint host_needs_members(Machines *s) noexcept nogil:
 
 
 cdef bint host_is_members_entry(Machines *s, uint64_t instance) noexcept nogil:
-    return (<Node *>s.host).log[instance].value == ADMIT
+    return (<Node *>s.host).log[instance].value >= CHANGE
+
+
+cdef uint32_t host_voters_offered(Machines *s, uint64_t instance) noexcept nogil:
+    cdef uint8_t value = (<Node *>s.host).offers[instance] if instance < INSTANCES_MAX else 0
+    cdef uint32_t voters = world_voters(value, s.membership.members)
+    return voters if value != ADMIT and voters != s.membership.members else 0
 
 
 cdef bint host_may_join(Machines *s, uint32_t source) noexcept nogil:
-    return True
+    return not bounds.changes
 
 
 cdef bint host_low_on_space(Machines *s) noexcept nogil:
@@ -296,6 +320,8 @@ cdef uint8_t world_value(Node *n, Message *m) noexcept nogil:
         return n.offers[m.instance] if n.offers[m.instance] else <uint8_t>(m.instance << 1)
     if m.value == SPAN_LOGGED:
         return n.log[m.instance].value
+    if m.value == SPAN_MEMBERS and n.machines.membership.next:
+        return CHANGE if n.machines.membership.next == bounds.one else CHANGE + 2
     if m.value == SPAN_MEMBERS:
         return ADMIT
     return <uint8_t>(m.number << 3 | (m.instance & 3) << 1 | (m.value == SPAN_EPOCH))
@@ -309,6 +335,8 @@ cdef void world_send(World *w, Node *n, uint32_t to, const Message *given, uint8
     cdef Message entry
     if m.type == M_REJECT or m.type == M_NACK and not bounds.ticks:
         return                                   # elections and losses at any time cover the effects of these
+    if bounds.changes and (m.type == M_REJOIN or m.type == M_HEARTBEAT and not bounds.beats):
+        return                                   # learners are promoted, and taught, at any time
     if m.type == M_ACCEPT:
         value = world_value(n, &m)
         m.value = value
@@ -320,6 +348,8 @@ cdef void world_send(World *w, Node *n, uint32_t to, const Message *given, uint8
         w.proposed[m.instance][m.number] = value
         if to == ALL and m.instance <= n.machines.acceptor.chosen:
             fail(b"proposed at an instance known to be chosen")
+        if bounds.ordered:
+            world_check_order(w, n, m.number)
     if m.type == M_PROMISE:
         if m.number > n.told:
             n.told = <uint8_t>m.number
@@ -362,14 +392,22 @@ cdef void world_happen(World *w, Node *n, uint32_t type) noexcept nogil:
 
 
 cdef void world_reconfigure(World *w, Node *n) noexcept nogil:
-    # The entry applied last names the new disk of the replica that lost one.
-    cdef Message m = node_event(n, M_RECONFIGURED)
-    m.members = machines_all(&n.machines)
+    # The entry applied last changes the voters, or names the new disk of the replica that lost one.
+    cdef Message m = node_event(n, M_ADMITTED)
+    cdef uint32_t r, voters = world_voters(n.log[n.applied].value, 0)
+    for r in range(1, bounds.replicas + 1):
+        if (voters & ~n.machines.membership.members) >> r & 1:
+            m.source = r
+            world_step(w, n, &m, 0)
+    m = node_event(n, M_RECONFIGURED)
+    m.members = voters
     n.named = 2
     world_step(w, n, &m, 0)
-    if n.machines.me == bounds.loser:
+    if bounds.changes:
+        n.incarnation = voters >> n.machines.me & 1
+    elif n.machines.me == bounds.loser:
         n.incarnation = 2
-        world_happen(w, n, M_INCLUDED)
+    world_happen(w, n, M_INCLUDED if n.incarnation else M_EXCLUDED)
 
 
 cdef inline bint world_is_voter(Node *n, const Message *m, uint64_t x) noexcept nogil:
@@ -388,7 +426,7 @@ cdef void world_settle(World *w, Node *n) noexcept nogil:
             return
         while n.applied < n.machines.acceptor.chosen:
             n.applied += 1
-            if n.log[n.applied].value == ADMIT:
+            if n.log[n.applied].value >= CHANGE:
                 world_reconfigure(w, n)
             elif bounds.paper_rule and n.applied > 1 and n.machines.acceptor.state == ACCEPTOR_NONVOTING:
                 world_happen(w, n, M_INCLUDED)   # the disk is lost in the opening: only instance 1 is older
@@ -422,7 +460,7 @@ cdef void world_deliver(World *w, uint32_t index) noexcept nogil:
     world_step(w, n, &m, <uint8_t>m.value)
     if m.type == M_HEARTBEAT and world_grants(n, &m) and m.sent >= n.renewed:
         n.renewed = <uint8_t>m.sent + 1
-    if m.type == M_PROPOSE or m.type == M_ACCEPT or m.type == M_HEARTBEAT:
+    if m.type in (M_PROPOSE, M_ACCEPT, M_HEARTBEAT, M_ENLIST):
         world_happen(w, n, M_FOLLOWED)
     world_settle(w, n)
 
@@ -480,9 +518,9 @@ cdef void world_cut(Node *n, const Node *source) noexcept nogil:
 cdef void world_begin(World *w, Node *n) noexcept nogil:
     # Start a process with the initial members.
     cdef Machines *s = &n.machines
-    s.membership.members = machines_all(s) & ~(<uint32_t>bounds.late << bounds.loser)
+    s.membership.members = world_first_voters()
     n.named = 1
-    n.incarnation = s.me != bounds.loser or not (w.used.losses or bounds.late)
+    n.incarnation = s.membership.members >> s.me & 1 and not (s.me == bounds.loser and w.used.losses)
 
 
 cdef void world_crash(World *w, Node *n) noexcept nogil:
@@ -537,6 +575,12 @@ cdef inline bint world_voted(Node *n, uint64_t instance, uint64_t number) noexce
     return n.disk[instance].vote and n.disk[instance].number == number
 
 
+cdef bint world_awaits(World *w, Machines *s, uint64_t number, uint32_t r) noexcept nogil:
+    # Whether it can still matter to this master that replica r has enlisted. A later request would ask again.
+    cdef Membership *g = &s.membership
+    return g.state == MEMBERSHIP_ENLISTING and s.reign.number == number and (g.next & ~g.enlisted) >> r & 1
+
+
 cdef bint world_is_obsolete(World *w, uint64_t x) noexcept nogil:
     # Return whether this message can never make a difference again. Durable promises only grow, and a replica never
     # runs for election again with a number at or below its own. This holds for the protocol as it is, not for mutants.
@@ -565,6 +609,10 @@ cdef bint world_is_obsolete(World *w, uint64_t x) noexcept nogil:
             # It was taken before. A repeat would get the same answer, and prolong a grant, which only forbids more.
             return m.sent < n.renewed if m.type == M_HEARTBEAT else m.lease <= s.lease_grant
         return m.number < n.disk_promised
+    if m.type == M_ENLIST:
+        return m.number <= n.disk_promised and not world_awaits(w, &w.nodes[m.sender].machines, m.number, s.me)
+    if m.type == M_ENLISTED:
+        return not world_awaits(w, s, m.number, m.sender)
     if m.type == M_PROMISE or m.type == M_ENTRY:
         return m.number <= n.disk_promised and not (stands and s.coordinator.state == COORDINATOR_PREPARING)
     if m.type == M_ACK or m.type == M_HEARTBEAT_ACK:
@@ -612,11 +660,35 @@ cdef void world_sweep(World *w) noexcept nogil:
 
 
 # Invariants of every state.
-cdef uint32_t world_votes(World *w, uint32_t instance, uint32_t number) noexcept nogil:
-    cdef uint32_t r, count = 0
+cdef bint world_is_chosen(World *w, uint32_t instance, uint32_t number) noexcept nogil:
+    # Whether a majority of the voters that the entries below this instance name has accepted it at this number.
+    cdef uint32_t r, votes = 0
+    if not w.proposed[instance][number]:
+        return False
     for r in range(1, bounds.replicas + 1):
-        count += w.nodes[r].voted[instance] >> number & 1
-    return count
+        votes |= (w.nodes[r].voted[instance] >> number & 1) << r
+    return machines_quorum(votes, world_voters_at(w, instance))
+
+
+cdef uint32_t world_voters_at(World *w, uint32_t instance) noexcept nogil:
+    cdef uint32_t i, number
+    for i in range(instance - 1, 0, -1):
+        for number in range(1, NUMBERS):
+            if w.proposed[i][number] >= CHANGE and world_is_chosen(w, i, number):
+                return world_voters(w.proposed[i][number], 0)
+    return world_first_voters()
+
+
+cdef void world_check_order(World *w, Node *n, uint64_t proposer) noexcept nogil:
+    # Else a vote that an earlier master left above the change could outrank a value that the new voters have chosen.
+    # That takes more replicas and elections than any scope has.
+    cdef uint32_t i, number
+    for i in range(1, n.applied + 1):
+        number = 1
+        while n.log[i].value >= CHANGE and number <= proposer and not world_is_chosen(w, i, number):
+            number += 1
+        if number > proposer:
+            fail(b"a number is used above a change that only a higher one has chosen")
 
 
 cdef void world_check(World *w) noexcept nogil:
@@ -626,7 +698,7 @@ cdef void world_check(World *w) noexcept nogil:
     memset(chosen, 0, sizeof(chosen))
     for i in range(1, INSTANCES_MAX):
         for number in range(1, NUMBERS):
-            if w.proposed[i][number] and world_votes(w, i, number) > bounds.replicas // 2:
+            if w.proposed[i][number] and world_is_chosen(w, i, number):
                 if chosen[i] and chosen[i] != w.proposed[i][number]:
                     fail(b"two values are chosen at one instance")
                 chosen[i] = w.proposed[i][number]
@@ -654,7 +726,7 @@ cdef bint world_stale(World *w, Node *n) noexcept nogil:
     for i in range(n.applied + 1, INSTANCES_MAX):
         chosen = own = False
         for number in range(1, NUMBERS):
-            if w.proposed[i][number] and world_votes(w, i, number) > bounds.replicas // 2:
+            if w.proposed[i][number] and world_is_chosen(w, i, number):
                 chosen = True
                 if (number & 3) == n.machines.me and number >= n.first_number:
                     own = True
@@ -683,5 +755,5 @@ cdef void world_check_epoch(World *w, uint32_t r) noexcept nogil:
     # After its epoch instance there is no value of another master.
     for i in range(<uint32_t>n.machines.reign.epoch + 1, n.applied + 1):
         owner = n.log[i].value >> 3 & 3
-        if n.log[i].value >> 3 and n.log[i].value != ADMIT and owner != r:
+        if n.log[i].value >> 3 and n.log[i].value < CHANGE and owner != r:
             fail(b"an epoch was interrupted by another master")

@@ -10,17 +10,18 @@ class Acceptor:
     silent_until: Time                     # when the leases granted before this start have expired
     master: Replica                        # holder of the lease ...
     until: Time                            # ... and its end
+    bound: Time                            # end of the last grant to another replica, which may still be master
     lease_stored: Time                     # lease duration on disk: no grant is longer, and a restart waits as long
     longest: Time                          # longest grant since this process started
 
-    def free(a, m): return a.master == m.sender or m.now >= a.until
+    def free(a, m): return m.now >= a.grant(m)
     def yields(a, m): return a.state == "voting" and m.number > a.promised and a.free(m) and not stalled()
     def next(a, n: Number): return (max(a.last, a.chosen) if n == a.reign else a.chosen) + 1
     def grants(a, m): return m.lease <= a.lease_stored
     def granted(a, m): return m.sent if a.grants(m) else 0
     def outranked(a, m): return own.election.state == "asking" and own.election.number > m.number
     def rival(a, m): return own.election.deadline if a.outranked(m) else 0
-    def grant(a, m): return a.until if a.master != m.sender else 0
+    def grant(a, m): return a.until if a.master != m.sender else a.bound
     def other(a, m): return own.election.grace_until if owner(a.promised) != m.sender else 0
     def busy(a, m): return max(a.grant(m), a.silent_until, a.rival(m), own.coordinator.receiving_until, a.other(m))
 
@@ -30,6 +31,7 @@ class Acceptor:
     def follow(a, m):  # a grant lasts at least as long as the sender's own grants
         if a.grants(m):
             a.longest = max(a.longest, m.lease)
+            a.bound = a.grant(m)
             a.master, a.until = m.sender, max(a.until, m.now + max(LEASE_GRANT, m.lease))
         else:
             store_lease(m.lease)
@@ -93,7 +95,17 @@ class Acceptor:
         when(otherwise)
         reply(Reject(m.number, a.promised))
 
-    def listen(a: "nonvoting", m: Heartbeat):  # it has lost data, so it grants nothing, and only learns
+    def enlist(a, m: Enlist):  # the sender is elected already, so leases do not matter
+        when(m.number > a.promised)
+        a.promised = m.number
+        persist(Logged(m.number, me))
+        reply(Enlisted(m.number), after=persist())
+
+    def enlist_again(a, m: Enlist):  # a higher promise keeps out lower numbers just as well
+        when(m.number <= a.promised)
+        reply(Enlisted(m.number), after=persist())
+
+    def listen(a: "nonvoting", m: Heartbeat):  # a learner, or it has lost data: it grants nothing, and only learns
         a.master, a.until = m.sender, m.now + LEASE_GRANT
 
     def learn(a, m: Learn):  # a chosen value needs no vote; a master has its values already
@@ -127,6 +139,8 @@ class Acceptor:
 
     def include(a: "nonvoting", m: Included):  # the others chose this without it, and it has all earlier entries
         become("silent")
+        if m.now < a.until and owner(a.promised) == a.master:  # writes may be waiting for its vote
+            send(a.master, Nack(a.promised, a.next(a.promised)))
 
     ignore(Logged, Learn, Release, Tick, Included, Excluded)
     ignore("nonvoting", Prevote, Propose, Accept)

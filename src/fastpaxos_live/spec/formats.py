@@ -47,6 +47,10 @@ RELEASE = 27
 """number of a reign that is over, commit, extra = the successor, which passes the frame on. From level 2 on"""
 REJOIN = 22
 """from a non-voting replica: number, commit, instance = the commit index of the heartbeat that it answers"""
+ENLIST = 33
+"""number: a master asks for a promise without entries, before it changes the voters; from level 2 on"""
+ENLISTED = 36
+"""number: the sender has durably promised it, or a higher one; also from a non-voting replica"""
 
 # On channel 1 for catch-up and forwarding, so that a heartbeat never waits for them.
 FETCH = 12
@@ -106,7 +110,7 @@ FRAMES = {type: name for name, type in [*globals().items()] if name.isupper()}
 
 CHANNELS = {
     "0": {ACCEPT, ACK, HEARTBEAT, HEARTBEAT_ACK, NACK, PREVOTE, PREVOTE_REPLY, PROPOSE, ENTRY, PROMISE, REJECT, RELEASE,
-          REJOIN},
+          REJOIN, ENLIST, ENLISTED},
     "1": {FETCH, LEARN, FETCHED, SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, COMPARE, STREAM_DATA, STREAM_REPLIES,
           STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PAUSE, FACTS},
     "both": {HELLO, CHALLENGE, PROOF},
@@ -119,12 +123,12 @@ OF_DRIVER = {SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, FACTS}
 """Types that the log passes on to its driver, which has the files of snapshots, and judges the cell's health."""
 
 # --- rules for a frame that a replica of the cell has sent
-OF_SENDER = {PREVOTE, PROPOSE, ACCEPT, HEARTBEAT}
+OF_SENDER = {PREVOTE, PROPOSE, ACCEPT, HEARTBEAT, ENLIST}
 """Types whose number belongs to the sender ..."""
-OF_RECEIVER = {PREVOTE_REPLY, PROMISE, ENTRY, REJECT, ACK, HEARTBEAT_ACK, NACK, REJOIN}
+OF_RECEIVER = {PREVOTE_REPLY, PROMISE, ENTRY, REJECT, ACK, HEARTBEAT_ACK, NACK, REJOIN, ENLISTED}
 """... or to the replica that the frame answers."""
-OF_VOTERS = OF_RECEIVER - {REJOIN}
-"""Types that are ignored unless the sender is a voter, with that incarnation."""
+OF_VOTERS = OF_RECEIVER - {REJOIN, ENLISTED}
+"""Types that count only if the sender is a voter, with that incarnation."""
 WITH_VALUE = {ACCEPT, LEARN, ENTRY}
 """Types whose payload is a value for an instance."""
 WITH_NUMBER = {PREVOTE_REPLY, REJECT, ENTRY}

@@ -10,7 +10,7 @@ class Reign:
     epoch: Instance                        # instance of its epoch value; 0: not proposed yet
     acked: Map[Replica, Instance]          # each replica has everything up to here on disk, at this number
     heard: Map[Replica, Time]              # send time of the newest frame that each replica answered
-    since: Time                            # start of the mastership; while it opens, when the last value was chosen
+    since: Time                            # start of the mastership or of its members; while it opens, of the last commit
     beat: Time                             # time of the next heartbeat
 
     def commit(r): return own.acceptor.chosen
@@ -21,7 +21,8 @@ class Reign:
     def waits(r): return r.proposed > r.commit() and is_members_entry(r.proposed)  # later ones need the new members
     def contested(r): return r.state == "opening" and own.boost.refusers != NOBODY
     def silent(r, now: Time): return now >= max(r.base(now), r.since) + (LEASE_GRANT if r.contested() else GIVE_UP)
-    def held_up(r): return r.state == "opening" and (r.contested() or r.waits())  # others reject it, or know more
+    def enlists(r): return own.membership.state == "enlisting"
+    def held_up(r): return r.state == "opening" and (r.contested() or r.waits() or r.enlists())  # others may know more
     def stuck(r, now: Time): return r.held_up() and now >= r.since + LEASE_GRANT + PATIENCE
 
     def hear(r, m):
@@ -37,7 +38,7 @@ class Reign:
         become("opening")
 
     def reopen(r: "opening", m: Tick):  # values stay unchanged; a gap gets a no-op
-        when(r.proposed < r.offered, not r.waits())
+        when(r.proposed < r.offered, not r.waits(), voters_offered(r.proposed + 1) == NOBODY)
         r.propose_at_next(m, OFFER)
 
     def propose_epoch(r: "opening", m: Tick):
@@ -50,14 +51,25 @@ class Reign:
         become("serving")
 
     def propose(r: "serving", m: Submit):
-        when(own.boost.state == "idle", own.membership.state == "stable")
+        when(own.boost.state == "idle", own.membership.state == "stable" or r.enlists())
         r.propose_at_next(m, VALUE)
 
     def change(r: "serving", m: Change):
         r.propose_at_next(m, MEMBERS)
 
+    def reopen_change(r: "opening", m: Change):
+        r.propose_at_next(m, OFFER)
+
     def outdated(r: "opening", m: Reconfigured):  # other members or incarnations must promise
+        if m.members | {me} != m.members:  # it will not run again, so nobody would hear of this commit
+            send(OTHERS, Heartbeat(r.number, r.proposed, r.commit(), m.now, LEASE_GRANT))
         send(me, Lost())
+
+    def admitted(r: "serving", m: Admitted):  # another disk may have had this id, and its grant binds no other
+        r.heard[m.source] = 0
+
+    def reconfigured(r: "serving", m: Reconfigured):  # new voters learn of it at once, and have time to answer
+        r.since, r.beat = m.now, m.now
 
     def acked_at(r: "opening | serving", m: Ack):
         when(m.number == r.number)
@@ -105,4 +117,4 @@ class Reign:
         become("idle")
 
     ignore(Elected, Tick, Ack, Commit, HeartbeatAck, Nack, Followed, Stalled, Applied, Submit, Boosted, Change)
-    ignore(Reconfigured)
+    ignore(Admitted, Reconfigured)

@@ -23,6 +23,8 @@ Nack = message(number=Number, instance=Instance)  # the next instance that the s
 Learn = message(number=Number, instance=Instance, value=Span)  # a chosen entry from a peer's log
 # The reign of this number is over, so nobody relies on the grants for it. to: the replica that is to succeed.
 Release = message(number=Number, commit=Instance, to=Replica)
+Enlist = message(number=Number)  # before a change of the voters: take part in no lower number, whether you vote or not
+Enlisted = message(number=Number)
 # From a non-voting replica to the master that it hears. instance: the commit index of the master's heartbeat.
 Rejoin = message(number=Number, commit=Instance, instance=Instance)
 
@@ -48,7 +50,9 @@ Lost = event()  # the attempt or the mastership is over
 Leave = event()  # prepare to hand the mastership over ...
 Resign = event(source=Replica)  # ... do it: no request is under way, and this replica is ready to succeed ...
 Stay = event()  # ... or don't
+Request = event(members=Replicas)  # an operator wants a members entry with these voters
 Change = event()  # propose a members entry
+Admitted = event(source=Replica)  # a chosen members entry makes this replica a voter; Reconfigured follows
 Reconfigured = event(members=Replicas)  # a chosen members entry names these voters ...
 Included = event()  # ... including this replica with its current disk ...
 Excluded = event()  # ... or not: it names another disk, or this one before it lost data
@@ -66,6 +70,8 @@ above = pure(number=Number, result=Number)  # lowest number of this replica abov
 stalled = pure(result=Bool)  # is this replica's disk stalled?
 needs_members = pure(result=Bool)  # would a members entry name new disks or addresses?
 is_members_entry = pure(instance=Instance, result=Bool)  # is the entry accepted there a members entry?
+# If the offer for this instance is a requested members entry with other voters than now: these. Else nobody.
+voters_offered = pure(instance=Instance, result=Replicas)
 may_join = pure(source=Replica, result=Bool)  # is the voting incarnation of that replica gone?
 low_on_space = pure(result=Bool)  # is a log so full that its free space is reserved for elections?
 owner = pure(number=Number, result=Replica)  # replica that uses this number

@@ -27,14 +27,14 @@ cdef int settings_from_config(LogSettings *s, dict config) except -1:
     s.level_stored = config.get("level_stored", 0)
     if not s.level_stored <= s.level_max <= LEVEL_MAX or not s.level_max:
         raise ValueError("level_max must be a level of this program, and level_stored at most that")
-    if not 1 <= s.replica <= s.replicas <= REPLICAS_MAX:
+    if not (1 <= s.replicas <= REPLICAS_MAX and 1 <= s.replica <= (s.replicas if s.incarnation else REPLICAS_MAX)):
         raise ValueError("replica and replicas must be within 1..%d" % REPLICAS_MAX)
     return 0
 
 
 cdef int texts_from_config(Log *log, dict config) except -1:
     # Give the log the name and addresses of each member.
-    cdef uint32_t replicas = log_replicas(log), peer = 0
+    cdef uint32_t replicas = config["replicas"], peer = 0
     cdef list texts = [(<str?>text).encode() for text in config.get("texts", [""] * replicas)]
     if <size_t>len(texts) != replicas or <size_t>len(max(texts, key=len)) > MEMBER_TEXT_BYTES_MAX:
         raise ValueError("texts must have one entry for each replica, of at most MEMBER_TEXT_BYTES_MAX bytes")
@@ -61,8 +61,9 @@ cdef class LogInterface:
     cdef Log *log   # set by the subclass
 
     cdef int check(self, uint32_t peer, uint32_t channel) except -1:
-        if not 1 <= peer <= log_replicas(self.log) or channel > 1:
+        if not 1 <= peer <= REPLICAS_MAX or channel > 1:
             raise IndexError("no such peer or channel")
+        log_widen(self.log, peer)
         return 0
 
     def feed_log(self, data) -> int:
@@ -132,6 +133,21 @@ cdef class LogInterface:
             return value.data[value.start : value.end]
         finally:
             buf_free(&value)
+
+    def members_instance(self) -> int:
+        return log_members_instance(self.log)
+
+    def change_members(self, bytes members) -> int:
+        if not records_are_sound(members, len(members), REMOVED):
+            raise ValueError("members must have one valid record for each replica, in order")
+        return log_change_members(self.log, members, len(members))
+
+    def is_changing(self) -> bool:
+        return bool(log_is_changing(self.log))
+
+    def peer_states(self) -> list:
+        cdef uint32_t id
+        return [_api.PeerState(**<object>log_peer_state(self.log, id)) for id in range(REPLICAS_MAX + 1)]
 
     def beyond(self) -> int:
         return log_unconfigured_members(self.log)

@@ -6,8 +6,6 @@ cdef class Replica(LogInterface):
 
     def __cinit__(self, config: dict):
         cdef Settings *s = &self.state.settings
-        cdef bytes address
-        cdef uint32_t i
         self.log = &self.state.log
         settings_from_config(&s.log, config)
         s.hash_seed = config.get("hash_seed", s.log.cell_id)
@@ -23,9 +21,8 @@ cdef class Replica(LogInterface):
         s.memory_bytes_max = config.get("memory_bytes_max", 0) or <uint64_t>INSTANCE_MAX
         s.redirect = config["redirect"]
         s.quorum_reads = config.get("quorum_reads", False)
-        for i, text in enumerate(config["clients"]):
-            address = text.encode()[:sizeof(self.state.addresses[0]) - 1]
-            memcpy(self.state.addresses[i + 1], <const char *>address, len(address))
+        for id, address in enumerate(config["clients"], 1):
+            self.set_address(id, address)
         replica_init(&self.state)
         texts_from_config(self.log, config)
 
@@ -168,6 +165,12 @@ cdef class Replica(LogInterface):
         fields = resp_command_name(c.command), self.state.now - c.active_at, c.database, queued
         return new_record(_api.ClientInfo, fields)
 
+    def set_address(self, uint32_t id, str address):
+        cdef bytes text = address.encode()[:sizeof(self.state.addresses[0]) - 1]
+        if not 1 <= id <= REPLICAS_MAX:
+            raise IndexError("no such replica")
+        memcpy(self.state.addresses[id], <const char *>text, len(text) + 1)
+
     def limit_idle(self, uint64_t us):
         self.state.idle_us = us
         self.state.idle_at = self.state.now
@@ -241,9 +244,9 @@ cdef class Replica(LogInterface):
         cdef bint serving = replica_serving(replica)
         cdef uint32_t me = replica.settings.log.replica, id
         log_status(&replica.log, &seen)
-        ids = range(1, replica.settings.log.replicas + 1)
+        ids = range(1, log_replicas(&replica.log) + 1)
         databases = {number: new_record(_api.DatabaseSize, size) for number, size in db_sizes(&replica.dbs).items()}
-        peers = [id for id in ids if serving and id != me]
+        peers = [id for id in ids if serving and id != me and seen.named[id]]
         return {
             "role": "master" if serving else "candidate" if log_candidate(&replica.log) else "replica",
             "serving": bool(serving),

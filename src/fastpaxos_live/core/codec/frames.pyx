@@ -118,24 +118,40 @@ cdef inline uint32_t value_level(const char *value) noexcept nogil:
     cdef ValueHead v
     memcpy(&v, value, VALUE_BYTES)
     if v.kind == MEMBERS:
-        return v.count if v.count else 1
+        return <uint32_t>u64_max(1, v.count & ~<uint32_t>MEMBERS_MANAGED)
     return LEVEL_XXH3 if v.hash == HASH_XXH3 else 1
 
 
+cdef inline bint members_managed(const char *value) noexcept nogil:
+    # Whether a members entry says that the log alone decides the members, and no configuration file.
+    cdef ValueHead v
+    memcpy(&v, value, VALUE_BYTES)
+    return v.count & MEMBERS_MANAGED != 0
+
+
 cdef bint members_are_sound(const char *value, size_t size) noexcept nogil:
-    # Whether a members entry has a known level, and one valid record for each replica, in order.
+    # Whether a members entry has a known level, and valid records for that level.
+    if size < VALUE_BYTES or value_level(value) > LEVEL_MAX:
+        return False
+    if not members_managed(value):
+        return records_are_sound(value, size, RETURNING)
+    return value_level(value) >= LEVEL_MEMBERS and records_are_sound(value, size, REMOVED)
+
+
+cdef bint records_are_sound(const char *value, size_t size, uint32_t last) noexcept nogil:
+    # Whether a members entry has one valid record for each replica, in order, with standings up to `last`.
     cdef MemberRecord m
     cdef size_t at = VALUE_BYTES
     cdef uint32_t count = 0
     while at + MEMBER_BYTES <= size:
         memcpy(&m, value + at, MEMBER_BYTES)
         count += 1
-        if m.replica != count or count > REPLICAS_MAX or m.out > 1 or not m.incarnation:
+        if m.replica != count or count > REPLICAS_MAX or m.out > last or not m.incarnation:
             return False
         if m.text > MEMBER_TEXT_BYTES_MAX:
             return False
         at += MEMBER_BYTES + m.text
-    return count and at == size and value_level(value) <= LEVEL_MAX
+    return count and at == size
 
 
 cdef uint32_t group_zeros(const char *group, size_t size, uint64_t position, uint8_t *sparse) noexcept nogil:

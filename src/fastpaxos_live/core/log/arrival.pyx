@@ -115,7 +115,7 @@ cdef inline bint arrival_is_near(Log *log, uint64_t number) noexcept nogil:
 cdef bint arrival_is_current(Log *log, uint32_t peer, const Head *h) noexcept nogil:
     # Whether to handle a frame. A reply is dropped if its sender is no voter, or the request is from before a reboot.
     debug_expect(h.sender == peer, b"a frame must come from the peer of its link")
-    if (OF_VOTERS[h.type] or h.type == REJOIN) and not members_note_reply(log, peer, h):
+    if OF_RECEIVER[h.type] and not members_note_reply(log, peer, h):
         paxos_drop(log, DROP_REPLACED)
         return False
     if (h.type == ACK or h.type == HEARTBEAT_ACK) and h.sent > log.now:   # the clock restarts at a reboot
@@ -196,7 +196,7 @@ cdef void arrival_on_message(Log *log, uint32_t peer, const Head *h, const char 
             arrival_raise_progress(log, peer, h, True)
     if arrival_step(log, peer, h, data) == IGNORED:
         paxos_drop(log, DROP_NEEDLESS)
-    if (of_master or h.type == PROPOSE) and (log_serving(log) or log_candidate(log)):
+    if (of_master or h.type == PROPOSE or h.type == ENLIST) and (log_serving(log) or log_candidate(log)):
         paxos_raise(log, M_FOLLOWED)   # which may end a mastership or a candidacy
     paxos_apply_chosen(log)
     if h.type == HEARTBEAT:

@@ -46,11 +46,25 @@ cdef void catchup_maybe_fetch(Log *log, uint32_t peer, const Head *h) noexcept n
 
 
 cdef void catchup_poll(Log *log) noexcept nogil:
-    # Ask each peer in turn, if this replica is non-voting and hears no master. An entry may name its disk by now, and
-    # without its vote there may be no master.
-    cdef Acceptor *a = &log.machines.acceptor
-    if a.state == ACCEPTOR_NONVOTING and log.now >= u64_max(a.until, log.catchup.at + 2 * log.settings.beat_us):
+    # Ask each peer in turn, if this replica hears no master, and the members may have changed. An entry may name its
+    # disk by now, and without its vote there may be no master. And a voter that missed a change waits in vain for the
+    # votes of those that have left.
+    cdef Machines *s = &log.machines
+    cdef uint64_t due = s.acceptor.until
+    if s.acceptor.state != ACCEPTOR_NONVOTING:
+        if log.levels.current < LEVEL_MEMBERS or s.reign.state != REIGN_IDLE or s.coordinator.state != COORDINATOR_IDLE:
+            return
+        due = u64_max(due, s.acceptor.silent_until) + s.give_up
+    if log.now >= u64_max(due, log.catchup.at + 2 * log.settings.beat_us):
         catchup_fetch(log, log.me % log.replicas + 1)
+
+
+cdef uint32_t catchup_sources(Log *log) noexcept nogil:
+    # Return the peers that may be asked, as bits.
+    cdef uint32_t id, sources = 0
+    for id in range(1, log.replicas + 1):
+        sources |= <uint32_t>members_is_reached(log, id, 1) << id
+    return sources
 
 
 cdef bint catchup_may_fetch(Log *log) noexcept nogil:
@@ -66,7 +80,8 @@ cdef bint catchup_may_fetch(Log *log) noexcept nogil:
 
 cdef void catchup_fetch(Log *log, uint32_t peer) noexcept nogil:
     cdef Head h
-    if peer == log.me:
+    cdef uint32_t rank, sources = catchup_sources(log)
+    if peer == log.me or not sources:
         return
     log.catchup.follows = False
     if not catchup_may_fetch(log):
@@ -77,8 +92,10 @@ cdef void catchup_fetch(Log *log, uint32_t peer) noexcept nogil:
         log.catchup.skip += 1
     elif log.now >= log.catchup.at + (2 * log.settings.beat_us << DOUBLINGS):
         log.catchup.backoff = 0
-    peer = (peer - (peer > log.me) - 1 + log.catchup.skip) % (log.replicas - 1) + 1  # among the peers
-    peer += peer >= log.me
+    rank = (replicas_count(sources & (1 << peer) - 1) + log.catchup.skip) % replicas_count(sources)
+    peer = 1
+    while replicas_count(sources & (2 << peer) - 1) <= rank:
+        peer += 1
     expect(0 < peer <= log.replicas and peer != log.me, b"a FETCH must go to a peer")
     log.catchup.peer = peer
     log.catchup.at = log.now
@@ -146,7 +163,7 @@ cdef uint32_t log_snapshot_sources(Log *log) noexcept nogil:
     # Return the peers, as bits, that have the next entry only in a snapshot; 0 while some log may still have it.
     cdef CatchUp *c = &log.catchup
     cdef uint32_t id, peers = 0
-    if c.missing == log.machines.acceptor.chosen + 1 and c.skip + 1 >= c.missing_skip + log.replicas:
+    if c.missing == log_chosen(log) + 1 and c.skip >= c.missing_skip + replicas_count(catchup_sources(log)):
         for id in range(1, log.replicas + 1):
             peers |= <uint32_t>log.peers[id].compacted << id
     return peers

@@ -78,6 +78,9 @@ cdef void paxos_note_row(Log *log, int row, const Message *m, const EventSource 
         paxos_note_clock(log, m.sender, source.wall)
     elif row == ROW_REIGN_BEGIN:
         paxos_open(log)
+    elif row == ROW_MEMBERSHIP_RESUME:
+        slot = (log.machines.reign.proposed + 1) % SLOTS
+        members_note_change(log, log.offers[slot].data + log.offers[slot].start, buf_size(&log.offers[slot]))
 
 
 cdef void paxos_note_clock(Log *log, uint32_t id, uint64_t wall) noexcept nogil:
@@ -189,13 +192,17 @@ cdef inline void paxos_report_role(Log *log) noexcept nogil:
 
 cdef void paxos_reconfigure(Log *log) noexcept nogil:
     # Tell the machines which replicas vote.
-    cdef Message m = paxos_event(log, M_RECONFIGURED)
+    cdef Message m = paxos_event(log, M_ADMITTED)
     cdef uint32_t id
     expect(log.members.first_incarnation <= 1, b"only a members entry can raise the incarnation")
     log.members.incarnation = log.disk.incarnation = members_own_incarnation(log)
     log.members.group = disk_frontier(&log.disk)
     for id in range(1, log.replicas + 1):
-        m.members |= <uint32_t>(not log.members.records[id].out) << id
+        if (log.members.voters & ~log.machines.membership.members) >> id & 1:
+            m.source = id
+            paxos_step(log, &m, NULL)
+    m = paxos_event(log, M_RECONFIGURED)
+    m.members = log.members.voters
     paxos_step(log, &m, NULL)
     paxos_raise(log, M_INCLUDED if log.members.incarnation else M_EXCLUDED)
 
@@ -247,7 +254,7 @@ cdef void log_durable(Log *log, uint64_t position) noexcept nogil:
 
 # Messages as frames.
 cdef inline bint paxos_goes_to(Log *log, uint32_t peer, uint32_t to) noexcept nogil:
-    return peer != log.me and (to >= ALL or peer == to)
+    return members_is_reached(log, peer, 0) if to >= ALL else peer == to != log.me
 
 
 cdef void paxos_send_message(Log *log, uint32_t to, const Message *m) noexcept nogil:

@@ -2,20 +2,31 @@
 #
 # A members entry in the log names the disk of each replica; from then on, votes from any other disk are ignored. A
 # replica that lost its disk, or a part of it, gets a new disk id and catches up without voting. The others then choose
-# a members entry that names its new disk.
+# a members entry that names its new disk. An operator changes the voters by a managed entry; after it the configuration
+# no longer counts.
 
 cdef enum:
     REPLACE_LEASES = 4  # a voter's disk may be replaced when it was not heard for this long
 
 cdef struct MemberInfo:   # what a members entry says of one replica
-    bint out              # it is no member: it does not vote, and no majority needs it
-    uint32_t incarnation  # how many disks it has had, from 1
+    uint32_t out          # its standing: VOTER, which is 0, RETURNING, LEARNER or REMOVED
+    uint32_t incarnation  # from 1; it rises whenever the replica begins to vote anew
     uint64_t disk_id      # with which it votes; 0: any
     Buf text              # its name and addresses; empty: unknown
 
+cdef struct PeerState:  # see `_api.PeerState`
+    bint connected
+    uint64_t disk_id, answered_us, voted_us, commit, behind
+
 cdef struct Members:                      # according to the last members entry applied
-    MemberInfo records[REPLICAS_MAX + 1]  # by replica
-    uint32_t quorum                       # a majority of those that are not `out`
+    MemberInfo records[REPLICAS_MAX + 1]  # by replica; REMOVED where the entry has none
+    uint32_t count                        # of the records in the entry
+    uint32_t voters                       # as bits
+    uint32_t quorum                       # a majority of them
+    bint managed                          # the log alone decides the members
+    uint64_t instance                     # of the entry
+    MemberInfo wanted[REPLICAS_MAX + 1]   # the records of the change that this master makes, or takes over ...
+    uint32_t wanted_count                 # ... and how many its entry has
     uint32_t unconfigured                 # members that the entry names, and the configuration lacks
     bint has_unnamed                      # the entry names no disk for some replica
     bint has_moved                        # it has another text than the configuration
@@ -32,6 +43,70 @@ cdef inline Head log_head(Log *log, uint8_t type, uint64_t number) noexcept nogi
     h.incarnation = <uint16_t>log.members.incarnation
     h.number = number
     return h
+
+
+cdef void members_init(Log *log) noexcept nogil:
+    cdef uint32_t id
+    log.members.count = log.settings.replicas
+    log.members.incarnation = log.members.first_incarnation = log.settings.incarnation
+    records_clear(log.members.records, 0)
+    for id in range(1, log.members.count + 1):
+        log.members.records[id].out = VOTER
+    log_widen(log, <uint32_t>u64_max(log.me, log.members.count))
+    members_summarize(log)
+
+
+cdef void records_clear(MemberInfo *records, uint32_t first) noexcept nogil:
+    # Mark the ids from `first` on as never used.
+    cdef uint32_t id
+    for id in range(first, REPLICAS_MAX + 1):
+        records[id].out, records[id].incarnation, records[id].disk_id = REMOVED, 1, 0
+        buf_clear(&records[id].text)
+
+
+cdef uint32_t records_read(MemberInfo *records, const char *value, size_t size) noexcept nogil:
+    # Copy the records of a sound members entry, by replica; return their number.
+    cdef MemberRecord m
+    cdef MemberInfo *member
+    cdef size_t at = VALUE_BYTES
+    m.replica = 0
+    while at < size:
+        memcpy(&m, value + at, MEMBER_BYTES)
+        member = &records[m.replica]
+        member.out, member.incarnation, member.disk_id = m.out, m.incarnation, m.disk_id
+        buf_clear(&member.text)
+        buf_add(&member.text, value + at + MEMBER_BYTES, m.text)
+        at += MEMBER_BYTES + m.text
+    return m.replica
+
+
+cdef uint32_t members_voters_of(const char *value, size_t size) noexcept nogil:
+    # Return the voters of a sound members entry, as bits.
+    cdef MemberRecord m
+    cdef size_t at = VALUE_BYTES
+    cdef uint32_t voters = 0
+    while at < size:
+        memcpy(&m, value + at, MEMBER_BYTES)
+        voters |= <uint32_t>(m.out == VOTER) << m.replica
+        at += MEMBER_BYTES + m.text
+    return voters
+
+
+cdef void log_widen(Log *log, uint32_t id) noexcept nogil:
+    # Make loops over the replicas include this id. So a small cell does not pay for the room that a large one needs.
+    expect(id <= REPLICAS_MAX, b"there is no room for a higher id")
+    if id > log.replicas:
+        log.replicas = log.machines.replicas = id
+
+
+cdef inline bint members_is_reached(Log *log, uint32_t id, uint32_t channel) noexcept nogil:
+    # Whether frames for any or all peers may go to this replica; the log here may be too old to name it.
+    return id != log.me and (log.peers[id].links[channel].up or log.members.records[id].out != REMOVED)
+
+
+cdef inline bint log_is_voter(Log *log, uint32_t id) noexcept nogil:
+    # Whether majorities count this replica.
+    return log.members.voters >> id & 1
 
 
 cdef bint members_is_voter(Log *log, uint32_t id, uint32_t incarnation) noexcept nogil:
@@ -54,7 +129,7 @@ cdef void log_meet(Log *log, uint32_t id, uint64_t disk_id, bint begun) noexcept
     cdef bint is_unnamed = log.members.first_incarnation and not log.members.records[log.me].disk_id
     expect(id != log.me, b"a handshake must be with another replica")
     peer.disk_id = disk_id
-    peer.stored = 0
+    peer.stored = peer.learned = peer.responded_at = peer.voted_at = 0
     peer.responded = peer.responded_as_voter = False
     if begun and disk_id and is_empty and is_unnamed and log.settings.disk_id:
         log.members.first_incarnation = 0
@@ -65,10 +140,13 @@ cdef bint members_note_reply(Log *log, uint32_t id, const Head *h) noexcept nogi
     # Note what a reply, or a request to rejoin, says about its sender. Return False if it must be ignored.
     cdef Peer *peer = &log.peers[id]
     debug_expect(id != log.me, b"a replica sends itself no frames")
+    if h.type == ENLISTED and log.members.records[id].out:   # only the disk that is going to vote counts
+        return peer.disk_id and peer.disk_id == log.members.wanted[id].disk_id
     if h.type != REJOIN:
         if not members_is_voter(log, id, h.incarnation):
             return False
-        peer.voter_heard_at = log.now
+        peer.voter_heard_at = peer.voted_at = log.now
+    peer.responded_at = log.now
     peer.responded = True
     peer.responded_as_voter = h.type != REJOIN
     return True
@@ -86,7 +164,8 @@ cdef bint members_is_unnamed_voter(Log *log, uint32_t id) noexcept nogil:
 
 cdef inline Buf *members_next_text(Log *log, uint32_t id) noexcept nogil:
     # Return the name and the addresses of a replica for the next members entry.
-    return &log.peers[id].text if buf_size(&log.peers[id].text) else &log.members.records[id].text
+    cdef Buf *text = &log.peers[id].text
+    return text if buf_size(text) and not log.members.managed else &log.members.records[id].text
 
 
 cdef void log_want_text(Log *log, uint32_t id, const char *text, size_t size) noexcept nogil:
@@ -100,17 +179,18 @@ cdef void log_want_text(Log *log, uint32_t id, const char *text, size_t size) no
 cdef void members_summarize(Log *log) noexcept nogil:
     # Compute the fields of Members that follow from its records.
     cdef Members *members = &log.members
-    cdef uint32_t id, voters = 0
+    cdef uint32_t id
     cdef const Buf *text
     cdef const Buf *named
     members.has_unnamed = members.has_moved = False
+    members.voters = 0
     for id in range(1, log.replicas + 1):
         text, named = members_next_text(log, id), &members.records[id].text
-        voters += not members.records[id].out
-        members.has_unnamed |= not members.records[id].disk_id
+        members.voters |= <uint32_t>(members.records[id].out == VOTER) << id
+        members.has_unnamed |= members.records[id].out <= RETURNING and not members.records[id].disk_id
         members.has_moved |= buf_size(text) != buf_size(named) or (
             buf_size(text) > 0 and memcmp(text.data + text.start, named.data + named.start, buf_size(text)) != 0)
-    members.quorum = voters // 2 + 1
+    members.quorum = replicas_count(members.voters) // 2 + 1
     debug_expect(members.quorum <= log.replicas, b"a quorum can't exceed the replicas")
 
 
@@ -123,7 +203,7 @@ cdef bint members_need_entry(Log *log) noexcept nogil:
     if not (differs or log.members.has_unnamed):
         return False
     for id in range(1, log.replicas + 1):
-        if not members_is_present(log, id) or not log.peers[id].responded:
+        if log.members.records[id].out <= RETURNING and not (members_is_present(log, id) and log.peers[id].responded):
             return False
         differs = differs or members_is_unnamed_voter(log, id)
     return differs
@@ -133,23 +213,101 @@ cdef bint members_may_join(Log *log, uint32_t id) noexcept nogil:
     # Whether a members entry may name the disk that this peer has now. Two processes may claim to be the same replica.
     # The one that votes stays for as long as it is heard.
     cdef bint is_gone = log.now >= log.peers[id].voter_heard_at + REPLACE_LEASES * log.settings.lease_us
-    return members_is_present(log, id) and log.peers[id].disk_id != log.members.records[id].disk_id and is_gone
+    cdef MemberInfo *member = &log.members.records[id]
+    cdef bint is_new = log.peers[id].disk_id != member.disk_id
+    return member.out <= RETURNING and members_is_present(log, id) and is_new and is_gone
 
 
-cdef void members_seal(Log *log, const MemberInfo *records, uint32_t level, Buf *value) noexcept nogil:
+cdef void members_note_change(Log *log, const char *value, size_t size) noexcept nogil:
+    # Note the records of the entry that is to be proposed.
+    log.members.wanted_count = records_read(log.members.wanted, value, size)
+    records_clear(log.members.wanted, log.members.wanted_count + 1)
+
+
+cdef uint32_t members_want(Log *log, const char *value, size_t size) noexcept nogil:
+    # Note the records of a requested change, with the disks of its voters; return 0, or why it is refused.
+    cdef Members *members = &log.members
+    cdef MemberInfo *new
+    cdef MemberInfo *old
+    cdef uint32_t id
+    members_note_change(log, value, size)
+    if members.wanted_count < members.count:
+        return CHANGE_STALE
+    for id in range(1, members.wanted_count + 1):
+        new, old = &members.wanted[id], &members.records[id]
+        if (new.incarnation != old.incarnation and id <= members.count) or new.out == RETURNING != old.out:
+            return CHANGE_STALE
+    if members.wanted[log.me].out:
+        return CHANGE_OWN
+    for id in range(1, members.wanted_count + 1):
+        new, old = &members.wanted[id], &members.records[id]
+        if new.out == VOTER != old.out:
+            if old.out == REMOVED or not members_is_present(log, id):
+                return CHANGE_ABSENT
+            new.disk_id, new.incarnation = log.peers[id].disk_id, old.incarnation + 1
+        elif new.out < LEARNER:
+            new.disk_id = log.peers[id].disk_id if members_is_unnamed_voter(log, id) else old.disk_id
+    return 0
+
+
+cdef uint32_t log_change_members(Log *log, const char *value, size_t size) noexcept nogil:
+    # See `_api.LogInterface.change_members`.
+    cdef Message m = paxos_event(log, M_REQUEST)
+    cdef uint32_t refusal
+    expect(records_are_sound(value, size, REMOVED), b"a requested entry must be validated")
+    if not log_serving(log):
+        return CHANGE_NOT_MASTER
+    if log.levels.current < LEVEL_MEMBERS:
+        return CHANGE_LEVEL
+    if not members_are_stable(log) or not log_may_propose(log):
+        return CHANGE_BUSY
+    refusal = members_want(log, value, size)
+    if not refusal:
+        m.members = members_voters_of(value, size)
+        paxos_step(log, &m, NULL)
+    return refusal
+
+
+cdef inline bint members_are_stable(Log *log) noexcept nogil:
+    return log.machines.membership.state == MEMBERSHIP_STABLE
+
+
+cdef bint log_is_changing(Log *log) noexcept nogil:
+    return not members_are_stable(log) or (log_serving(log) and not log_votes_durably(log))
+
+
+cdef uint64_t log_members_instance(Log *log) noexcept nogil:
+    return log.members.instance
+
+
+cdef PeerState log_peer_state(Log *log, uint32_t id) noexcept nogil:
+    cdef Peer *peer = &log.peers[id]
+    cdef uint64_t chosen = log_chosen(log), commit = u64_max(peer.stored, peer.learned)
+    cdef uint64_t behind = chosen - u64_min(chosen, commit) if 0 < id <= log.replicas else 0
+    if id == log.me:
+        return PeerState(True, peer.disk_id, log.now, log.now if log.members.incarnation else 0, chosen, 0)
+    if peer.responded and not peer.responded_as_voter:
+        behind = peer.unlearned
+    return PeerState(
+        peer.links[0].up and peer.links[1].up, peer.disk_id, peer.responded_at, peer.voted_at, commit, behind)
+
+
+cdef void members_seal(
+    Log *log, const MemberInfo *records, uint32_t count, uint32_t level, bint managed, Buf *value
+) noexcept nogil:
     # Make a members entry from these records, by replica.
     cdef uint32_t id
     cdef ValueHead v
     cdef MemberRecord m
     memset(&v, 0, sizeof(v))
     v.kind = MEMBERS
-    v.count = level if level > 1 else 0
+    v.count = (level if level > 1 else 0) | (MEMBERS_MANAGED if managed else 0)
     buf_clear(value)
     buf_reserve(value, VALUE_BYTES)
     value.end += VALUE_BYTES
-    for id in range(1, log.replicas + 1):
+    for id in range(1, count + 1):
         m.replica = <uint8_t>id
-        m.out = records[id].out
+        m.out = <uint8_t>records[id].out
         m.incarnation = <uint16_t>records[id].incarnation
         m.text = <uint32_t>buf_size(&records[id].text)
         m.disk_id = records[id].disk_id
@@ -160,47 +318,47 @@ cdef void members_seal(Log *log, const MemberInfo *records, uint32_t level, Buf 
 
 cdef inline void log_members(Log *log, Buf *value) noexcept nogil:
     # Make a members entry for the current members.
-    members_seal(log, log.members.records, log.levels.current, value)
+    members_seal(log, log.members.records, log.members.count, log.levels.current, log.members.managed, value)
 
 
 cdef void members_next_value(Log *log, uint32_t joins, Buf *value) noexcept nogil:
-    # Make the next members entry: the disks named before, that of the replica that joins, and unnamed ones.
+    # Make the next members entry: the requested one, or else one with the disks named before, that of the replica that
+    # joins, and unnamed ones.
     cdef uint32_t id
     cdef MemberInfo records[REPLICAS_MAX + 1]   # their texts are borrowed
-    for id in range(1, log.replicas + 1):
+    if log.machines.membership.next:
+        members_seal(log, log.members.wanted, log.members.wanted_count, log.levels.needed, True, value)
+        return
+    for id in range(1, log.members.count + 1):
         records[id] = log.members.records[id]
         records[id].text = members_next_text(log, id)[0]
         if id == joins and joins != log.me:
             records[id].disk_id = log.peers[id].disk_id
             records[id].incarnation += 1
-            records[id].out = False
+            records[id].out = VOTER
         elif members_is_unnamed_voter(log, id):
             records[id].disk_id = log.peers[id].disk_id
-    members_seal(log, records, log.levels.needed, value)
+    members_seal(log, records, log.members.count, log.levels.needed, log.members.managed, value)
 
 
 cdef void members_apply(Log *log, const char *value, size_t size) noexcept nogil:
-    # Apply a members entry.
-    cdef MemberRecord m
-    cdef MemberInfo *member
-    cdef size_t at = VALUE_BYTES
-    cdef uint32_t id
+    # Apply a members entry: the last entry applied, or the one that holds there.
+    cdef Members *members = &log.members
+    cdef uint32_t id, named
     expect(members_are_sound(value, size), b"a members entry must be validated before it is applied")
     levels_apply(log, value)
-    log.members.unconfigured = 0
-    for id in range(1, log.replicas + 1):
-        log.members.records[id].out = False
-    while at < size:
-        memcpy(&m, value + at, MEMBER_BYTES)
-        if m.replica <= log.replicas:
-            member = &log.members.records[m.replica]
-            member.out, member.incarnation, member.disk_id = m.out, m.incarnation, m.disk_id
-            buf_clear(&member.text)
-            buf_add(&member.text, value + at + MEMBER_BYTES, m.text)
-        elif not m.out:
-            log.members.unconfigured += 1
-        at += MEMBER_BYTES + m.text
+    named = records_read(members.records, value, size)
+    members.instance, members.managed = log.entries.applied, members_managed(value)
+    members.count = named if members.managed else log.settings.replicas
+    members.unconfigured = replicas_count(members_voters_of(value, size) >> members.count + 1)
+    for id in range(named + 1, members.count + 1):   # only the configuration has these
+        members.records[id].out = VOTER
+    records_clear(members.records, members.count + 1)
+    log_widen(log, members.count)
     members_summarize(log)
+    # Write the commit index at once, unless this is the replay. A restart without it would need the old voters.
+    if members.managed and log.machines.acceptor.silent_until:
+        disk_append_promise(log, log_promised(log))
     paxos_reconfigure(log)
 
 

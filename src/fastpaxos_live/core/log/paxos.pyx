@@ -19,6 +19,7 @@ cdef struct LogStatus:                    # arrays are indexed by replica
     uint32_t incarnation                  # 0: this replica is non-voting
     bint caught_up                        # it is the master, or keeps up with one
     uint64_t behind                       # chosen entries that it lacks, by the master's last heartbeat
+    bint named[REPLICAS_MAX + 1]          # the members entry has it, and not as REMOVED
     bint linked[REPLICAS_MAX + 1]         # both channels are open
     bint heard[REPLICAS_MAX + 1]          # within a lease; only set on a master
     bint lags[REPLICAS_MAX + 1]           # it lacks entries that were chosen long ago, on a master
@@ -30,7 +31,7 @@ cdef struct Log:
     Host host                       # the layer above
     uint64_t seed                   # of checksums
     uint32_t me                     # id of this replica
-    uint32_t replicas               # their ids are 1 to this
+    uint32_t replicas               # the highest id that was ever seen: loops over the replicas end here
     uint64_t now                    # us since boot
     uint64_t wall                   # ms
     Machines machines               # they make all decisions of the protocol
@@ -67,19 +68,14 @@ cdef struct Log:
 
 cdef void log_init(Log *log, const LogSettings *settings, const Host *host) noexcept nogil:
     cdef Machines *s = &log.machines
-    cdef uint32_t peer
-    expect(0 < settings.replica <= settings.replicas <= REPLICAS_MAX, b"the replica id must be within the cell")
+    expect(settings.replica and settings.replicas, b"a cell has replicas, and their ids begin at 1")
     log.settings = settings[0]
     log.host = host[0]
     log.random = settings.seed
     log.seed = settings.cell_id
     log.me = s.me = settings.replica
-    log.members.incarnation = log.members.first_incarnation = settings.incarnation
     log.peers[log.me].disk_id = settings.disk_id
     log.peers[log.me].responded = log.peers[log.me].responded_as_voter = True
-    for peer in range(REPLICAS_MAX + 1):
-        log.members.records[peer].incarnation = 1
-    log.replicas = s.replicas = settings.replicas
     s.host = log
     s.lease_grant = settings.lease_us
     s.silence = u64_max(settings.lease_us, settings.silence_us)
@@ -100,7 +96,7 @@ cdef void log_init(Log *log, const LogSettings *settings, const Host *host) noex
     log.disk.group = 1
     log.handover.outcome = HAND_NOT_MASTER
     levels_init(log)
-    members_summarize(log)
+    members_init(log)
 
 
 cdef void log_free(Log *log) noexcept nogil:
@@ -111,6 +107,7 @@ cdef void log_free(Log *log) noexcept nogil:
         buf_free(&log.peers[i].links[1].input)
         buf_free(&log.peers[i].links[1].output)
         buf_free(&log.members.records[i].text)
+        buf_free(&log.members.wanted[i].text)
         buf_free(&log.peers[i].text)
     for i in range(SLOTS):
         buf_free(&log.entries.slots[i].value)
@@ -307,7 +304,7 @@ cdef inline const Buf *log_value(Log *log, uint64_t instance) noexcept nogil:
 cdef inline bint log_may_propose(Log *log) noexcept nogil:
     return (
         log_serving(log) and log.machines.boost.state == BOOST_IDLE
-        and log.machines.membership.state == MEMBERSHIP_STABLE
+        and log.machines.membership.state in (MEMBERSHIP_STABLE, MEMBERSHIP_ENLISTING)
     )
 
 
@@ -359,7 +356,9 @@ cdef void log_status(Log *log, LogStatus *status) noexcept nogil:
         status.silent_us[id] = log.now - r.heard[id]
         status.acked[id] = u64_max(r.acked[id], log.peers[id].committed)
         status.lags[id] = id != log.me and peer_lags(log, id)
-        status.heard[id] = serving and (id == log.me or log.now < r.heard[id] + log.machines.lease_grant)
+        status.named[id] = log.members.records[id].out != REMOVED
+        status.heard[id] = serving and log_is_voter(log, id) and (
+            id == log.me or log.now < r.heard[id] + log.machines.lease_grant)
 
 
 cdef uint64_t log_row(Log *log, uint32_t row) noexcept nogil:

@@ -43,6 +43,8 @@ cdef struct Peer:
     uint32_t level_max           # the highest level of its program, from its last handshake; 0: unknown
     bint responded               # since the handshake, it has replied or asked to rejoin ...
     bint responded_as_voter      # ... and did so last as a voter
+    uint64_t responded_at        # when it last did either ...
+    uint64_t voted_at            # ... and when it last replied as a voter
     uint64_t voter_heard_at      # when its voting incarnation replied last, in this mastership
     uint64_t round_trip_us       # the shortest lately, on this connection; 0: unknown
     uint64_t answered_at         # when it last answered a heartbeat
@@ -51,6 +53,8 @@ cdef struct Peer:
     # Its log.
     uint64_t stored              # its disk has all entries up to here, as it reported
     uint64_t committed           # all entries up to here are chosen, and on its disk
+    uint64_t learned             # its commit index when it last asked to rejoin ...
+    uint64_t unlearned           # ... and how far that was below this master's
     uint64_t before_gap          # it had all entries up to here when it last reported a gap
     uint64_t goal                # this replica's commit index ...
     uint64_t goal_at             # ... at this time
@@ -79,6 +83,7 @@ cdef void log_open(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
     cdef Link *link = &log.peers[peer].links[channel]
     expect(
         not buf_size(&link.input) and not buf_size(&link.output), b"a connection must start with empty buffers")
+    log_widen(log, peer)
     link.up = True
 
 
@@ -87,7 +92,7 @@ cdef void log_close(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
     cdef Link *link = &p.links[channel]
     cdef Message m
     cdef bint broken = link.up and channel == 0
-    expect(0 < peer <= log.replicas and peer != log.me, b"a connection must be to a peer")
+    expect(0 < peer <= REPLICAS_MAX and peer != log.me, b"a connection must be to a peer")
     link.up = False
     link.bulk = 0
     link.loan.entry = NULL
@@ -263,6 +268,7 @@ cdef void peer_note_progress(Log *log, uint32_t id, const Head *h) noexcept nogi
         peer_note_gap(log, peer, u64_max(h.instance, 1))
     elif h.type == REJOIN:
         peer_note_gap(log, peer, h.commit + 1)
+        peer.learned, peer.unlearned = h.commit, h.instance - u64_min(h.instance, h.commit)
 
 
 cdef void peer_note_gap(Log *log, Peer *peer, uint64_t first) noexcept nogil:

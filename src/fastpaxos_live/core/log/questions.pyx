@@ -43,6 +43,20 @@ cdef bint host_is_members_entry(Machines *s, uint64_t instance) noexcept nogil:
     return v.kind == MEMBERS
 
 
+cdef uint32_t host_voters_offered(Machines *s, uint64_t instance) noexcept nogil:
+    cdef Log *log = <Log *>s.host
+    cdef const Buf *offer = &log.offers[instance % SLOTS]
+    cdef ValueHead v
+    cdef uint32_t voters
+    if log.offered[instance % SLOTS] != instance:
+        return 0
+    memcpy(&v, offer.data + offer.start, VALUE_BYTES)
+    if v.kind != MEMBERS or not members_managed(offer.data + offer.start):
+        return 0
+    voters = members_voters_of(offer.data + offer.start, buf_size(offer))
+    return voters if voters != log.members.voters else 0
+
+
 cdef inline bint host_may_join(Machines *s, uint32_t source) noexcept nogil:
     return members_may_join(<Log *>s.host, source)
 
@@ -66,7 +80,9 @@ cdef inline uint64_t host_left(Machines *s, uint64_t end) noexcept nogil:
 
 cdef inline uint64_t host_stagger(Machines *s, uint32_t source) noexcept nogil:
     cdef uint64_t step = u64_min(TURN_SYNCS * (<Log *>s.host).disk.sync_us, s.lease_grant // 2)
-    return (s.me + s.replicas - source - 1) % s.replicas * u64_max(TURN_US_MIN, step)
+    cdef uint32_t above = ~<uint32_t>1 << source, below = (<uint32_t>1 << s.me) - 1
+    cdef uint32_t between = above & below if source < s.me else above | below   # their turn comes first
+    return replicas_count((<Log *>s.host).members.voters & between) * u64_max(TURN_US_MIN, step)
 
 
 cdef inline uint64_t host_grace_period(Machines *s) noexcept nogil:

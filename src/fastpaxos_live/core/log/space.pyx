@@ -20,7 +20,7 @@ cdef bint log_full(Log *log, uint64_t size) noexcept nogil:
     if disk_is_full(&log.disk, need):
         return True
     for peer in range(1, log.replicas + 1):
-        if log.peers[peer].links[0].up:
+        if log.peers[peer].links[0].up and log_is_voter(log, peer):
             if 0 < log.peers[peer].free_bytes < need + space_unreported(log, peer):
                 lack += 1
             else:
@@ -46,7 +46,7 @@ cdef bint space_is_low(Log *log) noexcept nogil:
     # Whether a boost would use space that a replica reserves for elections.
     cdef uint32_t peer
     for peer in range(1, log.replicas + 1):
-        if log.peers[peer].free_bytes and log.peers[peer].links[0].up:
+        if log.peers[peer].free_bytes and log.peers[peer].links[0].up and log_is_voter(log, peer):
             return True
     return log_full(log, VALUE_BYTES)
 

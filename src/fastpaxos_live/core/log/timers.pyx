@@ -28,7 +28,7 @@ cdef uint64_t timers_wakeup(Log *log) noexcept nogil:
         at = u64_min(s.coordinator.deadline, s.coordinator.resend)
     elif s.reign.state != REIGN_IDLE:
         at = s.reign.beat
-        if s.boost.at < at and log_may_propose(log) and not (is_stalled or space_is_low(log)):
+        if s.boost.at < at and log_may_propose(log) and members_are_stable(log) and not (is_stalled or space_is_low(log)):
             at = s.boost.at
     elif s.election.state == ELECTION_ASKING:
         at = s.election.deadline
@@ -49,7 +49,7 @@ cdef void timers_watch_disk(Log *log) noexcept nogil:
     if r.state == REIGN_IDLE or not disk_is_stalled(&log.disk, log.now):
         return
     for peer in range(1, log.replicas + 1):
-        moved += peer != log.me and r.acked[peer] > log.peers[peer].acked_before_write
+        moved += peer != log.me and log_is_voter(log, peer) and r.acked[peer] > log.peers[peer].acked_before_write
     if moved >= log_quorum(log):
         paxos_raise(log, M_STALLED)
         paxos_apply_chosen(log)   # notify the clients that wait for the master

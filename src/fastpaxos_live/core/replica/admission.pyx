@@ -344,7 +344,7 @@ cdef void replica_evict(ReplicaState *replica) noexcept nogil:
     while left and replica.clients_bytes > replica.settings.clients_bytes_max:
         left -= 1
         c = clients_largest(&replica.clients, NULL)
-        for peer in range(1, replica.settings.log.replicas + 1):
+        for peer in range(1, log_replicas(&replica.log) + 1):
             c = clients_largest(&replica.forwarded[peer], c)
         if c == NULL:
             return

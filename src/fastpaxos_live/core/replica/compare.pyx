@@ -125,7 +125,7 @@ cdef void compare_diverge(
     memset(c.hashes, 0, sizeof(c.hashes))
     compare_count(replica, replica.settings.log.replica if log_incarnation(&replica.log) else 0, own)
     compare_count(replica, peer, hash)
-    for other in range(1, replica.settings.log.replicas + 1):
+    for other in range(1, log_replicas(&replica.log) + 1):
         if other != replica.settings.log.replica:
             compare_send(replica, other, instance, own, 1)
 
@@ -143,7 +143,7 @@ cdef void compare_count(ReplicaState *replica, uint32_t peer, uint32_t hash) noe
     # Note the state of a replica (0: a non-voting one), and decide if a majority has the same.
     cdef Comparing *c = &replica.comparing
     cdef uint32_t majority = log_quorum(&replica.log), i
-    if peer:
+    if log_is_voter(&replica.log, peer):
         c.hashes[peer] = hash
     if compare_same(c, c.own) >= majority:
         c.diverged = 0

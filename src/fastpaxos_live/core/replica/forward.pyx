@@ -295,7 +295,7 @@ cdef void replica_follow(ReplicaState *replica) noexcept nogil:
     cdef uint32_t leader = log_leader(&replica.log)
     cdef Client *c
     cdef uint32_t i
-    expect(leader <= replica.settings.log.replicas, b"the leader must be a member")
+    expect(leader <= log_replicas(&replica.log), b"the leader must be a member")
     if leader == replica.leader:
         return
     replica.leader = leader

@@ -227,7 +227,7 @@ cdef void replica_tidy_inputs(ReplicaState *replica) noexcept nogil:
 
 cdef void replica_track_master(ReplicaState *replica) noexcept nogil:
     cdef uint32_t master = log_master(&replica.log)
-    debug_expect(master <= replica.settings.log.replicas, b"the master must be a member")
+    debug_expect(master <= log_replicas(&replica.log), b"the master must be a member")
     if master:
         replica.masterless = 0
         replica.last_master = master

@@ -33,6 +33,6 @@ cdef Backlog replica_backlog(ReplicaState *replica) noexcept nogil:
     cdef Backlog backlog = Backlog(0, 0)
     cdef uint32_t peer
     backlog_add(&backlog, &replica.clients)
-    for peer in range(1, replica.settings.log.replicas + 1):
+    for peer in range(1, log_replicas(&replica.log) + 1):
         backlog_add(&backlog, &replica.forwarded[peer])
     return backlog

@@ -1,9 +1,10 @@
 """The part of the driver's interface that belongs to the log; `_api.LogInterface` documents it."""
 
 from ... import _api
-from ...codec.frames import members_are_sound
+from ...codec.frames import members_are_sound, members_decode, members_encode
 from ...spec.drops import DROPS
 from ...spec.formats import OF_DRIVER
+from ...spec.levels import LEVEL_MEMBERS
 from ...spec.limits import SNAPSHOT_PART_BYTES
 from ..log.machines import MESSAGES, ROWS, SNAPSHOT
 from ..log.paxos import PaxosLog
@@ -60,6 +61,21 @@ class LogInterface:
 
     def members(self) -> bytes:
         return self.log.members_entry()
+
+    def members_instance(self) -> int:
+        return self.log.members_instance()
+
+    def change_members(self, members: bytes) -> int:
+        records = members_decode(members)
+        if not members_are_sound(members_encode(0, 0, records, LEVEL_MEMBERS, managed=True)):
+            raise ValueError("members must have one valid record for each replica, in order")
+        return self.log.change_members(records)
+
+    def is_changing(self) -> bool:
+        return self.log.is_changing()
+
+    def peer_states(self) -> list[_api.PeerState]:
+        return self.log.peer_states()
 
     def beyond(self) -> int:
         return self.log.unconfigured_members()

@@ -3,7 +3,7 @@
 from typing import Any
 
 from ... import _api
-from ...spec.limits import INLINE_BYTES_MAX, INSTANCE_MAX, OUTAGE_BYTES_MAX, SESSIONS_AT, STALLED_BYTES_MAX
+from ...spec.limits import INLINE_BYTES_MAX, INSTANCE_MAX, OUTAGE_BYTES_MAX, REPLICAS_MAX, SESSIONS_AT, STALLED_BYTES_MAX
 from ..replica import connection as machine
 from ..replica.client import IN_READY, IN_TOUCHED, Client
 from ..replica.state import ReplicaState
@@ -120,6 +120,11 @@ class Replica(LogInterface, ReplicaState):
         client = self.clients.local[conn]
         queued = client.queue.counts[1] if machine.transaction_queues(client) else -1
         return _api.ClientInfo(client.command, self.times.now - client.active_at, client.database, queued)
+
+    def set_address(self, id: int, address: str) -> None:
+        if not 1 <= id <= REPLICAS_MAX:
+            raise IndexError("no such replica")
+        self.admission.addresses[id] = address
 
     def limit_idle(self, us: int) -> None:
         self.limits.idle_us = us

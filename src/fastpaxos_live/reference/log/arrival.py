@@ -122,7 +122,7 @@ class Arrival:
     def _is_stale(self, frame: Frame) -> bool:
         """Return whether to drop a reply: its sender is no voter, or the request is from before a reboot."""
         type = frame.type
-        if (type in F.OF_VOTERS or type == F.REJOIN) and not self.members.note_reply(frame.sender, frame):
+        if type in F.OF_RECEIVER and not self.members.note_reply(frame.sender, frame):
             self.dropped[DROP_REPLACED] += 1
             return True
         if (type == F.ACK or type == F.HEARTBEAT_ACK) and frame.sent > self.clock.now:
@@ -173,7 +173,8 @@ class Arrival:
         if self._step(frame, data) == M.IGNORED:
             self.dropped[DROP_NEEDLESS] += 1
         of_master = type == F.ACCEPT or type == F.HEARTBEAT
-        if (of_master or type == F.PROPOSE) and (m.reign.state or m.coordinator.state or m.election.state):
+        is_request = of_master or type == F.PROPOSE or type == F.ENLIST
+        if is_request and (m.reign.state or m.coordinator.state or m.election.state):
             self.events.raise_event(M.M_FOLLOWED)  # which may end a mastership or a candidacy
         self.events.apply_chosen()
         if type == F.HEARTBEAT:

@@ -13,6 +13,7 @@ from ..._api import DiskRead
 from ...codec.frames import BadFrame, Frame, frame_decode
 from ...spec.drops import DROP_ASKED, DROP_BUSY, DROP_NEEDLESS
 from ...spec.formats import ACCEPT, FETCH, FETCHED, FETCHED_ALL, FETCHED_COMPACTED, FETCHED_DIVERGED, HASH_KNOWN, LEARN
+from ...spec.levels import LEVEL_MEMBERS
 from ...spec.limits import DISK_BYTES_HIGH, FETCH_AHEAD_MAX, SERVED_MAX
 from . import machines as M
 from .disk import LogDisk
@@ -68,13 +69,23 @@ class CatchUp:
             self.fetch(master)
 
     def poll(self) -> None:
-        """Ask each peer in turn, if this replica is non-voting and hears no master.
+        """Ask each peer in turn, if this replica hears no master, and the members may have changed.
 
-        An entry may name its disk by now, and without its vote there may be no master.
+        An entry may name its disk by now, and without its vote there may be no master. And a voter that missed a
+        change waits in vain for the votes of those that have left.
         """
-        a, s = self.acceptor, self.settings
-        if a.state == M.ACCEPTOR_NONVOTING and self.clock.now >= max(a.until, self.at + 2 * s.beat_us):
-            self.fetch(s.replica % s.replicas + 1)
+        a, s, m = self.acceptor, self.settings, self.entries.machines
+        if a.state == M.ACCEPTOR_NONVOTING:
+            due = a.until
+        elif self.members.levels.current >= LEVEL_MEMBERS and not (m.reign.state or m.coordinator.state):
+            due = max(a.until, a.silent_until) + m.give_up
+        else:
+            return
+        if self.clock.now >= max(due, self.at + 2 * s.beat_us):
+            self.fetch(s.replica % len(self.members.ids) + 1)
+
+    def _sources(self) -> list[int]:
+        return [id for id in self.members.ids if self.members.is_reached(id, 1)]
 
     def _may_fetch(self) -> bool:
         now, beat_us = self.clock.now, self.settings.beat_us
@@ -87,8 +98,8 @@ class CatchUp:
 
     def fetch(self, peer: int) -> None:
         """Ask this peer for the entries after the commit index, or another one if earlier FETCHes have failed."""
-        me, now = self.settings.replica, self.clock.now
-        if peer == me:
+        sources, now = self._sources(), self.clock.now
+        if peer == self.settings.replica or not sources:
             return
         self.follows = False
         if not self._may_fetch():
@@ -99,8 +110,8 @@ class CatchUp:
             self.skip += 1
         elif now >= self.at + (2 * self.settings.beat_us << DOUBLINGS):
             self.backoff = 0
-        rank = (peer - (peer > me) - 1 + self.skip) % (self.settings.replicas - 1) + 1  # among the peers
-        self.peer, self.at, self.first = rank + (rank >= me), now, self.acceptor.chosen + 1
+        rank = (sum(id < peer for id in sources) + self.skip) % len(sources)
+        self.peer, self.at, self.first = sources[rank], now, self.acceptor.chosen + 1
         hash = HASH_KNOWN | self.entries.hash & LOW_HALF if self.entries.applied + 1 == self.first else 0
         self.peers[self.peer].links[1].send(self.members.frame(FETCH, instance=self.first, extra=hash))
 
@@ -144,7 +155,7 @@ class CatchUp:
 
     def snapshot_sources(self) -> list[int]:
         """See `_api.LogInterface.lacks`."""
-        if self.missing != self.acceptor.chosen + 1 or self.skip + 1 < self.missing_skip + self.settings.replicas:
+        if self.missing != self.acceptor.chosen + 1 or self.skip < self.missing_skip + len(self._sources()):
             return []
         return [id for id, peer in enumerate(self.peers) if peer.compacted]
 

@@ -4,7 +4,7 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from ...codec.frames import frame_encode, value_header, value_level
+from ...codec.frames import frame_encode, members_decode, value_header, value_level
 from ...spec.drops import DROP_ASKED
 from ...spec.formats import ACCEPT, ENTRY, FRAMES, MEMBERS, OF_MACHINES, OPERATIONS, VALUE_BYTES
 from ...spec.limits import BATCH_BYTES, LATE_MAX, SLOT_BYTES_LARGE, TIME_MS_MAX
@@ -24,7 +24,7 @@ FRAME_OF = {getattr(M, f"M_{FRAMES[type]}"): type for type in sorted(OF_MACHINES
 # Rows that need more from the host than their actions.
 NOTED = {
     M.ROW_ELECTION_SUSPECT, M.ROW_COORDINATOR_STAND, M.ROW_COORDINATOR_PROMISED, M.ROW_COORDINATOR_ELECTED,
-    M.ROW_REIGN_BEGIN,
+    M.ROW_REIGN_BEGIN, M.ROW_MEMBERSHIP_RESUME,
 }  # fmt: skip
 
 
@@ -82,7 +82,6 @@ class Events:
     catchup: CatchUp
     dropped: list[int]
     held: deque[Held] = field(default_factory=deque)
-    offers: dict[int, bytes] = field(default_factory=dict)  # values that came with promises, by instance
     served: bool = False  # whether this replica is master, as last reported to the layer above
     lease_to_store: int = 0  # a lease duration (us) that must become durable before it is granted; 0: none
     noop_wanted: bool = False  # a follower needs an entry of this master to start accepting: propose any
@@ -96,11 +95,11 @@ class Events:
         return m.coordinator.state == M.COORDINATOR_RECOVERING or m.reign.state == M.REIGN_OPENING
 
     def may_propose(self) -> bool:
-        """Return whether this replica is master, and neither boosts nor changes the members."""
+        """Return whether this replica is master, and neither boosts nor proposes a members entry."""
         m = self.machines
         return (
             m.reign.state == M.REIGN_SERVING and m.boost.state == M.BOOST_IDLE
-            and m.membership.state == M.MEMBERSHIP_STABLE)
+            and m.membership.state in (M.MEMBERSHIP_STABLE, M.MEMBERSHIP_ENLISTING))
 
     # --- events
     def step(self, m: M.Message, source: EventSource = NOTHING) -> int:
@@ -130,7 +129,7 @@ class Events:
         if row == M.ROW_ELECTION_SUSPECT:
             self.questions.draw_jitter()
         elif row == M.ROW_COORDINATOR_STAND:
-            self.offers = {}
+            self.questions.offers = {}
             for peer in self.peers:
                 peer.clock_known = False
         elif row == M.ROW_REIGN_BEGIN:
@@ -139,6 +138,8 @@ class Events:
                 peer.voter_heard_at = now  # only a master gets replies, so earlier silence means nothing
             walls = [peer.clock_ahead_ms + now // 1000 for peer in self.peers if peer.clock_known]
             self.host.on_opening(walls, self.members.quorum)
+        elif row == M.ROW_MEMBERSHIP_RESUME:
+            self.members.note_change(members_decode(self.questions.offers[self.machines.reign.proposed + 1]))
         else:  # a promise
             peer, ahead = self.peers[m.sender], min(source.wall, TIME_MS_MAX) - now // 1000
             if not peer.clock_known or peer.clock_ahead_ms < ahead:  # network delay only makes a clock look slow
@@ -161,7 +162,7 @@ class Events:
                 self.entries.store(self.disk.append(source.data), m, source.value)
                 self.members.levels.need(value_level(source.value))
         elif m.type == M.M_KEEP:
-            self.offers[m.instance] = source.value
+            self.questions.offers[m.instance] = source.value
         elif m.type == M.M_FETCH:
             self.catchup.fetch(m.source)
         elif m.type == M.M_STORE_LEASE:
@@ -181,7 +182,8 @@ class Events:
                 entries.note_applied(entry, header.checksum)
                 self.host.deliver(entry.instance, entry.value)
                 if header.kind == MEMBERS:
-                    self.members.apply(entry.value)
+                    self.members.apply(entry.instance, entry.value)
+                    self._record_change()
                     self.reconfigure()
                 elif header.kind == OPERATIONS:
                     self.members.levels.is_new_cell = False
@@ -192,6 +194,12 @@ class Events:
                 self.raise_event(M.M_APPLIED, instance=entries.applied)
                 self.raise_event(M.M_GO)
                 self._report_role()
+
+    def _record_change(self) -> None:
+        # Write the commit index at once, unless this is the replay. A restart without it would need the old voters.
+        acceptor = self.machines.acceptor
+        if self.members.managed and acceptor.silent_until:
+            self.disk.append_promise(acceptor.promised)
 
     def _report_role(self) -> None:
         if (self.machines.reign.state == M.REIGN_SERVING) != self.served:
@@ -205,7 +213,10 @@ class Events:
         members = self.members
         members.incarnation = self.disk.incarnation = members.own_incarnation()
         members.group = self.disk.frontier()
-        self.raise_event(M.M_RECONFIGURED, members=members.voters())
+        for id in members.ids:
+            if (members.voters & ~self.machines.membership.members) >> id & 1:
+                self.raise_event(M.M_ADMITTED, source=id)
+        self.raise_event(M.M_RECONFIGURED, members=members.voters)
         self.raise_event(M.M_INCLUDED if members.incarnation else M.M_EXCLUDED)
 
     # --- messages that wait for the disk
@@ -233,8 +244,8 @@ class Events:
 
     # --- messages as frames
     def _receivers(self, to: int) -> list[Peer]:
-        me = self.settings.replica
-        return self.peers[1:me] + self.peers[me + 1 :] if to >= M.ALL else [self.peers[to]]
+        members = self.members
+        return [self.peers[id] for id in members.ids if members.is_reached(id, 0)] if to >= M.ALL else [self.peers[to]]
 
     def _send(self, to: int, m: M.Message) -> None:
         # This replica's machines take their copy at once, before any frame leaves.
@@ -324,12 +335,14 @@ class Events:
         entries = self.entries
         if m.value == M.SPAN_VALUE:
             return source.value
+        if m.value == M.SPAN_MEMBERS and self.machines.membership.next:
+            return self.members.wanted_value()
         if m.value == M.SPAN_MEMBERS:
             return self.members.next_value(M.membership_joining(self.machines))
         if m.value == M.SPAN_EPOCH:
             return self.host.epoch_value(m.number)
         if m.value == M.SPAN_LOGGED:
             return entries.get(m.instance).value
-        if offer := self.offers.pop(m.instance, b""):
+        if offer := self.questions.offers.pop(m.instance, b""):
             return offer
         return self.host.gap_value(entries.get(m.instance - 1).value if m.instance - 1 > entries.applied else b"")

@@ -126,7 +126,7 @@ class HandOverPause:
     def _obstacle(self, id: int) -> int:
         # Returns what keeps this peer from succeeding, or 0.
         peer, now, lease_us = self.peers[id], self.clock.now, self.settings.lease_us
-        if not self.members.voters() >> id & 1:
+        if not self.members.voters >> id & 1:
             return H.HAND_NO_VOTER
         if not (peer.links[0].up and peer.links[1].up) or now >= peer.voter_heard_at + lease_us:
             return H.HAND_UNREACHABLE
@@ -159,7 +159,7 @@ class HandOverPause:
         is_answered = self.master != 0 and not any(map(self._is_awaited, self._others()))
         if obstacle := self._least_obstacle():
             self.give_up(obstacle)
-        elif is_answered and (self.able & self.members.voters()).bit_count() + 1 < self.members.quorum:
+        elif is_answered and (self.able & self.members.voters).bit_count() + 1 < self.members.quorum:
             self.give_up(H.HAND_NO_MAJORITY)
         elif now >= self.until:
             self.give_up(H.HAND_SLOW if is_answered and not self._successor() else H.HAND_BUSY)

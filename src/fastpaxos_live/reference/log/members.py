@@ -2,18 +2,37 @@
 
 A members entry in the log names the disk of each replica; from then on, votes from any other disk are ignored. A
 replica that lost its disk, or a part of it, gets a new disk id and catches up without voting. The others then choose a
-members entry that names its new disk.
+members entry that names its new disk. An operator changes the voters by a managed entry; after it the configuration no
+longer counts.
 """
 
+from collections.abc import Iterable
 from typing import Any
 
-from ...codec.frames import Frame, Member, frame_encode, members_decode, members_encode
-from ...spec.formats import REJOIN
+from ...codec.frames import Frame, Member, frame_encode, members_decode, members_encode, members_managed
+from ...spec.formats import (
+    CHANGE_ABSENT,
+    CHANGE_OWN,
+    CHANGE_STALE,
+    ENLISTED,
+    LEARNER,
+    REJOIN,
+    REMOVED,
+    RETURNING,
+    VOTER,
+)
+from ...spec.limits import REPLICAS_MAX
 from .levels import Levels
-from .peer import Peer
+from .peer import Link, Peer
 from .settings import Clock, LogSettings
 
 REPLACE_LEASES = 4  # a voter's disk may be replaced when it was not heard for this long
+UNUSED = tuple(Member(id, REMOVED, 1, 0, b"") for id in range(REPLICAS_MAX + 1))  # ids without a record
+
+
+def voters_of(members: Iterable[Member]) -> int:
+    """Return the voters among these records, as bits."""
+    return sum(1 << member.replica for member in members if member.out == VOTER)
 
 
 class Members:
@@ -21,15 +40,32 @@ class Members:
 
     def __init__(self, settings: LogSettings, clock: Clock, peers: list[Peer], levels: Levels) -> None:
         self.settings, self.clock, self.peers, self.levels = settings, clock, peers, levels
-        self.me, self.ids = settings.replica, range(1, settings.replicas + 1)
-        self.records = [Member(id, 0, 1, 0, b"") for id in range(settings.replicas + 1)]  # by replica
-        self.quorum = settings.replicas // 2 + 1  # a majority of those that are not `out`
+        self.me, self.ids = settings.replica, range(1, len(peers))  # up to the highest id that was ever seen
+        self.count = settings.replicas  # of the records in the entry
+        self.records = [m._replace(out=VOTER) if 0 < m.replica <= self.count else m for m in UNUSED]  # by replica
+        self.voters = voters_of(self.records)  # as bits
+        self.quorum = settings.replicas // 2 + 1  # a majority of them
+        self.managed = False  # the log alone decides the members
+        self.instance = 0  # of the entry
+        self.wanted = list(UNUSED)  # the records of the change that this master makes, or takes over ...
+        self.wanted_count = 0  # ... and how many its entry has
         self.unconfigured = 0  # members that the entry names, and the configuration lacks
         self.has_unnamed = True  # the entry names no disk for some replica
         self.has_moved = any(peer.text for peer in peers)  # it has another text than the configuration
         self.incarnation = settings.incarnation  # in which this replica votes; 0: it is non-voting
         self.first_incarnation = settings.incarnation  # the same until an entry names its disk
         self.group = 0  # the write group whose durability covers the entry
+
+    def widen(self, id: int) -> None:
+        """Make loops over the replicas include this id."""
+        while len(self.peers) <= id:
+            dropped = self.peers[0].links[0].dropped
+            self.peers.append(Peer((Link(dropped), Link(dropped))))
+            self.ids = range(1, len(self.peers))
+
+    def is_reached(self, id: int, channel: int) -> bool:
+        """Return whether frames for any or all peers may go to this replica; the log here may be too old to name it."""
+        return id != self.me and (self.peers[id].links[channel].up or self.records[id].out != REMOVED)
 
     def frame(self, type: int, **fields: Any) -> bytes:
         """Return a frame with the id and the incarnation of this replica."""
@@ -48,11 +84,13 @@ class Members:
     def note_reply(self, id: int, frame: Frame) -> bool:
         """Note what a reply, or a request to rejoin, says about its sender. Return False if it must be ignored."""
         peer, is_reply = self.peers[id], frame.type != REJOIN
+        if frame.type == ENLISTED and self.records[id].out:  # only the disk that is going to vote counts
+            return 0 != peer.disk_id == self.wanted[id].disk_id
         if is_reply:
             if not self.is_voter(id, frame.incarnation):
                 return False
-            peer.voter_heard_at = self.clock.now
-        peer.responded, peer.responded_as_voter = True, is_reply
+            peer.voter_heard_at = peer.voted_at = self.clock.now
+        peer.responded, peer.responded_as_voter, peer.responded_at = True, is_reply, self.clock.now
         return True
 
     def _is_present(self, id: int) -> bool:
@@ -64,7 +102,11 @@ class Members:
         return not member.disk_id and not member.out and self.peers[id].responded_as_voter and self._is_present(id)
 
     def _next_text(self, id: int) -> bytes:
-        return self.peers[id].text or self.records[id].text
+        return self.records[id].text if self.managed else self.peers[id].text or self.records[id].text
+
+    def _due(self) -> list[int]:
+        # The replicas that vote, or will as soon as they can.
+        return [id for id in self.ids if self.records[id].out <= RETURNING]
 
     def needs_entry(self) -> bool:
         """Return whether a members entry would raise the level, or name new disks or addresses with all there."""
@@ -72,7 +114,7 @@ class Members:
             return True
         if not (self.has_unnamed or self.has_moved) or not self.peers[self.me].disk_id:
             return False
-        return all(self._is_present(id) and self.peers[id].responded for id in self.ids) and (
+        return all(self._is_present(id) and self.peers[id].responded for id in self._due()) and (
             self.has_moved or any(map(self._is_unnamed_voter, self.ids)))
 
     def may_join(self, id: int) -> bool:
@@ -80,35 +122,78 @@ class Members:
 
         Two processes may claim to be the same replica. The one that votes stays for as long as it is heard.
         """
-        peer = self.peers[id]
+        peer, member = self.peers[id], self.records[id]
         is_gone = self.clock.now >= peer.voter_heard_at + REPLACE_LEASES * self.settings.lease_us
-        return self._is_present(id) and peer.disk_id != self.records[id].disk_id and is_gone
+        return member.out <= RETURNING and self._is_present(id) and peer.disk_id != member.disk_id and is_gone
+
+    def want(self, members: list[Member]) -> int:
+        """Note the records of a requested change, with the disks of its voters; return 0, or why it is refused."""
+        if len(members) < self.count or any(
+            new.incarnation != old.incarnation and new.replica <= self.count or new.out == RETURNING != old.out
+            for new, old in zip(members, self.records[1:], strict=False)
+        ):
+            return CHANGE_STALE
+        if not voters_of(members) >> self.me & 1:
+            return CHANGE_OWN
+        wanted = []
+        for new in members:
+            id, old = new.replica, self.records[new.replica]
+            if new.out == VOTER != old.out:
+                if old.out == REMOVED or not self._is_present(id):
+                    return CHANGE_ABSENT
+                wanted.append(new._replace(disk_id=self.peers[id].disk_id, incarnation=old.incarnation + 1))
+            elif new.out < LEARNER:
+                disk_id = self.peers[id].disk_id if self._is_unnamed_voter(id) else old.disk_id
+                wanted.append(new._replace(disk_id=disk_id))
+            else:
+                wanted.append(new)
+        self.note_change(wanted)
+        return 0
+
+    def note_change(self, members: list[Member]) -> None:
+        """Note the records of the entry that is to be proposed."""
+        self.wanted, self.wanted_count = [UNUSED[0], *members, *UNUSED[len(members) + 1 :]], len(members)
+
+    def other_voters(self, value: bytes) -> int:
+        """Return the voters of a members entry if it is managed and they are not the current ones, or else 0."""
+        voters = voters_of(members_decode(value))
+        return voters if members_managed(value) and voters != self.voters else 0
+
+    def wanted_value(self) -> bytes:
+        """Return the members entry of the requested change."""
+        members = self.wanted[1 : self.wanted_count + 1]
+        return members_encode(self.settings.cell_id, 0, members, self.levels.needed, managed=True)
 
     def next_value(self, joins: int) -> bytes:
         """Return the next members entry: the disks named before, that of the replica that joins, and unnamed ones."""
         members = []
-        for id in self.ids:
+        for id in range(1, self.count + 1):
             member, disk_id = self.records[id]._replace(text=self._next_text(id)), self.peers[id].disk_id
             if id == joins != self.me:
                 member = member._replace(disk_id=disk_id, incarnation=member.incarnation + 1, out=0)
             elif self._is_unnamed_voter(id):
                 member = member._replace(disk_id=disk_id)
             members.append(member)
-        return members_encode(self.settings.cell_id, 0, members, self.levels.needed)
+        return members_encode(self.settings.cell_id, 0, members, self.levels.needed, self.managed)
 
     def value(self) -> bytes:
         """See `_api.LogInterface.members`."""
-        return members_encode(self.settings.cell_id, 0, self.records[1:], self.levels.current)
+        members = self.records[1 : self.count + 1]
+        return members_encode(self.settings.cell_id, 0, members, self.levels.current, self.managed)
 
-    def apply(self, value: bytes) -> None:
-        """Apply a members entry. `Events.reconfigure` must follow."""
+    def apply(self, instance: int, value: bytes) -> None:
+        """Apply the members entry that holds at this instance. `Events.reconfigure` must follow."""
         self.levels.apply(value)
         members = members_decode(value)
-        self.records[1:] = [members[id - 1] if id <= len(members) else self.records[id]._replace(out=0)
-                            for id in self.ids]  # fmt: skip
-        self.unconfigured = sum(not member.out for member in members[len(self.ids) :])
-        self.quorum = self.voters().bit_count() // 2 + 1
-        self.has_unnamed = not all(self.records[id].disk_id for id in self.ids)
+        self.instance, self.managed = instance, members_managed(value)
+        self.count = count = len(members) if self.managed else self.settings.replicas
+        self.widen(count)
+        added = [member._replace(out=VOTER) for member in self.records[len(members) + 1 : count + 1]]
+        self.records[1:] = [*members[:count], *added, *UNUSED[count + 1 :]]
+        self.unconfigured = sum(not member.out for member in members[count:])
+        self.voters = voters_of(self.records)
+        self.quorum = self.voters.bit_count() // 2 + 1
+        self.has_unnamed = not all(self.records[id].disk_id for id in self._due())
         self.has_moved = any(self._next_text(id) != self.records[id].text for id in self.ids)
 
     def raise_level(self) -> list[int]:
@@ -118,10 +203,6 @@ class Members:
         if not against:
             levels.need(levels.supported)
         return against
-
-    def voters(self) -> int:
-        """Return the replicas of which a majority decides, as bits."""
-        return sum(1 << id for id in self.ids if not self.records[id].out)
 
     def own_incarnation(self) -> int:
         """Return the incarnation in which this replica may vote, or 0."""

@@ -18,10 +18,13 @@ from collections import deque
 from typing import Any, NamedTuple
 
 from ... import _api
-from ..._api import Channel, DiskRead, DiskWrite, PeerDisk, SnapshotFrame
+from ..._api import Channel, DiskRead, DiskWrite, PeerDisk, PeerState, SnapshotFrame
+from ...codec.frames import Member
 from ...spec.drops import DROP_REASONS
+from ...spec.formats import CHANGE_BUSY, CHANGE_LEVEL, CHANGE_NOT_MASTER, REMOVED
 from ...spec.handover_codes import HAND_ABORTED
-from ...spec.limits import BULK_WAITING_BYTES, MEMBER_TEXT_BYTES_MAX, PLACE_BYTES, SLOTS, TRANSITIONS_MAX
+from ...spec.levels import LEVEL_MEMBERS
+from ...spec.limits import BULK_WAITING_BYTES, MEMBER_TEXT_BYTES_MAX, PLACE_BYTES, REPLICAS_MAX, SLOTS, TRANSITIONS_MAX
 from . import machines as M
 from .arrival import Arrival
 from .catchup import CatchUp, FetchServer
@@ -32,7 +35,7 @@ from .events import Events, EventSource, Step
 from .handover import HandOverPause
 from .lag import Lag
 from .levels import Levels
-from .members import Members
+from .members import Members, voters_of
 from .peer import Link, Peer, Progress
 from .pending import PendingFrames
 from .questions import Questions, Random
@@ -71,14 +74,15 @@ class LogStatus(NamedTuple):
 def _machines(s: LogSettings) -> M.Machines:
     patience = max(s.patience_us, s.lease_us)
     return M.Machines(
-        None, s.replicas, me=s.replica, lease_grant=s.lease_us, silence=max(s.lease_us, s.silence_us),
+        None, REPLICAS_MAX, me=s.replica, lease_grant=s.lease_us, silence=max(s.lease_us, s.silence_us),
         lease_master=s.lease_master_us, heartbeat_period=s.beat_us, boost_period=s.boost_us,
         resend=s.lease_us // RESENDS, patience=patience - s.lease_us, give_up=2 * patience, slots=SLOTS,
         slots_for_epoch=SLOTS // 2)
 
 
 def _peers(s: LogSettings, texts: list[str], dropped: list[int]) -> list[Peer]:
-    peers = [Peer((Link(dropped), Link(dropped)), text.encode()) for text in ("", *texts)]
+    joins = [""] * (s.replica - s.replicas)
+    peers = [Peer((Link(dropped), Link(dropped)), text.encode()) for text in ("", *texts, *joins)]
     if len(texts) != s.replicas or any(len(peer.text) > MEMBER_TEXT_BYTES_MAX for peer in peers):
         raise ValueError("texts must have one entry for each replica, of at most MEMBER_TEXT_BYTES_MAX bytes")
     own = peers[s.replica]
@@ -121,7 +125,6 @@ class PaxosLog:
             self.server, events, dropped, self.lag, self.handover)
         self.replayer = Replay(s, host, machines, disk, entries, members, pending, events)
         self.timers = Timers(clock, machines, disk, peers, members, space, events)
-        self.links = {Channel(id, channel): peers[id].links[channel] for id in members.ids for channel in (0, 1)}
 
     # --- time
     def clock(self, now: int, wall: int) -> None:
@@ -320,6 +323,43 @@ class PaxosLog:
         """Return a members entry for the current members."""
         return self.members.value()
 
+    def members_instance(self) -> int:
+        return self.members.instance
+
+    def is_voter(self, id: int) -> bool:
+        """Return whether majorities count this replica."""
+        return not self.members.records[id].out
+
+    def ids(self) -> range:
+        """Return the ids up to the highest one that was ever seen."""
+        return self.members.ids
+
+    def change_members(self, members: list[Member]) -> int:
+        if not self.serving():
+            return CHANGE_NOT_MASTER
+        if self.levels.current < LEVEL_MEMBERS:
+            return CHANGE_LEVEL
+        if self.machines.membership.state != M.MEMBERSHIP_STABLE or not self.may_propose():
+            return CHANGE_BUSY
+        if not (refusal := self.members.want(members)):
+            self.events.raise_event(M.M_REQUEST, members=voters_of(members))
+        return refusal
+
+    def is_changing(self) -> bool:
+        return self.machines.membership.state != M.MEMBERSHIP_STABLE or self.serving() and not self.votes_durably()
+
+    def peer_states(self) -> list[PeerState]:
+        states, now, chosen = [PeerState(False, 0, 0, 0, 0, 0)] * (REPLICAS_MAX + 1), self.time.now, self.chosen()
+        for id in self.members.ids:
+            peer = self.peers[id]
+            commit = max(peer.stored, peer.learned)
+            behind = peer.unlearned if peer.responded and not peer.responded_as_voter else max(0, chosen - commit)
+            connected = peer.links[0].up and peer.links[1].up
+            states[id] = PeerState(connected, peer.disk_id, peer.responded_at, peer.voted_at, commit, behind)
+        voted = now if self.members.incarnation else 0
+        states[self.settings.replica] = PeerState(True, self.settings.disk_id, now, voted, chosen, 0)
+        return states
+
     def unconfigured_members(self) -> int:
         return self.members.unconfigured
 
@@ -337,6 +377,7 @@ class PaxosLog:
         """
         peer, members, me = self.peers[id], self.members, self.settings.replica
         peer.disk_id, peer.stored, peer.responded, peer.responded_as_voter = disk_id, 0, False, False
+        peer.responded_at = peer.voted_at = peer.learned = 0
         is_empty = not self.entries.highest and not self.acceptor.promised
         is_unnamed = self.settings.disk_id and members.first_incarnation and not members.records[me].disk_id
         if begun and disk_id and is_empty and is_unnamed:
@@ -378,9 +419,10 @@ class PaxosLog:
 
     # --- links
     def check(self, peer: int, channel: int) -> None:
-        """Raise IndexError unless there may be such a connection."""
-        if not 1 <= peer <= self.settings.replicas or not 0 <= channel <= 1:
+        """Raise IndexError unless there may be such a connection; if so, make room for it."""
+        if not 1 <= peer <= REPLICAS_MAX or not 0 <= channel <= 1:
             raise IndexError("no such peer or channel")
+        self.members.widen(peer)
 
     def open(self, peer: int, channel: int) -> None:
         """Open a channel."""
@@ -403,7 +445,8 @@ class PaxosLog:
 
     def outputs(self) -> list[Channel]:
         """Return the channels with bytes to send."""
-        return [channel for channel, link in self.links.items() if link.output]
+        peers, ids = self.peers, self.members.ids
+        return [Channel(id, channel) for id in ids for channel in (0, 1) if peers[id].links[channel].output]
 
     def output(self, peer: int, channel: int) -> bytes:
         """Return those bytes, and clear them."""
@@ -453,7 +496,7 @@ class PaxosLog:
         write = self.disk.drain(self.acceptor.promised, self.acceptor.chosen)
         if write is not None:
             self.disk.writing_since = self.time.now
-            for peer, acked in zip(self.peers, self.reign.acked, strict=True):
+            for peer, acked in zip(self.peers, self.reign.acked, strict=False):
                 peer.acked_before_write = acked
         return write
 
@@ -514,7 +557,9 @@ class PaxosLog:
         """Return the status, which is for display."""
         a, r, disk, peers, ids = self.acceptor, self.reign, self.disk, self.peers, self.members.ids
         now, me = self.time.now, self.settings.replica
-        heard = [id for id in ids if self.serving() and (id == me or now < r.heard[id] + self.settings.lease_us)]
+        named = [id for id in ids if self.members.records[id].out != REMOVED]
+        voters = filter(self.is_voter, ids) if self.serving() else ()
+        heard = [id for id in voters if id == me or now < r.heard[id] + self.settings.lease_us]
         return LogStatus(
             number=r.number if r.state != M.REIGN_IDLE else a.promised,
             promised=a.promised,
@@ -532,8 +577,8 @@ class PaxosLog:
             linked=[id for id in ids if id == me or peers[id].links[0].up and peers[id].links[1].up],
             heard=heard,
             lagging=[id for id in heard if id != me and self.progress.lags(id)],
-            silent_us={id: now - r.heard[id] for id in ids},
-            acked={id: max(r.acked[id], peers[id].committed) for id in ids},
+            silent_us={id: now - r.heard[id] for id in named},
+            acked={id: max(r.acked[id], peers[id].committed) for id in named},
         )
 
     def taken(self) -> list[int]:

@@ -110,6 +110,8 @@ class Peer:
     level_max: int = 0  # the highest level of its program, from its last handshake; 0: unknown
     responded: bool = False  # since the handshake, it has replied or asked to rejoin ...
     responded_as_voter: bool = False  # ... and did so last as a voter
+    responded_at: int = 0  # when it last did either ...
+    voted_at: int = 0  # ... and when it last replied as a voter
     voter_heard_at: int = 0  # when its voting incarnation replied last, in this mastership
     round_trip_us: int = 0  # the shortest lately, on this connection; 0: unknown
     answered_at: int = 0  # when it last answered a heartbeat
@@ -118,6 +120,8 @@ class Peer:
     # Its log.
     stored: int = 0  # its disk has all entries up to here, as it reported
     committed: int = 0  # all entries up to here are chosen, and on its disk
+    learned: int = 0  # its commit index when it last asked to rejoin ...
+    unlearned: int = 0  # ... and how far that was below this master's
     before_gap: int = 0  # it had all entries up to here when it last reported a gap
     goal: int = 0  # this replica's commit index ...
     goal_at: int = 0  # ... at this time
@@ -169,6 +173,7 @@ class Progress:
             self._note_gap(peer, max(frame.instance, 1))
         elif type == REJOIN:
             self._note_gap(peer, frame.commit + 1)
+            peer.learned, peer.unlearned = frame.commit, max(0, frame.instance - frame.commit)
 
     def _note_gap(self, peer: Peer, first: int) -> None:
         # Entries that are still in memory are sent again, and new ones follow them without a gap.

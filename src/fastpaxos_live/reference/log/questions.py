@@ -1,6 +1,6 @@
 """Answers to the questions that the protocol's machines ask their host; spec/words.py documents each."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from ...codec.frames import value_header
 from ...spec.formats import MEMBERS
@@ -39,6 +39,7 @@ class Questions:
     space: Space
     random: Random
     jitter_us: int = 0  # the random part of the wait before the next election
+    offers: dict[int, bytes] = field(default_factory=dict)  # values that came with promises, by instance
 
     def draw_jitter(self) -> None:
         self.jitter_us = self.random(self.settings.election_us)
@@ -64,6 +65,10 @@ class Questions:
     def is_members_entry(self, instance: int) -> bool:
         return value_header(self.entries.get(instance).value).kind == MEMBERS
 
+    def voters_offered(self, instance: int) -> int:
+        offer = self.offers.get(instance)
+        return self.members.other_voters(offer) if offer and value_header(offer).kind == MEMBERS else 0
+
     def may_join(self, source: int) -> bool:
         return self.members.may_join(source)
 
@@ -83,7 +88,9 @@ class Questions:
     def stagger(self, source: int) -> int:
         s = self.settings
         step = max(TURN_US_MIN, min(TURN_SYNCS * self.disk.sync_us, s.lease_us // 2))
-        return (s.replica + s.replicas - source - 1) % s.replicas * step
+        above, below = -2 << source, (1 << s.replica) - 1
+        between = above & below if source < s.replica else above | below  # their turn comes first
+        return (self.members.voters & between).bit_count() * step
 
     def grace_period(self) -> int:
         lease_us = self.settings.lease_us

@@ -85,7 +85,7 @@ class Replay:
         entries.hash, entries.compacted_hash = hash, hash & LOW_HALF
         disk.first = disk.base = disk.durable_position = disk.last_durable = position
         self._record(commit=instance)
-        self.members.apply(members)
+        self.members.apply(instance, members)
         self.events.reconfigure()
 
     def feed(self, data: bytes | memoryview) -> int:

@@ -41,10 +41,13 @@ class Space:
         flight = self.entries.in_flight()
         need = flight.size + 2 * (size + VALUE_BYTES) + (flight.entries + 1) * disk.overhead()
         fits = [
-            not 0 < peer.free_bytes < need + self._unreported(id)
-            for id, peer in enumerate(self.peers) if peer.links[0].up
+            not 0 < self.peers[id].free_bytes < need + self._unreported(id) for id in self._voters()
         ]  # fmt: skip
         return disk.is_full(need) or not all(fits) and 1 + sum(fits) < self.members.quorum
+
+    def _voters(self) -> list[int]:
+        # The other voters that are connected.
+        return [id for id, peer in enumerate(self.peers) if peer.links[0].up and not self.members.records[id].out]
 
     def _unreported(self, id: int) -> int:
         # Bytes of proposals that may not have been in the peer's log when it reported its free space.
@@ -58,7 +61,7 @@ class Space:
 
     def is_low(self) -> bool:
         """Return whether a boost would use space that a replica reserves for elections."""
-        return self.limited_peers > 0 and any(p.free_bytes and p.links[0].up for p in self.peers) or self.is_full()
+        return self.limited_peers > 0 and any(self.peers[id].free_bytes for id in self._voters()) or self.is_full()
 
     def drops(self, frame: Frame) -> bool:
         """Return whether an ACCEPT or LEARN is dropped because the disk is far behind, or full.

@@ -45,7 +45,8 @@ class Timers:
             at = min(m.coordinator.deadline, m.coordinator.resend)
         elif m.reign.state != M.REIGN_IDLE:
             at = m.reign.beat
-            if m.boost.at < at and self.events.may_propose() and not (self.disk.is_stalled(now) or self.space.is_low()):
+            is_due = m.boost.at < at and self.events.may_propose() and m.membership.state == M.MEMBERSHIP_STABLE
+            if is_due and not (self.disk.is_stalled(now) or self.space.is_low()):
                 at = m.boost.at
         elif m.election.state == M.ELECTION_ASKING:
             at = m.election.deadline
@@ -65,7 +66,8 @@ class Timers:
         reign, members = self.machines.reign, self.members
         if reign.state == M.REIGN_IDLE or not self.disk.is_stalled(self.clock.now):
             return
-        moved = sum(reign.acked[id] > self.peers[id].acked_before_write for id in members.ids if id != members.me)
+        others = (id for id in members.ids if id != members.me and not members.records[id].out)
+        moved = sum(reign.acked[id] > self.peers[id].acked_before_write for id in others)
         if moved >= members.quorum:
             self.events.raise_event(M.M_STALLED)
             self.events.apply_chosen()  # clients that wait for the master get their replies now

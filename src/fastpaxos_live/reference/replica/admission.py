@@ -62,6 +62,7 @@ class Admission:
     ) -> None:
         self.config, self.clock, self.log, self.dbs = config, clock, log, dbs
         self.scheduler, self.replies, self.batches, self.forwarding = scheduler, replies, batches, forwarding
+        self.addresses = dict(enumerate(config["clients"], 1))  # for MOVED, by replica
         self.memory_max = config.get("memory_bytes_max", 0) or INSTANCE_MAX  # for the store
         self.refused_memory = 0  # requests
         self.masterless = 0  # since when no master is known; 0: one is known
@@ -132,7 +133,7 @@ class Admission:
         master = self._remote_master(client) if redirect == MOVED or redirect == AUTO and client.redirect else 0
         if not master or client.readonly and client.kind != WRITE or not op_keys(client.data):
             return b""
-        return b"-MOVED %d %b\r\n" % (slot(client.data, 0), self.config["clients"][master - 1].encode())
+        return b"-MOVED %d %b\r\n" % (slot(client.data, 0), self.addresses.get(master, "").encode())
 
     # --- 4. writes at the master
     def admit_write(self, client: Client) -> bool:

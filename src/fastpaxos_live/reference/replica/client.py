@@ -6,7 +6,14 @@ from dataclasses import dataclass, field
 from ..._api import FORWARDED, Complaint
 from ...codec.ops import op_code
 from ...spec.formats import ITEM_BYTES, OP_BYTES
-from ...spec.limits import ARGUMENT_BYTES, BATCH_REPLIES_MAX, FORWARDED_BYTES_MAX, OUTPUT_BYTES_MAX, REQUEST_SLACK
+from ...spec.limits import (
+    ARGUMENT_BYTES,
+    BATCH_REPLIES_MAX,
+    FORWARDED_BYTES_MAX,
+    OUTPUT_BYTES_MAX,
+    REPLICAS_MAX,
+    REQUEST_SLACK,
+)
 from ...spec.operations import MULTIOP_PLAIN, MULTIOPS
 from ..commands.bounds import Growth
 from ..commands.changes import Changes
@@ -334,7 +341,7 @@ class Clients:
         self.value_bytes_max = config["value_bytes_max"]
         self.request_bytes_max = config.get("request_bytes_max", self.value_bytes_max + REQUEST_SLACK)
         self.local: dict[int, Client] = {}  # by id
-        self.forwarded: list[dict[int, Client]] = [{} for _ in range(config["replicas"] + 1)]  # by origin and id
+        self.forwarded: list[dict[int, Client]] = [{} for _ in range(REPLICAS_MAX + 1)]  # by origin and id
         self.local_touched: list[Client] = []  # the driver must look at them
         self.forwarded_touched: list[Client] = []  # their origins must get replies
         self.bytes = 0  # in all buffers, as last accounted

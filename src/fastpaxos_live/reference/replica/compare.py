@@ -14,7 +14,7 @@ from xxhash import xxh64_intdigest
 
 from ...codec.frames import Frame
 from ...spec.formats import COMPARE, FAULT_START, FAULT_STATE
-from ...spec.limits import SCRUB_BYTES, SCRUB_HASTE_US, SCRUB_US, STATES_COMPARED
+from ...spec.limits import REPLICAS_MAX, SCRUB_BYTES, SCRUB_HASTE_US, SCRUB_US, STATES_COMPARED
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from ..store.scrub import Scrubber
@@ -34,7 +34,7 @@ class Comparing:
         self.equal = 0  # heartbeats of a master with the same state
         self.shown_at = 0  # when a heartbeat of this process first had its hash; 0: none did
         self.same_at = 0  # when another replica last had the same state as this process; 0: none had
-        self.asked = [0] * (config["replicas"] + 1)  # by peer: the instance after which it wants the hash
+        self.asked = [0] * (REPLICAS_MAX + 1)  # by peer: the instance after which it wants the hash
         self.diverged = 0  # the states differ after this instance, and no majority has decided; 0: they don't
         self.asked_at = 0  # when the others were last asked for their hashes
         self.differed_at = 0  # when a different hash last came
@@ -111,13 +111,13 @@ class Comparing:
         self.hashes = {}
         self._count(self.config["replica"] if self.log.incarnation() else 0, own)
         self._count(peer, hash)
-        for other in range(1, self.config["replicas"] + 1):
+        for other in self.log.ids():
             if other != self.config["replica"]:
                 self._send(other, instance, own, 1)
 
     def _count(self, peer: int, hash: int) -> None:
         # Notes the state of a replica (0: a non-voting one), and decides if a majority has the same.
-        if peer:
+        if self.log.is_voter(peer):
             self.hashes[peer] = hash
         replicas = Counter(self.hashes.values())
         majority = self.log.status().quorum
