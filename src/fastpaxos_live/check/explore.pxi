@@ -306,7 +306,8 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
     elif kind == TICK:
         before = rows_taken[ROW_REIGN_HEARTBEAT]
         world_happen(w, n, M_TICK)
-        w.used.beats += bounds.beats and rows_taken[ROW_REIGN_HEARTBEAT] != before
+        if bounds.beats or not bounds.changes:
+            w.used.beats += rows_taken[ROW_REIGN_HEARTBEAT] != before
     elif kind == SUBMIT:
         w.used.submits += 1
         world_happen(w, n, M_SUBMIT)

@@ -3,7 +3,14 @@
 from typing import Any
 
 from ... import _api
-from ...spec.limits import INLINE_BYTES_MAX, INSTANCE_MAX, OUTAGE_BYTES_MAX, REPLICAS_MAX, SESSIONS_AT, STALLED_BYTES_MAX
+from ...spec.limits import (
+    INLINE_BYTES_MAX,
+    INSTANCE_MAX,
+    OUTAGE_BYTES_MAX,
+    REPLICAS_MAX,
+    SESSIONS_AT,
+    STALLED_BYTES_MAX,
+)
 from ..replica import connection as machine
 from ..replica.client import IN_READY, IN_TOUCHED, Client
 from ..replica.state import ReplicaState
