@@ -98,7 +98,7 @@ class Host:
                 segment_bytes=meta.segment_bytes, level_max=self._level_max, level_stored=meta.level)
             if self._known is not None:  # the configuration has no say any more
                 own["replica"], own["replicas"] = meta.replica_id, self._founders
-                own["texts"], own["clients"] = [], [""] * self._founders
+                own["texts"] = own["clients"] = [""] * self._founders
             return make_replica(own)
 
         if self._known is not None and self._known.generation >= data_dir.meta.generation:

@@ -119,7 +119,7 @@ class Roster:
         log, meta = self._log, self._data_dir.meta
         # A snapshot may be a backup, whose members the entry after it replaces.
         is_evidence = log.delivered() > meta.begins.instance or log.incarnation() > 0
-        polled = meta.generation, getattr(log, "members_instance", int)(), is_evidence
+        polled = meta.generation, log.members_instance(), is_evidence
         if polled == self._polled:
             return
         self._polled, value = polled, log.members()

@@ -253,7 +253,7 @@ class Process:
         self.commands.context.follow(cell)
         self.admin.cell = cell
         _name_in_log(cell)
-        for each in cell.replicas if hasattr(self._replica, "set_address") else ():
+        for each in cell.replicas:
             self._replica.set_address(each.id, f"{each.client.host}:{each.client.port}")
 
     def _on_own_seat(self, seat: Seat) -> None:
