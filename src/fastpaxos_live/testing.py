@@ -5,9 +5,11 @@
         cell.kill(cell.master())
         cell.wait_ready()
 
-Replicas are named by their id, 1..n. The kit needs redis-py (`pip install redis`).
+Replicas are named by their number, 1..n; those that `join` later get the next ones. The kit needs redis-py
+(`pip install redis`).
 """
 
+import json
 import os
 import random
 import signal
@@ -33,6 +35,8 @@ LONG_LEASE = {"replica_ms": 4000, "master_ms": 3500}
 WAIT_S = 60.0  # a busy machine elects in seconds; only a cell that never elects takes this long
 LOG_TAIL_BYTES = 4000
 PORTS_FROM, PORTS_TO = 10_000, 60_000
+PROGRAM = (sys.executable, "-m", "fastpaxos_live")
+JOINED_OFFSETS = (0, 1000, 2000)  # of the ports for clients, peers and admin HTTP, as `serve --join` has them
 
 _reserved: deque[socket.socket] = deque(maxlen=256)  # the oldest are released
 
@@ -239,6 +243,8 @@ class Cell:
         self._restarts = restarts
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
         self._begun: set[int] = set()  # replicas that were started before
+        self._joined: set[int] = set()  # those that the configuration lacks
+        self._removed: set[int] = set()
         self.directory.mkdir(parents=True, exist_ok=True)
         kinds = {"client": self.ports, "peer": self.peer_ports, "admin": self.admin_ports}
         tables = {
@@ -273,12 +279,15 @@ class Cell:
 
     def start(self, *ids: int) -> None:
         """Start these replicas, or all. At its first start, a replica's empty directory is formatted for a new cell."""
-        for i in ids or self.ids:
-            command = [sys.executable, "-m", "fastpaxos_live", "serve", "--config", str(self.config_of(i))]
+        for i in ids or self.members():
+            command = [*PROGRAM, "serve", "--config", str(self.config_of(i))]
+            if i in self._joined:
+                command += ["--join", self.addresses(), "--address", f"{HOST}:{self.ports[i]}"]
+                command += ["--data", str(self.data(i))]
             command += ["--name", self.name_of(i), "--core", self.core]
             command += ["--with-parent"] if self._with_parent else []
             self.data(i).mkdir(exist_ok=True)
-            if i not in self._begun and not any(self.data(i).iterdir()):
+            if i not in self._begun | self._joined and not any(self.data(i).iterdir()):
                 command.append("--new")
             self._begun.add(i)
             with self.log(i).open("ab") as log:
@@ -315,7 +324,7 @@ class Cell:
 
     def restart(self, *ids: int) -> None:
         """Kill those of these replicas (or of all) that run, and start them all again."""
-        ids = ids or tuple(self.ids)
+        ids = ids or tuple(self.members())
         if running := [i for i in ids if i in self._processes]:
             self.kill(*running)
         self.start(*ids)
@@ -333,8 +342,8 @@ class Cell:
         return self._processes[i].pid
 
     def running(self) -> list[int]:
-        """Return the ids of the replicas that were started, and not killed or stopped since."""
-        return sorted(self._processes)
+        """Return the ids of the replicas that were started, and not killed, stopped or removed since."""
+        return sorted(self._processes.keys() - self._removed)
 
     def memory(self, i: int) -> int:
         """Return the resident bytes of replica i's process."""
@@ -343,15 +352,60 @@ class Cell:
 
     def revive(self) -> None:
         """Start the replicas again that ended by themselves, as `fastpaxos-live up` does."""
-        for i, process in list(self._processes.items()):
-            if process.poll() is not None:
+        for i in self.running():
+            if self._processes[i].poll() is not None:
                 self.start(i)
 
     def check_alive(self) -> None:
         """Raise AssertionError if a replica ended by itself."""
-        for i, process in self._processes.items():
-            if process.poll() is not None:
-                raise AssertionError(f"r{i} ended by itself with code {process.returncode}")
+        for i in self.running():
+            if (code := self._processes[i].poll()) is not None:
+                raise AssertionError(f"r{i} ended by itself with code {code}")
+
+    # --- members
+
+    def members(self) -> list[int]:
+        """Return the replicas that `member` has not removed."""
+        return [i for i in self.ids if i not in self._removed]
+
+    def addresses(self) -> str:
+        """Return the client addresses of the members, as a list for a command."""
+        return ",".join(f"{HOST}:{self.ports[i]}" for i in self.members())
+
+    def reserve(self) -> int:
+        """Return the number of a further replica, which has its ports; `start` lets it join as a learner."""
+        self.ids = range(1, len(self.ids) + 2)
+        i, (port,) = self.ids[-1], free_ports(1, JOINED_OFFSETS)
+        self.ports[i], self.peer_ports[i], self.admin_ports[i] = (port + offset for offset in JOINED_OFFSETS)
+        self._joined.add(i)
+        return i
+
+    def join(self, count: int = 1) -> list[int]:
+        """Start further replicas, and return their numbers once they are learners that know the master."""
+        new = [self.reserve() for _ in range(count)]
+        self.start(*new)
+
+        def have_joined() -> bool:
+            self.check_alive()
+            return all(self.info(i)["master"] for i in new)
+
+        wait_until(have_joined, "learners")
+        return new
+
+    def member(self, action: str, *words: str) -> dict[str, Any]:
+        """Run `fastpaxos-live member`, as in `member("promote", "r4", "r5")`, and return its JSON.
+
+        Replicas that it removes no longer count as running; `wait_end` has their exit code. Raises AssertionError with
+        its message if it fails.
+        """
+        command = [*PROGRAM, "member", action, self.addresses(), "--json", f"--wait={WAIT_S}", *words]
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, env=_inherited())
+        if done.returncode:
+            raise AssertionError(done.stderr)
+        result: dict[str, Any] = json.loads(done.stdout)
+        names = {row["name"] for row in result["members"]}
+        self._removed |= {i for i in self.ids if self.name_of(i) in {*words} - names and not result["dry_run"]}
+        return result
 
     # --- clients
 

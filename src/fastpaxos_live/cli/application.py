@@ -26,7 +26,7 @@ from .errors import CommandFailed
 # in half the time without the dependencies of the simulator and of the other commands' clients.
 COMMANDS = (
     "up", "init", "serve", "status", "doctor", "snapshot", "backup", "restore", "export", "import", "replay",
-    "inspect", "verify", "recover", "upgrade", "profile", "bench", "sim", "check",
+    "inspect", "verify", "recover", "member", "upgrade", "profile", "bench", "sim", "check",
 )
 
 INTERRUPTED = 130  # what typer returns for a KeyboardInterrupt in a command

@@ -55,6 +55,11 @@ class HostLimits:
     facts_s: float = 0.95  # until they are sent again in any case, at the next check
     facts_age_s: float = 3.0  # for which they count: an echo may be two periods old before the next one arrives
 
+    # --- changes of members (member_changes.py)
+    fit_s: float = 2.0  # for the replicas to answer and catch up, unless the lease is longer
+    fit_poll_s: float = 0.01
+    change_s: float = 10.0  # for the outcome of an entry
+
     # --- life cycle
     vote_check_s: float = 0.5  # between two checks whether a rebuild is complete, or a memory fault is explained
     progress_s: float = 10.0  # between two log lines about a rebuild or a transfer

@@ -11,9 +11,14 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
 from .._api import PeerState
-from ..codec.frames import Member
-from ..spec.formats import LEARNER, REMOVED, RETURNING, VOTER
+from ..codec.frames import Member, members_decode, members_encode
+from ..peers.seats import seat_of
+from ..spec.formats import CHANGE_ABSENT, LEARNER, REMOVED, RETURNING, VOTER
+from ..spec.levels import LEVEL_MEMBERS
 from ..spec.limits import MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX
+from .context import Context
+from .handover import HandOverFailed, hand_over
+from .runtime import sleep
 
 _ROLES = ("client", "peer", "admin")
 
@@ -56,17 +61,6 @@ class NotYet(Refused):
 
 class Undecided(NotYet):
     """The entry was proposed, and may still be chosen."""
-
-
-class _Seat(NamedTuple):
-    name: str
-    client: str
-    peer: str
-    admin: str
-
-
-def seat_of(member: Member) -> _Seat:
-    return _Seat(*(*member.text.decode(errors="replace").split(" "), "", "", "")[:4])
 
 
 def name_of(member: Member) -> str:
@@ -178,6 +172,71 @@ def check_majorities(
         raise NotYet("; ".join(late))
 
 
+async def change(context: Context, request: Request) -> Outcome:
+    """Carry out a request at the master, and return once a majority of the new voters has answered. Raises Refused.
+
+    A master that is to leave hands over instead, and raises NotYet. If no other voter stays, it first promotes the new
+    ones: that takes two entries.
+    """
+    own = context.data_dir.meta.replica_id
+    present, wanted, successor = await _prepare(context, request)
+    if request.dry_run or wanted == present:
+        return Outcome(wanted, wanted != present)
+    if not successor:
+        if own not in voters_of(wanted):
+            _set(wanted, present[own - 1])
+        await _propose(context, wanted)
+        try:
+            present, wanted, successor = await _prepare(context, request)
+        except Refused as reason:
+            raise Undecided(f"the change is not confirmed: {reason}") from None
+        if wanted == present:
+            return Outcome(present, True)
+    if not successor:
+        raise NotYet("the change had no effect: the new voters did not answer in time, or another change came between")
+    try:
+        await hand_over(context, successor)
+    except HandOverFailed as reason:
+        raise NotYet(f"the master must hand over before it leaves: {reason}") from None
+    raise NotYet(f"the master has handed over to {name_of(present[successor - 1])}, which can remove it")
+
+
+def members_in_force(context: Context) -> list[Member]:
+    """Return the records of the last members entry. Until the cell is managed, its texts are the configuration's."""
+    members, roster = members_decode(context.replica.members()), context.roster
+    if roster.is_managed:
+        return members
+    return [each._replace(text=seat.text()) if (seat := roster.seats.get(each.replica)) else each for each in members]
+
+
+async def _prepare(context: Context, request: Request) -> tuple[list[Member], list[Member], int]:
+    # Waits until enough replicas are fit. Returns the members, the wanted ones, and the successor if the master leaves.
+    replica, own = context.replica, context.data_dir.meta.replica_id
+    status, since_us = replica.status(), context.runtime.boot_us()
+    deadline = context.now() + max(context.limits.fit_s, status["lease_us_left"] / 1e6)  # more than a heartbeat
+    while True:
+        context.roster.poll()
+        _check_master(context)
+        present, is_last = members_in_force(context), context.now() >= deadline
+        wanted, peers = next_members(present, request), replica.peer_states()
+        unfit = {
+            each.replica: reason for each in present if each.replica != own
+            and (reason := why_unfit(peers[each.replica], each.out == VOTER, since_us, status["instance_committed"]))
+        }  # fmt: skip
+        try:
+            check_majorities(present, wanted, unfit, request)
+        except Refused:
+            if is_last:
+                raise
+        else:
+            staying = voters_of(present) & voters_of(wanted)
+            if own in staying or not staying:
+                return present, wanted, 0
+            if (fit := staying - unfit.keys()) or is_last:
+                return present, wanted, min(fit, key=lambda id: (-peers[id].commit, id), default=0)
+        await sleep(context.limits.fit_poll_s)
+
+
 def why_unfit(peer: PeerState, is_voter: bool, since_us: int, committed: int) -> str:
     """Return why a replica is not fit for a request that came at that time and commit index, or ""."""
     reasons = (
@@ -187,3 +246,26 @@ def why_unfit(peer: PeerState, is_voter: bool, since_us: int, committed: int) ->
         (peer.commit < committed, f"is {committed - peer.commit} instances behind"),
     )
     return next((reason for applies, reason in reasons if applies), "")
+
+
+def _check_master(context: Context) -> None:
+    if not context.replica.glance().serving:
+        master = context.roster.seats.get(context.replica.status()["master"])
+        where = f"it is {master.name} at {master.client}" if master else "there is none now"
+        raise NotYet(f"only the master changes the members; {where}")
+    if (level := context.replica.levels().current) < LEVEL_MEMBERS:
+        raise Refused(f"the cell has level {level}, and changes of members need level {LEVEL_MEMBERS}: upgrade all "
+                      "replicas, and run `fastpaxos-live upgrade finish`")
+
+
+async def _propose(context: Context, members: list[Member]) -> None:
+    # Returns when the log has ended the change, with or without effect.
+    replica = context.replica
+    if reason := replica.change_members(members_encode(0, 0, members, LEVEL_MEMBERS, managed=True)):
+        raise NotYet("a new voter has just disconnected" if reason == CHANGE_ABSENT else "another change is under way")
+    context.touch()
+    deadline = context.now() + context.limits.change_s
+    while replica.is_changing():
+        if context.now() >= deadline:
+            raise Undecided("the change is not confirmed: a majority has not acknowledged it yet")
+        await sleep(context.limits.fit_poll_s)

@@ -357,6 +357,16 @@ GROUPS["server"] = [
     Command(
         "failover", "[target=TO host port:integer [FORCE]] [ABORT] [TIMEOUT milliseconds]", "admin noscript stale",
         "6.2.0", "Begins to hand the mastership over to another replica, at the master.", acl="@dangerous"),
+    container(
+        "fpl.member", "0.2.0", "Shows and changes the members of the cell; `fastpaxos-live member` sends it.",
+        Command("cell", "", ADMIN, "0.2.0", "Returns what `serve --join` must know of the cell, as JSON."),
+        Command(
+            "change",
+            "[add=ADD name client peer admin]... [move=MOVE name client peer admin]... [PROMOTE new]... "
+            "[REMOVE old]... [FORCE] [DRYRUN]",
+            "admin noscript no_multi", "0.2.0", "Changes the members, at the master, and returns them as JSON."),
+        Command("list", "", DESCRIBING, "0.2.0", "Returns the members as JSON."),
+        help_since="0.2.0"),
     Command(
         "fpl.upgrade", "level:integer", "admin noscript no_multi", "0.2.0",
         "Begins to raise the cell's level, at the master; `fastpaxos-live upgrade finish` sends it.", acl="@dangerous"),

@@ -16,7 +16,7 @@ from ..._api import ReplicaDriver
 from ...codec.reply import unknown
 from ...spec.commands import COMMANDS, HINTS, Command
 from ..config import CellConfig
-from . import cluster, connection, debug, failover, introspection, scripting, server, upgrade
+from . import cluster, connection, debug, failover, introspection, joining, members, scripting, server, upgrade
 from .arguments import c_text, text
 from .context import Args, Client, Context, Later
 from .info import statm
@@ -30,7 +30,7 @@ HINTED_MAX = 1000  # (host, hint) pairs that are remembered; after that nothing 
 Handler = Callable[[Context, Client, Args], object]
 HANDLERS: dict[str, Handler] = {
     name: one
-    for group in (connection, introspection, server, debug, scripting, cluster, upgrade, failover)
+    for group in (connection, introspection, server, debug, scripting, cluster, upgrade, failover, members, joining)
     for name, one in vars(group).items()
     if isinstance(one, FunctionType) and one.__module__ == group.__name__
 }
