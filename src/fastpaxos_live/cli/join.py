@@ -12,10 +12,10 @@ from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..codec.frames import Member
-from ..disk.datadir import read_fields, write_fields
+from ..disk.datadir import DataDirError, lock, read_fields, write_fields
 from ..disk.names import JOINED, is_data
 from ..host.member_changes import Request
 from ..peers.handshake import Refused, handshake_key
@@ -33,8 +33,9 @@ from ..spec.formats import VOTER
 from ..text import Address, escape, parse_address
 from ..text.hosts import parse_endpoint
 from .errors import CommandFailed
-from .member_requests import Remote
-from .recover import opened
+
+if TYPE_CHECKING:
+    from .member_requests import Remote
 
 PORTS_TRIED = 100  # from PORT on, if none is given
 
@@ -77,10 +78,23 @@ class Join:
         if kept is not None and kept.pop("replica", None) == self.name and kept.keys() == set(Told._fields):
             told = Told(**kept)
         else:
-            with opened(data, changes=True, make=True) as directory, closing(Remote(self.cell)) as remote:
+            told = self._first_start(written, data)
+        return self._configured(told, written, self._own_seat(told, written)), told.known
+
+    def _first_start(self, written: CellConfig | None, data: Path) -> Told:
+        from .member_requests import Remote  # late: redis-py would delay every restart
+
+        try:
+            with closing(Remote(self.cell)) as remote, closing(OsDirectory(data)) as directory:
+                directory.enter(make=True)
+                lock(directory)
                 told = self._enter(remote, written, data, is_used=any(map(is_data, directory.names())))
                 write_fields(directory, JOINED, {"replica": self.name, **told._asdict()})
-        return self._configured(told, written, self._own_seat(told, written)), told.known
+        except DataDirError as error:
+            raise CommandFailed(str(error)) from None
+        except OSError as error:
+            raise CommandFailed(f"data directory {data}: {error.strerror}") from None
+        return told
 
     def _written(self) -> CellConfig | None:
         # The configuration, if there is one that has this replica.
@@ -100,7 +114,7 @@ class Join:
                 return parse_path(value, "directory", variable, Path.cwd())
         raise ConfigError("--join needs --data DIR, the new replica's data directory")
 
-    def _enter(self, remote: Remote, written: CellConfig | None, data: Path, *, is_used: bool) -> Told:
+    def _enter(self, remote: "Remote", written: CellConfig | None, data: Path, *, is_used: bool) -> Told:
         # Returns what the cell tells once it has this replica.
         told = _ask(remote)
         own, present = self._own_seat(told, written), told.seats.get(self.name)
@@ -155,7 +169,7 @@ class Join:
         return replace(cell, is_managed=True, secret_setting=cell.secret_setting if self.config else "--secret-file")
 
 
-def _ask(remote: Remote) -> Told:
+def _ask(remote: "Remote") -> Told:
     def attempt() -> dict[str, Any]:
         remote.members()
         reply: dict[str, Any] = json.loads(remote.send("FPL.MEMBER", "CELL"))
