@@ -21,6 +21,7 @@ from fastpaxos_live.peers.handshake import (
     handshake_key,
 )
 from fastpaxos_live.peers.notes import Notes, Past
+from fastpaxos_live.sim.cell.machine import Machine, founder_seat
 from fastpaxos_live.sim.cell.network import DIAL_US, Network
 from fastpaxos_live.sim.checks.invariants import Violation
 from fastpaxos_live.sim.checks.levels import LevelCheck
@@ -36,8 +37,11 @@ CELL = 7
 class Place:
     """The place of a node; it keeps the bytes that arrive."""
 
-    def __init__(self) -> None:
+    def __init__(self, id: int) -> None:
         self.replica = False
+        self.machine = Machine(founder_seat(id))
+        self.replica_id, self.name = id, self.machine.seat.name
+        self.peers: dict = {}
         self.boots = self.starts = 1
         self.items: list[tuple] = []
         self.damage = ""
@@ -49,6 +53,9 @@ class Place:
 
     def greeter(self, terms: Terms) -> None:
         """Leave it to the handshakes to make a plain one."""
+
+    def calls(self, other: int) -> int:
+        return other if other > self.replica_id else 0
 
     def is_non_voting(self) -> bool:
         return False
@@ -97,7 +104,7 @@ class Bed:
         self.counts: Counter[str] = Counter()
         self.events: list[tuple] = []
         self.sequence = count()
-        self.nodes = [None, Place(), Place()]
+        self.nodes = [None, Place(1), Place(2)]
         self.network = Network(self, 2)
         for replica in (1, 2):
             self.nodes[replica].replica = True

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 from random import Random
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from ..._api import Config, Replica
 from ...host.drain import Drain
@@ -13,13 +13,19 @@ from ..checks.levels import LevelCheck
 from ..checks.outcome import Outcome
 from ..checks.trace import Trace
 from .disk import Disk
+from .machine import Machine
 from .plan import Plan, Settings
+
+if TYPE_CHECKING:
+    from .members import Members
 
 
 class Process(Protocol):
     """A part of `node.Node`, which explains the fields."""
 
     id: int
+    replica_id: int
+    machine: Machine
     boots: int
     starts: int
     replica: Any
@@ -44,6 +50,9 @@ class Process(Protocol):
     links: dict[int, Any]
     peers: dict[tuple[int, int], Any]
 
+    @property
+    def name(self) -> str: ...
+    def calls(self, other: int) -> int: ...
     def boot_us(self) -> int: ...
     def wall_ms(self) -> int: ...
     def boot_id(self) -> str: ...
@@ -70,6 +79,7 @@ class Environment(Protocol):
     new_replica: Callable[[Config], Replica]
     check: CellCheck
     levels: LevelCheck
+    members: "Members"
     trace: Trace
     outcome: Outcome
     count: Callable[[str], None]  # counts a fault by its kind
@@ -78,7 +88,7 @@ class Environment(Protocol):
 
     @property
     def nodes(self) -> Sequence[Process]:
-        """The replicas by id, from 1."""
+        """The machines by number, from 1."""
 
     def at(self, time: int, call: Callable, *arguments: object) -> None:
         """Schedule a call at that time, or now if it has passed."""

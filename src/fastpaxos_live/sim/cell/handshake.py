@@ -50,6 +50,8 @@ class Handshakes:
         self.counters: dict[int, int] = {}
         # By replica, of its newest process: incarnation and notes. Before the first one only strangers claim to be it.
         self.processes: dict[int, tuple[int, Notes]] = {}
+        self.seats: dict[int, tuple[int, str]] = {}  # by machine: its id and name, unless it is a founder
+        self.reused: set[int] = set()  # ids that have had more than one machine
         self.heard: dict[tuple[int, int, int], Heard] = {}  # by caller, called and channel: the newest
 
     def begin(self, replica: int, boots: int, incarnation: int, notes: Notes, greeter: Greeter | None = None) -> None:
@@ -59,7 +61,7 @@ class Handshakes:
         self.counters[replica] = boots << COUNTER_SHIFT
 
     def call(self, low: int, high: int, channel: int) -> Handshake:
-        """Begin a call of `low` to `high`."""
+        """Begin a call of machine `low` to the replica with the id `high`."""
         self.counters[low] += 1
         return self.greeters[low].call(high, channel, self.counters[low], self._nonce())
 
@@ -69,7 +71,8 @@ class Handshakes:
 
     def hello_of(self, replica: int) -> Hello:
         """Return the HELLO of a replica."""
-        hello = Hello(self.terms.cell_id, replica, name_of(replica), 1, self.terms.said(), level_max=LEVEL_MAX)
+        id, name = self.seats.get(replica, (replica, name_of(replica)))
+        hello = Hello(self.terms.cell_id, id, name, 1, self.terms.said(), level_max=LEVEL_MAX)
         if replica not in self.processes:
             return hello
         incarnation, notes = self.processes[replica]

@@ -1,28 +1,29 @@
 """The network between replicas: connections that break and stall, frames that get lost, partitions.
 
 Each pair has two connections (channels), as in production. The lower id dials, and both ends have to prove their
-identity. Usually a channel is a byte stream like TCP's: in order, cut at any byte, stalled while its direction is
-blocked, and broken now and then. In a lossy run the protocol channel carries single frames that are lost, repeated,
-late and overtaken, even across a reconnection. The other channel loses only catch-up frames, since forwarding relies on
-a stream.
+identity. A replica dials the addresses in its roster, and reaches whichever machine listens there. Usually a channel is
+a byte stream like TCP's: in order, cut at any byte, stalled while its direction is blocked, and broken now and then. In
+a lossy run the protocol channel carries single frames that are lost, repeated, late and overtaken, even across a
+reconnection. The other channel loses only catch-up frames, since forwarding relies on a stream.
 """
 
 from collections import deque
 from collections.abc import Callable, Collection
 from typing import Protocol
 
-from ...peers.handshake import CHANNELS, Handshake, Hello, Refused
+from ...peers.handshake import CHANNELS, Handshake, Hello, Inquiry, Refused
 from ...peers.notes import Forgotten
 from ...spec.formats import FETCH, FETCHED, LEARN
 from ..checks.invariants import Violation
 from ..checks.trace import Fields, frames_of
 from .disk import Died
 from .environment import Environment
-from .handshake import Handshakes, Recording, feed_whole, judge, says_nonce_only, try_answer, try_call
+from .handshake import Handshakes, Recording, feed_whole, judge, name_of, says_nonce_only, try_answer, try_call
 
 PACKET_BYTES = 1460  # the least that arrives at once over a slow link ...
 PIECE_BYTES = 16 << 10  # ... and the most; between them, the bytes of a hundredth of a second
 DIAL_US = 20_000  # between two attempts to connect
+INQUIRY_LEASES = 2  # between two calls of a lower id that does not call
 HANDSHAKE_LEASES = 2  # after this time a handshake has failed
 
 Piece = tuple[bytes, bool]
@@ -36,11 +37,11 @@ Trap = Callable[[int, int, Fields, bytes], bool]
 
 
 class Connection:
-    """One connection of the pair `low` < `high`."""
+    """One connection of two machines. `low` has dialled; unless that is an inquiry, it has the lower id."""
 
     __slots__ = (
         "low", "high", "channel", "counter", "greeting", "said", "closed", "lost", "damaged", "arrival", "queued",
-        "held", "unread", "full", "most", "hellos", "programs", "needs",
+        "held", "unread", "full", "most", "hellos", "programs", "needs", "ids", "dialled",
     )  # fmt: skip
 
     def __init__(
@@ -62,6 +63,8 @@ class Connection:
         self.most = most  # unread bytes at which it is full, like a socket
         self.full: set[int] = set()  # receivers whose sender waits for room
         self.hellos: dict[int, Hello | None] = {}  # by receiver: what the other end said of itself
+        self.ids = {low: low, high: high}  # by end: the id of its replica
+        self.dialled = high  # the id that the caller wants
         self.programs: dict[int, int] = {}  # by end: the highest level of its program ...
         self.needs: dict[int, int] = {}  # ... and the level that it needed when it was dialled
 
@@ -73,8 +76,12 @@ class Connection:
         return False
 
     def other(self, replica: int) -> int:
-        """Return the replica at the far end."""
+        """Return the machine at the far end."""
         return self.low + self.high - replica
+
+    def peer_of(self, machine: int) -> int:
+        """Return the id of the replica at the far end."""
+        return self.ids[self.low + self.high - machine]
 
 
 class Network:
@@ -90,6 +97,7 @@ class Network:
         self.bandwidth: dict[tuple[int, int], int] = {}  # of pairs that have less for a while
         self.strangers: dict[int, Claim] = {}  # replica -> the process that answers at its address instead
         self.live: dict[tuple[int, int, int], Connection] = {}
+        self.started: set[int] = set()  # machines whose process listens
         self.redials: set[tuple[int, int, int]] = set()  # scheduled
         self.lossy = world.plan.lossy
         self.split = 0.0 if self.lossy else world.plan.split  # late single frames must not fall between two pieces
@@ -113,16 +121,47 @@ class Network:
         node = self.world.nodes[replica]
         greeter = node.host.greeter(self.handshakes.terms._replace(begins_with_all=node.program.starts_as_new))
         self.handshakes.begin(replica, node.starts, node.data_dir.meta.incarnation, node.notes, greeter)
-        for peer in range(1, self.replicas + 1):
-            if peer != replica:
-                for channel in range(CHANNELS):
-                    self._dial(min(peer, replica), max(peer, replica), channel)
+        self.handshakes.seats[replica] = node.replica_id, node.name
+        self.started.add(replica)
+        for peer in sorted(self.started - {replica}):
+            self._connect(peer, replica)
+            self._connect(replica, peer)
+
+    def connect(self, machine: int) -> None:
+        """Make the calls that a machine's roster asks for."""
+        for peer in sorted(self.started - {machine}):
+            self._connect(machine, peer)
+
+    def _connect(self, caller: int, called: int) -> None:
+        node = self.world.nodes[caller]
+        if node.calls(called) > node.replica_id:
+            for channel in range(CHANNELS):
+                self._dial(caller, called, channel)
+        else:
+            self._inquire_later(caller, called)
+
+    def has_lost(self, machine: int, conn: Connection) -> None:
+        """Note that a process has seen the end of a connection."""
+        if machine == conn.high and not conn.channel:
+            self._inquire_later(machine, conn.low)
+
+    def _inquire_later(self, caller: int, called: int) -> None:
+        if (caller, called, 0) not in self.redials and self.world.nodes[caller].calls(called):
+            self.redials.add((caller, called, 0))
+            self.world.after(INQUIRY_LEASES * self.world.plan.lease_us, self._dial_again, (caller, called, 0))
+
+    def renumber(self, machine: int, number: int) -> None:
+        """Give a machine that is down another number."""
+        self.handshakes.reused.add(machine)
+        self.handshakes.processes.pop(machine, None)
+        self.handshakes.seats[number] = self.handshakes.seats.pop(machine, (machine, name_of(machine)))
 
     def stop(self, replica: int) -> None:
         """Close the connections of a replica that died.
 
         Data that it had sent may still arrive. Then its peers see the end, some of them late.
         """
+        self.started.discard(replica)
         for key, conn in sorted(self.live.items()):
             if replica in key[:2]:
                 self.close(conn, replica)
@@ -132,10 +171,16 @@ class Network:
         ends = world.nodes[low], world.nodes[high]
         if (low, high, channel) in self.live or not all(node.replica and not node.drain for node in ends):
             return  # connected, or the replica that is down dials when it starts
-        if (low, high) in self.blocked or (high, low) in self.blocked:
+        dialled = ends[0].calls(high)
+        is_inquiry, other = dialled < ends[0].replica_id, ends[0].peers.get((dialled, channel))
+        if not dialled or is_inquiry and (channel or other is not None):
+            return
+        is_cut = (low, high) in self.blocked or (high, low) in self.blocked
+        is_connected = other is not None and not other.closed  # to the machine that had this id before
+        if is_cut or is_connected or is_inquiry and not self.handshakes.greeters[low].inquires():
             self._redial(low, high, channel)
             return
-        call = self.handshakes.call(low, high, channel)
+        call = self.handshakes.call(low, dialled, channel)
         if high in self.strangers:
             world.after(4 * self.delay(), self._answer_as_stranger, call, low, high, world.nodes[low].boots)
             self._redial(low, high, channel)
@@ -144,6 +189,8 @@ class Network:
         conn = Connection(low, high, channel, self.handshakes.counters[low], greeting, world.plan.send_bytes)
         for end, node in zip((low, high), ends, strict=True):
             conn.programs[end], conn.needs[end] = node.program.supported, node.program.needed
+            conn.ids[end] = node.replica_id
+        conn.dialled = dialled
         self.live[low, high, channel] = conn
         conn.arrival[high] = world.now + 2 * self.delay() + self.delay()  # connected, then the first frame
         self._say(conn, low, call.begin())
@@ -155,7 +202,10 @@ class Network:
 
     def _redial(self, low: int, high: int, channel: int) -> None:
         key = low, high, channel
-        if key not in self.redials:
+        if self.world.nodes[low].replica_id > self.world.nodes[high].replica_id:
+            if low in self.started:
+                self._inquire_later(low, high)
+        elif key not in self.redials:
             self.redials.add(key)
             self.world.after(DIAL_US + self.delay(), self._dial_again, key)
 
@@ -182,9 +232,10 @@ class Network:
                 self._say(conn, receiver, answer)
             if handshake.wanted:
                 return
-            judge(self.handshakes.greeters[receiver], handshake, other if receiver == conn.low else None)
+            judge(self.handshakes.greeters[receiver], handshake, conn.dialled if receiver == conn.low else None)
         except Refused as error:
-            if not self._may_refuse(conn, receiver):
+            is_inquiry = isinstance(error, Inquiry) and conn.ids[conn.low] > conn.dialled
+            if not is_inquiry and not self._may_refuse(conn, receiver):
                 raise Violation(f"replica {receiver} refuses replica {other}: {error}") from None
             self.world.after(2 * self.delay(), self.close, conn)  # what the replica said itself arrives before the end
             return
@@ -212,6 +263,8 @@ class Network:
         node, other = self.world.nodes[receiver], self.world.nodes[conn.other(receiver)]
         if conn.damaged or other.damage or other.is_non_voting():
             return True  # also a disk that was put back, or the end of the last connection that was not noticed
+        if node.machine.was_removed or other.machine.was_removed:
+            return True
         if min(conn.programs.values()) < self.world.levels.allowed:
             return True
         if node.damage and node.program.needed > conn.needs[other.id]:
@@ -219,6 +272,8 @@ class Network:
         return bool(node.program.starts_as_new and not node.replica.highest())  # it waits for all others
 
     def _tells_apart(self, called: int, hello: Hello, key: bytes | None) -> bool:
+        if key is None and hello.replica in self.handshakes.reused and not hello.name.endswith("x"):
+            return False  # to a replica that lags, the former holder of an id is the present one
         # Only its number distinguishes a call with a member's identity, and only if there was a newer call.
         if key is not None or hello.replica >= called or hello != self._as_member(hello):
             return True

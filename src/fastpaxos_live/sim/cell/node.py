@@ -19,10 +19,13 @@ from ...disk.snapshots import load_snapshot
 from ...disk.startup import REFUSALS, Started, start_up
 from ...disk.storage import log_damaged
 from ...host.drain import Drain
-from ...host.exits import Fatal, Installed, LevelUnsupported
+from ...host.exits import Fatal, Installed, LevelUnsupported, Moved, Removed
 from ...host.host import Host
+from ...host.roster import recall
 from ...host.runtime import Task
 from ...host.saving import Saving
+from ...peers.seats import Membership, Seat
+from ...spec.formats import HEADER_BYTES
 from ...spec.limits import APPLY_WORK_MAX, FETCH_BYTES
 from ..cell.plan import draw_settings
 from ..checks import trace as t
@@ -30,6 +33,7 @@ from ..checks.invariants import Violation
 from .disk import Died, Disk
 from .effort import Effort
 from .link import Link
+from .machine import Machine, founder_seat, host_of
 from .memory import Memory
 from .network import Connection
 from .outbound import Cell, Outbound
@@ -49,21 +53,29 @@ SPINS_MAX = 200  # turns that a replica may ask for without any time passing
 class Nodes(Cell, Protocol):
     """A run with its nodes."""
 
-    nodes: list["Node"]  # by id, from 1
+    nodes: list["Node"]  # by number, from 1
 
 
 class Node:
-    """Replica number `id` of the world's cell, running or not."""
+    """Machine number `id` of the world, with a replica that runs or not."""
 
     # Of the newest process.
     host: Host
     runtime: VirtualRuntime
     saving: Saving
+    _told: Membership | None = None  # by the operator
+    founders: int  # `Config.replicas`
 
-    def __init__(self, world: Nodes, id: int) -> None:
-        random = world.random
+    def __init__(self, world: Nodes, id: int, machine: Machine | None = None) -> None:
+        """Without a `machine` there is only the place for one."""
+        random, like = world.random, (id - 1) % world.plan.replicas  # a later machine has the conditions of a founder
         self.world = world
-        self.id = id
+        self.id = self.replica_id = id  # they differ once another machine has got its id
+        self.machine = machine or Machine(Seat(id, ""))
+        self.is_installed = machine is not None
+        self._installed_at = world.now  # so that it draws other random ids than an earlier machine in its place
+        self.is_dismissed = False  # it has ended as a removed replica, so no supervisor starts it again
+        self.address = self.machine.seat  # at which its newest process listens
         self.replica: Any = None  # a Replica while it runs
         self.boots = 0  # process runs so far: events of an earlier process are void
         self.starts = 0  # process runs so far that its disk knows of
@@ -79,19 +91,19 @@ class Node:
         self.sure = True  # ... or perhaps, if this is False
         self.refused = False  # it refused to start
         self.non_voting = False  # it was non-voting when it was seen last
-        self.rate = PPM + world.plan.drift_ppm[id - 1]  # ticks of its clock in a true second
+        self.rate = PPM + world.plan.drift_ppm[like]  # ticks of its clock in a true second
         self.boot_offset = random.randrange(1, 1 << 40)
-        self.wall_offset_ms = world.plan.wall_offset_ms[id - 1]
+        self.wall_offset_ms = world.plan.wall_offset_ms[like]
         self.wall_ahead_ms = self.wall_behind_ms = 0  # the largest errors so far
         self.set_wall(self.wall_offset_ms)
-        self.settings = world.plan.settings(id)
+        self.settings = world.plan.settings(like + 1)
         self.paused_until = 0
         self.clock_stopped = 0  # true time when its clock stopped; 0: it runs
         self.stall: tuple[int, str] | None = None  # (us, before which step) of the next turn
         self.stalled_until = 0
         self.dying: tuple[int, Callable[[Node], None]] | None = None  # outputs until it dies, and the call that follows
         self.serving = False
-        self.slow = world.plan.slow[id - 1] if world.plan.slow else 1
+        self.slow = world.plan.slow[like] if world.plan.slow else 1
         self.turn_us = world.plan.turn_us[0] * self.slow, world.plan.turn_us[1] * self.slow
         self.served_at = -1  # time of the last turn in which it served
         self.note = world.trace.event
@@ -187,14 +199,24 @@ class Node:
         world = self.world
         plan = world.plan
         return open_data_dir(
-            disk, self.identity, new=new, replicas=plan.replicas, fsync=plan.fsync,
+            disk, self.identity, new=new, replicas=plan.replicas if new else len(self.host.roster.peers) + 1,
+            fsync=plan.fsync,
             disk_id=world.cell_id ^ self.id ^ self.boots << 8, segment_bytes=plan.segment_bytes,
         )  # fmt: skip
 
     @property
     def identity(self) -> Identity:
         """The owner of its directory."""
-        return Identity(self.world.cell_id, "sim", self.id, f"r{self.id}")
+        return Identity(self.world.cell_id, "sim", self.replica_id, self.name)
+
+    @property
+    def name(self) -> str:
+        """The name of its replica."""
+        return self.machine.seat.name
+
+    def is_member(self) -> bool:
+        """Return whether it is a voter or a learner, by the chosen entries."""
+        return self.world.members.has(self)
 
     @property
     def log_bytes(self) -> int:
@@ -210,6 +232,8 @@ class Node:
         if self.replica is not None or self.refused or self.down_for_good or self.offline or self.program.is_outdated:
             return
         world = self.world
+        if not self.is_installed or self.is_dismissed and not self.is_member() or not self._is_set_up():
+            return
         if world.now < self.disk_hangs_until:
             world.at(self.disk_hangs_until, self.start)
             return
@@ -226,11 +250,73 @@ class Node:
             world.count("tail_" + found.tail)
         boot = self.started = self.boot_us()
         world.trace.event(world.now, self.id, t.START, found.position, boot)
+        self._follow_roster()
         world.check.views[self.id].quiet_until = boot + self.data_dir.meta.lease_us
         self._look(boot)
         world.check.begun(self.id)
         world.network.start(self.id)
         self._schedule_now()
+
+    def _is_set_up(self) -> bool:
+        # Decides what the operator tells the next process. A directory without a record of the members may have to
+        # get them from the cell, which tells only members.
+        world, machine, known = self.world, self.machine, self.world.members.known
+        self._told = None
+        if known is None:
+            return True
+        is_lost = bool(self.damage) and world.plan.replicas == 1  # by its configuration it is alone
+        if machine.must_join or (machine.has_joined or is_lost) and not recall(self.disk, world.cell_id, self.name):
+            seat = known.named(self.name)
+            self._told = known if seat is not None and seat.id == self.id else None
+            return self._told is not None or machine.must_join
+        return True
+
+    def _follow_roster(self) -> None:
+        # Does what `server/` does with the roster: it listens, closes and dials as that says.
+        host, me = self.host, self.host.roster.me
+        is_here = me is not None and host.roster.is_managed and host_of(me) == host_of(self.machine.seat)
+        self.address = me if me is not None and is_here else self.machine.seat
+        self.is_dismissed = False
+        host.roster.subscribe(partial(self.world.at, 0, self._on_roster, self.boots))
+        host.following.watch_own(partial(self._on_own_seat, me))
+        self._on_roster(self.boots)
+
+    def _on_roster(self, boots: int) -> None:
+        if boots != self.boots or self.replica is None:
+            return
+        roster = self.host.roster
+        self.world.members.hear(roster.known)
+        for seat in roster.seats.values():
+            self.replica.set_address(seat.id, seat.client)
+        for conn in [*self.peers.values()]:
+            self._close_unless_kept(conn)
+        if roster.is_managed and self.id in self.world.network.started:
+            self.world.network.connect(self.id)
+
+    def _close_unless_kept(self, conn: Connection) -> None:
+        hello = conn.hellos[self.id]
+        if hello is not None and not self.host.roster.keeps(hello.replica, hello.name):
+            self.world.network.close(conn, self.id)
+            self.post(("close_peer", conn))
+
+    def _on_own_seat(self, at_start: Seat | None, seat: Seat) -> None:
+        self.machine.must_join = False  # the directory has the members now
+        if seat.peer not in (self.address.peer, at_start and at_start.peer):
+            self.host.fail(Moved(f"this replica has new addresses: {seat.peer}"))
+
+    def calls(self, other: int) -> int:
+        """Return the id under which it dials the address of another machine, or 0."""
+        address = self.world.nodes[other].address.peer
+        return next((id for id, seat in self.host.roster.calls().items() if seat.peer == address), 0)
+
+    def _on_removed(self, error: Removed) -> None:
+        if not self.machine.was_removed:
+            raise Violation(f"replica {self.id} ends, though it was never removed: {error}")
+        self.world.count("removed_ends")
+        self.is_dismissed = True
+        if self.is_member():  # it was added again
+            self.machine.must_join = True
+            self.world.after(self.world.plan.lease_us // 2, self.start)
 
     @property
     def lease_us(self) -> int:
@@ -259,14 +345,19 @@ class Node:
             if random.random() < plan.changes:
                 self.settings = draw_settings(random, plan.lease_us)
 
+    def _configured(self) -> list[Seat]:
+        # Admin addresses are edited while a machine is off. So masters differ about them until all have the new ones.
+        seats = [founder_seat(id, admin=self.kernel % 2) for id in range(1, self.world.plan.replicas + 1)]
+        return [self.machine.seat if seat.name == self.name and self.machine.has_joined else seat for seat in seats]
+
     def _start_host(self) -> Started[Replay]:
         world, plan = self.world, self.world.plan
-        random = Random(f"{world.seed} host {self.id} {self.boots}")
+        random = Random(f"{world.seed} host {self.replica_id + self._installed_at} {self.boots}")
         runtime = self.runtime = VirtualRuntime(world, self, random, self._on_host_event)
         host = self.host = Host(
             runtime, small_limits(plan, self._fetch_bytes()), self.disk, self.identity, new=self.program.starts_as_new,
             replicas=plan.replicas, fsync=plan.fsync, segment_bytes=plan.segment_bytes,
-            level_max=self.program.supported)
+            level_max=self.program.supported, seats=self._configured(), known=self._told)
         self.data_dir = host.data_dir
         started = host.recover(
             self._new_replica, load_snapshot, beat_us=plan.beat_us * self.settings.lease_percent // 100,
@@ -275,6 +366,7 @@ class Node:
             world.count("snapshot_loaded")
         if started.unused:
             world.count("snapshot_unused")
+        world.check.views[self.id].disk_id = host.data_dir.meta.disk_id
         if self.starts and not host.data_dir.meta.boots:
             self._on_rebuild()
         self.notes, self.saving = host.notes, Saving()
@@ -295,6 +387,10 @@ class Node:
             started = self._start_host()
         except (OSError, Died, NoSpaceToStart) as error:
             self._start_again(error)
+            return None
+        except Removed as error:
+            self._on_removed(error)
+            self._event(t.CRASH, 0, 0, f"it refuses to start: {error}".encode())
             return None
         except LevelTooHigh as error:
             self.program.refuses_directory()
@@ -351,6 +447,8 @@ class Node:
             self.world.fetched_at = self.world.now
         elif isinstance(verdict, LevelUnsupported):
             self.program.refuses_cell()
+        elif isinstance(verdict, Removed):
+            self._on_removed(verdict)
         self.fail(verdict)
 
     def stop(self, then: Callable[[], None]) -> None:
@@ -438,6 +536,7 @@ class Node:
     def _new_replica(self, own: Config) -> Replay:
         self.world.check.ended(self.id)  # a replica that was given a damaged log before
         config = self._config(own["incarnation"]) | own
+        self.founders = config["replicas"]
         return Replay(self.world.new_replica(config), self._replayed, partial(self.world.check.loaded, self.id))
 
     def _replayed(self, entries: list[tuple[int, int]]) -> None:
@@ -464,7 +563,9 @@ class Node:
 
         def make(incarnation: int) -> Replay:
             entries.clear()  # of a replica whose snapshot could not be used
-            return Replay(world.new_replica(self._config(incarnation)), entries.extend)
+            unnamed = [""] * self.founders
+            config = self._config(incarnation) | Config(replicas=self.founders, texts=unnamed, clients=unnamed)
+            return Replay(world.new_replica(config), entries.extend)
 
         try:
             started = start_up(self._open_data_dir(disk), self.boot_id(), make, load=load_snapshot)
@@ -484,15 +585,13 @@ class Node:
 
     def _config(self, incarnation: int) -> Config:
         world, plan, own = self.world, self.world.plan, self.settings
-        percent = own.lease_percent
+        percent, seats = own.lease_percent, self._configured()
         return Config(
-            cell_id=world.cell_id, hash_seed=world.hash_seed, replica=self.id, replicas=plan.replicas,
+            cell_id=world.cell_id, hash_seed=world.hash_seed, replica=self.replica_id, replicas=plan.replicas,
             incarnation=incarnation, disk_id=self.data_dir.meta.disk_id, align=plan.align,
             segment_bytes=plan.segment_bytes,
             seed=world.random.getrandbits(64),
-            clients=[f"10.0.0.{id}:{7000 + id}" for id in range(1, plan.replicas + 1)],
-            # Addresses are changed while a machine is off. So masters differ about them until all have the new ones.
-            texts=[f"r{id} 10.0.{self.kernel % 2}.{id}" for id in range(1, plan.replicas + 1)],
+            clients=[seat.client for seat in seats], texts=[seat.text().decode() for seat in seats],
             lease_us=self.lease_us, lease_master_us=self.lease_master_us,
             beat_us=plan.beat_us * percent // 100, boost_us=plan.boost_us,
             patience_us=plan.patience_us * percent // 100, election_us=plan.election_us,
@@ -690,6 +789,7 @@ class Node:
         if entries:
             self.spins = 0  # it goes on with values that were left over
             world.check.applied(self.id, entries, world.now)
+            self.host.roster.poll()
         if world.trace.with_rows:
             self._show_rows()
         master, instance = replica.log_divergence()
@@ -715,7 +815,7 @@ class Node:
         if self.drain:
             self.world.network.close(conn)
         elif not conn.closed:
-            peer = conn.other(self.id)
+            peer = conn.peer_of(self.id)
             self._event(t.OPEN_PEER, peer, conn.channel)
             self.outbound.breaks(peer, conn.channel)  # on the previous connection, whose end it did not notice
             self.peers[peer, conn.channel] = conn
@@ -724,9 +824,10 @@ class Node:
             if conn.channel == 0:
                 self.replica.meet_peer(peer, hello.disk_id, hello.begun)
             self.replica.open_peer(peer, conn.channel)
+            self._close_unless_kept(conn)
 
     def _on_feed_peer(self, conn: Connection, data: bytes, damaged: bool) -> None:
-        peer, channel = conn.other(self.id), conn.channel
+        peer, channel = conn.peer_of(self.id), conn.channel
         self.world.network.taken(conn, self.id, len(data))
         if self.peers.get((peer, channel)) is not conn:
             return  # a newer connection replaced it
@@ -749,18 +850,20 @@ class Node:
             self._on_close_peer(conn)
             self.world.network.close(conn)
 
-    def _on_feed_frame(self, peer: int, frame: bytes) -> None:
-        if (peer, 0) in self.peers:
+    def _on_feed_frame(self, sender: int, frame: bytes) -> None:
+        peer = self.world.nodes[sender].replica_id
+        if (peer, 0) in self.peers and self.peers[peer, 0].other(self.id) == sender:
             self.note(self.world.now, self.id, t.FEED_PEER, peer, 0, frame)
             self._after_feed(self.peers[peer, 0], self.replica.feed_peer(peer, 0, frame), is_good=True)
 
     def _on_close_peer(self, conn: Connection) -> None:
-        peer = conn.other(self.id)
-        if self.peers.get((peer, conn.channel)) is conn:
+        if conn in self.peers.values():
+            peer = conn.peer_of(self.id)
             del self.peers[peer, conn.channel]
             self.outbound.breaks(peer, conn.channel)
             self._event(t.CLOSE_PEER, peer, conn.channel)
             self.replica.close_peer(peer, conn.channel)
+            self.world.network.has_lost(self.id, conn)
 
     def _on_open_client(self, link: Link) -> None:
         if self.drain:
@@ -829,6 +932,8 @@ class Node:
         if group is not None:
             self.note(world.now, self.id, t.TO_DISK, group[0], group[2], group[1])
             self.program.writes(group[1])
+            if world.members.watch is not None:
+                world.members.watch(self, group[1][HEADER_BYTES:])
             outputs.append((self.writer.write, *group))
             world.written[self.id].append(group[1])
         if not self.writer.keeping and (level := replica.level_wanted()):

@@ -35,7 +35,8 @@ class Outbound:
             conn = node.peers.get(key)
             if conn is None:
                 continue
-            if conn.unread[key[0]] < conn.most or conn.takes(key[0]):
+            receiver = conn.other(node.id)
+            if conn.unread[receiver] < conn.most or conn.takes(receiver):
                 keys.append(key)
             else:
                 self._waits.setdefault(key, self._world.check.views[node.id].told)
@@ -58,15 +59,19 @@ class Outbound:
             peer, channel = key
             data = replica.drain_peer(peer, channel)
             world.trace.event(world.now, node.id, t.TO_PEER, peer, channel, data)
-            node.program.sends(data, node.peers[key].programs[peer])
+            conn = node.peers[key]
+            receiver = conn.other(node.id)
+            node.program.sends(data, conn.programs[receiver])
             frames = headers_of(data)
+            if world.members.watch is not None:
+                world.members.watch(world.nodes[node.id], data)
             if channel:
-                world.streams.sent(node, peer, frames)
+                world.streams.sent(node, receiver, frames)
             if self._waits and key in self._waits:
                 late.append((self._waits.pop(key), frames))
             else:
                 sent += frames
-            calls.append((send, node.peers[key], node.id, data))
+            calls.append((send, conn, node.id, data))
         if sent:
             world.check.sent(node.id, sent, boot)
         for before, frames in late:

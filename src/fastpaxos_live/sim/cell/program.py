@@ -15,7 +15,7 @@ class Program:
     def __init__(self, world: Environment, node: Process) -> None:
         self._world = world
         self._node = node
-        self.installed = world.plan.program_level  # the next process runs this release
+        self.installed = LEVEL_MAX if node.machine.has_joined else world.plan.program_level  # for the next process
         self.is_outdated = False  # that release has refused to go on: no start helps
         # Of the newest process.
         self.supported = self.installed
@@ -31,7 +31,7 @@ class Program:
     @property
     def starts_as_new(self) -> bool:
         """Whether it is started with --new and `bootstrap = "all"`, which the first release does not know."""
-        return self._world.plan.always_new and self.supported > 1
+        return self._world.plan.always_new and self.supported > 1 and not self._node.machine.has_joined
 
     # --- starts and ends
     def begin(self) -> None:

@@ -44,6 +44,7 @@ def small_limits(plan: Plan, fetch_bytes: int) -> HostLimits:
         transfer_retry_s=4 * lease_s, pin_s=PINNED_LEASES * lease_s, pin_growth_bytes=1 << 20, fetch_bytes=fetch_bytes,
         vote_check_s=lease_s / 4, notes_s=NOTES_US / 1e6 / (1 + LATE), evidence_s=lease_s,
         facts_check_s=lease_s, facts_s=lease_s / 2, facts_age_s=FACTS_AGE_LEASES * lease_s,
+        fit_s=2 * lease_s, fit_poll_s=lease_s / 20, change_s=6 * lease_s,
         drain_s=4 * lease_s, drain_grace_s=lease_s / 2, drain_quiet_s=lease_s / 10, drain_poll_s=lease_s / 20)
     return replace(limits, **plan.limits)
 

@@ -1,12 +1,17 @@
 """The interface of a run for its clients, faults and checks."""
 
 from collections.abc import Callable
-from typing import NamedTuple, Protocol
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
+from ...peers.seats import Membership
 from ..checks.outcome import Happened
 from ..checks.requests import Request
 from .disk import Disk, SimFile
-from .node import Nodes
+from .machine import Machine
+from .node import Node, Nodes
+
+if TYPE_CHECKING:
+    from ..faults.schedule import Schedule
 
 
 class Restart(NamedTuple):
@@ -19,6 +24,8 @@ class Restart(NamedTuple):
     instances: int  # of the log before the tool added to it
     time_ms: int  # the log time then
     level: int = 1  # the highest that the cell may have before another finish
+    known: Membership | None = None  # the members of that log, if they were changed ...
+    machines: dict[int, Machine] | None = None  # ... and then the machines that have these disks
 
 
 class Backup(NamedTuple):
@@ -37,11 +44,19 @@ class World(Nodes, Protocol):
     load_until: int  # when clients stop sending new requests
     count_reply: Callable[[str], None]  # counts an error or a time-out
     completed: int  # requests answered
+    broken: dict[int, str]  # replicas that stay broken when the faults end, and how
+    faults: "Schedule"
     happened: list[Happened]
     history: list[Request]
     backups: list[Backup]
     finished_in: int | None  # the epoch of the last master that began to raise the level for an operator
     restart: Restart | None  # what the last `recover` has left
+
+    def place(self, number: int) -> Node:
+        """Return the machine with that number, which need not be installed."""
+
+    def replace(self, id: int, machine: Machine) -> Node:
+        """Install a machine with an empty disk for that id. The one that had it goes on under another number."""
 
     def is_settled(self, since: int) -> bool:
         """Return whether the cell was healthy at `since`, and had been for a while, under the current master."""

@@ -18,13 +18,15 @@
 10. A replica ends when it reads a corrupt part of its log that a later group records as durable.
 11. A non-voting replica, whose disk is new, neither answers a master nor runs for election.
 12. A compacted log keeps the last durable record of each entry that no snapshot has.
+13. Each majority above is one of the voters in force at its instance, with the disks that the log names. A change of
+    voters is proposed only at a number that a majority of the new voters has durably promised.
 """
 
 from bisect import bisect_left
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from struct import Struct
 
-from ...codec.frames import BadFrame, frame_decode, frame_length
+from ...codec.frames import BadFrame, frame_decode, frame_length, members_decode
 from ...spec.formats import (
     ACCEPT,
     ACK,
@@ -33,15 +35,18 @@ from ...spec.formats import (
     HEARTBEAT,
     HEARTBEAT_ACK,
     LEARN,
+    MEMBERS,
     PROMISE,
     PROMISED,
     PROPOSE,
     RELEASE,
+    VALUE_BYTES,
 )
 from ...spec.limits import FLUSHED_SLOTS, MOVED_SLOTS, REMOVED_KEYS, REMOVED_KEYS_EACH, SWEPT_SLOTS
 from .trace import Fields, frames_of, number_text
 
 _OF_MEMBERS = {PROPOSE, PROMISE, ACCEPT, ACK, HEARTBEAT, HEARTBEAT_ACK}
+_MEMBERS = MEMBERS.to_bytes(4, "little")  # as the kind in a value's header
 _GROUP = Struct("<16xI4xQQQ")  # of a write group's header: length, position, bytes of frames, promise
 
 
@@ -49,42 +54,86 @@ class Violation(Exception):
     """Something that must not happen; the text is one line."""
 
 
+Voters = dict[int, int]
+"""A configuration: the id of each voter, and the disk with which it votes, or 0 for any."""
+
+Vote = tuple[int, int]
+"""A replica's id, and that of its disk."""
+
+
+def voters_of(value: bytes) -> Voters:
+    """Return the configuration of a members entry."""
+    return {member.replica: member.disk_id for member in members_decode(value) if not member.out}
+
+
+def is_majority(votes: Collection[Vote], voters: Voters) -> bool:
+    """Return whether these are the votes of more than half of a configuration."""
+    return len({id for id, disk_id in votes if voters.get(id) in (0, disk_id)}) > len(voters) // 2
+
+
 class Chosen:
     """The durable acceptances on all disks, and the values that they make chosen.
 
-    A value is chosen when a majority has accepted it at one number. From then on no replica may accept another value
-    there at a higher number. Every method raises Violation.
+    A value is chosen when a majority has accepted it at one number: a majority of the last members entry that is chosen
+    below its instance. From then on no replica may accept another value there at a higher number. Every method raises
+    Violation.
     """
+
+    is_blind = False  # it knows nothing of what is chosen
 
     def __init__(self, replicas: int) -> None:
         self.mark = 0  # all instances up to here are chosen
-        self._majority = replicas // 2 + 1
-        self._votes: dict[int, dict[int, tuple[int, int]]] = {}  # instance -> number -> value's checksum, replica bits
+        self.voters: Voters = dict.fromkeys(range(1, replicas + 1), 0)  # of the instance after the mark
+        self.on_members: Callable[[bytes], None] = lambda value: None  # takes each chosen members entry
+        self._votes: dict[int, dict[int, tuple[int, set[Vote]]]] = {}  # instance -> number -> value's checksum, votes
         self._values: dict[int, tuple[int, int]] = {}  # chosen: instance -> number, value's checksum
+        self._entries: dict[int, bytes] = {}  # the members entries among all values, by checksum
+        self._configurations = [(0, self.voters)]  # each with the instance that brought it
 
-    def accepted(self, replica: int, number: int, instance: int, checksum: int) -> None:
-        """Record that `replica` has durably accepted the value with this checksum."""
+    def voters_at(self, instance: int) -> Voters:
+        """Return the configuration that decides an instance, up to the one after the mark."""
+        return self._configurations[max(0, bisect_left(self._configurations, (instance,)) - 1)][1]
+
+    def proposed(self) -> list[Voters]:
+        """Return the configurations that some replica has accepted, and that may still be chosen."""
+        checksums = [checksum for votes in self._votes.values() for checksum, _ in votes.values()]
+        return [voters_of(self._entries[checksum]) for checksum in checksums if checksum in self._entries]
+
+    def accepted(
+        self, replica: int, number: int, instance: int, checksum: int, disk_id: int = 0, members: bytes = b""
+    ) -> None:
+        """Record that `replica` has durably accepted the value with this checksum; `members`: it is that entry."""
         chosen = self._values.get(instance)
         if chosen is not None:
             if number > chosen[0]:
                 self._compare(instance, chosen[1], number, checksum)
             return
-        votes = self._votes.setdefault(instance, {})
-        known, who = votes.get(number, (checksum, 0))
+        if members:
+            self._entries[checksum] = members
+        known, who = self._votes.setdefault(instance, {}).setdefault(number, (checksum, set()))
         if known != checksum:
             raise Violation(f"number {number_text(number)} proposed two values at instance {instance}")
-        who |= 1 << replica
-        votes[number] = checksum, who
-        if who.bit_count() >= self._majority:
-            self._choose(number, instance, checksum)
+        who.add((replica, disk_id))
+        while instance == self.mark + 1 and self._choose(instance):
+            instance += 1
 
-    def _choose(self, number: int, instance: int, checksum: int) -> None:
+    def _choose(self, instance: int) -> bool:
+        # The configuration of an instance is known only when all below it are chosen.
+        votes = self._votes.get(instance, {})
+        numbers = [number for number, (_, who) in votes.items() if is_majority(who, self.voters)]
+        if not numbers:
+            return False
+        number = min(numbers)
+        checksum = votes[number][0]
         for other, (value, _) in self._votes.pop(instance).items():
             if other > number:
                 self._compare(instance, checksum, other, value)
-        self._values[instance] = number, checksum
-        while self.mark + 1 in self._values:
-            self.mark += 1
+        self._values[instance], self.mark = (number, checksum), instance
+        if members := self._entries.get(checksum):
+            self.voters = voters_of(members)
+            self._configurations.append((instance, self.voters))
+            self.on_members(members)
+        return True
 
     @staticmethod
     def _compare(instance: int, chosen: int, number: int, checksum: int) -> None:
@@ -106,10 +155,12 @@ class ReplicaView:
     __slots__ = (
         "applied", "promised", "told", "kept", "epoch", "serving_until", "quiet_until",
         "committed", "recovered", "seen", "worked", "values", "accepted", "reign", "reigns", "leads", "led", "granted",
-        "records",
+        "records", "replica_id", "disk_id",
     )
 
-    def __init__(self) -> None:
+    def __init__(self, replica_id: int = 0) -> None:
+        self.replica_id = replica_id
+        self.disk_id = 0  # of its newest process
         self.told = 0  # highest number in a promise or an acknowledgement that left: survives a crash
         self.kept = 0  # highest promise that is durable: survives a crash
         self.granted: dict[int, tuple[int, int]] = {}
@@ -149,7 +200,7 @@ class CellCheck:
         """
         self.relies = relies
         self.exceeds = exceeds
-        self.views = [ReplicaView() for _ in range(replicas + 1)]
+        self.views = [ReplicaView(id) for id in range(replicas + 1)]  # by machine
         self.values: dict[int, int] = {}  # instance -> checksum of the value applied there
         self.applied_at: list[int] = []  # true time when the first replica did so, from instance 1 on
         self.states: dict[int, tuple[int, int]] = {}  # instance -> state checksum, epoch
@@ -158,9 +209,9 @@ class CellCheck:
         self.began: list[tuple[int, int]] = []  # true time at which each mastership began, and its epoch
         self.promises: dict[int, dict[int, list[tuple[int, dict[int, int]]]]] = {}
         """Number -> replica that promised it -> each time: its commit index, and the number of each entry it sent."""
+        self.kept: dict[int, int] = {}  # id -> the highest promise that was durable on any of its disks
         self.lowest: dict[int, int] = {}  # number -> the lowest instance that was proposed at it
         self.released: dict[int, int] = {}  # master -> the last number for which it has sent RELEASE
-        self._others = replicas // 2  # a majority together with the replica itself
 
     def applied(self, replica: int, entries: list[tuple[int, int]], now: int) -> None:
         """Check the (instance, checksum) pairs that `replica` had applied by true time `now`."""
@@ -295,10 +346,11 @@ class CellCheck:
         shown: dict[int, int] = {}
         for fields in frames:
             kind, number = fields[0], fields[5]
+            # A candidate that has committed its own removal tells the others in a last heartbeat.
+            if not fields[4] and kind in _OF_MEMBERS and (kind, number) != (HEARTBEAT, view.leads):
+                raise Violation(f"replica {replica} takes part in {number_text(number)}, while it is non-voting")
             if (kind == ACCEPT or kind == HEARTBEAT) and number > view.leads:
                 view.led, view.leads = view.leads, number
-            if not fields[4] and kind in _OF_MEMBERS:
-                raise Violation(f"replica {replica} takes part in {number_text(number)}, while it is non-voting")
             if kind == HEARTBEAT_ACK:
                 self._grants(replica, number, fields[8])
             elif kind == ACCEPT:
@@ -328,6 +380,10 @@ class CellCheck:
         if told != view.told:
             view.told = told
             view.seen = ()  # check the next glance, even if nothing changes
+
+    def renumber(self, machine: int, number: int) -> None:
+        """Give a machine another number, which has no other; a new machine gets its present one."""
+        self.views[number], self.views[machine] = self.views[machine], ReplicaView(machine)
 
     def ended(self, replica: int) -> None:
         """End an incarnation of this replica."""
@@ -382,22 +438,21 @@ class CellCheck:
         # Only the masters that it answered at the highest number matter: a majority had promised that number, so older
         # leases are over.
         for master, (at, sent) in view.granted.items():
-            if at < max(view.granted.values())[0] or at > number or master in (replica, number >> 16 & 0xFF):
+            if at < max(view.granted.values())[0] or at > number or master in (view.replica_id, number >> 16 & 0xFF):
                 continue  # or it promised before it answered, and both leave in one turn
             if at > self.released.get(master, 0) and (left := self.relies(master, sent)) > 0:
                 raise Violation(
                     f"replica {replica} promises {number_text(number)}, and replica {master} may rely on its answer "
                     f"for {left} us more"
                 )
-        self.promises.setdefault(number, {}).setdefault(replica, []).append((mark, shown))
+        self.promises.setdefault(number, {}).setdefault(view.replica_id, []).append((mark, shown))
 
     def _proposes(self, replica: int, number: int, instance: int) -> None:
         low = self.lowest.get(number)
         if low is not None and instance >= low:
             return
         self.lowest[number] = instance
-        promises = self.promises.get(number, {}).values()
-        if sum(any(mark < instance for mark, _ in told) for told in promises) < self._others:
+        if not self._has_majority(replica, number, instance, lambda mark, shown: mark < instance):
             raise Violation(
                 f"replica {replica} proposes instance {instance} at {number_text(number)}: no majority promised that "
                 f"with a lower commit index"
@@ -409,11 +464,19 @@ class CellCheck:
         def is_free(mark: int, shown: dict[int, int]) -> bool:
             return mark < instance and all(n < view.led for at, n in shown.items() if at >= instance)
 
-        if sum(any(is_free(*one) for one in told) for told in promises) < self._others:
+        if not self._has_majority(replica, number, instance, is_free):
             raise Violation(
                 f"replica {replica} goes on at {number_text(number)} with instance {instance}: no majority promised "
                 f"that with nothing newer than {number_text(view.led)} there"
             )
+
+    def _has_majority(
+        self, replica: int, number: int, instance: int, counts: Callable[[int, dict[int, int]], bool]
+    ) -> bool:
+        # Whether the replica and those whose promise counts are a majority of the configuration of that instance.
+        voters, promises = self.chosen.voters_at(instance), self.promises.get(number, {})
+        promised = {id for id, told in promises.items() if any(counts(*one) for one in told)}
+        return len(voters.keys() & {self.views[replica].replica_id, *promised}) > len(voters) // 2
 
     def revived(
         self, replica: int, begins: int, entries: list[tuple[int, int]],
@@ -446,12 +509,14 @@ class CellCheck:
             length, position, size, promised = _GROUP.unpack_from(groups, at)
             if promised > view.kept:
                 view.kept = promised
+                self.kept[view.replica_id] = max(promised, self.kept.get(view.replica_id, 0))
                 view.seen = ()  # check the next glance, even if nothing changes
             frames = groups[at + HEADER_BYTES : at + HEADER_BYTES + size]
-            for start, _, fields in frames_of(frames):
+            for start, end, fields in frames_of(frames):
                 if fields[0] == ACCEPT or fields[0] == LEARN:
-                    value = frames[start + HEADER_BYTES : start + HEADER_BYTES + 8]
-                    self._logged(replica, fields, int.from_bytes(value, "little"))
+                    head = frames[start + HEADER_BYTES : min(end, start + HEADER_BYTES + VALUE_BYTES)]
+                    members = frames[start + HEADER_BYTES : end] if head[28:32] == _MEMBERS else b""
+                    self._logged(replica, fields, int.from_bytes(head[:8], "little"), members)
                     view.records[fields[6]] = position
             at += length
 
@@ -473,10 +538,19 @@ class CellCheck:
         except BadFrame:
             raise Violation(f"replica {replica} goes on though its log is corrupt at {position}") from None
 
-    def _logged(self, replica: int, fields: Fields, checksum: int) -> None:
+    def _changes_voters(self, number: int, instance: int, voters: Voters) -> None:
+        promised = [id for id in voters if self.kept.get(id, 0) >= number]
+        if voters.keys() != self.chosen.voters.keys() and len(promised) <= len(voters) // 2:
+            raise Violation(
+                f"the voters {[*voters]} are proposed at instance {instance}, but only {promised} have promised "
+                f"{number_text(number)}")
+
+    def _logged(self, replica: int, fields: Fields, checksum: int, members: bytes) -> None:
         view, number, instance = self.views[replica], fields[5], fields[6]
         if fields[0] == ACCEPT:
-            self.chosen.accepted(replica, number, instance, checksum)
+            if members and instance == self.chosen.mark + 1:
+                self._changes_voters(number, instance, voters_of(members))
+            self.chosen.accepted(view.replica_id, number, instance, checksum, view.disk_id, members)
             view.reign = number
         else:
             self.chosen.learned(replica, instance, checksum)

@@ -48,7 +48,7 @@ def level_of_value(value: bytes) -> int:
     """Return the level that a program needs for a log entry."""
     count, kind = _VALUE.unpack_from(value)
     if kind != OPERATIONS:
-        return max(1, count) if kind == MEMBERS else 1
+        return max(1, count & 0xFFFF) if kind == MEMBERS else 1
     level, at = 1, VALUE_BYTES
     for _ in range(count):
         end = at + ops.op_size(value, at)

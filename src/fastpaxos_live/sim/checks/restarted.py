@@ -1,5 +1,7 @@
 """The invariants of a cell that starts on the disks which `recover` or `restore` has left."""
 
+from collections.abc import Callable
+
 from ...spec.limits import INSTANCE_MAX
 from .invariants import CellCheck, Chosen, Violation
 
@@ -7,7 +9,11 @@ from .invariants import CellCheck, Chosen, Violation
 class _AnyQuorum(Chosen):
     """Checks nothing: the members change, and the tool has chosen entries without a majority."""
 
-    def accepted(self, replica: int, number: int, instance: int, checksum: int) -> None:
+    is_blind = True
+
+    def accepted(
+        self, replica: int, number: int, instance: int, checksum: int, disk_id: int = 0, members: bytes = b""
+    ) -> None:
         self.mark = INSTANCE_MAX
 
     def learned(self, replica: int, instance: int, checksum: int) -> None:
@@ -24,7 +30,7 @@ class RestartedCheck(CellCheck):
         self.applied_at = [0] * kept
         self.stale = set(stale)
         self.groups: list[bytes] = []  # all durable ones, also those that the tool wrote
-        self.chosen, self._others = _AnyQuorum(0), 0
+        self.chosen = _AnyQuorum(len(fresh.chosen.voters))
         self._epoch_before = max(before.masters, default=0)
 
     def applied(self, replica: int, entries: list[tuple[int, int]], now: int) -> None:
@@ -48,6 +54,16 @@ class RestartedCheck(CellCheck):
             raise Violation(f"replica {replica} serves in epoch {epoch}, which clients may have seen before")
         if replica not in self.stale:
             super().glance(replica, seen, now, lease_end, honest)
+
+    def _has_majority(
+        self, replica: int, number: int, instance: int, counts: Callable[[int, dict[int, int]], bool]
+    ) -> bool:
+        return True
+
+    def renumber(self, machine: int, number: int) -> None:
+        if machine in self.stale:
+            self.stale ^= {machine, number}
+        super().renumber(machine, number)
 
     def renewed(self, replica: int) -> None:
         self.stale.discard(replica)

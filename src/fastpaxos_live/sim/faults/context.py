@@ -19,8 +19,12 @@ class FaultContext:
 
     # --- choices
     def nodes(self) -> list["Node"]:
-        """Return all replicas."""
-        return self.world.nodes[1:]
+        """Return all machines that are installed: voters, learners, and removed ones that are still there."""
+        return [node for node in self.world.nodes[1:] if node.is_installed]
+
+    def voters(self) -> list["Node"]:
+        """Return the voters of the last members entry that is chosen."""
+        return [self.world.place(id) for id in self.world.members.voters]
 
     def master(self) -> "Node | None":
         """Return a replica that believes it serves, if there is one."""

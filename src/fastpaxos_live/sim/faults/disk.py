@@ -40,10 +40,9 @@ def _damageable(ctx: FaultContext) -> "Node | None":
 
 def may_be_damaged(ctx: FaultContext, node: "Node") -> bool:
     """Return whether the others are a majority without this replica, or need not be."""
-    plan = ctx.world.plan
-    damaged = sum(bool(other.damage) or other.is_non_voting() for other in ctx.nodes())
-    most = plan.replicas if plan.doomed else (plan.replicas - 1) // 2
-    return not node.damage and not node.is_non_voting() and damaged < most
+    members = ctx.world.members
+    has_log = not node.is_non_voting() or members.is_learner(node) and node.writer.durable > 0
+    return not node.damage and has_log and (ctx.world.plan.doomed or members.may_lose(node))
 
 
 def _victim(ctx: FaultContext) -> "Node | None":
@@ -275,7 +274,7 @@ def disk_rollback(ctx: FaultContext) -> str | None:
     The others run meanwhile, and know more of that disk.
     """
     node = _victim(ctx)
-    if node is None or ctx.world.plan.replicas < 3:
+    if node is None or len(ctx.voters()) < 3:
         return None
     what, wait = ctx.random.choice(("directory", "meta.json", "log")), ctx.leases(2, 10)
     files = {
@@ -288,13 +287,14 @@ def disk_rollback(ctx: FaultContext) -> str | None:
 
 def _restore_copy(ctx: FaultContext, node: "Node", files: dict[str, bytes], disk_id: int) -> None:
     world = ctx.world
-    if world.faulty and _is_healthy(ctx) and not world.network.blocked and node.data_dir.meta.disk_id == disk_id:
+    is_noticed = _is_healthy(ctx) and not world.network.blocked and node in ctx.voters()
+    if world.faulty and is_noticed and node.data_dir.meta.disk_id == disk_id and may_be_damaged(ctx, node):
         _roll_back(ctx, node, files)
         ctx.restart_later(node)
 
 
 def _is_healthy(ctx: FaultContext) -> bool:
-    return all(node.replica is not None and not node.is_non_voting() and not node.damage for node in ctx.nodes())
+    return all(node.replica is not None and not node.is_non_voting() and not node.damage for node in ctx.voters())
 
 
 def _roll_back(ctx: FaultContext, node: "Node", files: dict[str, bytes]) -> None:
@@ -308,10 +308,10 @@ def rollback_election(ctx: FaultContext) -> str | None:
 
     A minority lags until then. Those that know more restart, so that they need their notes.
     """
-    master, most = ctx.master(), ctx.world.plan.replicas // 2
+    master, most = ctx.master(), len(ctx.voters()) // 2
     if master is None or not most or not _is_healthy(ctx) or ctx.world.network.blocked:
         return None
-    others = ctx.others(master)
+    others = [other for other in ctx.voters() if other is not master]
     ctx.random.shuffle(others)
     node, lagging, knowing = others[0], others[1 : most + 1], [master, *others[most + 1 :]]
     files = {name: bytes(file.data) for name, file in node.disk.files.items()}
@@ -328,7 +328,8 @@ def _roll_back_now(
 ) -> None:
     # What the others have learned since they wrote their notes is lost with them.
     known = [(other.data_dir.notes() or {}).get(node.id) for other in knowing]
-    if ctx.world.faulty and _is_healthy(ctx) and any(note and note[-1] > highest for note in known):
+    is_known = any(note and note[-1] > highest for note in known) and {node, *knowing} <= {*ctx.voters()}
+    if ctx.world.faulty and _is_healthy(ctx) and is_known and may_be_damaged(ctx, node):
         _roll_back(ctx, node, files)
         for other in (node, *knowing):
             other.crash()

@@ -1,6 +1,7 @@
 """Links that are cut, break and come back."""
 
 from collections.abc import Callable
+from itertools import combinations
 from typing import TYPE_CHECKING
 
 from .context import Fault, FaultContext, both_ways
@@ -28,7 +29,7 @@ def partition(ctx: FaultContext) -> str | None:
 
 def one_way(ctx: FaultContext) -> str | None:
     """Cut one direction of all links of a replica: it is not heard, or hears nothing."""
-    if ctx.world.plan.replicas == 1:
+    if len(ctx.nodes()) == 1:
         return None
     node = ctx.target()
     deaf = ctx.random.random() < 0.5
@@ -44,7 +45,7 @@ def _pair(ctx: FaultContext) -> tuple["Node", "Node"]:
 
 def cut_link(ctx: FaultContext) -> str | None:
     """Cut the link between two replicas."""
-    if ctx.world.plan.replicas == 1:
+    if len(ctx.nodes()) == 1:
         return None
     a, b = _pair(ctx)
     time = ctx.leases(0.5, 5)
@@ -54,7 +55,7 @@ def cut_link(ctx: FaultContext) -> str | None:
 
 def flap(ctx: FaultContext) -> str | None:
     """Cut a link and bring it back several times."""
-    if ctx.world.plan.replicas == 1:
+    if len(ctx.nodes()) == 1:
         return None
     a, b = _pair(ctx)
     period = ctx.leases(0.1, 1.5)
@@ -65,7 +66,7 @@ def flap(ctx: FaultContext) -> str | None:
 
 def partial_partition(ctx: FaultContext) -> str | None:
     """Cut links so that not all replicas reach all others: a chain, a star, or any links remain."""
-    if ctx.world.plan.replicas < 3:
+    if len(ctx.nodes()) < 3:
         return None
     nodes = ctx.nodes()
     ctx.random.shuffle(nodes)
@@ -84,7 +85,7 @@ def partial_partition(ctx: FaultContext) -> str | None:
 
 def swizzle(ctx: FaultContext) -> str | None:
     """Cut all links one after the other, and bring them back in another order."""
-    links = [both_ways(a, [b]) for a in ctx.nodes() for b in ctx.nodes()[a.id :]]
+    links = [both_ways(a, [b]) for a, b in combinations(ctx.nodes(), 2)]
     if not links:
         return None
     ctx.random.shuffle(links)
@@ -99,7 +100,7 @@ def swizzle(ctx: FaultContext) -> str | None:
 
 def slow_link(ctx: FaultContext) -> str | None:
     """Limit the bandwidth from one replica to another, so that frames queue."""
-    if ctx.world.plan.replicas == 1:
+    if len(ctx.nodes()) == 1:
         return None
     a, b = _pair(ctx)
     rate, time = ctx.random.choice(BANDWIDTHS), ctx.leases(1, 8)
@@ -121,7 +122,7 @@ def reset(ctx: FaultContext) -> str | None:
 def disconnect_master(ctx: FaultContext) -> str | None:
     """Break the connections of the master, and let it make no new ones for a while."""
     master = ctx.master()
-    if master is None or ctx.world.plan.replicas == 1:
+    if master is None or len(ctx.nodes()) == 1:
         return None
     time = ctx.leases(0.5, 3)
     ctx.cut(both_ways(master, ctx.others(master)), time)
@@ -145,14 +146,14 @@ def isolate_master(ctx: FaultContext) -> str | None:
 
 def isolate_voter(ctx: FaultContext) -> str | None:
     """Fail over, then cut off a replica that elected the new master: it then needs the first one's entries."""
-    if ctx.world.plan.replicas == 2:
+    if len(ctx.nodes()) < 3:
         return None
     return _fail_over(ctx, lambda ctx, first, second: next(node for node in ctx.nodes() if node not in (first, second)))
 
 
 def _fail_over(ctx: FaultContext, next_off: NextOff | None) -> str | None:
     master = ctx.master()
-    if master is None or ctx.world.plan.replicas == 1 or ctx.world.network.blocked:
+    if master is None or len(ctx.nodes()) == 1 or ctx.world.network.blocked:
         return None
     pairs = both_ways(master, ctx.others(master))
     ctx.world.network.block(pairs)

@@ -66,7 +66,8 @@ def wrong_settings(ctx: FaultContext) -> str:
     """Let a process of the cell with another fsync policy or list of members call all replicas, or answer."""
     node = ctx.target()
     hello = _hello(ctx, node)
-    name = ctx.random.choice(sorted(hello.settings))
+    names = hello.settings.keys() - {"members"} if "change_members" in ctx.world.plan.faults else hello.settings
+    name = ctx.random.choice(sorted(names))  # once the log has the members, those of a configuration don't matter
     hello = hello._replace(settings={**hello.settings, name: hello.settings[name] + "0"})
     return f"{hello.name} with {name} {hello.settings[name]} {_calls_or_answers(ctx, hello, node)}"
 
@@ -74,7 +75,7 @@ def wrong_settings(ctx: FaultContext) -> str:
 def same_identity(ctx: FaultContext) -> str | None:
     """Let a second process with the identity of a running replica call, from an older copy of its directory."""
     node = ctx.target()
-    if node.replica is None:
+    if node.replica is None or not node.is_member():
         return None
     boots = ctx.random.randint(1, node.starts)
     return f"of {node.id} after {boots} starts {_calls(ctx, _hello(ctx, node), boots)}"

@@ -36,7 +36,7 @@ def pairs_cut(random: Random, broken: dict[int, str], replicas: int) -> list[tup
 
 def start_flapping(world: "World", random: Random, replica: int) -> None:
     """Cut that replica off and connect it again, for equal times, until the run ends."""
-    others = [other for other in range(1, world.plan.replicas + 1) if other != replica]
+    others = [other for other in range(1, len(world.nodes)) if other != replica]
     pairs = [pair for other in others for pair in ((other, replica), (replica, other))]
     _flap(world, pairs, int(world.plan.silence_us_max * random.uniform(*PERIODS)) // 2)
 

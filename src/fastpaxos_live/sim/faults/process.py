@@ -69,7 +69,7 @@ def crash_all(ctx: FaultContext) -> str:
 def quick_restart(ctx: FaultContext) -> str | None:
     """Separate half of the replicas from the master, and restart the others at once while its lease still lasts."""
     master = ctx.master()
-    if master is None or ctx.world.plan.replicas == 1:
+    if master is None or len(ctx.nodes()) == 1:
         return None
     others = ctx.others(master)
     ctx.random.shuffle(others)

@@ -8,13 +8,14 @@ import json
 from collections.abc import Generator, Iterator
 from contextlib import closing, suppress
 from copy import deepcopy
+from dataclasses import replace
 from itertools import count
 from random import Random
 from typing import TYPE_CHECKING
 
-from ..._api import Config
-from ...codec.frames import value_header
-from ...disk.datadir import DataDir, open_data_dir
+from ..._api import Config, Replica
+from ...codec.frames import members_decode, members_managed, value_header
+from ...disk.datadir import DataDir, Identity, open_data_dir
 from ...disk.files import UNFINISHED
 from ...disk.names import LOCK, META, RESERVE, snapshot_name, snapshots
 from ...disk.reconstruct import replay_config
@@ -25,8 +26,10 @@ from ...disk.tools.backup import Master, Saving, SnapshotFailed, Unavailable, ch
 from ...disk.tools.recover import recover_cell
 from ...disk.tools.restore import Refused, Restore
 from ...disk.tools.survey import FoundLog, survey_all
+from ...peers.seats import Membership, seat_of
 from ...spec.formats import ACCEPT, HEADER_BYTES, LEARN
 from ..cell.disk import PAGE, Died, Disk, SimFile, Trouble
+from ..cell.machine import founder_seat
 from ..cell.node import WALL_MS
 from ..cell.world import Backup, Restart, World
 from ..checks.history import Log, applied_values
@@ -139,17 +142,32 @@ def _copy(node: "Node", random: Random) -> Disk:
 def _open(node: "Node", disk: Disk) -> DataDir:
     plan = node.world.plan
     return open_data_dir(
-        disk, node.identity, new=False, replicas=plan.replicas, fsync=plan.fsync, disk_id=node.id,
+        disk, node.identity, new=False, replicas=len(node.world.members.nodes()), fsync=plan.fsync, disk_id=node.id,
         segment_bytes=plan.segment_bytes)
 
 
 def _can_vote(node: "Node", disk: Disk) -> bool:
     # Starts the replica once, as its supervisor does before an operator comes.
     with suppress(*REFUSALS), closing(_open(node, disk)) as data_dir:
-        make, size = node.world.new_replica, Config(replicas=node.world.plan.replicas)
-        start_up(data_dir, BOOT_ID, lambda _: make(replay_config(data_dir.meta) | size), load=load_snapshot)
+        _replay(node, data_dir)
         return not data_dir.lost
     return False
+
+
+def _replay(node: "Node", data_dir: DataDir) -> Replica:
+    make, size = node.world.new_replica, Config(replicas=max(node.world.plan.replicas, node.replica_id))
+    return start_up(data_dir, BOOT_ID, lambda _: make(replay_config(data_dir.meta) | size), load=load_snapshot).replica
+
+
+def _members_in(node: "Node", disk: Disk) -> Membership | None:
+    # Returns the members of a recovered log, if they were ever changed.
+    if not node.world.members.intended and not node.world.members.changes:
+        return None
+    with closing(_open(node, deepcopy(disk))) as data_dir:
+        replica = _replay(node, data_dir)
+    seats = tuple(map(seat_of, members_decode(replica.members())))
+    is_managed = members_managed(replica.members())
+    return Membership(data_dir.meta.generation, replica.members_instance(), seats) if is_managed else None
 
 
 def _survey(node: "Node", disk: Disk, provable: int, history: str) -> list[FoundLog]:
@@ -177,7 +195,7 @@ def _interruption(random: Random) -> Trouble:
 
 def recover(ctx: FaultContext) -> str | None:
     """Destroy or damage so many disks that no majority is left, and recover the log with the highest rank."""
-    nodes, random = ctx.nodes(), ctx.random
+    nodes, random = ctx.world.members.nodes(), ctx.random
     lost = random.sample(nodes, random.randint((len(nodes) + 1) // 2, len(nodes)))
     disks, found = {}, []
     for node in nodes:
@@ -212,7 +230,7 @@ def recover(ctx: FaultContext) -> str | None:
         recover_cell(disk, best, others, now_s + 1, random.getrandbits(64), BOOT_ID)
     disk.trouble = None
     _check_level(disk, ctx.world.plan.segment_bytes)
-    for other in ctx.others(node):
+    for other in (other for other in nodes if other is not node):
         try:
             _open(other, disks[other.id]).close()
         except REFUSALS:  # no file names its owner, so the operator empties it
@@ -220,8 +238,11 @@ def recover(ctx: FaultContext) -> str | None:
         if len(nodes) == 2 and stated_level(disks[other.id].files) > stated_level(disk.files):
             disks[other.id] = Disk(other.disk.path)  # a higher level yields only to a majority, and there is none
     kept = max(provable, last_write, best.meta.begins.instance)
-    ctx.world.restart = Restart(
-        ctx.name, disks, disks.keys() - {node.id}, kept, best.instances, best.time_ms, ctx.world.levels.allowed)
+    known = _members_in(node, disk)
+    if known is not None or not ctx.world.members.changes:  # else its operator would have to find the founders again
+        ctx.world.restart = Restart(
+            ctx.name, disks, disks.keys() - {node.id}, kept, best.instances, best.time_ms, ctx.world.levels.allowed,
+            known, known and {each.id: replace(each.machine) for each in nodes})
     return f"on copies: replica {node.id} ({history}) has {best.instances} instances"
 
 
@@ -257,7 +278,7 @@ class _Source:
 
 def backup(ctx: FaultContext) -> str | None:
     """Take a backup from any replica, under load and among the other faults."""
-    node = ctx.random.choice(ctx.nodes())
+    node = ctx.random.choice(ctx.world.members.nodes())
     if node.replica is None:
         return None
     _continue_backup(ctx, node, take_snapshot(_Source(node), lambda: ctx.world.now / 1e6), ctx.world.now)
@@ -293,20 +314,22 @@ def check_backup(world: World, backup: Backup, log: Log) -> None:
 
 
 def restore(world: World, backup: Backup) -> Restart:
-    """Restore each replica on its own machine, over its old files or on an empty disk."""
+    """Restore each founder of the cell on its own machine, over its old files or on an empty disk."""
     random, plan, disks = Random(f"{world.seed} restore"), world.plan, {}
-    for node in world.nodes[1:]:
-        disk = disks[node.id] = _copy(node, random) if random.random() < 0.5 else Disk(node.disk.path)
+    for node in world.nodes[1 : plan.replicas + 1]:
+        identity = Identity(world.cell_id, node.identity.cell, node.id, founder_seat(node.id).name)
+        is_kept = random.random() < 0.5 and identity == node.identity
+        disk = disks[node.id] = _copy(node, random) if is_kept else Disk(node.disk.path)
         has_more = bool(disk.files) and _provable(node, disk, disk) > backup.instance
         for discard_newer in (False, True):
             job = Restore(backup.file, WALL_MS // 1000 + random.randrange(600), discard_newer=discard_newer)
-            job.examine(disk, node.identity, world.new_replica)
+            job.examine(disk, identity, world.new_replica)
             with suppress(Refused):
                 job.decide(whole_cell=False)
                 break
         if has_more and not discard_newer:
             raise Violation(f"restore of {backup.cause} discards newer writes of replica {node.id} unasked")
-        job.write(disk, node.identity, range(1, plan.replicas + 1), plan.fsync, plan.segment_bytes)
+        job.write(disk, identity, range(1, plan.replicas + 1), plan.fsync, plan.segment_bytes)
         disk.power_cut(random)
         _check_level(disk, plan.segment_bytes)
     return Restart(

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 def _cell_of_three(ctx: FaultContext) -> tuple["Node", "Node", "Node"] | None:
     # Returns the master, and the others in any order; None if no fault can be aimed.
     network, master = ctx.world.network, ctx.master()
-    if not network.lossy or network.trap is not None or network.blocked or ctx.world.plan.replicas != 3:
+    if not network.lossy or network.trap is not None or network.blocked or len(ctx.nodes()) != 3:
         return None
     if master is None:
         return None

@@ -47,7 +47,7 @@ def upgrade(ctx: FaultContext) -> str | None:
 def downgrade(ctx: FaultContext) -> str | None:
     """Roll a replica back to the older release. After a finish it may get an empty disk, and is soon upgraded again."""
     node = ctx.target()
-    if node.program.installed == OLDER:
+    if node.program.installed == OLDER or node.machine.has_joined:  # that release can't join
         return None
     return f"replica {node.id}{_downgrade(ctx, node)}"
 

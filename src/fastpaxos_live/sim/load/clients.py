@@ -307,7 +307,7 @@ class Client:
             return world.outcome.faults["no_room"] > 0
         if word in (b"TRYAGAIN", b"UNKNOWN") and world.plan.may_overload():
             return True  # with that many requests, the last may wait too long for a batch
-        return word in ERRORS and not world.is_settled(request.asked)
+        return word in ERRORS and not (world.is_settled(request.asked) and world.members.has(link.node))
 
     def _refused(self, word: bytes, reply: Error) -> None:
         if word == b"MOVED":
@@ -317,7 +317,8 @@ class Client:
         self.leaving = True
 
     def _moved(self, reply: Error) -> None:
-        self.at_node = int(reply.rsplit(b":", 1)[1]) - 7001
+        members = self.world.members
+        self.at_node = (members.contact_at(reply.split()[-1].decode()) or members.contact_after(self.at_node + 1)) - 1
 
     # --- failures
     def _on_refused(self, link: Link) -> None:
@@ -343,7 +344,7 @@ class Client:
             self._leave()
 
     def _next_node(self) -> None:
-        self.at_node = (self.at_node + 1) % self.world.plan.replicas
+        self.at_node = self.world.members.contact_after(self.at_node + 1) - 1
 
     def _leave(self, closed: bool = False) -> None:
         # Unanswered requests stay in the history as they are: their outcome is unknown.

@@ -48,6 +48,7 @@ class Campaign:
     slowest: Outcome | None = None
     violations: list[Outcome] = field(default_factory=list)
     faults: Counter[str] = field(default_factory=Counter)
+    changes: Counter[str] = field(default_factory=Counter)
     rows: Counter[str] = field(default_factory=Counter)
     _hash: xxh64 = field(default_factory=xxh64)
 
@@ -61,6 +62,7 @@ class Campaign:
         if self.slowest is None or outcome.cpu_seconds > self.slowest.cpu_seconds:
             self.slowest = outcome
         self.faults.update(outcome.faults)
+        self.changes.update(outcome.changes)
         self.rows.update(outcome.rows)
         self._hash.update(outcome.trace_hash.encode())
         if outcome.violation:

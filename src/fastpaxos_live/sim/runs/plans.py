@@ -29,7 +29,8 @@ NOT_IN_SWARM = frozenset((
     "failover", "transfer", "restart_master",
     "malformed", "all_full", "isolate_master", "vm_pause", "disk_rollback", "rollback_election", "rot_end",
     "rot_snapshot", "power_in_takeover", "flip", "flip_sum", "outage", "sigterm", "recover", "backup",
-    "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority",
+    "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority", "change_members", "disturb_change",
+    "oversleep", "removed_returns",
 ))  # fmt: skip
 NOT_IN_BASIC = frozenset(("disk_hang", "wall_wrong"))
 DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
@@ -37,6 +38,7 @@ DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
 RUNBOOK_SHARE = 0.1  # of the default plans, in which an operator runs `recover`, or `backup` and `restore`
 UPGRADE_SHARE = 0.3  # ... in which the cell begins with older programs
 HAND_OVER_SHARE = 0.3  # ... in which an operator asks for hand-overs
+MEMBERS_SHARE = 0.25  # ... in which the members change
 ALWAYS_NEW_SHARE = 0.25  # ... in which each start has --new
 DRIFT_SMALL_PPM = 200  # the drift of quartz clocks
 
@@ -56,7 +58,16 @@ def draw_plan(random: Random) -> Plan:
         plan.faults[operator.choice(("recover", "backup"))] = 2_000_000
     if operator.random() < UPGRADE_SHARE:
         plan = _with_upgrade(operator, plan, 500_000)
-    return _with_new(plan) if operator.random() < ALWAYS_NEW_SHARE else plan
+    if operator.random() < ALWAYS_NEW_SHARE:
+        plan = _with_new(plan)
+    return _with_changes(operator, plan) if operator.random() < MEMBERS_SHARE else plan
+
+
+def _with_changes(random: Random, plan: Plan) -> Plan:
+    leases = {
+        "change_members": (0.5, 2, 4), "disturb_change": (0, 4, 12), "oversleep": (0, 0, 6), "removed_returns": (0, 6)}
+    faults = {kind: int(plan.lease_us * random.choice(some)) for kind, some in leases.items()}
+    return replace(plan, faults=plan.faults | {kind: mean for kind, mean in faults.items() if mean})
 
 
 def _with_upgrade(random: Random, plan: Plan, unit_us: int) -> Plan:
@@ -660,6 +671,32 @@ def bootstrap_plan(random: Random) -> Plan:
     return _with_new(replace(plan, faults=faults))
 
 
+def members_plan(random: Random) -> Plan:
+    """Draw a plan in which the members change all the time, among any other faults, and under a light load."""
+    draw = random.choices(
+        (draw_plan, disk_plan, snapshots_plan, runbook_plan, upgrade_plan, rollback_plan, clocks_plan, restart_plan,
+         mixed_plan, bootstrap_plan, memory_plan, torn_tail_plan), (12, 2, 2, 2, 1, 1, 1, 1, 1, 1, 1, 1))[0]
+    plan = draw(random)
+    plan = replace(
+        plan, clients=3, readers=min(plan.readers, 1), pipeline=min(plan.pipeline, 3), think_us=plan.lease_us // 3,
+        arrival_us=plan.lease_us // 3, value_bytes=min(plan.value_bytes, 3000 if plan.zeros else 300), doomed=False,
+        faults={kind: mean * 2 for kind, mean in plan.faults.items()})
+    return _with_changes(random, plan)
+
+
+def changes_plan(random: Random) -> Plan:
+    """Draw a plan like `failover` in which one change of members follows the other, with faults aimed at them."""
+    replicas = random.choice((1, 3, 3, 5))
+    return replace(
+        failover_plan(random), replicas=replicas, drift_ppm=(0,) * replicas, wall_offset_ms=(0,) * replicas, clients=3,
+        readers=1, pipeline=2, think_us=40_000, fsync="always", snapshot_us=random.choice((0, 0, 300_000)),
+        segment_bytes=16 << 10,
+        faults={
+            "change_members": 30_000, "disturb_change": random.choice((100_000, 500_000)), "oversleep": 1_000_000,
+            "removed_returns": 500_000},
+    )  # fmt: skip
+
+
 # Names that plans had in a release.
 FORMER_PLANS = {
     "polite": "basic", "relay": "failover", "aimed": "targeted", "doomed": "majority_loss", "pieces": "fragments",
@@ -683,4 +720,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     bit_rot_plan, disk_full_plan, duel_plan, disconnect_plan, vm_pause_plan, rollback_plan, torn_blocks_plan,
     torn_tail_plan, snapshots_plan, compaction_plan, memory_plan, divergence_plan, memory_full_plan, sessions_plan,
     watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, heavy_plan, bootstrap_plan,
+    members_plan, changes_plan,
 ))  # fmt: skip

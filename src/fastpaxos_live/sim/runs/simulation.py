@@ -16,7 +16,10 @@ from typing import cast
 from ..._api import Config, Replica
 from ...reference.replica.clock import CLOCK_BOUND_MS
 from ...spec.levels import LEVEL_MAX
+from ...spec.limits import REPLICAS_MAX
 from ..cell.disk import kept_lease_us
+from ..cell.machine import Machine, founder_seat
+from ..cell.members import Members
 from ..cell.network import Network
 from ..cell.node import WALL_MS, Node
 from ..cell.plan import Plan
@@ -24,7 +27,7 @@ from ..cell.streams import Streams
 from ..cell.world import Backup, Restart
 from ..cell.writer import RETRY_US
 from ..checks.history import Clocks, Log, applied_values, check_answers, check_scans
-from ..checks.invariants import CellCheck, Violation
+from ..checks.invariants import CellCheck, ReplicaView, Violation
 from ..checks.levels import LevelCheck
 from ..checks.linear import GaveUp, check_history
 from ..checks.model import Model
@@ -104,7 +107,7 @@ class Simulation:
         self.drift_ppm_max = max(map(abs, self.plan.drift_ppm))
         self.happened: list[Happened] = []
         self.history: list[Request] = []
-        self.written: list[list[bytes]] = [[] for _ in range(self.plan.replicas + 1)]  # by id: groups for the disk
+        self.written: list[list[bytes]] = [[] for _ in range(self.plan.replicas + 1)]  # by machine: groups for the disk
         self.trace = Trace(show, rows)
         self.check = CellCheck(
             self.plan.replicas, lambda master, sent: self.nodes[master].relies_us(sent),
@@ -121,13 +124,40 @@ class Simulation:
 
     def _build(self, takes: Callable[[str], bool] | None) -> None:
         self.network = Network(self, self.plan.replicas)
-        self.nodes: list[Node] = cast("list[Node]", [None])  # by id
-        self.nodes += [self.node_type(self, id) for id in range(1, self.plan.replicas + 1)]
+        self.members = Members(self)
+        self.check.chosen.on_members = self.members.choose
+        self.nodes: list[Node] = cast("list[Node]", [None])  # by number
+        self.nodes += [self.node_type(self, id, Machine(founder_seat(id))) for id in range(1, self.plan.replicas + 1)]
         self.streams = Streams(self)
         self.clients = [new_client(self, id) for id in range(1, self.plan.clients + 1)]
         self.clients += [SteadyClient(self, self.plan.clients + 1)] if self.plan.steady_us else []
         self.clients += [HeavyClient(self, len(self.clients) + 1)] if self.plan.heavy_us else []
         self.faults = Schedule(self, takes)
+
+    def place(self, number: int) -> Node:
+        """Return the machine with that number, which need not be installed."""
+        while len(self.nodes) <= number:
+            self.written.insert(len(self.nodes), [])
+            self.check.views.append(ReplicaView(len(self.nodes)))
+            self.nodes.append(self.node_type(self, len(self.nodes)))
+        return self.nodes[number]
+
+    def replace(self, id: int, machine: Machine) -> Node:
+        """Install a machine with an empty disk for that id. The one that had it goes on under another number."""
+        old = self.place(id)
+        if old.name:
+            was_running = old.replica is not None
+            old.crash()
+            number = old.id = self.place(max(len(self.nodes), REPLICAS_MAX + 1)).id
+            self.nodes[number], self.written[number], self.written[id] = old, self.written[id], []
+            self.check.renumber(id, number)
+            self.network.renumber(id, number)
+            self.broken.pop(id, None)
+            if was_running:
+                self.after(1000, old.start)
+        node = self.nodes[id] = self.node_type(self, id, machine)
+        node.disk.enter(make=True)
+        return node
 
     @staticmethod
     def _counter(counts: Counter[str]) -> Callable[[str], None]:
@@ -162,7 +192,7 @@ class Simulation:
     def _settled_at(self) -> int:
         # A disk that was full counts as full until its replica tries again. A master may need the replica that ends.
         full = {"disk_full", "all_full"} & self.plan.faults.keys()
-        healthy = max(self.heal_at, self.fetched_at)
+        healthy = max(self.heal_at, self.fetched_at, self.members.changed_at)
         return healthy + SETTLE_LEASES * self.plan.silence_us_max + (RETRY_US if full else 0)
 
     def is_settled(self, since: int) -> bool:
@@ -170,6 +200,7 @@ class Simulation:
         settled = self._settled_at()
         return (
             not self.faulty and since > settled and not self.plan.doomed and not self.broken
+            and not self.members.request and len(self.members.configurations()) == 1
             and self.elected[-1:] < [(settled, 0)] and not any(node.damage for node in self.nodes[1:])
         )  # fmt: skip
 
@@ -227,10 +258,11 @@ class Simulation:
         if not self.plan.doomed:
             self._await(self._problem, patience, "not live")
             self._check_churn()
-            lost = [node.id for node in self.nodes[1:] if node.id in self.broken or node.damage]
-            if len(lost) > (self.plan.replicas - 1) // 2:
+            voters = self.members.voters
+            lost = [id for id in voters if id in self.broken or self.nodes[id].damage]
+            if len(lost) > (len(voters) - 1) // 2:
                 raise Violation(f"bug in the simulator: {lost} are permanently broken, more than a minority")
-        for node in self.nodes[1:]:
+        for node in self.members.nodes():
             if node.replica is not None and not node.damage:
                 node.revive()
         self._check_answers()
@@ -255,13 +287,15 @@ class Simulation:
         # Faults stop. Everything broken is repaired within a moment, except for a minority that stays broken in some
         # runs.
         self.faulty = False
-        random, replicas = Random(f"{self.seed} broken"), self.plan.replicas
-        sound = [node.id for node in self.nodes[1:] if not node.damage and not node.is_non_voting()]
+        random, members = Random(f"{self.seed} broken"), self.members
+        voters = [self.place(id) for id in members.voters]
+        sound = [node.id for node in voters if not node.damage and not node.is_non_voting()]
         needs_all = self.plan.steady_us or self.plan.always_new and not self.check.values
-        drawn = {} if needs_all else draw_broken(random, sound, len(sound) - replicas // 2 - 1)
+        drawn = {} if needs_all else draw_broken(random, sound, min(map(members.spare, members.configurations())))
         self.broken = {replica: kind for replica, kind in drawn.items() if self.faults.takes(f"{PERMANENT}#{replica}")}
-        self.network.heal(pairs_cut(random, self.broken, replicas))
+        self.network.heal(pairs_cut(random, self.broken, len(self.nodes) - 1))
         upgrade_outdated(self)
+        members.repair()
         for node in self.nodes[1:]:
             if node.drain:
                 node.drain.cut_short()
@@ -274,7 +308,7 @@ class Simulation:
             if self.broken.get(node.id) == "down":
                 node.down_for_good = True
                 node.crash()
-            if node.damage and self.plan.replicas > 2 and not self.plan.doomed:
+            if node.damage and (len(voters) > 2 or node not in voters) and not self.plan.doomed:
                 node.crash()  # it may not have noticed; its next start does, and it rebuilds
             self.after(1000, node.start)
         for replica, kind in self.broken.items():
@@ -288,9 +322,10 @@ class Simulation:
         # A broken minority must not disturb the others: they keep their master. A broken replica that is master, loses
         # the mastership and comes back disturbs no other one.
         sync_us, lease_us = self.plan.disk_us[1], self.plan.lease_us
-        well = [node for node in self.nodes[1:] if node.id not in self.broken and not node.damage]
+        voters = [self.nodes[id] for id in self.members.voters]
+        well = [node for node in voters if node.id not in self.broken and not node.damage]
         fit = [node for node in well if node.slow * sync_us < lease_us]
-        if len(fit) <= self.plan.replicas // 2:
+        if len(fit) <= len(voters) // 2:
             return  # a majority needs a disk that takes longer than a lease for each promise
         settled = self._settled_at()
         changes = sum(time > settled and replica not in self.broken for time, replica in self.elected)
@@ -301,22 +336,26 @@ class Simulation:
         for client in self.clients:
             if not client.done:
                 return f"client {client.id} waits for answers"
+        if problem := self.members.problem():
+            return problem
         serving = [node.id for node in self.nodes[1:] if node.serving]
         if len(serving) != 1:
             return f"{len(serving)} replicas serve"
         cut = self.network.blocked
-        well = [node.id for node in self.nodes[1:] if node.id not in self.broken and not node.damage]
+        well = [node.id for node in self.members.nodes() if node.id not in self.broken and not node.damage]
         near = [id for id in well if (id, serving[0]) not in cut and (serving[0], id) not in cut]
         views = [self.check.views[id] for id in near]
         if not views:
             return f"no replica hears the master {serving[0]}"
-        if rebuilding := [id for id in near if self.nodes[id].is_non_voting()]:
+        voters = [id for id in near if id in self.members.voters]
+        if rebuilding := [id for id in voters if self.nodes[id].is_non_voting()]:
             return f"replicas {rebuilding} are rebuilding, and do not vote yet"
         if min(view.applied for view in views) < max(view.committed for view in views):
             return f"replicas have applied {[view.applied for view in views]}"
         if wrong := [id for id in near if self.nodes[id].memory.values]:
             return f"replicas {wrong} have not detected their corrupted values"
-        if (wrong := [id for id in near if self.nodes[id].memory.sum]) and len(near) > self.plan.replicas // 2 + 1:
+        has_majority = len(voters) > len(self.members.voters) // 2 + 1  # without the one that is wrong
+        if (wrong := [id for id in near if self.nodes[id].memory.sum]) and has_majority:
             return f"replicas {wrong} go on though their state diverges from the majority"
         return self._unfinished(self.nodes[serving[0]])
 
@@ -374,8 +413,8 @@ class Simulation:
         # The clocks of a majority limit how far ahead the log time may be. Those of a minority don't count, except
         # for the bound up to which a new master believes its clock.
         plan = self.plan
-        ahead = sorted((node.wall_ahead_ms for node in self.nodes[1:]), reverse=True)
-        agreed = ahead[plan.replicas // 2]
+        ahead = sorted((node.wall_ahead_ms for node in self.nodes[1:] if node.name), reverse=True)
+        agreed = ahead[self.members.fewest // 2]
         return Clocks(
             wall_ms=WALL_MS,
             ahead_ms=min(ahead[0], agreed + CLOCK_BOUND_MS),
@@ -428,18 +467,26 @@ class SecondPhase(Simulation):
         super()._build(lambda name: not name.startswith(PERMANENT) and first.faults.takes(name))
 
     def _format_disks(self) -> None:
-        for node, before in zip(self.nodes[1:], self._first.nodes[1:], strict=True):
-            node.disk, node.boots, node.kernel = self._restart.disks[node.id], before.boots, before.kernel + 1
+        restart = self._restart
+        for node in self.nodes[1:]:
+            node.is_installed = False
+        for id, disk in restart.disks.items():
+            node, before = self.place(id), self._first.nodes[id]
+            node.disk, node.boots, node.kernel, node.is_installed = disk, before.boots, before.kernel + 1, True
+            if restart.machines is not None:
+                node.machine = restart.machines[id]
             if node.id in self._stale:
                 node.damage, node.sure, node.starts, node.offline = self._restart.cause, False, 1, True
                 self.after(int(self.random.random() * 2 * self.plan.lease_us), self._let_start, node)
+        self.members.hear(restart.known)
 
     def _let_start(self, node: Node) -> None:
         node.offline = False
         node.start()
 
     def _problem(self) -> str | None:
-        return f"replicas {sorted(self._stale)} do not rebuild" if self._stale else super()._problem()
+        stale = sorted(id for id in self._stale if self.nodes[id].is_member())
+        return f"replicas {stale} do not rebuild" if stale else super()._problem()
 
     def _settled_at(self) -> int:
         return FOREVER  # each replica that votes again ends a mastership
