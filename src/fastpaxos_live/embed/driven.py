@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from functools import partial
+from types import SimpleNamespace
 from typing import Any
 
 from .._api import LogMember
@@ -12,11 +13,13 @@ from .submissions import Submissions
 class Driven:
     """A member and its submissions. All that is not defined here is the member's."""
 
-    def __init__(self, member: LogMember, submissions: Submissions, raises_at: int = 0) -> None:
+    def __init__(self, member: LogMember, submissions: Submissions, raises_at: int = 0, own: int = 0) -> None:
         """Take the member's own id as `raises_at` if it is to raise the level when it can."""
         self._raises_at = raises_at
+        self._own = own
         self.member = member
         self.submissions = submissions
+        self.after_turn: Callable[[], None] = lambda: None
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.member, name)
@@ -51,6 +54,18 @@ class Driven:
             self._raises_at = 0
         self.member.turn(boot_us, wall_ms)
         self.submissions.go_on()
+        self.after_turn()
+
+    def status(self) -> dict[str, Any]:
+        """Return the part of a replica's status that changes of members need."""
+        master = self.member.master()
+        return {
+            "master": master, "serving": master == self._own, "role": "master" if master == self._own else "replica",
+            "instance_committed": self.member.chosen(), "lease_us_left": 0,
+        }  # fmt: skip
+
+    def glance(self) -> SimpleNamespace:
+        return SimpleNamespace(serving=self.member.master() == self._own)
 
     def open_peer(self, peer: int, channel: int) -> None:
         self.member.open_peer(peer, channel)

@@ -4,7 +4,7 @@ import asyncio
 import re
 import secrets
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import Future
 from functools import partial
 from math import inf
@@ -21,11 +21,14 @@ from .._select import CORES, load_core
 from ..disk.datadir import Identity
 from ..disk.files import Directory
 from ..disk.startup import Started
-from ..host.exits import Fatal, Installed, LogDiverged
+from ..host.exits import Fatal, Installed, LogDiverged, Moved
 from ..host.handover import hand_over_before_stop
 from ..host.host import Host
 from ..host.limits import HostLimits
-from ..peers.handshake import SECRET_BYTES
+from ..host.member_changes import Refused, Request
+from ..host.roster import Roster, recall
+from ..peers.handshake import SECRET_BYTES, handshake_key
+from ..peers.seats import Membership, Seat
 from ..server.config import (
     NAME,
     CellConfig,
@@ -42,10 +45,13 @@ from ..server.edge.interface import Hooks
 from ..server.edge.plain import Edge
 from ..server.files import warn_of_copy_on_write
 from ..server.links import Links
+from ..server.members import at_start
 from ..server.runtime import AsyncioRuntime
+from ..server.sockets import local_endpoints
 from ..spec.limits import GROUP_ALIGN, REPLICAS_MAX
 from .driven import Driven
 from .forks import Connections, KeptDirectory
+from .members import Changes, await_seat
 from .progress import Moment, Progress
 from .snapshots import Report, Reports, Saver, Snapshot, open_data, read_moment
 from .submissions import SESSION_BITS, WAITING_BYTES_MAX, Busy, Submissions, cost
@@ -62,10 +68,7 @@ def _ignore(*_: object) -> None:
     """Do nothing, since there are no clients."""
 
 
-def _check(members: Mapping[str, str], cell: int, secret: bytes | None, core: str) -> None:
-    # The checks of a cell's configuration file: peers see these settings, or rely on them.
-    if not 1 <= len(members) <= REPLICAS_MAX:
-        raise ValueError(f"a log has 1 to {REPLICAS_MAX} members")
+def _check_members(members: Mapping[str, str]) -> None:
     for name in members:
         if not re.fullmatch(NAME, name):
             raise ValueError(f"{name!r} is no name: 1 to 64 letters, digits, dots, hyphens and underscores")
@@ -75,6 +78,22 @@ def _check(members: Mapping[str, str], cell: int, secret: bytes | None, core: st
     for name, address in addresses.items():
         if is_unspecified(address.host):
             raise ValueError(f"{name!r}: other members can't connect to {address.host}")
+
+
+def _texts(members: Mapping[str, str] | None) -> tuple[str, ...]:
+    _check_members(members or {})
+    return tuple(_member(0, name, address, Path()).text() for name, address in (members or {}).items())
+
+
+def _names(names: Iterable[str] | str) -> tuple[str, ...]:
+    return (names,) if isinstance(names, str) else tuple(map(str, names))
+
+
+def _check(members: Mapping[str, str], cell: int, secret: bytes | None, core: str) -> None:
+    # The checks of a cell's configuration file: peers see these settings, or rely on them.
+    if not 1 <= len(members) <= REPLICAS_MAX:
+        raise ValueError(f"a log has 1 to {REPLICAS_MAX} members")
+    _check_members(members)
     if not 0 < cell < 1 << 64:
         raise ValueError(f"cell {cell} is not within 1 to 2**64-1")
     if secret is not None and not (isinstance(secret, bytes) and len(secret) == SECRET_BYTES):
@@ -105,6 +124,7 @@ class Log:
         self, members: Mapping[str, str], name: str, data: str | Path, on_value: Callable[[int, bytes], None], *,
         on_snapshot: Callable[[int, BinaryIO], None] | None = None, cell: int, secret: bytes | None = None,
         new: bool = False, fsync: str = "always", core: str | None = None, finish_upgrade: bool = False,
+        join: bool = False,
     ) -> None:
         """Configure the member. Raises ValueError for invalid settings.
 
@@ -113,7 +133,13 @@ class Log:
         `secret` is 32 bytes that all members share; without it, any host that reaches the address may speak as a
         member. With `finish_upgrade`, this member raises the log to the highest level of this release as soon as it is
         the master and all members support that; no earlier release can then be a member.
+
+        Once `change_members` was used, the log decides who the members are. A member that it adds is started with
+        `join`, and with `members` that name itself and any running member.
         """
+        if join and (new or len(members) < 2):
+            raise ValueError("a member that joins is not `new`, and needs the address of another one")
+        self._joins = join
         self._finishes_upgrade = finish_upgrade
         self._core = core or "cython"
         _check(members, cell, secret, self._core)
@@ -131,7 +157,10 @@ class Log:
             fsync=parse_fsync(fsync), core=None, redirect="auto", reads="lease", align=GROUP_ALIGN, secret=None,
             limits=Limits(window=WINDOW), lease=Lease(),
         )  # fmt: skip
-        self._me = self._config.replica(name)
+        self._me = self._config.replica(name)  # as the log has it, once the member runs
+        self._seats = {replica.name: replica.seat() for replica in self._config.replicas}
+        self._requests: dict[Future[dict[str, Seat]], Request] = {}  # changes of members without an outcome
+        self._begun: set[Future[dict[str, Seat]]] = set()  # of them, those that the present host pursues
         self._new_values: deque[tuple[bytes, Future[int]]] = deque()
         self._new_bytes = 0  # of them
         self._woken = False  # the loop will take them
@@ -173,6 +202,48 @@ class Log:
             result.set_exception(error)
         return result
 
+    def members(self) -> dict[str, Seat]:
+        """Return the members by name, as far as this one knows; `peer` is the address. Any thread may call this."""
+        return dict(self._seats)
+
+    def change_members(
+        self, *, add: Mapping[str, str] | None = None, promote: Iterable[str] = (), remove: Iterable[str] = (),
+        move: Mapping[str, str] | None = None, force: bool = False,
+    ) -> "Future[dict[str, Seat]]":
+        """Change the members in one step; the result is `members` after it. Any member and any thread may call this.
+
+        `add` names learners, which get all values but don't vote, and `move` gives members new addresses. `force`
+        allows an even number of voters. The future's exception is Refused, whose text says why, or Ended; a change may
+        be repeated. Raises ValueError for an invalid name or address.
+        """
+        request = Request(_texts(add), _texts(move), _names(promote), _names(remove), force)
+        result: Future[dict[str, Seat]] = Future()
+        result.set_running_or_notify_cancel()
+        with self._lock:
+            if not (is_over := self._over):
+                self._requests[result] = request
+                self._wake(self._begin_changes)
+        if is_over:
+            result.set_exception(Ended())
+        return result
+
+    def _begin_changes(self) -> None:
+        with self._lock:
+            requests = [(result, request) for result, request in self._requests.items() if result not in self._begun]
+        for result, request in requests:
+            self._begun.add(result)
+            self._changes.begin(request, partial(self._end_change, result))
+
+    def _end_change(self, result: "Future[dict[str, Seat]]", error: Refused | None) -> None:
+        self._begun.discard(result)
+        with self._lock:
+            if self._requests.pop(result, None) is None:
+                return
+        if error is None:
+            result.set_result(self.members())
+        else:
+            result.set_exception(error)
+
     def snapshot(self) -> Snapshot:
         """Return a snapshot for the program to take, of its state after the last value that `on_value` got.
 
@@ -202,7 +273,7 @@ class Log:
     def run(self) -> None:
         """Be a member until `stop`. Raises RuntimeError if it is called a second time.
 
-        Raises the error that ended the member, with a text of one line: OSError, EdgeFailed, or one of
+        Raises the error that ended the member, with a text of one line: Removed, OSError, EdgeFailed, or one of
         `fastpaxos_live.disk.startup.REFUSALS`. Also raises the exceptions of `on_value` and `on_snapshot`.
         """
         with self._lock:
@@ -222,6 +293,8 @@ class Log:
                 self._new_values.clear()
             while self._reports.first() is not None:
                 left += self._reports.end()
+            while self._requests:
+                self._requests.popitem()[0].set_exception(Ended())
             while self._open:
                 self._open.pop().set_exception(Ended())
             for result in left:
@@ -240,14 +313,19 @@ class Log:
         me, config, new = self._me, self._config, self._new
         directory, runtime = KeptDirectory(me.data), AsyncioRuntime(str(me.data))
         try:
+            known = None
+            if self._joins and recall(directory, config.id, me.name) is None and not (known := await self._join()):
+                return
             while True:
+                me = self._me = at_start(config, me.name, known).replica(me.name)
                 host = Host(
                     runtime, LIMITS, directory, Identity(config.id, config.name, me.id, me.name), new=new,
-                    replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=SEGMENT_BYTES, reuse=False)
+                    replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=SEGMENT_BYTES, reuse=False,
+                    seats=[replica.seat() for replica in config.replicas], known=known)
                 try:
                     return await self._serve(runtime, host)
-                except Installed as installed:  # the member restarts from that snapshot
-                    logger.info(str(installed))
+                except (Installed, Moved) as reason:  # the member restarts from that snapshot, or at that address
+                    logger.info(str(reason))
                     new, self._error = False, None
                     self._ended.clear()
                 finally:
@@ -255,6 +333,12 @@ class Log:
         finally:
             runtime.close()
             directory.release()
+
+    async def _join(self) -> Membership | None:
+        config, me = self._config, self._me
+        me.data.mkdir(mode=0o700, parents=True, exist_ok=True)
+        others = [replica.peer for replica in config.replicas if replica.name != me.name]
+        return await await_seat(me.name, others, handshake_key(config.id, self._secret), lambda: self._stopping)
 
     def _make(self, own: Config) -> Driven:
         config = self._config
@@ -265,7 +349,7 @@ class Log:
             self._submissions = Submissions(member, config.id, self._me.id, session, self._deliver)
         else:
             self._submissions.restart(member)
-        return Driven(member, self._submissions, self._me.id if self._finishes_upgrade else 0)
+        return Driven(member, self._submissions, self._me.id if self._finishes_upgrade else 0, self._me.id)
 
     def _load(self, driven: Driven, directory: Directory, cell_id: int, instance: int) -> Callable[[], bool]:
         moment = read_moment(directory, cell_id, instance)
@@ -285,6 +369,8 @@ class Log:
         with self._lock:
             self._loop = asyncio.get_running_loop()
         self._take()
+        self._begun.clear()
+        self._begin_changes()
         try:
             if not self._stopping:
                 await self._ended.wait()
@@ -311,12 +397,24 @@ class Log:
         terms = cell_terms(config, self._secret)
         # Keeps this member from being mistaken for a replica of a database.
         terms = terms._replace(settings={**terms.settings, "operations": "own"})
+        address = self._own_address()
         links = Links(
-            loop, host.greeter(terms), me.id, [member.peer for member in config.replicas], host.first_call,
-            driven.member.meet_peer, self._adopt, host.on_state_lost)
+            loop, host.greeter(terms), me.id, [address] * me.id, host.first_call, driven.member.meet_peer, self._adopt,
+            host.on_state_lost, roster=host.roster, drop=lambda *link: self._edge.drop_peer(*link))
+
+        def on_own_seat(seat: Seat) -> None:
+            if seat.peer not in (str(me.peer), str(address)):
+                host.fail(Moved(f"this member has the new address {seat.peer}"))
 
         def on_divergence(master: int, instance: int) -> None:
-            host.fail(LogDiverged(me.name, config.replicas[master - 1].name, instance, str(me.data)))
+            name = next((seat.name for seat in self._seats.values() if seat.id == master), f"#{master}")
+            host.fail(LogDiverged(me.name, name, instance, str(me.data)))
+
+        host.following.watch_own(on_own_seat)
+        host.roster.subscribe(partial(self._follow, host.roster))
+        self._follow(host.roster)
+        self._changes = Changes(host.context, host.first_call)
+        driven.after_turn, driven.submissions.on_members = host.roster.poll, self._changes.on_message
 
         hooks = Hooks(
             lambda *_: (b"",), _ignore, _ignore, partial(self._lost, links), host.fail, on_divergence, _ignore,
@@ -330,6 +428,17 @@ class Log:
         warn_of_copy_on_write(str(me.data))
         host.start(self._saver, config.lease.replica_ms * 1000)
         return links
+
+    def _follow(self, roster: Roster) -> None:
+        self._seats = {seat.name: seat for seat in roster.seats.values()}
+
+    def _own_address(self) -> tuple[str, int]:
+        # The log's, unless it is another machine's: a member that was moved while it was down knows only the old one.
+        given = self._config.replica(self._me.name).peer
+        try:
+            return self._me.peer if self._me.peer != given and local_endpoints(self._me.peer) else given
+        except OSError:
+            return given
 
     def _adopt(self, sock: socket, peer: int, channel: int) -> None:
         self._connections.add(sock, peer, channel)

@@ -24,6 +24,7 @@ SESSION_BITS = 56
 TICKET_BITS = 40
 
 _HEAD = Struct("<QQQ")  # epoch, session and ticket, before a value that goes to the master
+_ABOUT_MEMBERS = (1 << 64) - 1  # in place of a session
 
 
 class Busy(Exception):
@@ -33,6 +34,11 @@ class Busy(Exception):
 def cost(value: bytes) -> int:
     """Return the bytes that a value counts against the limits."""
     return len(value) + VALUE_COST
+
+
+def about_members(number: int, data: bytes) -> bytes:
+    """Return a message for `Submissions.on_members` at another member."""
+    return _HEAD.pack(0, _ABOUT_MEMBERS, number) + data
 
 
 class Submission(NamedTuple):
@@ -59,6 +65,7 @@ class Submissions:
         self._me = me
         self._session = session
         self._on_value = on_value
+        self.on_members: Callable[[int, int, bytes], None] = lambda peer, number, data: None
         self._tickets = self._finished = 0  # the last one given, and the last one that came out of the log
         self._waiting: deque[Submission] = deque()
         self._under_way: deque[Submission] = deque()  # older than the waiting ones
@@ -113,10 +120,12 @@ class Submissions:
         for instance, value in self._member.drain_values():
             self._apply(instance, value)
         master = self._member.master()
-        for _, data in self._member.drain_heard():
+        for peer, data in self._member.drain_heard():
             if not _HEAD.size <= len(data) <= _HEAD.size + VALUE_BYTES_MAX:
                 continue  # no member sends that
             epoch, session, ticket = _HEAD.unpack_from(data)
+            if session == _ABOUT_MEMBERS:
+                self.on_members(peer, ticket, data[_HEAD.size :])
             if session >> SESSION_BITS or ticket >> TICKET_BITS:
                 continue
             if master == self._me and epoch == self.progress.epoch:

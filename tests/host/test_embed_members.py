@@ -1,0 +1,62 @@
+"""Members of an embedded log come and go, on real files and sockets, in threads of this process."""
+
+from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from fastpaxos_live.embed import Log, Refused, Removed
+from fastpaxos_live.testing import HOST, WAIT_S, free_ports, wait_until
+
+
+class Program:
+    """A program that keeps the values."""
+
+    def __init__(self, pool: ThreadPoolExecutor, folder: Path, members: dict[str, str], name: str, **options) -> None:
+        self.values: list[bytes] = []
+        self.log = Log(members, name, folder / name, lambda _, value: self.values.append(value), cell=5, **options)
+        self.ended: Future[None] = pool.submit(self.log.run)
+
+
+@pytest.fixture
+def start(tmp_path: Path) -> Iterator:
+    programs: list[Program] = []
+
+    def make(members: dict[str, str], name: str, **options) -> Program:
+        programs.append(Program(pool, tmp_path, members, name, **options))
+        return programs[-1]
+
+    with ThreadPoolExecutor(8) as pool:
+        yield make
+        for program in programs:
+            program.log.stop()
+
+
+def test_a_log_grows_moves_and_loses_its_first_member(start) -> None:
+    a, b, c, moved = (f"{HOST}:{port}" for port in free_ports(4))
+    first = start({"a": a}, "a", new=True)
+    second, third = start({"a": a, "b": b}, "b", join=True), start({"c": c, "a": a}, "c", join=True)
+    first.log.submit(b"early").result(WAIT_S)
+    members = first.log.change_members(add={"b": b, "c": c}).result(WAIT_S)
+    assert [seat.is_voter for seat in members.values()] == [True, False, False]
+
+    with pytest.raises(Refused, match="2 voters tolerate no more failures than 1"):
+        second.log.change_members(promote=["b"]).result(WAIT_S)
+    members = second.log.change_members(promote=["b", "c"]).result(WAIT_S)
+    assert all(seat.is_voter for seat in members.values())
+    assert second.log.change_members(move={"c": moved}).result(WAIT_S)["c"].peer == moved
+    assert list(first.log.change_members(remove=["a"], force=True).result(WAIT_S)) == ["b", "c"]
+    assert isinstance(first.ended.exception(WAIT_S), Removed)
+
+    third.log.stop()
+    third.ended.result(WAIT_S)
+    third = start({"c": c, "a": a}, "c", join=True)  # neither address is true any more
+    second.log.submit(b"late").result(WAIT_S)
+    wait_until(lambda: third.values == second.values == [b"early", b"late"], "the same values")
+
+
+def test_a_member_that_waits_to_be_added_can_be_stopped(start) -> None:
+    waiting = start({name: f"{HOST}:{port}" for name, port in zip("ab", free_ports(2), strict=True)}, "b", join=True)
+    waiting.log.stop()
+    assert waiting.ended.result(WAIT_S) is None
