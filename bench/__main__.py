@@ -37,6 +37,7 @@ from .runs import latency as latency_run
 from .runs import load as load_run
 from .runs import peers as peers_run
 from .runs import quick as quick_run
+from .runs import reads as reads_run
 from .runs import recovery, sweep, table1, workloads
 from .runs import scale as scale_run
 from .runs import snapshot as snapshot_run
@@ -189,6 +190,12 @@ def _shapes(text: str) -> list[Shape]:
 def quick(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, seconds: Seconds = None) -> None:
     """Compare both cores and redis-server alone: SET and GET at 1x1, 20x1, 50x16; every write on disk."""
     _run(lambda console: quick_run.run(rounds or 3, seconds or 2.0, console), quick_run.show, as_json, out)
+
+
+@app.command()
+def reads(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, seconds: Seconds = None) -> None:
+    """Compare GET at a follower and at the master, and SET with and without reads at every replica."""
+    _run(lambda console: reads_run.run(rounds or 3, seconds or 0.7, console), reads_run.show, as_json, out)
 
 
 @app.command()

@@ -45,6 +45,7 @@ class Config(TypedDict, total=False):
     write_timeout_us: int  # after this time the outcome of a write is unknown
     redirect: int  # 0 auto, 1 always MOVED, 2 always forward
     quorum_reads: bool  # each read waits until a majority has answered, whatever the lease says (absent: False)
+    sub_leases: bool  # it lends parts of its lease as master, and borrows them to answer reads (absent: False)
     request_bytes_max: int  # largest request as it arrives (absent: REQUEST_SLACK above value_bytes_max)
     client_bytes_max: int  # requests buffered for a client that does not read its replies (absent: CLIENT_BYTES_MAX)
     clients_bytes_max: int  # requests and replies buffered here for all clients together (absent: no limit)
@@ -102,6 +103,9 @@ class Status(TypedDict):
     # the length of the log does not show. An upper bound; a byte takes about a tenth of the time of one in the log.
     apply_work: int
     reads: int  # reads answered
+    follower_reads: int  # of these, under a sub-lease
+    sub_lease_us_left: int  # of the sub-lease that it holds
+    holders: list[int]  # replicas whose sub-leases its commits wait for
     clients: int
     log_position: int
     log_begins: int  # the log is compacted up to this instance

@@ -229,6 +229,7 @@ class Cell:
         with_parent: bool = False,
         secret: bool = True,
         restarts: bool = False,
+        reads: str = "lease",
     ) -> None:
         self.directory = Path(directory).absolute()  # a configuration takes paths as relative to its own directory
         self.ids = range(1, replicas + 1)
@@ -248,7 +249,8 @@ class Cell:
         self.directory.mkdir(parents=True, exist_ok=True)
         kinds = {"client": self.ports, "peer": self.peer_ports, "admin": self.admin_ports}
         tables = {
-            "cell": {"name": "test", "id": 4711, "fsync": fsync, **({"secret": "secret"} if secret else {})},
+            "cell": {"name": "test", "id": 4711, "fsync": fsync, **({"secret": "secret"} if secret else {})}
+            | ({"reads": reads} if reads != "lease" else {}),
             # Small log files: a test cell is formatted quickly, and its log crosses file boundaries.
             "limits": {"segment_bytes": 4 << 20, **(limits or {})},
             "lease": dict(lease or {}),

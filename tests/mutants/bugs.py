@@ -1,6 +1,16 @@
 """The planted bugs, one line each (PML 6.3: a test is as strong as the bugs it finds)."""
 
-from fastpaxos_live.mutants import in_catchup, in_disk, in_host, in_levels, in_log, in_replica, in_store, specification
+from fastpaxos_live.mutants import (
+    in_catchup,
+    in_disk,
+    in_follower_reads,
+    in_host,
+    in_levels,
+    in_log,
+    in_replica,
+    in_store,
+    specification,
+)
 from fastpaxos_live.mutants.core_mutant import SPEC, Mutant
 
 # The plan that shows each of the specification's known mistakes soon; "failover" shows the others.
@@ -58,7 +68,8 @@ UNSIMULATED = {
 RAISES = {"one promise is a majority": "IndexError"}
 
 AROUND = tuple(
-    one for part in (in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels) for one in part.MUTANTS)
+    one for part in (in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels, in_follower_reads)
+    for one in part.MUTANTS)
 
 # Names that bugs had in a release: `sim --mutant` takes them, too.
 FORMER_NAMES = {

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 from fastpaxos_live.check.scopes import ONE_CONNECTION
-from fastpaxos_live.mutants import specification
+from fastpaxos_live.mutants import specification, sub_leases
 from fastpaxos_live.mutants.spec_mutant import SpecMutant
 
 # The scope for each mistake; those not listed use "one instance".
@@ -69,5 +69,5 @@ MUTANTS = tuple(
         mutant.name not in NOTHING_FORGOTTEN,
     )
     for mutant in specification.MUTANTS
-)
+) + tuple(Known(mutant, scope) for mutant, scope in sub_leases.OF_SPECIFICATION.items())
 OF_CONNECTION = tuple(Known(mutant, ONE_CONNECTION.name) for mutant in specification.CONNECTION_MUTANTS)

@@ -12,7 +12,7 @@ from fastpaxos_live.mutants.bugs import AROUND, CONNECTION_PLAN_OF, PLAN_OF, PLA
 from fastpaxos_live.mutants.scopes import MUTANTS, NOTHING_FORGOTTEN, SCOPE_OF, UNEXPLORED
 
 from fastpaxos_live._select import load_core
-from fastpaxos_live.mutants import specification
+from fastpaxos_live.mutants import specification, sub_leases
 from fastpaxos_live.mutants.core_mutant import PACKAGE, Mutant
 from fastpaxos_live.mutants.score import SECONDS, SEEDS, SEEDS_FILE, catch
 from fastpaxos_live.sim.runs.plans import PLANS
@@ -46,7 +46,7 @@ def test_every_bug_can_be_planted() -> None:
 
 def test_both_checks_look_for_every_mistake_of_the_specification() -> None:
     names = [mutant.name for mutant in specification.MUTANTS]
-    assert len(set(names)) == len(names) == len(MUTANTS)
+    assert len(set(names)) == len(names) == len(MUTANTS) - len(sub_leases.OF_SPECIFICATION)
     assert len(PLANTED) == len(names) - len(UNSIMULATED) + len(CONNECTION_PLAN_OF) + len(AROUND)
     assert CONNECTION_PLAN_OF.keys() < {mutant.name for mutant in specification.CONNECTION_MUTANTS}
     assert (SCOPE_OF.keys() | UNEXPLORED | NOTHING_FORGOTTEN | PLAN_OF.keys() | RAISES.keys()) <= set(names)

@@ -3,6 +3,7 @@
 include "common.pxi"
 include "../generated/machines.pxi"
 include "world.pxi"
+include "sub_leases.pxi"
 include "renaming.pxi"
 include "explore.pxi"
 include "step.pxi"

@@ -3,7 +3,7 @@
 from typing import Any
 
 WIDTH = 34
-SHOWN = ("number", "instance", "commit", "sent", "accepted", "high", "value", "lease")
+SHOWN = ("number", "instance", "commit", "sent", "accepted", "high", "value", "lease", "yes")
 
 
 def number_text(number: int) -> str:

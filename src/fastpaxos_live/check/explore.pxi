@@ -115,6 +115,7 @@ cdef void node_normalize(Node *n) noexcept nogil:
         for r in range(1, bounds.replicas + 1):      # an expired lease
             if s.reign.heard[r] + bounds.master <= n.clock:
                 s.reign.heard[r] = 0
+    sub_leases_normalize(n)
     if s.reign.beat <= n.clock:
         s.reign.beat = 0
     if s.membership.state == MEMBERSHIP_STABLE:
@@ -182,6 +183,8 @@ cdef void world_init(World *w) noexcept nogil:
         s.lease_grant = s.silence = bounds.lease_2 if r == 2 and bounds.lease_2 else bounds.lease
         s.acceptor.lease_stored = w.nodes[r].disk_lease = <uint8_t>s.lease_grant
         s.lease_master = bounds.master
+        s.sub_lease = bounds.sub_lease
+        s.sub_lease_wait = bounds.sub_lease + 2 * bounds.skew
         s.heartbeat_period = 1 if bounds.ticks else 0
         s.boost_period = s.give_up = 200
         s.patience = 100 if bounds.changes else 0   # a take-over that waits for the new voters does not give up
@@ -224,7 +227,7 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
         if s.reign.state == REIGN_OPENING and (s.reign.proposed < s.reign.offered or s.reign.epoch == 0):
             return fits(n) and not reign_waits(s)
         if s.membership.state == MEMBERSHIP_DRAINING:
-            return fits(n) and s.reign.proposed <= s.acceptor.chosen
+            return fits(n) and s.reign.proposed <= s.acceptor.chosen and not s.lessor.holders
         if s.boost.state == BOOST_DRAINING:
             return may_stand(w, n) and s.reign.proposed <= s.acceptor.chosen
         return (
@@ -380,6 +383,7 @@ cdef void give_up(World *w, Node *n) noexcept nogil:
 cdef void world_normalize(World *w) noexcept nogil:
     # Once no crash can follow, a late sync has the same effect as late messages: sync at once.
     cdef uint32_t r
+    world_tend(w, &w.nodes[1])
     if w.used.crashes == bounds.crashes and w.used.installs == bounds.installs:
         for r in range(1, bounds.replicas + 1):
             while w.nodes[r].dirty or w.nodes[r].waiting_count:
@@ -458,6 +462,7 @@ cdef class Explorer:
         world_init(&self.world)
         if bounds.founded:
             world_elect_first(&self.world)
+        world_enable_first(&self.world)
         world_normalize(&self.world)
         for kind, r, what in self.opening:
             self.take(kind, r, what)
@@ -599,7 +604,7 @@ cdef class Explorer:
                 r = self.world.set[arg] >> 6 & 7
                 message = dict(type=MESSAGE_NAMES[m.type], sender=m.sender, number=m.number, instance=m.instance,
                                commit=m.commit, sent=m.sent, accepted=m.accepted, high=m.high, value=m.value,
-                               lease=m.lease)
+                               lease=m.lease, yes=int(m.yes))
             memcpy(before, rows_taken, sizeof(before))
             world_act(&self.world, kind, r, arg)
             world_normalize(&self.world)

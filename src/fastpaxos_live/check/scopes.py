@@ -9,6 +9,12 @@ FIVE = {
     "crashes": 0, "submits": 1, "founded": 1, "loser": 5, "losses": 1, "teach": 1 << 2 | 1 << 5,
 }  # fmt: skip
 
+# Replica 3 may hold a sub-lease of one tick. Each relation of durations allows for clocks that are a tick apart.
+SUB_LEASE = {
+    "sub_lease": 1, "master": 3, "lease": 5, "skew": 1, "founded": 1, "beaters": 1, "beats": 1, "borrows": 1,
+    "rounds": 2, "coordinators": 1, "stands": 0, "crashes": 0, "instances": 2, "teach": 0,
+}  # fmt: skip
+
 SNAPSHOT = {
     "instances": 3, "rounds": 2, "coordinators": 2, "stands": 1, "crashes": 0, "submits": 1, "founded": 1, "cuts": 1,
     "installs": 1,
@@ -56,6 +62,13 @@ FIVE_TO_THREE = {
     **CHANGE, **TIME, "replicas": 5, "alike": 4, "one": voters(1, 2, 3), "head_start": 0, "beats": 9, "ticks": 3,
     "teach": voters(2, 3),
 }  # fmt: skip
+LENT = (("tick", 1, 0), ("deliver", 3, "Heartbeat"), ("deliver", 1, "Borrow"))
+RESTARTED = (*LENT, ("deliver", 3, "Lend"), ("submit", 1, 0), ("deliver", 3, "Accept"), ("crash", 3, 0))
+
+
+def five_ticks(replicas: int) -> tuple[tuple[str, int, int], ...]:
+    """Return an opening after which the grants of SUB_LEASE are over."""
+    return tuple(("pass", replica, 0) for replica in range(1, replicas + 1)) * 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,6 +150,53 @@ SCOPES = (
     Scope(
         "hand-over, elected again", "a master hands over and is elected again, while its RELEASE is still under way",
         {**HAND_OVER, "rounds": 3, "stands": 2, "crashes": 0, "opening": RELEASED},
+    ),
+    Scope(
+        "sub-lease and writes", "a tick, a request for a sub-lease, a write",
+        {**SUB_LEASE, "ticks": 1, "submits": 1},
+    ),
+    Scope(
+        "sub-lease and clocks", "a sub-lease for a holder whose clock is ahead; three ticks, a write",
+        {**SUB_LEASE, "ticks": 3, "submits": 1, "opening": (("pass", 3, 0), *LENT)},
+    ),
+    Scope(
+        "sub-lease and restart", "a holder reports a write and restarts; a tick, and another request",
+        {**SUB_LEASE, "ticks": 1, "borrows": 2, "submits": 1, "crashes": 1, "opening": RESTARTED},
+    ),
+    Scope(
+        "sub-lease and hand-over", "a master that has lent hands over; a tick",
+        {**SUB_LEASE, "ticks": 1, "leaves": 1, "coordinators": 2, "stands": 1, "opening": LENT},
+    ),
+    Scope(
+        "sub-lease and election", "a master that has lent is elected again; a tick",
+        {**SUB_LEASE, "ticks": 1, "stands": 1, "opening": LENT},
+    ),
+    Scope(
+        "sub-lease and boost", "a master that has lent boosts; a write",
+        {**SUB_LEASE, "ticks": 1, "boosts": 1, "submits": 1, "opening": LENT},
+    ),
+    Scope(
+        "sub-lease and a late boost", "a master boosts when its grants are over, and may lend; another is elected",
+        {**SUB_LEASE, "ticks": 5, "beats": 0, "boosts": 1, "coordinators": 2, "stands": 1, "opening": five_ticks(3)},
+    ),
+    Scope(
+        "sub-lease of five", "a master of five whose grants are over may lend; another is elected",
+        {**SUB_LEASE, "replicas": 5, "alike": 3, "alike_end": 4, "ticks": 5, "coordinators": 2, "stands": 1,
+         "until_lost": 1, "opening": (*five_ticks(5), ("stand", 2, 0), ("tick", 1, 0))},
+    ),
+    Scope(
+        "sub-lease and members", "a master that has lent removes the holder or all others; an election, a write",
+        {**SUB_LEASE, **CHANGE, "ticks": 1, "one": voters(1, 2), "other": voters(1), "opening": LENT},
+    ),
+    Scope(
+        "sub-lease and restart, wide", "as sub-lease and restart, with a second write",
+        {**SUB_LEASE, "ticks": 1, "borrows": 2, "submits": 2, "instances": 3, "crashes": 1, "opening": RESTARTED},
+        bounded=True,
+    ),
+    Scope(
+        "sub-leases, wide", "six ticks, two requests, a write, a boost, an election, a restart",
+        {**SUB_LEASE, "ticks": 6, "beats": 2, "borrows": 2, "submits": 1, "boosts": 1, "coordinators": 2, "stands": 1,
+         "crashes": 1, "instances": 3, "rounds": 3, "teach": 0xFF, "opening": LENT}, bounded=True,
     ),
     Scope(
         "four replicas", "four replicas of which two are interchangeable, two elections",

@@ -21,6 +21,8 @@ cdef class Stepper:
         s.lease_grant = settings["lease_grant"]
         s.silence = settings["silence"]
         s.lease_master = settings["lease_master"]
+        s.sub_lease = settings["sub_lease"]
+        s.sub_lease_wait = settings["sub_lease_wait"]
         s.heartbeat_period = settings["heartbeat_period"]
         s.boost_period = settings["boost_period"]
         s.resend = settings["resend"]

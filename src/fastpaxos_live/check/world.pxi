@@ -55,7 +55,7 @@ cdef struct Node:
     Waiting waiting[WAITING_MAX]
 
 cdef struct Used:          # how much of each bound the steps so far have used
-    uint8_t crashes, stands, boosts, submits, beats, losses, cuts, installs, leaves, changes
+    uint8_t crashes, stands, boosts, submits, beats, losses, cuts, installs, leaves, changes, borrows
 
 cdef struct World:
     Node nodes[REPLICAS_MAX + 1]
@@ -92,6 +92,8 @@ cdef struct Bounds:
     uint8_t lease
     uint8_t lease_2        # lease of replica 2, if it differs; 0: it does not
     uint8_t master
+    uint8_t sub_lease      # its duration; 0: there are none
+    uint8_t borrows        # requests for one
     uint8_t beaters        # replicas 1..beaters send heartbeats
     uint8_t until_lost     # the exploration stops where replica 1 is no longer master
     uint8_t teach          # set of the replicas that learn from the logs of others
@@ -207,12 +209,12 @@ cdef enum:
 
 
 cdef uint64_t pack(const Message *m, uint32_t to) noexcept nogil:
-    if m.promised or m.yes or m.number >= NUMBERS or m.accepted >= NUMBERS:
+    if m.promised or m.number >= NUMBERS or m.accepted >= NUMBERS:
         fail(b"a message does not fit an integer")
     return (
         <uint64_t>m.type | <uint64_t>to << 6 | <uint64_t>m.sender << 9 | m.number << 12 | m.instance << 17
         | m.commit << 21 | m.sent << 25 | m.accepted << 29 | m.high << 34 | <uint64_t>m.value << 38
-        | <uint64_t>m.to << 46 | m.lease << 49
+        | <uint64_t>m.to << 46 | m.lease << 49 | <uint64_t>m.yes << 63
     )
 
 
@@ -230,6 +232,7 @@ cdef Message unpack(uint64_t x) noexcept nogil:
     m.value = x >> 38 & 255
     m.to = x >> 46 & 7
     m.lease = x >> 49 & 15
+    m.yes = x >> 63
     return m
 
 
@@ -337,6 +340,8 @@ cdef void world_send(World *w, Node *n, uint32_t to, const Message *given, uint8
         return                                   # elections and losses at any time cover the effects of these
     if bounds.changes and (m.type == M_REJOIN or m.type == M_HEARTBEAT and not bounds.beats):
         return                                   # learners are promoted, and taught, at any time
+    if world_drops_request(w, &m):
+        return
     if m.type == M_ACCEPT:
         value = world_value(n, &m)
         m.value = value
@@ -412,7 +417,9 @@ cdef void world_reconfigure(World *w, Node *n) noexcept nogil:
 
 cdef inline bint world_is_voter(Node *n, const Message *m, uint64_t x) noexcept nogil:
     # Whether the sender of this reply is a voter here, with its incarnation.
-    if bounds.paper_rule or m.sender != bounds.loser or m.type not in (M_PROMISE, M_ENTRY, M_ACK, M_HEARTBEAT_ACK):
+    if bounds.paper_rule or m.sender != bounds.loser or m.type not in (
+        M_PROMISE, M_ENTRY, M_ACK, M_HEARTBEAT_ACK, M_BORROW
+    ):
         return True
     return (x >> INCARNATION_AT & 3) == n.named
 
@@ -535,6 +542,8 @@ cdef void world_crash(World *w, Node *n) noexcept nogil:
     memset(&s.boost, 0, sizeof(Boost))
     memset(&s.membership, 0, sizeof(Membership))
     memset(&s.handover, 0, sizeof(Handover))
+    memset(&s.lessor, 0, sizeof(Lessor))
+    memset(&s.holder, 0, sizeof(Holder))
     world_begin(w, n)
     memcpy(n.log, n.disk, sizeof(n.log))
     for i in range(1, n.base + 1):
@@ -557,6 +566,7 @@ cdef void world_crash(World *w, Node *n) noexcept nogil:
     world_step(w, n, &m, 0)
     world_settle(w, n)
     world_happen(w, n, M_START)
+    world_enable(w, n)
     if not n.incarnation:
         world_happen(w, n, M_EXCLUDED)
     if s.acceptor.promised < n.told:
@@ -595,6 +605,10 @@ cdef bint world_is_obsolete(World *w, uint64_t x) noexcept nogil:
         return False               # its promises may be lost
     if m.type == M_RELEASE:
         return m.number < n.disk_promised
+    if m.type == M_LEND or m.type == M_BORROW:
+        return sub_leases_is_obsolete(n, &m)
+    if world_may_hold(s.me) and m.type == M_HEARTBEAT and w.used.borrows < bounds.borrows:
+        return False               # it may ask for a sub-lease
     if m.type == M_PROPOSE:
         return m.number < n.disk_promised or (m.number == n.disk_promised and m.number == n.disk_reign)
     if bounds.ticks and (m.type == M_HEARTBEAT or m.type == M_HEARTBEAT_ACK):
@@ -711,6 +725,7 @@ cdef void world_check(World *w) noexcept nogil:
                 fail(b"another value is committed than the chosen one")
         if n.machines.acceptor.promised < n.told:
             fail(b"a promise is broken: the promised number went down")
+        world_check_holder(w, n)
         if n.machines.reign.state == REIGN_SERVING:
             if reign_may_read(&n.machines, n.clock) and world_stale(w, n):
                 fail(b"a stale read: another master can have chosen a value under this lease")

@@ -3,5 +3,6 @@
 include "../check/common.pxi"
 include "../generated/mutants.pxi"
 include "../check/world.pxi"
+include "../check/sub_leases.pxi"
 include "../check/renaming.pxi"
 include "../check/explore.pxi"

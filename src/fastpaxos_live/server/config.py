@@ -38,7 +38,7 @@ FILE_BYTES_MAX = 1 << 20  # of a configuration
 DRIFT_PERMILLE = 25
 DIGITS = r"\s*(0x)?[0-9A-Fa-f]{32,}\s*"  # a secret in the place of the name of its file
 
-READS = {"lease": False, "quorum": True}
+READS = {"lease": False, "quorum": True, "everywhere": False}
 REDIRECTS = {"auto": 0, "moved": 1, "forward": 2}
 
 
@@ -457,4 +457,5 @@ def replica_config(
         write_timeout_us=cell.limits.write_timeout_ms * 1000,
         redirect=REDIRECTS[cell.redirect],
         quorum_reads=READS[cell.reads],
+        sub_leases=cell.reads == "everywhere",
     )

@@ -102,11 +102,13 @@ class _Cell(Struct, frozen=True):
     redirect: Annotated[Literal["auto", "moved", "forward"], Meta(
         description='What a follower does with requests. `"moved"` answers MOVED, `"forward"` forwards them, `"auto"` '
         "answers MOVED only to connections that sent CLUSTER, READONLY or READWRITE. Requests without keys, and reads "
-        "after READONLY, are always forwarded.")] = "auto"
-    reads: Annotated[Literal["lease", "quorum"], Meta(
+        "after READONLY, never get MOVED.")] = "auto"
+    reads: Annotated[Literal["lease", "quorum", "everywhere"], Meta(
         description='`"lease"`: the master answers reads alone while its lease lasts, which relies on clock rates. '
         '`"quorum"`: it first checks with a majority, which adds a round trip; for machines with unreliable clocks, or '
-        "that may be paused and resumed as images.")] = "lease"
+        "that may be paused and resumed as images. "
+        '`"everywhere"`: like `"lease"`, and followers [answer reads](clients.md#reads-at-every-replica), too, but '
+        "writes wait for all of them. It can be changed one replica at a time.")] = "lease"
     align: Annotated[Literal[64, 4096], Meta(
         description="Log writes are padded to a multiple of this: 64, or 4096 for disks on which a power failure may "
         "destroy the sectors next to a write (some 512e disks). It may change between starts.")] = 64

@@ -121,6 +121,10 @@ class Emitter(ABC):
                 return f"machines_quorum({self.expr(votes)}, {self.members(options)})"
             case ast.Call(ast.Name("kth"), [map, *own], options):
                 return self.kth(self.expr(map), self.members(options), [self.expr(o) for o in own])
+            case ast.Call(ast.Name("least"), [map, value], options):
+                return f"machines_least(s, {self.expr(map)}, {self.members(options)}, {self.expr(value)})"
+            case ast.Call(ast.Name("exceeding"), [map, value]):
+                return f"machines_exceeding(s, {self.expr(map)}, {self.expr(value)})"
             case ast.Call(ast.Name(name), args):
                 return self.pure(name, [self.expr(a) for a in args])
             case ast.Call(ast.Attribute(ast.Name(), name), args):

@@ -80,6 +80,26 @@ cdef uint64_t machines_kth(
     return sorted[count // 2] if count else 0
 
 
+cdef inline uint64_t machines_least(
+    const Machines *s, const uint64_t *values, uint32_t members, uint64_t most
+) noexcept nogil:
+    # The least of `most` and the members' values.
+    cdef uint32_t i = 1
+    while i <= s.replicas and members >> i:
+        if members >> i & 1:
+            most = u64_min(most, values[i])
+        i += 1
+    return most
+
+
+cdef uint32_t machines_exceeding(const Machines *s, const uint64_t *values, uint64_t bound) noexcept nogil:
+    # The replicas whose value is above the bound.
+    cdef uint32_t i, found = 0
+    for i in range(1, s.replicas + 1):
+        found |= <uint32_t>(values[i] > bound) << i
+    return found
+
+
 cdef inline Message *out_add(
     Machines *s, Out *out, int kind, uint32_t to, bint after, uint32_t type, uint64_t now
 ) noexcept nogil:

@@ -36,6 +36,16 @@ def machines_kth(s: "Machines", values: list[int], members: int, own: int | None
     taken = [own if own is not None and i == s.me else value for i, value in enumerate(values) if members >> i & 1]
     taken.sort(reverse=True)
     return taken[len(taken) // 2] if taken else 0
+
+
+def machines_least(s: "Machines", values: list[int], members: int, most: int) -> int:
+    """The least of `most` and the members' values."""
+    return min([most, *(value for i, value in enumerate(values) if members >> i & 1)]) if members else most
+
+
+def machines_exceeding(s: "Machines", values: list[int], bound: int) -> int:
+    """The replicas whose value is above the bound."""
+    return sum(1 << i for i, value in enumerate(values) if i and value > bound)
 '''
 
 

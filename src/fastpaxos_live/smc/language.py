@@ -7,8 +7,8 @@ from typing import Any
 
 __all__ = [
     "ALL", "NOBODY", "OTHERS", "Bool", "Instance", "Map", "Number", "Replica", "Replicas", "Span", "Time", "become",
-    "durable", "effect", "event", "ignore", "kth", "lazy", "machine", "message", "otherwise", "own", "persist", "pure",
-    "quorum", "record", "reply", "send", "setting", "spans", "terminal", "when",
+    "durable", "effect", "event", "exceeding", "ignore", "kth", "lazy", "least", "machine", "message", "otherwise",
+    "own", "persist", "pure", "quorum", "record", "reply", "send", "setting", "spans", "terminal", "when",
 ]  # fmt: skip
 
 
@@ -39,7 +39,7 @@ class setting(_Generic):
 
 Number = Instance = Replica = Replicas = Time = Bool = Span = Any
 machine = message = event = record = effect = pure = spans = _word
-when = become = send = reply = persist = ignore = terminal = quorum = kth = _word
+when = become = send = reply = persist = ignore = terminal = quorum = kth = least = exceeding = _word
 ALL: Any = None
 OTHERS: Any = None
 NOBODY: Any = None

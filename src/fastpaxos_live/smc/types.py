@@ -11,6 +11,7 @@ ZERO = Type("0")  # a literal integer, which fits any numeric type
 EMPTY = Type("{}")
 STATE = Type("state")
 NUMERIC = (*(Type(name) for name in ("Number", "Instance", "Time", "Replica")), ZERO)
+OVER_SETS = ("quorum", "kth", "least")  # they take the option `of`
 NUMBER_MAX = (1 << 63) - 1  # of a literal
 
 
@@ -382,7 +383,7 @@ class Typer:
             inner = Scope(scope.machine, definition.self_name, scope.events, definition.parameters, scope.any_event)
             return self.of(definition.result, inner)
         for option in node.keywords:
-            if option.arg != "of" or not isinstance(node.func, ast.Name) or node.func.id not in ("quorum", "kth"):
+            if option.arg != "of" or not isinstance(node.func, ast.Name) or node.func.id not in OVER_SETS:
                 self.fail(node, f"{ast.unparse(node.func)} has no option")
             self.want(option.value, REPLICAS, scope)
         match node.func, node.args:
@@ -400,6 +401,12 @@ class Typer:
                 for value in own:
                     self.want(value, Type(whole.name), scope)
                 return Type(whole.name)
+            case ast.Name("least" | "exceeding" as name), [map, value]:
+                whole = self.of(map, scope)
+                if whole.key != "Replica":
+                    self.fail(node, f"{name} takes a Map[Replica, T]")
+                self.want(value, Type(whole.name), scope)
+                return Type(whole.name) if name == "least" else REPLICAS
             case ast.Name(name), _ if name in self.unit.pures:
                 pure = self.unit.pures[name]
                 self.arguments(node, pure.parameters, scope)

@@ -47,6 +47,12 @@ RELEASE = 27
 """number of a reign that is over, commit, extra = the successor, which passes the frame on. From level 2 on"""
 REJOIN = 22
 """from a non-voting replica: number, commit, instance = the commit index of the heartbeat that it answers"""
+BORROW = 29
+"""from level 2 on: number, instance = the last one seen. flags 1 = it asks for a sub-lease, and sent = its clock; else
+it uses none that it asked for before `sent`"""
+LEND = 30
+"""from level 2 on: number, commit, flags 0 = all sub-leases are recalled. extra = a sub-lease in us, 0: none; with one,
+sent (echo), instance = last proposed, payload = u64 ms that the master's clock does not pass meanwhile"""
 ENLIST = 33
 """number: a master asks for a promise without entries, before it changes the voters; from level 2 on"""
 ENLISTED = 36
@@ -110,7 +116,7 @@ FRAMES = {type: name for name, type in [*globals().items()] if name.isupper()}
 
 CHANNELS = {
     "0": {ACCEPT, ACK, HEARTBEAT, HEARTBEAT_ACK, NACK, PREVOTE, PREVOTE_REPLY, PROPOSE, ENTRY, PROMISE, REJECT, RELEASE,
-          REJOIN, ENLIST, ENLISTED},
+          REJOIN, ENLIST, ENLISTED, BORROW, LEND},
     "1": {FETCH, LEARN, FETCHED, SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, COMPARE, STREAM_DATA, STREAM_REPLIES,
           STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PAUSE, FACTS},
     "both": {HELLO, CHALLENGE, PROOF},
@@ -123,9 +129,9 @@ OF_DRIVER = {SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, FACTS}
 """Types that the log passes on to its driver, which has the files of snapshots, and judges the cell's health."""
 
 # --- rules for a frame that a replica of the cell has sent
-OF_SENDER = {PREVOTE, PROPOSE, ACCEPT, HEARTBEAT, ENLIST}
+OF_SENDER = {PREVOTE, PROPOSE, ACCEPT, HEARTBEAT, ENLIST, LEND}
 """Types whose number belongs to the sender ..."""
-OF_RECEIVER = {PREVOTE_REPLY, PROMISE, ENTRY, REJECT, ACK, HEARTBEAT_ACK, NACK, REJOIN, ENLISTED}
+OF_RECEIVER = {PREVOTE_REPLY, PROMISE, ENTRY, REJECT, ACK, HEARTBEAT_ACK, NACK, REJOIN, ENLISTED, BORROW}
 """... or to the replica that the frame answers."""
 OF_VOTERS = OF_RECEIVER - {REJOIN, ENLISTED}
 """Types that count only if the sender is a voter, with that incarnation."""
@@ -133,7 +139,7 @@ WITH_VALUE = {ACCEPT, LEARN, ENTRY}
 """Types whose payload is a value for an instance."""
 WITH_NUMBER = {PREVOTE_REPLY, REJECT, ENTRY}
 """Types with a second number, in `extra`."""
-WITH_LEASE = {ACCEPT, HEARTBEAT}
+WITH_LEASE = {ACCEPT, HEARTBEAT, LEND}
 """Types with a lease, in `extra`."""
 
 # --- flags of FETCHED
@@ -231,6 +237,7 @@ ITEM_BYTES = 8
 FIELD_BYTES = 24  # so that no result in a reply is longer than its step
 MEMBER_BYTES = 16
 HASH_RECORD_BYTES = 16
+HORIZON_BYTES = 8
 HASH_KNOWN = 1 << 32
 SNAPSHOT_BYTES = 80
 CHUNK_BYTES = 24

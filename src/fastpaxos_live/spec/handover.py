@@ -3,7 +3,7 @@ from .words import *
 
 @machine("idle", "leaving", "succeeding")  # succeeding: the master has named this replica
 class Handover:
-    def may_release(h): return h.state == "leaving"
+    def may_release(h): return h.state == "leaving" and own.lessor.holders == NOBODY  # they rely on the grants
     def settled(h): return own.boost.state == "idle" and own.membership.state == "stable"
     def drained(h): return h.settled() and own.reign.proposed <= own.acceptor.chosen
     def free(h, m): return own.acceptor.state == "voting" and m.now >= own.acceptor.until and not stalled()

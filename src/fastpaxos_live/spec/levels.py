@@ -34,3 +34,5 @@ LEVEL_WATCHES = 2
 """a new epoch does not count as a change of all watched keys"""
 LEVEL_XXH3 = 2
 """entries with operations have an XXH3 checksum, and their frames do not hash them again"""
+LEVEL_SUB_LEASES = 2
+"""followers may ask for sub-leases, and answer reads"""

@@ -62,8 +62,8 @@ class Membership:
         g.next = NOBODY
         become("stable")
 
-    def drained(g: "draining", m: Tick):  # the change is alone in flight
-        when(g.idle())
+    def drained(g: "draining", m: Tick):  # the change is alone in flight, and no sub-lease relies on the old voters
+        when(g.idle(), own.lessor.holders == NOBODY)
         become("changing")
         send(me, Change())
 

@@ -16,6 +16,7 @@ class Reign:
     def commit(r): return own.acceptor.chosen
     def base(r, now: Time): return kth(r.heard, now, of=own.membership.members)  # a majority answered since then
     def durable(r): return kth(r.acked, of=own.membership.members)
+    def ready(r): return least(own.lessor.seen, r.durable(), of=own.lessor.holders)  # no read can miss it
     def may_read(r, now: Time): return r.state == "serving" and now < r.base(now) + LEASE_MASTER
     def confirmed(r, since: Time, now: Time): return since <= r.base(now)  # no other replica was master at that time
     def waits(r): return r.proposed > r.commit() and is_members_entry(r.proposed)  # later ones need the new members
@@ -27,6 +28,10 @@ class Reign:
 
     def hear(r, m):
         r.heard[m.sender] = max(r.heard[m.sender], m.sent)
+
+    def commit_ready(r, m):
+        if r.ready() > r.commit():
+            send(me, Commit(r.ready()))
 
     def propose_at_next(r, m, value: Span):
         r.proposed = r.proposed + 1
@@ -75,8 +80,10 @@ class Reign:
         when(m.number == r.number)
         r.acked[m.sender] = max(r.acked[m.sender], m.instance)
         r.hear(m)
-        if r.durable() > r.commit():
-            send(me, Commit(r.durable()))
+        r.commit_ready(m)
+
+    def unblocked(r: "opening | serving", m: Unblocked):
+        r.commit_ready(m)
 
     def advanced(r: "opening", m: Commit):
         r.since = m.now
@@ -117,4 +124,4 @@ class Reign:
         become("idle")
 
     ignore(Elected, Tick, Ack, Commit, HeartbeatAck, Nack, Followed, Stalled, Applied, Submit, Boosted, Change)
-    ignore(Admitted, Reconfigured)
+    ignore(Admitted, Reconfigured, Unblocked)

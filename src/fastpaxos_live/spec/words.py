@@ -25,6 +25,12 @@ Learn = message(number=Number, instance=Instance, value=Span)  # a chosen entry 
 Release = message(number=Number, commit=Instance, to=Replica)
 Enlist = message(number=Number)  # before a change of the voters: take part in no lower number, whether you vote or not
 Enlisted = message(number=Number)
+# From a follower. instance: the last one that it has seen. yes: it asks for a sub-lease, and `sent` is its clock;
+# no: it uses none that it asked for before `sent`.
+Borrow = message(number=Number, instance=Instance, sent=Time, yes=Bool)
+# From the master. lease: a sub-lease for the request `sent`, from this instance on; 0: only the commit index.
+# no: it asks for all sub-leases back.
+Lend = message(number=Number, instance=Instance, commit=Instance, sent=Time, lease=Time, yes=Bool)
 # From a non-voting replica to the master that it hears. instance: the commit index of the master's heartbeat.
 Rejoin = message(number=Number, commit=Instance, instance=Instance)
 
@@ -56,6 +62,10 @@ Admitted = event(source=Replica)  # a chosen members entry makes this replica a 
 Reconfigured = event(members=Replicas)  # a chosen members entry names these voters ...
 Included = event()  # ... including this replica with its current disk ...
 Excluded = event()  # ... or not: it names another disk, or this one before it lost data
+Enable = event()  # the setting and the level allow sub-leases
+Retire = event()  # this process stops serving clients
+Unblocked = event()  # the holders of sub-leases, or what they have seen, may have changed
+Quiet = event()  # nothing more is proposed in this turn
 
 # Effects: what the host does.
 fetch = effect(source=Replica)  # catch up from this replica
@@ -87,6 +97,8 @@ me: setting[Replica]
 LEASE_GRANT: setting[Time]  # least duration of a lease that this replica grants
 SILENCE: setting[Time]  # longest lease that it may have granted before this start, at least LEASE_GRANT
 LEASE_MASTER: setting[Time]  # duration that the master relies on; shorter than a grant
+SUB_LEASE: setting[Time]  # duration that a holder relies on
+SUB_LEASE_WAIT: setting[Time]  # duration for which the master waits for it; longer than that
 HEARTBEAT_PERIOD: setting[Time]
 BOOST_PERIOD: setting[Time]  # time between two boosts of a master's number
 RESEND: setting[Time]  # time between two PROPOSEs of one attempt

@@ -30,6 +30,7 @@ cdef void replica_client_fed(ReplicaState *replica, uint32_t conn, size_t size) 
 cdef inline void replica_fed(ReplicaState *replica, Client *c, size_t size) noexcept nogil:
     expect(c.input.end <= c.input.capacity, b"received bytes must fit the input buffer")
     c.active_at = replica.now
+    c.unindexed += size
     replica.counts.bytes_in += size
     replica_charge(replica, size)
     if not connection_waits(c) and not c.lists & IN_READY:

@@ -185,6 +185,7 @@ cdef class Replica(LogInterface):
 
     def refuse_requests(self):
         self.state.stopping = True
+        log_retire(&self.state.log)
 
     def backlog(self):
         cdef Backlog backlog = replica_backlog(&self.state)
@@ -275,6 +276,9 @@ cdef class Replica(LogInterface):
             "operations": replica.operations,
             "apply_work": replica.dbs.handled,
             "reads": replica.reads,
+            "follower_reads": replica.follower_reads,
+            "sub_lease_us_left": seen.sub_lease_us_left,
+            "holders": [id for id in ids if seen.holders >> id & 1],
             "clients": replica.clients_count,
             "log_position": seen.position,
             "log_begins": log_compacted(&replica.log),

@@ -90,6 +90,8 @@ cdef bint arrival_is_valid(Log *log, uint32_t peer, const Head *h, const char *d
         return False
     if type == RELEASE and h.extra > REPLICAS_MAX:
         return False
+    if type == LEND and h.length - HEADER_BYTES != (HORIZON_BYTES if h.extra else 0):
+        return False
     if not WITH_VALUE[type]:
         return True
     return (

@@ -26,7 +26,7 @@ cdef int paxos_step(Log *log, const Message *m, const EventSource *source) noexc
     cdef Transition t
     cdef uint32_t index, i
     cdef int row, last = IGNORED
-    for index in range(MACHINES):
+    for index in range(log.machines_used):
         if log.tracing:
             machines_snapshot(&log.machines, t.before)
         out.count = 0
@@ -81,6 +81,8 @@ cdef void paxos_note_row(Log *log, int row, const Message *m, const EventSource 
     elif row == ROW_MEMBERSHIP_RESUME:
         slot = (log.machines.reign.proposed + 1) % SLOTS
         members_note_change(log, log.offers[slot].data + log.offers[slot].start, buf_size(&log.offers[slot]))
+    elif row == ROW_HOLDER_TAKE:
+        sub_leases_note_taken(log, m, source.value)
 
 
 cdef void paxos_note_clock(Log *log, uint32_t id, uint64_t wall) noexcept nogil:
@@ -205,6 +207,8 @@ cdef void paxos_reconfigure(Log *log) noexcept nogil:
     m.members = log.members.voters
     paxos_step(log, &m, NULL)
     paxos_raise(log, M_INCLUDED if log.members.incarnation else M_EXCLUDED)
+    if log.settings.sub_leases and log_level(log) >= LEVEL_SUB_LEASES and log.is_started:
+        paxos_raise(log, M_ENABLE)
 
 
 # Messages that wait for the disk.
@@ -263,6 +267,8 @@ cdef void paxos_send_message(Log *log, uint32_t to, const Message *m) noexcept n
     cdef Head h
     cdef uint32_t peer
     cdef HashRecord hashes
+    cdef uint64_t horizon
+    cdef const char *payload = <char *>&hashes
     cdef size_t size = 0
     if m.type == M_NACK and not paxos_may_nack(log, m.instance):
         paxos_drop(log, DROP_ASKED)
@@ -278,9 +284,12 @@ cdef void paxos_send_message(Log *log, uint32_t to, const Message *m) noexcept n
     h = paxos_head(log, m)
     if m.type == M_HEARTBEAT:
         hashes, size = divergence_hashes(log), HASH_RECORD_BYTES
+    elif m.type == M_LEND and m.lease:
+        h.extra, horizon = m.lease, sub_leases_horizon(log)
+        payload, size = <char *>&horizon, HORIZON_BYTES
     for peer in range(1, log.replicas + 1):
         if paxos_goes_to(log, peer, to):
-            log_send(log, peer, 0, &h, <char *>&hashes, size)
+            log_send(log, peer, 0, &h, payload, size)
 
 
 cdef inline Head paxos_head(Log *log, const Message *m) noexcept nogil:

@@ -20,6 +20,8 @@ cdef struct LogStatus:                    # arrays are indexed by replica
     bint caught_up                        # it is the master, or keeps up with one
     uint64_t behind                       # chosen entries that it lacks, by the master's last heartbeat
     bint named[REPLICAS_MAX + 1]          # the members entry has it, and not as REMOVED
+    uint64_t sub_lease_us_left            # of the one that it holds
+    uint32_t holders                      # replicas whose sub-leases its commits wait for, as bits
     bint linked[REPLICAS_MAX + 1]         # both channels are open
     bint heard[REPLICAS_MAX + 1]          # within a lease; only set on a master
     bint lags[REPLICAS_MAX + 1]           # it lacks entries that were chosen long ago, on a master
@@ -45,6 +47,7 @@ cdef struct Log:
     Divergence divergence           # comparisons with the master
     Lag lag                         # behind the master
     HandOverPause handover          # of the mastership
+    SubLeases sub_leases            # their horizons
     CatchUp catchup                 # from a peer ...
     FetchServer server              # ... and from this replica
     uint64_t dropped[DROP_REASONS]  # frames, by reason (spec/drops.py)
@@ -52,6 +55,8 @@ cdef struct Log:
     uint64_t random                 # state of the generator
     uint64_t jitter_us              # the random part of the wait before the next election
     # For events.pyx.
+    uint32_t machines_used          # the others take no event
+    bint is_started                 # the replay is over, and the clock is set
     Buf held                        # of Held
     Buf offers[SLOTS]               # values that came with promises ...
     uint64_t offered[SLOTS]         # ... and their instances
@@ -95,6 +100,7 @@ cdef void log_init(Log *log, const LogSettings *settings, const Host *host) noex
     log.disk.stall_us = u64_max(STALL_US_MIN, STALL_LEASES * settings.lease_us)
     log.disk.group = 1
     log.handover.outcome = HAND_NOT_MASTER
+    sub_leases_init(log)
     levels_init(log)
     members_init(log)
 
@@ -133,6 +139,7 @@ cdef void log_start(Log *log) noexcept nogil:
     expect(log.entries.applied == log.machines.acceptor.chosen, b"the replay must apply all chosen entries")
     log.jitter_us = paxos_random(log, log.settings.election_us)
     paxos_raise(log, M_START)
+    log.is_started = True
     if log.disk.was_nonvoting:
         log.members.first_incarnation = 0
     paxos_reconfigure(log)
@@ -351,6 +358,8 @@ cdef void log_status(Log *log, LogStatus *status) noexcept nogil:
     status.disk_sync_us = log.disk.sync_us
     status.caught_up = serving or lag_is_caught_up(log)
     status.behind = lag_behind(log)
+    status.sub_lease_us_left = u64_max(log.machines.holder.until, log.now) - log.now
+    status.holders = log.machines.lessor.holders
     for id in range(1, log.replicas + 1):
         status.linked[id] = id == log.me or log.peers[id].links[0].up and log.peers[id].links[1].up
         status.silent_us[id] = log.now - r.heard[id]

@@ -21,6 +21,7 @@ cdef struct LogSettings:
     uint64_t fetch_bytes      # of the log in one read for catch-up
     uint32_t level_max        # the highest level that it supports
     uint32_t level_stored     # that its directory has recorded; 0: the driver records none
+    bint sub_leases           # it lends and borrows them
 
 cdef struct Host:
     void *self                                  # passed to each of these functions

@@ -38,6 +38,8 @@ cdef uint64_t timers_wakeup(Log *log) noexcept nogil:
         at = log.now + log.disk.stall_us   # the write ends before that, or the next check waits as long
     else:
         at = election_due(s)
+    if s.lessor.holders:
+        at = u64_min(at, lessor_due(s, log.now))
     return u64_min(at, s.acceptor.silent_until) if s.acceptor.state == ACCEPTOR_SILENT else at
 
 

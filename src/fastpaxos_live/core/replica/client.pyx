@@ -113,6 +113,11 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint64_t waiting_since  # since when it waits for admission; 0: it does not
     uint64_t reply_bound    # the size of its reply for which the batch had no space; 0: there was no such refusal
     uint64_t timed_out_at   # when a request had waited too long; 0 if one was admitted since
+    # Its reads at a follower (follower_reads.pyx).
+    uint64_t read_index     # they wait until this instance is applied
+    uint64_t indexed_at     # when that was taken; 0: there is none, or the master may have shown this client more
+    uint64_t unindexed      # bytes that arrived since
+    uint64_t followed       # the last requests that were forwarded only to keep their order
     # Its replies.
     Buf output              # to be sent
     uint32_t replies        # requests answered in `output`

@@ -114,6 +114,7 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
         for i in range(c.parser.argc):
             reply_bulk(&c.stream.outbox, resp_arg(&c.parser, data, i), c.parser.args[i].size)
     c.stream.unsent += 1
+    c.indexed_at = c.followed = 0
     c.stream.request_bytes += buf_size(&c.stream.outbox) - before
     if c.kind == RESP_WATCH and c.queue.watch_stream <= RECALLED:
         c.queue.watch_stream = c.stream.id

@@ -156,6 +156,8 @@ cdef inline bint replica_execute_data(ReplicaState *replica, Client *c) noexcept
         return replica_wait_for_successor(replica, c)
     if replica_serving(replica):
         return replica_read(replica, c) if c.kind == RESP_READ else admit_write(replica, c)
+    if c.kind == RESP_READ and log_holds_sub_lease(&replica.log):
+        return follower_read(replica, c)
     return replica_route(replica, c)
 
 

@@ -62,6 +62,7 @@ cdef struct ReplicaState:
     uint64_t call_work                     # work units for requests that the driver answers, since the last turn
     uint64_t effort                        # work units since the start
     uint64_t heaviest                      # most work units for one request
+    bint is_turn                           # the clock was sampled after all input
     # Batches.
     Batch *open                            # collects operations for the next log entry
     Batch *in_flight[SLOTS]                # by instance
@@ -90,6 +91,7 @@ cdef struct ReplicaState:
     Counts counts                          # for INFO
     uint64_t operations                    # applied
     uint64_t reads                         # answered
+    uint64_t follower_reads                # of these, under a sub-lease
     uint64_t refused_memory                # requests for which there was no memory
     uint64_t memory_peak                   # the most bytes used so far
     uint64_t elections                     # how often this replica became master
@@ -159,7 +161,10 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     replica_end_idle(replica)
     count_rate(&replica.counts, replica.now)
     replica_track_master(replica)
+    replica.is_turn = True
     replica_schedule(replica)
+    replica.is_turn = False
+    log_end_turn(&replica.log)
     replica_evict(replica)
     replica_release_reads(replica)
     replica_send_streams(replica)
@@ -287,3 +292,4 @@ cdef void replica_on_opening(void *self, const uint64_t *walls, uint32_t count, 
     cdef ReplicaState *replica = <ReplicaState *>self
     mclock_begin(&replica.clock, replica.time_ms, replica.wall, walls, count, quorum, replica.now)
     replica.sealed_ms = 0
+    log_note_master_clock(&replica.log, <int64_t>replica.clock.base_ms - <int64_t>(replica.now // 1000) + 1)

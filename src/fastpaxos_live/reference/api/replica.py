@@ -34,6 +34,7 @@ class Replica(LogInterface, ReplicaState):
     def feed_client(self, conn: int, data: bytes) -> None:
         client = self.clients.local[conn]
         client.input += data
+        client.unindexed += len(data)
         client.active_at = self.times.now
         self.counters.bytes_in += len(data)
         self.scheduler.charge(len(data))
@@ -147,6 +148,7 @@ class Replica(LogInterface, ReplicaState):
 
     def refuse_requests(self) -> None:
         self.requests.is_stopping = True
+        self.log.retire()
 
     def backlog(self) -> _api.Backlog:
         return backlog(self.clients)
@@ -280,6 +282,9 @@ def status(replica: ReplicaState) -> dict[str, Any]:
         "operations": replica.batches.operations,
         "apply_work": replica.dbs.handled,
         "reads": replica.counters.reads,
+        "follower_reads": replica.follower_reads.answered,
+        "sub_lease_us_left": seen.sub_lease_us_left,
+        "holders": seen.holders,
         "clients": len(replica.clients.local),
         "log_position": seen.position,
         "log_begins": replica.log.compacted(),

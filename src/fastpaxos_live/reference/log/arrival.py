@@ -109,6 +109,8 @@ class Arrival:
             return False
         if type == F.RELEASE and frame.extra > REPLICAS_MAX:
             return False
+        if type == F.LEND and len(frame.payload) != (F.HORIZON_BYTES if frame.extra else 0):
+            return False
         if type not in F.WITH_VALUE:
             return True
         value = frame.payload

@@ -7,6 +7,7 @@ from typing import NamedTuple
 from ...codec.frames import frame_encode, members_decode, value_header, value_level
 from ...spec.drops import DROP_ASKED
 from ...spec.formats import ACCEPT, ENTRY, FRAMES, MEMBERS, OF_MACHINES, OPERATIONS, VALUE_BYTES
+from ...spec.levels import LEVEL_SUB_LEASES
 from ...spec.limits import BATCH_BYTES, LATE_MAX, SLOT_BYTES_LARGE, TIME_MS_MAX
 from . import machines as M
 from .catchup import CatchUp
@@ -18,13 +19,14 @@ from .peer import Peer
 from .pending import PendingFrames
 from .questions import Questions
 from .settings import Clock, Host, LogSettings
+from .sub_leases import SubLeases
 
 STEPS_OF = {message: tuple(M.STEPS[index] for index in taken_by) for message, taken_by in M.TAKEN_BY.items()}
 FRAME_OF = {getattr(M, f"M_{FRAMES[type]}"): type for type in sorted(OF_MACHINES)}  # they have the same names
 # Rows that need more from the host than their actions.
 NOTED = {
     M.ROW_ELECTION_SUSPECT, M.ROW_COORDINATOR_STAND, M.ROW_COORDINATOR_PROMISED, M.ROW_COORDINATOR_ELECTED,
-    M.ROW_REIGN_BEGIN, M.ROW_MEMBERSHIP_RESUME,
+    M.ROW_REIGN_BEGIN, M.ROW_MEMBERSHIP_RESUME, M.ROW_HOLDER_TAKE,
 }  # fmt: skip
 
 
@@ -81,7 +83,9 @@ class Events:
     divergence: Divergence
     catchup: CatchUp
     dropped: list[int]
+    sub_leases: SubLeases
     held: deque[Held] = field(default_factory=deque)
+    is_started: bool = False  # the replay is over, and the clock is set
     served: bool = False  # whether this replica is master, as last reported to the layer above
     lease_to_store: int = 0  # a lease duration (us) that must become durable before it is granted; 0: none
     noop_wanted: bool = False  # a follower needs an entry of this master to start accepting: propose any
@@ -140,6 +144,8 @@ class Events:
             self.host.on_opening(walls, self.members.quorum)
         elif row == M.ROW_MEMBERSHIP_RESUME:
             self.members.note_change(members_decode(self.questions.offers[self.machines.reign.proposed + 1]))
+        elif row == M.ROW_HOLDER_TAKE:
+            self.sub_leases.note_taken(m, source.value)
         else:  # a promise
             peer, ahead = self.peers[m.sender], min(source.wall, TIME_MS_MAX) - now // 1000
             if not peer.clock_known or peer.clock_ahead_ms < ahead:  # network delay only makes a clock look slow
@@ -218,6 +224,8 @@ class Events:
                 self.raise_event(M.M_ADMITTED, source=id)
         self.raise_event(M.M_RECONFIGURED, members=members.voters)
         self.raise_event(M.M_INCLUDED if members.incarnation else M.M_EXCLUDED)
+        if self.settings.sub_leases and members.levels.current >= LEVEL_SUB_LEASES and self.is_started:
+            self.raise_event(M.M_ENABLE)
 
     # --- messages that wait for the disk
     def _hold(self, to: int, m: M.Message) -> None:
@@ -281,6 +289,8 @@ class Events:
             sent = m.wait
         elif type == M.M_RELEASE:
             extra = m.to
+        elif type == M.M_LEND:
+            extra, payload = m.lease, self.sub_leases.payload(m)
         return frame_encode(
             disk.seed, FRAME_OF[type], me, self.members.incarnation, m.number, instance, commit, sent, extra, flags,
             payload)

@@ -12,6 +12,7 @@ gets what it uses, and uses only those before it:
     members     who votes, with which disk            lag         how far this replica is behind its master
     window      entries in flight                     arrival, replay, timers: the sources of events
     space       free space on all disks               handover    pauses requests for a change of master
+    sub_leases  their durations and horizons
 """
 
 from collections import deque
@@ -42,6 +43,7 @@ from .questions import Questions, Random
 from .replay import Replay
 from .settings import Clock, Host, LogSettings
 from .space import Space
+from .sub_leases import SubLeases, durations
 from .timers import Timers
 from .window import Window
 
@@ -64,6 +66,8 @@ class LogStatus(NamedTuple):
     quorum: int
     caught_up: bool  # it is the master, or keeps up with one
     behind: int  # chosen entries that it lacks, by the master's last heartbeat
+    sub_lease_us_left: int  # of the one that it holds
+    holders: list[int]  # replicas whose sub-leases its commits wait for
     linked: list[int]  # replicas with both channels open
     heard: list[int]  # replicas heard within a lease; empty except for a master
     lagging: list[int]  # those of them that lack entries which were chosen long ago
@@ -73,11 +77,12 @@ class LogStatus(NamedTuple):
 
 def _machines(s: LogSettings) -> M.Machines:
     patience = max(s.patience_us, s.lease_us)
+    sub_lease, sub_lease_wait = durations(s)
     return M.Machines(
         None, REPLICAS_MAX, me=s.replica, lease_grant=s.lease_us, silence=max(s.lease_us, s.silence_us),
         lease_master=s.lease_master_us, heartbeat_period=s.beat_us, boost_period=s.boost_us,
         resend=s.lease_us // RESENDS, patience=patience - s.lease_us, give_up=2 * patience, slots=SLOTS,
-        slots_for_epoch=SLOTS // 2)
+        slots_for_epoch=SLOTS // 2, sub_lease=sub_lease, sub_lease_wait=sub_lease_wait)
 
 
 def _peers(s: LogSettings, texts: list[str], dropped: list[int]) -> list[Peer]:
@@ -115,9 +120,10 @@ class PaxosLog:
         self.catchup = CatchUp(s, clock, acceptor, disk, entries, peers, members, pending, divergence, dropped)
         self.server = FetchServer(s, acceptor, disk, entries, peers, members, dropped)
         self.questions = machines.host = Questions(s, clock, disk, entries, members, space, Random(s.seed))
+        self.sub_leases = SubLeases(clock, machines)
         events = self.events = Events(
             s, host, clock, machines, self.questions, disk, entries, peers, members, pending, divergence, self.catchup,
-            dropped)
+            dropped, self.sub_leases)
         self.lag = Lag(s, clock, acceptor)
         self.handover = HandOverPause(s, clock, machines, disk, peers, self.progress, members, events)
         self.arrival = Arrival(
@@ -135,6 +141,7 @@ class PaxosLog:
         """Start the machines, after the replay and before anything else."""
         self.questions.draw_jitter()
         self.events.raise_event(M.M_START)
+        self.events.is_started = True
         if self.disk.was_nonvoting:
             self.members.first_incarnation = 0
         self.events.reconfigure()
@@ -241,6 +248,32 @@ class PaxosLog:
         if lease_us == self.events.lease_to_store:  # any other duration is about to be overwritten
             self.events.lease_to_store = 0
             self.events.raise_event(M.M_LEASE_STORED, lease=lease_us)
+
+    # --- sub-leases
+    def note_master_clock(self, ahead_ms: int) -> None:
+        """Note how far the clock of this new master is at most ahead of the time since boot."""
+        self.sub_leases.clock_ahead_ms = ahead_ms
+
+    def holds_sub_lease(self) -> bool:
+        return M.holder_may_read(self.machines, self.time.now)
+
+    def read_index(self) -> int:
+        """Return an instance that no replica had committed more than when the clock was set. Only for a holder."""
+        return M.holder_read_index(self.machines)
+
+    def horizon_ms(self) -> int:
+        """Return a time that the master's clock does not pass while the sub-lease lasts."""
+        return self.sub_leases.horizon_ms
+
+    def end_turn(self) -> None:
+        """Note that nothing more is proposed in this turn."""
+        if self.machines.lessor.holders:
+            self.events.raise_event(M.M_QUIET)
+
+    def retire(self) -> None:
+        """Give the sub-lease back, and ask for no other."""
+        if self.settings.sub_leases:
+            self.events.raise_event(M.M_RETIRE)
 
     # --- entries
     def applied(self) -> int:
@@ -574,6 +607,8 @@ class PaxosLog:
             quorum=self.members.quorum,
             caught_up=self.serving() or self.lag.is_caught_up(),
             behind=self.lag.behind(),
+            sub_lease_us_left=max(0, self.machines.holder.until - now),
+            holders=[id for id in ids if self.machines.lessor.holders >> id & 1],
             linked=[id for id in ids if id == me or peers[id].links[0].up and peers[id].links[1].up],
             heard=heard,
             lagging=[id for id in heard if id != me and self.progress.lags(id)],

@@ -32,6 +32,7 @@ class LogSettings:
     fetch_bytes: int = FETCH_BYTES
     level_max: int = LEVEL_MAX
     level_stored: int = 0
+    sub_leases: bool = False
 
     @classmethod
     def of(cls, config: dict) -> "LogSettings":

@@ -56,6 +56,8 @@ class Timers:
             at = now + self.disk.stall_us  # the write ends before that, or the next check waits as long
         else:
             at = M.election_due(m)
+        if m.lessor.holders:
+            at = min(at, M.lessor_due(m, now))
         return min(at, m.acceptor.silent_until) if m.acceptor.state == M.ACCEPTOR_SILENT else at
 
     def watch_disk(self) -> None:

@@ -139,6 +139,11 @@ class Client:
     waiting_since: int = 0  # since when it waits for admission; 0: it does not
     reply_bound: int = 0  # the size of its reply for which the batch had no space; 0: there was no such refusal
     timed_out_at: int = 0  # when a request had waited too long; 0 if one was admitted since
+    # Its reads at a follower (follower_reads.py).
+    read_index: int = 0  # they wait until this instance is applied
+    indexed_at: int = 0  # when that was taken; 0: there is none, or the master may have shown this client more
+    unindexed: int = 0  # bytes that arrived since
+    followed: int = 0  # the last requests that were forwarded only to keep their order
     # Its replies.
     output: bytearray = field(default_factory=bytearray)
     replies: int = 0  # requests answered in `output`

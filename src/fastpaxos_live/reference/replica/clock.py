@@ -34,6 +34,10 @@ class Clock:
         """
         return max(self.sealed_ms, self.time_ms, self.base_ms - (self.base_us - self.now) // 1000)
 
+    def ahead_ms(self) -> int:
+        """Return how far the master's clock is at most ahead of the time since boot, both rounded down."""
+        return self.base_ms - self.base_us // 1000 + 1
+
     def shown_ms(self) -> int:
         """Return the time for TTLs in an immediate read: no later than a new master assumes that reads have shown."""
         return min(self.master_ms(), self.time_ms + SHOWN_AHEAD_MS)

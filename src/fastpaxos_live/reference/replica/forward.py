@@ -143,6 +143,7 @@ class Forwarding:
         request = b"*%d\r\n" % len(args) + b"".join(b"$%d\r\n%b\r\n" % (len(arg), arg) for arg in args)
         stream.outbox += request
         stream.unsent += 1
+        client.indexed_at = client.followed = 0
         stream.request_bytes += len(request)
         if client.kind == WATCH and client.queue.watch_stream <= RECALLED:
             client.queue.watch_stream = stream.id

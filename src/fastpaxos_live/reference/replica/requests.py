@@ -33,6 +33,7 @@ from ..store.databases import Databases
 from . import connection as machine
 from .admission import LEVEL_AWAITED, LEVEL_LACKING, Admission
 from .client import Client, Clients, Scheduler, has_arity, is_exec, is_reset
+from .follower_reads import FollowerReads
 from .forward import Forwarding
 from .reads import Reads
 from .replies import Replies
@@ -47,10 +48,12 @@ class Requests:
 
     def __init__(
         self, log: PaxosLog, dbs: Databases, clients: Clients, scheduler: Scheduler, replies: Replies,
-        forwarding: Forwarding, admission: Admission, reads: Reads, transactions: Transactions,
+        forwarding: Forwarding, admission: Admission, reads: Reads, follower_reads: FollowerReads,
+        transactions: Transactions,
     ) -> None:
         self.log, self.dbs, self.clients, self.scheduler, self.replies = log, dbs, clients, scheduler, replies
         self.forwarding, self.admission, self.reads, self.transactions = forwarding, admission, reads, transactions
+        self.follower_reads = follower_reads
         self.calls: deque[Client] = deque()  # the driver answers their requests
         self.call_work = 0  # for these requests, since the last turn
         self.is_stopping = False  # requests about data are refused
@@ -178,6 +181,8 @@ class Requests:
                 return self.transactions.exec_remote(client)
         if self.log.serving():
             return self.reads.read(client) if client.kind == READ else self.admission.admit_write(client)
+        if client.kind == READ and self.log.holds_sub_lease():
+            return self.follower_reads.read(client)
         return self.admission.route(client)
 
     def _execute_newer(self, client: Client) -> bool:

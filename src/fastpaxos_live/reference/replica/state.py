@@ -19,6 +19,7 @@ from .client import Clients, Scheduler
 from .clock import Clock
 from .compare import Comparing
 from .counts import Counts
+from .follower_reads import FollowerReads
 from .forward import Forwarding
 from .pause import Pause
 from .reads import Reads
@@ -50,9 +51,11 @@ class ReplicaState:
         self.pause = Pause(log, clients, replies, batches, forwarding, self.limits)
         self.reads = Reads(config, clock, log, dbs, clients, scheduler, replies, batches, forwarding, admission)
         transactions = Transactions(clock, log, dbs, scheduler, replies, batches, forwarding, admission)
-        self.requests = Requests(log, dbs, clients, scheduler, replies, forwarding, admission, self.reads, transactions)
+        self.follower_reads = FollowerReads(config, clock, log, dbs, scheduler, replies, admission)
+        self.requests = Requests(
+            log, dbs, clients, scheduler, replies, forwarding, admission, self.reads, self.follower_reads, transactions)
         # Callbacks of the log that concern a single part; the others are methods.
-        self.on_opening, self.gap_value, self.epoch_value = clock.begin, batches.gap_value, batches.epoch_value
+        self.gap_value, self.epoch_value = batches.gap_value, batches.epoch_value
         self.show_state, self.hear_state = self.comparing.heartbeat_hash, self.comparing.on_heartbeat
         self.confirm_state = self.comparing.on_confirmed
         self.loaded = 0  # the instance of the snapshot that the store was loaded from; 0: none
@@ -84,7 +87,10 @@ class ReplicaState:
         self.limits.end_idle()
         self.counters.update_rate(self.times.now)
         self._track_master()
+        self.follower_reads.is_turn = True
         self._schedule()
+        self.follower_reads.is_turn = False
+        self.log.end_turn()
         self.limits.evict()
         if self.replies.held:
             self.reads.release()
@@ -161,6 +167,10 @@ class ReplicaState:
             return self.forwarding.on_frame(peer, frame)
         self.comparing.on_frame(peer, frame)
         return True
+
+    def on_opening(self, walls: list[int], quorum: int) -> None:
+        self.times.begin(walls, quorum)
+        self.log.note_master_clock(self.times.ahead_ms())
 
     def on_role(self) -> None:
         if self.log.serving():

@@ -439,6 +439,10 @@ replica_section = Section(
     Field("instance_applied", lambda v: v.status["instance_applied"], "The last instance applied to the database."),
     Field("lease_held", lambda v: int(v.status["lease_us_left"] > 0), "1 while it holds the master lease."),
     Field("lease_ms_left", lambda v: v.status["lease_us_left"] // 1000, "The time left of that lease."),
+    Field("sub_lease_held", lambda v: int(v.status["sub_lease_us_left"] > 0),
+          "1 while this follower holds a sub-lease, and so answers reads itself."),
+    Field("sub_lease_reads", lambda v: v.status["follower_reads"], "Reads that it answered so, since the start."),
+    Field("sub_leases_lent", lambda v: len(v.status["holders"]), "Followers that this master's writes wait for."),
     Field("elections_won", lambda v: v.status["elections"], "How often this process has become master."),
     Field("clock_skew_ms", lambda v: v.status["clock_refused_ms"],
           "How far a voter's clock was ahead when this process last became master, if too far to be trusted; else 0. "

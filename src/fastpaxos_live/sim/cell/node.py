@@ -598,6 +598,7 @@ class Node:
             window=own.window, batch_bytes=own.batch_bytes, value_bytes_max=plan.value_bytes_max,
             wait_master_us=plan.wait_master_us, write_timeout_us=own.write_timeout_us, redirect=own.redirect,
             quorum_reads=plan.quorum_reads, memory_bytes_max=plan.memory_bytes_max, work_max=plan.work_max,
+            sub_leases=plan.sub_leases and Random(f"{world.seed} reads {self.id} {self.boots}").random() < 0.9,
             # States are small here. So with short turns, catch-up has many parts, and values wait for their turn.
             fetch_bytes=self._fetch_bytes(), apply_work_max=min(plan.work_max // 8, APPLY_WORK_MAX),
         )  # fmt: skip
@@ -663,6 +664,8 @@ class Node:
         if self.replica is not None:
             self._show_rows()
             self.world.outcome.rows.update(self.replica.rows())
+            if reads := self.replica.status()["follower_reads"]:
+                self.world.outcome.faults["follower_read"] += reads
 
     def _show_rows(self) -> None:
         if self.world.trace.with_rows:

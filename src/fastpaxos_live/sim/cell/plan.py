@@ -83,6 +83,7 @@ class Plan:
     fetch_bytes: int = 0  # of one read for catch-up; 0: as much as `work_max` allows
     limits: dict[str, Any] = field(default_factory=dict)  # fields of `HostLimits` that differ from `small_limits`
     quorum_reads: bool = False  # a majority answers before each read, whatever the lease says
+    sub_leases: bool = False  # most processes have that setting; odd seeds of all plans without quorum reads do
     patience_us: int = 0  # silence of a master until others run for election; 0: a lease
     value_bytes_max: int = 1 << 20  # the largest argument of a request
     memory_bytes_max: int = 0  # for the store; 0: no limit
@@ -106,6 +107,7 @@ class Plan:
     changes: float = 0.0  # how often a replica starts with other settings than before
     sessions: float = 0.0  # share of the writes of all clients that belong to sessions
     ttl_echoes: float = 0.0  # share of the requests that set a time to live and read it back in one MultiOp
+    counters: float = 0.0  # share of the commands of writers that read or change a counter, or its time to live
     heavy_us: int = 0  # mean pause of the client of `sim/load/heavy.py`; 0: there is no such client
     watches: bool = False  # clients send nothing but WATCH, GET, and a transaction
     zeros: bool = False  # long values are zeros, as a sector is that was never written

@@ -44,7 +44,8 @@ class Streams:
         """
         if link.unsent:
             return
-        if link.forwarded <= link.successes and link.node.served_at < link.opened_at:
+        answered = 0 if self.world.plan.sub_leases else link.successes  # a holder answers some requests itself
+        if link.forwarded <= answered and link.node.served_at < link.opened_at:
             raise Violation(f"{request} never left replica {link.node.id}, which calls its outcome unknown")
 
     def elected(self, master: int) -> None:

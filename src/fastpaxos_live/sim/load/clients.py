@@ -201,6 +201,8 @@ class Client:
     def _draw_command(self) -> Request:
         random, keys = self.world.random, self.world.plan.keys
         reader = self.id <= self.world.plan.readers
+        if not reader and self.world.plan.counters and random.random() < self.world.plan.counters:
+            return self._request(random.choice((Kind.INCR, Kind.PTTL, *ON_COUNTERS)), (b"c0",))
         kind = Kind.MGET if reader else KINDS[bisect(WEIGHTS, int(random.random() * WEIGHTS[-1]))]
         if COMMANDS[kind].has("kk", "kv") and kind != Kind.DEL:
             return self._request(kind, tuple([b"r%d" % number for number in self._several()]))

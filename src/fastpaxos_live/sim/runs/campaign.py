@@ -14,7 +14,7 @@ from .workers import spread
 
 # Events that are counted as they happen, besides the faults that have their own schedule.
 COUNTED = (
-    "loss", "repeat", "corrupt", "read_fails", "tail_torn", "start_fails",
+    "loss", "repeat", "corrupt", "read_fails", "tail_torn", "start_fails", "follower_read",
     *(f"{permanent.PERMANENT}_{kind}" for kind in permanent.KINDS),
 )  # fmt: skip
 

@@ -259,6 +259,17 @@ def vm_pause_plan(random: Random) -> Plan:
     return replace(failover_plan(random), quorum_reads=True, faults={"vm_pause": 100_000, "double_failover": 300_000})
 
 
+def sub_leases_plan(random: Random) -> Plan:
+    """Draw a plan in which followers answer reads, while they are paused or cut off, and clocks drift."""
+    plan = failover_plan(random)
+    bound = plan.drift_bound_ppm
+    faults = {"stall": 150_000, "pause": 900_000, "cut_link": 900_000, "isolate_master": 2_000_000, "crash": 3_000_000}
+    return replace(
+        plan, sub_leases=True, readers=3, boost_us=700_000, faults=faults, counters=0.7, pipeline=4,
+        think_us=random.choice((8000, 50_000)),
+        drift_ppm=tuple(random.choice((-bound, bound)) for _ in range(3)))
+
+
 def rollback_plan(random: Random) -> Plan:
     """Draw a plan in which disks are rolled back to earlier states, as from backups, while the others run."""
     return replace(
@@ -721,4 +732,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     torn_tail_plan, snapshots_plan, compaction_plan, memory_plan, divergence_plan, memory_full_plan, sessions_plan,
     watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, heavy_plan, bootstrap_plan,
     members_plan, changes_plan,
+    sub_leases_plan,
 ))  # fmt: skip

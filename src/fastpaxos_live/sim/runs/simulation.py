@@ -89,6 +89,8 @@ class Simulation:
         self.seed = seed
         self.random = Random(seed)
         self.plan = draw(self.random)
+        if seed % 2 and not self.plan.quorum_reads:
+            self.plan = replace(self.plan, sub_leases=True)
         self.core = core
         self.new_replica: Callable[[Config], Replica] = core.Replica
         self.around: Callable[[], AbstractContextManager[None]] = getattr(core, "around", nullcontext)  # planted bugs
