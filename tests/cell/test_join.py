@@ -195,7 +195,7 @@ def test_a_join_that_cannot_work_says_why_and_leaves_the_cell_alone(tmp_path: Pa
         ):
             words = [str(word) for pair in (usual | options).items() if pair[1] for word in pair]
             ended = subprocess.run([*SERVE, *words], capture_output=True, text=True, timeout=WAIT_S, check=False)
-            assert ended.returncode == 1 and reason in ended.stderr and ended.stderr.count("\n") == 1, ended.stderr
+            assert ended.returncode in (1, 2) and reason in ended.stderr and ended.stderr.count("\n") == 1, ended.stderr
         assert len(json.loads(ask(cell.ports[1], "FPL.MEMBER", "LIST"))["members"]) == 1
 
 

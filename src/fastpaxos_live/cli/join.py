@@ -6,6 +6,7 @@ stays in its directory, so later starts with the same command line ask nobody.
 
 import errno
 import json
+import re
 import socket
 import sys
 from collections.abc import Mapping
@@ -27,10 +28,10 @@ from ..server.files import OsDirectory
 from ..server.joining import hello_of
 from ..server.layout import PORT, Place, parse_places
 from ..server.listening import ANY_PORT, binding, facing
-from ..server.settings import ROLES
+from ..server.settings import NAME, ROLES
 from ..server.sockets import error_text, resolve
 from ..spec.formats import VOTER
-from ..text import Address, escape, parse_address
+from ..text import Address, escape, parse_address, quoted
 from ..text.hosts import parse_endpoint
 from .errors import CommandFailed
 
@@ -71,6 +72,8 @@ class Join:
 
     def settings(self) -> tuple[CellConfig, Membership | None]:
         """Return the replica's configuration and its first members. Raises ConfigError and CommandFailed."""
+        if not re.fullmatch(NAME, self.name) or not self.name.strip("."):
+            raise ConfigError(f"--name {quoted(self.name)}: a name has 1 to 64 letters, digits, `.`, `_`, `-`")
         written = self._written()
         data = written.replica(self.name).data if written else self._data()
         with closing(OsDirectory(data)) as directory:

@@ -55,7 +55,9 @@ def may_make_secret(cell: CellConfig) -> bool:
 
     With `bootstrap = "all"`, `--new` says nothing about that: the file was not copied, or was lost with a disk.
     """
-    return cell.bootstrap != "all" and not any(os.path.exists(replica.data / META) for replica in cell.replicas)
+    if cell.bootstrap == "all" or cell.is_managed:
+        return False
+    return not any(os.path.exists(replica.data / META) for replica in cell.replicas)
 
 
 def secret_of(digits: str) -> bytes | None:
