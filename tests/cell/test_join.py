@@ -2,6 +2,7 @@
 
 import json
 import shutil
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -11,6 +12,7 @@ from pathlib import Path
 import pytest
 import redis
 
+from fastpaxos_live.cli.join import Join
 from fastpaxos_live.cli.member_requests import Remote
 from fastpaxos_live.host.member_changes import Request
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, connect, free_ports, listens, wait_until
@@ -249,3 +251,27 @@ def test_up_lets_a_removed_replica_go_and_follows_one_that_joined(tmp_path: Path
         wait_until(lambda: "master: new" in output.read_text(), "the new master")
     ended = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_S, check=False)
     assert ended.returncode == 1 and f"were removed from the cell, which is at {HOST}:{new.port}" in ended.stderr
+
+
+@pytest.mark.long
+def test_a_joiner_finds_its_address_and_a_restore_goes_back_to_the_file(tmp_path: Path, monkeypatch) -> None:
+    first, backup = free_ports(2, (0, 1000, 2000))[0], str(tmp_path / "backup.fpl")
+    monkeypatch.setattr("fastpaxos_live.cli.join.PORT", first)
+    with Cell(tmp_path, lease=LEASE, restarts=True) as cell, socket.create_server((HOST, first + 1000)):
+        seed = f"{HOST}:{founded(cell).ports[1]}"
+        settings, known = Join(seed, "r4", None, None, {"FASTPAXOS_DATA": str(tmp_path / "r4")}).settings()
+        assert settings.replica("r4").text() == known.named("r4").text().decode() == text_of("r4", first + 1)
+        assert settings.lease.replica_ms == LEASE["replica_ms"]
+
+        change(cell.ports[1], remove=("r3",), force=True)
+        assert cell.wait_end(3) == 65
+        subprocess.run([*SERVE[:-1], "backup", seed, backup], check=True, timeout=WAIT_S)
+        cell.kill()
+        for name in ("r1", "r2", "r3"):
+            restore = ["restore", backup, "--config", str(cell.config), "--name", name, "--discard-newer"]
+            subprocess.run([*SERVE[:-1], *restore], check=True, timeout=WAIT_S)
+        shutil.rmtree(cell.data(3))  # so it gets the backup, in which it is removed, from a peer
+        cell.start()
+        wait_until(lambda: is_ready(cell.ports[3]), "r3 to vote")
+        assert ports_in_cluster(cell.ports[3]) == set(cell.ports.values())
+        assert ask(cell.ports[3], "GET", "key") == b"value"

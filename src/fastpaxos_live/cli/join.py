@@ -152,7 +152,8 @@ class Join:
         host = host or _own_host(told)
         port = port or (parse_address(present.client).port if present else _free_port(told, host))
         (place,) = parse_places(f"{self.name}={Address(host, port)}")
-        return Seat(0, *place.row().values())
+        row = place.row()
+        return Seat(0, self.name, row["client"], row["peer"], row["admin"])
 
     def _configured(self, told: Told, written: CellConfig | None, own: Seat) -> CellConfig:
         cell = written or self._described(told, own)

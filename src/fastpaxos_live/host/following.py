@@ -56,7 +56,7 @@ class Following:
                 log.info(REMOVED_ITSELF if is_own else "member removed", name=old.name)
         for id, new in seats.items():
             if what := _change(self._seats.get(id), new) if self._roster.is_managed else "":
-                log.info(f"member {what}", name=new.name, client=new.client, votes=new.is_voter)
+                log.info(what, name=new.name, client=new.client, votes=new.is_voter)
         self._seats = seats
         self._changed.set()
 
@@ -115,9 +115,9 @@ class Following:
 
 def _change(old: Seat | None, new: Seat) -> str:
     if old is None or old.name != new.name:
-        return "added"
+        return "member added"
     if old.text() != new.text():
-        return "moved"
+        return "member moved"
     if old.standing == LEARNER != new.standing:
-        return "promoted"
-    return "demoted" if old.standing != LEARNER == new.standing else ""
+        return "member promoted"
+    return "member demoted" if old.standing != LEARNER == new.standing else ""
