@@ -175,7 +175,6 @@ class Site:
         return stats.get("cmdstat_fpl.member|change", {}).get("calls", 0)
 
 
-@pytest.mark.timeout(1200)
 def test_twenty_changes_under_load_and_partitions(network: Network) -> None:
     site = Site(network)
     name, first = next(site.names), site.machines[0]
