@@ -77,7 +77,7 @@ def log_differences(config: CellConfig, cell: CellConfig) -> None:
         "removed": [name for name in written if name not in real],
         "moved": [name for name in real if written.get(name, real[name]) != real[name]],
     }
-    if differences := {key: ",".join(names) for key, names in found.items() if names}:
+    if differences := {key: ",".join(sorted(names)) for key, names in found.items() if names}:
         log.warning("the configuration has other members than the log, which wins", **differences)
 
 
