@@ -5,12 +5,14 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from threading import Event
+from typing import Any
 
 import pytest
 from tests.kit import CORES
 
 from fastpaxos_live.client import Client
-from fastpaxos_live.testing import HOST, Cell, Connection, connect, request, wait_until
+from fastpaxos_live.embed import Log
+from fastpaxos_live.testing import HOST, Cell, Connection, connect, free_ports, request, wait_until
 
 LEASE = {"replica_ms": 2000, "patience_ms": 6000}  # no election but those that the test causes
 DEPTH = 500
@@ -128,3 +130,36 @@ def test_failover_says_why_it_does_nothing(tmp_path: Path) -> None:
         assert failover(cell, master, "TO", HOST, cell.ports[dead], "TIMEOUT", 60_000) == b"+OK"
         cell.start(dead)
         wait_until(lambda: cell.info(dead)["serving"], "the successor, once it is back")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("core", CORES)
+def test_the_master_of_an_embedded_log_hands_over_when_it_stops(tmp_path: Path, core: str) -> None:
+    members = {f"m{i}": f"{HOST}:{port}" for i, port in enumerate(free_ports(3), 1)}
+    seen: dict[str, list[bytes]] = {name: [] for name in members}
+    logs = [
+        Log(members, name, tmp_path / name, lambda _, value, name=name: seen[name].append(value), cell=5, new=True,
+            core=core)
+        for name in members]
+
+    def states() -> list[Any]:
+        return [log._submissions and log._submissions._member for log in logs]
+
+    with ThreadPoolExecutor(3) as pool:
+        running = [pool.submit(log.run) for log in logs]
+        try:
+            logs[0].submit(b"first").result(30)
+            wait_until(lambda: all(one and one.levels().current > 1 and one.rows()["acceptor.end_silence"]
+                                   for one in states()), "level 2")
+            master = wait_until(states()[0].master, "a master") - 1
+            other = (master + 1) % 3
+            values = [b"%d" % n for n in range(200)]
+            futures = [logs[other].submit(value) for value in values]
+            logs[master].stop()
+            running[master].result(30)
+            assert all(future.result(30) for future in futures)
+        finally:
+            for log in logs:
+                log.stop()
+    assert seen[f"m{other + 1}"] == [b"first", *values]
+    assert states()[master].rows()["handover.resign"] == 1

@@ -29,6 +29,8 @@ PLAN_OF = {
     "a refused propose raises the refuser": "targeted",
     "a promise in the log is forgotten": "restart",
     "a replica with a new disk votes at once": "disk",
+    "the grants are released before the reign has ended": "hand_over",
+    "the grants are released when a hand-over begins": "hand_over",
     "a grant ignores the lease duration": "mixed",
     "the silence follows the new setting": "mixed",
     "a longer lease is granted before its duration is durable": "mixed",
@@ -49,6 +51,7 @@ CONNECTION_PLAN_OF = {
 
 # Chance hardly reaches these: 20 to 30 steps in one order, in a cell of five. The model check finds them.
 UNSIMULATED = {
+    "the release of an older number ends a newer grant",  # a frame would have to outlast two changes of master
     "an attempt goes on with the promise of a lost disk",
     "a reign goes on with the promise of a lost disk",
     "values are proposed above a change that is not chosen",

@@ -148,6 +148,10 @@ SCOPES = (
         {**HAND_OVER, "rounds": 2, "stands": 1, "crashes": 1, "submits": 1},
     ),
     Scope(
+        "hand-over, boost", "a master boosts and hands over, and its successor hands back",
+        {**HAND_OVER, "rounds": 4, "stands": 0, "crashes": 0, "boosts": 1, "leaves": 2},
+    ),
+    Scope(
         "hand-over, elected again", "a master hands over and is elected again, while its RELEASE is still under way",
         {**HAND_OVER, "rounds": 3, "stands": 2, "crashes": 0, "opening": RELEASED},
     ),

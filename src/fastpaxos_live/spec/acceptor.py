@@ -84,7 +84,7 @@ class Acceptor:
 
     def release(a: "silent | voting", m: Release):  # no grant is for a higher number than the promised one
         when(m.number >= a.promised, owner(m.number) == a.master)
-        a.until = min(a.until, m.now)
+        a.until, a.bound = min(a.until, m.now), 0  # it has served, so the leases of earlier masters are over, too
         a.note_commit(m)
 
     def nack(a: "silent | voting", m: Accept | Heartbeat):  # a gap, or no entry of this master yet

@@ -352,7 +352,7 @@ replication_section = Section(
           "One of these. `offset`: its disk has all instances up to this one. `lag`: seconds since it answered."),
     Field("master_failover_state", lambda v: v.failover[0],
           "After FAILOVER: `waiting-for-sync`, then `failover-in-progress`. Else `no-failover`."),
-    Field("failover_error", lambda v: v.failover[1], "Why the last FAILOVER failed, or nothing."),
+    Field("failover_error", lambda v: v.failover[1].replace(",", ""), "Why the last FAILOVER failed, or nothing."),
     Field("master_replid", lambda v: shard_id(v.cell), "The id of the cell's only shard."),
     *_constants(master_replid2="0" * 40),
     Field("master_repl_offset", lambda v: v.status["instance_applied"], "The same as `instance_applied`."),
