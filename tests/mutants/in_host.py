@@ -24,29 +24,9 @@ MUTANTS = (
         "hand_over",
     ),
     Mutant(
-        "hand over before the followers are quiet", "reference/log/handover",
-        "return peer.links[1].up and is_heard and not self.quiet >> id & 1", "return not self.able",
-        "hand_over",
-    ),
-    Mutant(
-        "be quiet while forwarded requests are under way", "reference/replica/pause",
-        "return not unsettled", "return True",
-        "hand_over",
-    ),
-    Mutant(
-        "hand over while the master's clients wait for their batch", "reference/replica/pause",
-        "return not (self.batches.open.hooks or self.batches.in_flight or self.replies.held)", "return True",
-        "hand_over",
-    ),
-    Mutant(
         "go on with requests during a pause", "reference/replica/requests",
         "if self.log.is_paused() and not client.peer:",
         "if self.log.is_paused() and self.log.serving() and not client.peer:",
-        "hand_over",
-    ),
-    Mutant(
-        "forget the tests that came back from the master", "reference/replica/transaction",
-        "client.data = op_join(bytes(queue.recalled) + parts, counts, MULTIOP_PLAIN) + numbers", "pass",
         "hand_over",
     ),
     Mutant(

@@ -6,15 +6,17 @@ from tests.kit.hand import BEAT_US, CELL_ID, CLIENT, LEASE_US, STEP_US
 
 from fastpaxos_live.codec.frames import frame_encode
 from fastpaxos_live.spec import handover_codes as H
-from fastpaxos_live.spec.formats import PAUSE, PREVOTE, RELEASE, STREAM_WATCHES
+from fastpaxos_live.spec.formats import HEARTBEAT_ACK, PAUSE, PREVOTE, RELEASE, STREAM_WATCHES
 from fastpaxos_live.spec.limits import HANDOVER_LEASES
 
 LIMIT_US = HANDOVER_LEASES * LEASE_US + 2 * BEAT_US
 
 
-def started(core, replicas=3, level=2):
+def started(core, replicas=3, level=2, **settings):
     """Return a cell, its master, and two of the others."""
-    cell = Leveled(core, [level] * replicas, replicas).ready()
+    cell = Leveled(core, [level] * replicas, replicas)
+    cell.more = settings
+    cell.ready()
     cell.until(lambda: all(replica.levels().current == level for replica in cell.replicas.values()))
     cell.run(2 * BEAT_US)
     cell.settle()
@@ -105,6 +107,16 @@ def test_a_client_that_does_not_read_neither_holds_it_up_nor_loses_a_reply(core)
     cell.run(BEAT_US)
     hand_over(cell, master, to)
     assert cell.replicas[other].drain_client(CLIENT) == 8 * (b"$500000\r\n" + b"\0" * 499_999 + b"x\r\n")
+
+
+def test_a_read_that_waits_for_its_confirmation_is_answered_first(core):
+    cell, master, to, _ = started(core, quorum_reads=True)
+    cell.lose.add(HEARTBEAT_ACK)
+    cell.feed_client(master, b"GET k")
+    cell.replicas[master].hand_over(to)
+    cell.run(BEAT_US)
+    cell.lose.clear()
+    assert cell.master(to) and cell.replies[master] == b"$-1\r\n"
 
 
 def test_refusals_name_their_cause(core):

@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING
 
 from ...host.handover import HandOverFailed, hand_over
+from ...spec.levels import LEVEL_HANDOVER
 from ..checks.handover import is_undisturbed
 from ..checks.invariants import Violation
 from .context import Fault, FaultContext, both_ways
@@ -21,7 +22,7 @@ def failover(ctx: FaultContext) -> str | None:
     node, successor = ctx.master() or ctx.target(), random.choice(ctx.nodes())
     if not _may_ask(node):
         return None
-    context, to = node.host.context, random.choice((0, successor.id))
+    context, to = node.host.context, random.choice((0, successor.replica_id))
 
     async def ask() -> None:
         try:
@@ -55,9 +56,10 @@ def failover(ctx: FaultContext) -> str | None:
 def _healthy_master(ctx: FaultContext) -> "Node | None":
     # Returns the master if an operator would begin now: all replicas are ready, and the last change is over.
     master, world = ctx.master(), ctx.world
-    if master is None or not all(map(_may_ask, ctx.nodes())) or master.program.level < 2:
+    if master is None or not all(map(_may_ask, ctx.nodes())) or master.program.level < LEVEL_HANDOVER:
         return None
-    if world.now + 4 * world.plan.lease_us > world.heal_at or master.replica.hand_over_state().outcome == 0:
+    counts = world.outcome.faults
+    if world.now + 4 * world.plan.lease_us > world.heal_at or counts["transfer"] > counts["transfer_ended"]:
         return None
     for node in ctx.nodes():
         status = node.replica.status()
@@ -80,6 +82,7 @@ def transfer(ctx: FaultContext) -> str | None:
             problem = "" if found == to or not to and found != master.id else f"replica {found} took over"
         except HandOverFailed as error:
             problem = str(error)
+        ctx.world.count("transfer_ended")
         if problem and is_undisturbed(ctx.world):
             raise Violation(f"the hand-over of replica {master.id} to {to or 'any'} failed without a fault: {problem}")
 

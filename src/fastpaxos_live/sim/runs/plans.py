@@ -431,6 +431,7 @@ def hand_over_plan(random: Random) -> Plan:
         delay_us=random.choice(((30, 200), (100, 1500))), wait_master_us=2_000_000, write_timeout_us=4_000_000,
         boost_us=random.choice((3 * beat, 600_000_000)), redirect=random.choice((0, 2)), eager=0.5,
         sessions=random.choice((0.0, 0.5)), watches=random.random() < 0.2, send_bytes=4 << 20,
+        quorum_reads=random.random() < 0.25,
         faults={"transfer": 100_000} | ({"restart_master": 500_000} if replicas > 2 else {}),
     )  # fmt: skip
 
