@@ -73,6 +73,8 @@ def _tables(runs: Sequence[Result]) -> dict[str, str]:
         tables["distance"] = _distance([distant[delay] for delay in sorted(distant)])
     if faults := {run["settings"]["fault"]: run for run in runs if run["kind"] == "failover"}:
         tables["failover"] = _failover(faults)
+    if run := _newest(runs, "cost", lambda run: len(run["settings"]["parts"]) > 1):
+        tables["operation"] = _operation(run)
     return tables
 
 
@@ -226,6 +228,23 @@ def _distance(runs: Sequence[Result]) -> str:
         for load in ("SET 1 x 1", "SET 50 x 1", "SET 50 x 16"):
             rows.append([f"{found['round_trip_ms']:.2f} ms", load, *(values[f"{load}, {key}"] for key in keys)])
     return _table(["round trip", "load", "requests/s", "p50", "p99", "p50 / (round trip + sync)"], rows)
+
+
+def _operation(run: Result) -> str:
+    columns = {
+        "instructions": "instructions", "hashed_bytes": "bytes hashed", "copied_bytes": "bytes copied",
+        "system_calls": "system calls", "page_faults": "page faults", "disk_bytes_a_byte": "disk bytes a byte",
+    }  # fmt: skip
+    rows = (
+        [f"`{row['load']}`", row["at"], *(_count(row["results"]["this"].get(name)) for name in columns)]
+        for row in run["rows"]
+        if (row["at"], row["read_share"]) != ("follower", 1)
+    )
+    return _table(["load", "at the", *columns.values()], rows)
+
+
+def _count(value: float | None) -> str:
+    return "" if value is None else _rounded(value) if value >= 0.01 else "< 0.01"
 
 
 def _failover(runs: dict[str, Result]) -> str:
