@@ -4,6 +4,7 @@ from fastpaxos_live.mutants import (
     in_catchup,
     in_disk,
     in_follower_reads,
+    in_health,
     in_host,
     in_levels,
     in_log,
@@ -71,7 +72,8 @@ UNSIMULATED = {
 RAISES = {"one promise is a majority": "IndexError"}
 
 AROUND = tuple(
-    one for part in (in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels, in_follower_reads)
+    one for part in (
+        in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels, in_follower_reads, in_health)
     for one in part.MUTANTS)
 
 # Names that bugs had in a release: `sim --mutant` takes them, too.

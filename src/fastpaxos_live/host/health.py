@@ -132,7 +132,7 @@ class Health:
             fit=tuple(id for id, facts in fresh.items() if facts.is_fit), refused=self._refused(),
             is_rebuilding=not status["incarnation"], is_behind=not status["caught_up"], is_stopping=self.is_stopping,
             is_disk_full=status["disk_full"], is_disk_stalled=status["disk_stalled_ms"] > 0,
-            # The average moves only with writes: one bad sync must not count against an idle cell for ever.
+            # The average moves only with writes: a slow spell must not count against an idle cell for ever.
             is_disk_overdue=status["disk_sync_us"] > self._lease_us and now < self._wrote_at + self._age_us,
             has_diverged=self._replica.checks()["doubted"] > 0, lease_us=self._lease_us, process=self._process,
             sync_us=status["disk_sync_us"], wall_ms=self._context.runtime.wall_ms())

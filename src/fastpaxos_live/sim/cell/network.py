@@ -7,7 +7,7 @@ a lossy run the protocol channel carries single frames that are lost, repeated, 
 reconnection. The other channel loses only catch-up frames, since forwarding relies on a stream.
 """
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Collection
 from typing import Protocol
 
@@ -93,6 +93,7 @@ class Network:
         self.handshakes = Handshakes(world.cell_id, replicas, {"fsync": world.plan.fsync})
         self.blocked: set[tuple[int, int]] = set()  # (sender, receiver)
         self.cut_for_good: set[tuple[int, int]] = set()  # of them, those that nothing unblocks
+        self.unblocks: Counter[tuple[int, int]] = Counter()  # how often each pair was unblocked
         self.standing = world.plan.bandwidth  # bytes per second of each connection during the whole run; 0: enough
         self.bandwidth: dict[tuple[int, int], int] = {}  # of pairs that have less for a while
         self.strangers: dict[int, Claim] = {}  # replica -> the process that answers at its address instead
@@ -490,6 +491,7 @@ class Network:
     def unblock(self, pairs: Collection[tuple[int, int]]) -> None:
         """Let the pairs talk again, except for those that are cut for good; stalled data arrives."""
         self.blocked.difference_update(pairs)
+        self.unblocks.update(pairs)
         self.blocked |= self.cut_for_good
         for _, conn in sorted(self.live.items()):
             for receiver in (conn.low, conn.high):

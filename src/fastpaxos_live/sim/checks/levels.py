@@ -16,7 +16,18 @@ from typing import Any, Protocol
 from ...codec import ops
 from ...disk.names import META, snapshot_instance
 from ...spec import operations
-from ...spec.formats import ACCEPT, ENTRY, HEADER_BYTES, LEARN, MEMBERS, OPERATIONS, RELEASE, STREAM_DATA, VALUE_BYTES
+from ...spec.formats import (
+    ACCEPT,
+    ENTRY,
+    FACTS,
+    HEADER_BYTES,
+    LEARN,
+    MEMBERS,
+    OPERATIONS,
+    RELEASE,
+    STREAM_DATA,
+    VALUE_BYTES,
+)
 from .invariants import Violation
 from .trace import frames_of
 
@@ -27,6 +38,7 @@ FIELD_LEVELS = {"end": 2}  # of meta.json
 OPCODE_LEVELS = {36: 2}
 COMMAND_LEVELS = {b"DELIFEQ": 2}
 RELEASE_LEVEL = 2
+FACTS_LEVEL = 2
 PARTS_LEVEL = 2  # of requests that are forwarded in several frames
 
 _VALUE = Struct("<24xII")  # of a value's header: count, kind
@@ -74,6 +86,8 @@ def level_of_frames(data: bytes) -> int:
             level = max(level, level_of_value(data[start + HEADER_BYTES : end]))
         elif kind == STREAM_DATA and (bytes_before or not requests):
             level = max(level, PARTS_LEVEL)
+        elif kind == FACTS:
+            level = max(level, FACTS_LEVEL)
         elif kind == RELEASE:
             level = max(level, RELEASE_LEVEL)
     return level

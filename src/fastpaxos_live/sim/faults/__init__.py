@@ -7,6 +7,7 @@ from .context import Fault
 from .disk import DAMAGE as DAMAGING
 from .disk import KINDS as DISK
 from .handover import KINDS as HAND_OVER
+from .masked import KINDS as MASKED
 from .members import KINDS as MEMBERS
 from .memory import KINDS as MEMORY
 from .network import KINDS as NETWORK
@@ -20,7 +21,8 @@ from .upgrade import KINDS as UPGRADE
 KINDS: dict[str, Fault] = {
     fault.__name__: fault
     for fault in (
-        PROCESS + NETWORK + OPERATOR + TARGETED + DISK + PEER + MEMORY + RUNBOOK + UPGRADE + BOOTSTRAP + MEMBERS)
+        PROCESS + NETWORK + OPERATOR + TARGETED + DISK + PEER + MEMORY + RUNBOOK + UPGRADE + BOOTSTRAP + MEMBERS
+        + MASKED)
 }
 KINDS |= {fault.__name__: fault for fault in HAND_OVER}
 DAMAGE = tuple(fault.__name__ for fault in DAMAGING)

@@ -30,7 +30,7 @@ NOT_IN_SWARM = frozenset((
     "malformed", "all_full", "isolate_master", "vm_pause", "disk_rollback", "rollback_election", "rot_end",
     "rot_snapshot", "power_in_takeover", "flip", "flip_sum", "outage", "sigterm", "recover", "backup",
     "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority", "change_members", "disturb_change",
-    "oversleep", "removed_returns",
+    "oversleep", "removed_returns", "cut_followers", "hang_follower",
 ))  # fmt: skip
 NOT_IN_BASIC = frozenset(("disk_hang", "wall_wrong"))
 DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
@@ -490,6 +490,15 @@ def hang_plan(random: Random) -> Plan:
     )  # fmt: skip
 
 
+def masked_plan(random: Random) -> Plan:
+    """Draw a plan in which followers hang or lose their links for long, while the cell goes on."""
+    plan, replicas = hang_plan(random), random.choice((3, 3, 5))
+    return replace(
+        plan, replicas=replicas, drift_ppm=(0,) * replicas, wall_offset_ms=(0,) * replicas, clients=2,
+        faults={"cut_followers": 2_000_000, "hang_follower": 2_000_000},
+    )  # fmt: skip
+
+
 def large_plan(random: Random) -> Plan:
     """Draw a plan with few and large values on slow links: what a candidate takes over needs several leases."""
     lease, lease_master, beat, election = LEASES[0]
@@ -733,5 +742,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     torn_tail_plan, snapshots_plan, compaction_plan, memory_plan, divergence_plan, memory_full_plan, sessions_plan,
     watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, heavy_plan, bootstrap_plan,
     members_plan, changes_plan,
-    sub_leases_plan,
+    sub_leases_plan, masked_plan,
 ))  # fmt: skip

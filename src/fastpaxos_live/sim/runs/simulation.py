@@ -35,6 +35,7 @@ from ..checks.outcome import Happened, Outcome
 from ..checks.progress import Progress
 from ..checks.requests import FOREVER, Request
 from ..checks.restarted import RestartedCheck
+from ..checks.tolerance import ToleranceCheck
 from ..checks.trace import Trace
 from ..faults.permanent import PERIODS, PERMANENT, draw_broken, pairs_cut, start_flapping
 from ..faults.runbook import check_backup, restore
@@ -246,6 +247,8 @@ class Simulation:
         for client in self.clients:
             self.after(int(self.random.random() * self.plan.lease_us), client.start)
         self.faults.start()
+        tolerance = ToleranceCheck(self)
+        tolerance.start()
         self._advance(self.heal_at)
         self._heal()
         if self.plan.steady_us:
@@ -258,7 +261,7 @@ class Simulation:
         if self.broken:  # a flapping one may be master, and cut off just now
             patience = max(patience, self.end - self.heal_at + int(PERIODS[1] * self.plan.silence_us_max))
         if not self.plan.doomed:
-            self._await(self._problem, patience, "not live")
+            self._await(lambda: self._problem() or tolerance.missing(), patience, "not live")
             self._check_churn()
             voters = self.members.voters
             lost = [id for id in voters if id in self.broken or self.nodes[id].damage]

@@ -1,0 +1,32 @@
+"""Planted bugs in the number of failures tolerated."""
+
+from fastpaxos_live.mutants.core_mutant import Mutant
+
+MUTANTS = (
+    Mutant(
+        "count on followers that can't elect without the master", "host/tolerance",
+        "if len(left) < quorum or not cut:", "if True:",
+        "masked",
+    ),
+    Mutant(
+        "take a link for sound while it is open", "host/health",
+        "return now < contact.made_after + self._age_us", "return contact.made_after != LONG_AGO",
+        "masked",
+    ),
+    Mutant(
+        "count the configured voters", "host/tolerance",
+        "return survived([[id] for id in sound], cut, quorum), of_hosts",
+        "return survived([[id] for id in reign.voters], cut, quorum), of_hosts",
+        "masked",
+    ),
+    Mutant(
+        "count on a voter whose disk is full", "host/health",
+        'is_disk_full=status["disk_full"]', "is_disk_full=False",
+        "disk_full",
+    ),
+    Mutant(
+        "send facts at level 1", "host/health",
+        "            if self._replica.levels().current < LEVEL_FACTS:\n                return\n", "",
+        "upgrade",
+    ),
+)
