@@ -2,11 +2,13 @@
 
 import json
 import signal
+import tarfile
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 import redis
+from tests.compat.recorded import FOLDER
 from tests.kit import CORES
 from tests.kit.programs import command
 from tests.kit.terminal import Terminal
@@ -14,7 +16,7 @@ from tests.kit.terminal import Terminal
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.client import Client
 from fastpaxos_live.host.exits import STAY_DOWN
-from fastpaxos_live.testing import HOST, Cell, free_ports, wait_until
+from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, free_ports, wait_until
 
 Member = Callable[..., str]
 
@@ -45,6 +47,7 @@ def standings(result: dict | str) -> str:
     ("remove h:1 r1=h", "member remove HOST:PORT NAME"),
     ("remove r1 r2", "'r1' is not an address"),
     ("add h:1 r\x1b[2J=h", r"'r\x1b[2J=h': a replica's name has"),
+    ("remove h:1 r\udcff", "is not a name"),
     ("add h:1 r2=0.0.0.0", "wildcard"),
     ("add h:1 r2=h r3=h --peer h:2", "exactly one"),
     ("remove h:1 r1 --learner", "--learner is for"),
@@ -107,8 +110,13 @@ def test_an_operator_grows_repairs_and_shrinks_a_cell(tmp_path: Path, member: Me
 
 
 @pytest.mark.long
-def test_wrong_requests_change_nothing(tmp_path: Path) -> None:
-    with Cell(tmp_path) as cell:
+def test_wrong_requests_change_nothing_and_an_old_cell_needs_its_upgrade(tmp_path: Path, member: Member) -> None:
+    with tarfile.open(FOLDER / "11d03f4/stored.tar.xz") as archive:
+        archive.extractall(tmp_path, filter="tar")
+    with Cell(tmp_path / "three", lease=LONG_LEASE) as cell:
+        assert "upgrade finish" in member("remove", at(cell, 1), "r2", "r3", code=1)
+        assert "upgrade finish" in member("transfer", at(cell, 1), code=1)
+        assert run(["upgrade", "finish", cell.addresses()]) == 0
         master = cell.master()
         three = [f"{HOST}:{port}" for port in free_ports(3)]
         for words, message in [
@@ -124,4 +132,7 @@ def test_wrong_requests_change_nothing(tmp_path: Path) -> None:
                 cell.client(master).execute_command("FPL.MEMBER", "CHANGE", *words)
         with pytest.raises(redis.ResponseError, match=f"only the master .* at {at(cell, master)}"):
             cell.client(master % 3 + 1).execute_command("FPL.MEMBER", "CHANGE", "ADD", "r4", *three)
+        with cell.client(master).pipeline() as transaction, pytest.raises(redis.ResponseError, match="transaction"):
+            transaction.execute_command("FPL.MEMBER", "CHANGE", "ADD", "r4", *three).execute()
         assert standings(cell.member("list")) == "r1 r2 r3"
+        assert standings(cell.member("remove", "r1", "r2")) == "r3"

@@ -175,12 +175,13 @@ class Site:
         return stats.get("cmdstat_fpl.member|change", {}).get("calls", 0)
 
 
-def test_twenty_changes_under_load_and_partitions(network: Network) -> None:
+@pytest.mark.parametrize("reads", ["lease", "everywhere"])
+def test_twenty_changes_under_load_and_partitions(network: Network, reads: str) -> None:
     site = Site(network)
     name, first = next(site.names), site.machines[0]
-    site.start(name, first, "--new", FASTPAXOS_REPLICAS=f"{name}={first.address}", **FOUNDER)
+    site.start(name, first, "--new", FASTPAXOS_REPLICAS=f"{name}={first.address}", FASTPAXOS_READS=reads, **FOUNDER)
     site.master()
-    load = Load(site.machines)
+    load, local = Load(site.machines), 0
     with site.desk.thread() as thread:
         running = thread.submit(asyncio.run, load.run())
         try:
@@ -190,10 +191,12 @@ def test_twenty_changes_under_load_and_partitions(network: Network) -> None:
                 increments = load.increments
                 wait_until(lambda before=increments: running.done() or load.increments > before + 1, "a write")
                 print(step, [*site.replicas], f"{time.monotonic() - began:.1f} s", load.counts["replies"] - replies)
+                local += sum(site.desk.ask(machine, "INFO")["sub_lease_reads"] for machine, _ in site.replicas.values())
                 assert not running.done(), running.result()
                 assert not load.history.examples
         finally:
             load.ending.set()
         running.result()
     assert not load.history.examples
+    assert bool(local) == (reads == "everywhere")  # reads that followers answered themselves
     assert sum(load.history.floor.values()) > 100 * len(COURSE)  # acknowledged writes

@@ -1,6 +1,7 @@
 """`fastpaxos-live member`: lists and changes the members of a running cell, and passes on the mastership."""
 
 import json
+import re
 import sys
 from collections.abc import Sequence
 from contextlib import closing
@@ -13,7 +14,7 @@ from rich.table import Table
 
 from ..host.member_changes import Request
 from ..server.layout import PORT, Place, parse_places
-from ..server.settings import ROLES
+from ..server.settings import NAME, ROLES
 from ..text import Address, InputError, did_you_mean, escape, hide_passwords, parse_address, quoted
 from ..text.hosts import parse_endpoint, split_list
 from .choices import seconds_option
@@ -115,8 +116,11 @@ def check_usage(action: Action, items: Sequence[str], learner: bool, others: dic
         raise InputError("--learner is for `member add`")
     if others and len(placed) != 1:
         raise InputError("--peer and --admin need exactly one NAME=HOST[:PORT]")
-    for item in placed:
-        parse_places(item)
+    for item in items:
+        if item in placed:
+            parse_places(item)
+        elif not re.match(NAME, item):
+            raise InputError(f"{quoted(hide_passwords(item))} is not a name; `member list` shows those of the members")
     for text in others.values():
         parse_address(text)
 
@@ -134,7 +138,7 @@ def request_of(action: Action, items: Sequence[str], view: View, others: dict[st
         if "=" in item:
             placed.append(row_of(item, members.get(item.partition("=")[0]), [*members.values(), *placed]) | others)
         elif item not in members:
-            raise InputError(f"{quoted(hide_passwords(item))} is not a learner: give a new replica as NAME=HOST[:PORT]")
+            raise InputError(f"{quoted(item)} is not a learner: give a new replica as NAME=HOST[:PORT]")
     texts = tuple(" ".join([row["name"], *(str(parse_address(row[role])) for role in ROLES)]) for row in placed)
     if action is Action.MOVE:
         return Request(move=texts)
@@ -168,12 +172,12 @@ def change(cell: Remote, request: Request, wait_s: float) -> View:
     if request.dry_run or not request.promote:
         return cell.change(request, patience_s)
     cell.change(request._replace(dry_run=True), patience_s)  # what is refused in the end must not leave learners
-    view = cell.change(Request(add=request.add), patience_s)
+    view = cell.change(Request(add=request.add), patience_s) if request.add else cell.repeat(cell.master, patience_s)
     for step in join_steps(view, [row for row in learners(view, request) if not row["connected"]]):
         print(escape(step), file=sys.stderr, flush=True)
 
     def attempt() -> View:
-        late = [text for row in learners(cell.master(), request) if (text := lateness(row))]
+        late = [text for row in learners(cell.master(), request) if (text := lateness(cell, row))]
         if late:
             raise NotYet("; ".join(late))
         return cell.change(request._replace(add=()), patience_s)
@@ -188,13 +192,17 @@ def learners(view: View, request: Request) -> list[Row]:
     return [row for row in view["members"] if row["name"] in request.promote and row["standing"] == "learner"]
 
 
-def lateness(row: Row) -> str:
+def lateness(cell: Remote, row: Row) -> str:
     """Return why a learner can't vote yet, or ""."""
     if not row["connected"]:
         return f"{row['name']} is not connected at {row['peer']}"
     if row["behind"] is None:
         return f"{row['name']} has not answered yet"
-    return f"{row['name']} is {row['behind']} instances behind" if row["behind"] > NEAR_INSTANCES else ""
+    if row["behind"] <= NEAR_INSTANCES:
+        return ""
+    reason = cell.why_not_ready(row["client"])  # the master sees no progress during a snapshot, or on a full disk
+    own = f" ({reason})" if reason and "instances behind" not in reason else ""
+    return f"{row['name']} is {row['behind']} instances behind{own}"
 
 
 def transfer(cell: Remote, name: str | None, dry_run: bool) -> View:
@@ -243,8 +251,8 @@ def client_of(view: View) -> str:
 def join_steps(view: View, rows: Sequence[Row]) -> list[str]:
     secret = " --secret-file FILE" if view["has_secret"] else ""
     return [
-        f"on {parse_address(row['peer']).host}, run `fastpaxos-live serve --join {client_of(view)} "
-        f"--name {row['name']} --data DIRECTORY{secret}`"
+        f"unless {row['name']} runs, start it on {parse_address(row['peer']).host}: `fastpaxos-live serve --join "
+        f"{client_of(view)} --name {row['name']} --data DIRECTORY{secret}`"
         for row in rows
     ]  # fmt: skip
 

@@ -97,6 +97,10 @@ class Remote:
             raise NotYet(f"the master {master['name']} does not serve at {master['client']}")
         raise NotYet("the cell has no master; `fastpaxos-live status` shows why")
 
+    def why_not_ready(self, client: str) -> str:
+        """Return what the member with that client address says of itself, if it answers."""
+        return str((self._quick.ask(parse_address(client)) or {}).get("not_ready_reason", ""))
+
     def send(self, *words: str | int) -> Any:
         """Send a request to the replica whose view was returned last, and return the reply. Raises CommandFailed."""
         try:
