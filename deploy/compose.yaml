@@ -21,27 +21,27 @@ x-replica: &replica
     start_period: 10m
 
 services:
-  # Runs only when it is named. It draws the cell's id and secret, which stay in the volume `cell`.
+  # Runs only when it is named. It draws the cell's id, secret and password, which stay in the volume `cell`.
   init:
     <<: *container
     profiles: [init]
     command: [init, --out, /etc/fastpaxos, --data, /var/lib/fastpaxos, r1=r1, r2=r2, r3=r3]
     volumes: ["cell:/etc/fastpaxos"]
-  # Clients are not authenticated, so the ports are published to this machine only.
+  # Nothing is encrypted, so the ports are published to this machine only. The password's variable is for `exec`.
   # /tmp is for the copy that `backup` checks before it writes to a pipe; a tmpfs would count as memory.
   r1:
     <<: *replica
-    environment: {FASTPAXOS_NAME: r1}
+    environment: {FASTPAXOS_NAME: r1, FASTPAXOS_PASSWORD_FILE: /etc/fastpaxos/password}
     ports: ["127.0.0.1:7001:7001"]
     volumes: ["cell:/etc/fastpaxos:ro", "r1:/var/lib/fastpaxos", /tmp]
   r2:
     <<: *replica
-    environment: {FASTPAXOS_NAME: r2}
+    environment: {FASTPAXOS_NAME: r2, FASTPAXOS_PASSWORD_FILE: /etc/fastpaxos/password}
     ports: ["127.0.0.1:7002:7001"]
     volumes: ["cell:/etc/fastpaxos:ro", "r2:/var/lib/fastpaxos", /tmp]
   r3:
     <<: *replica
-    environment: {FASTPAXOS_NAME: r3}
+    environment: {FASTPAXOS_NAME: r3, FASTPAXOS_PASSWORD_FILE: /etc/fastpaxos/password}
     ports: ["127.0.0.1:7003:7001"]
     volumes: ["cell:/etc/fastpaxos:ro", "r3:/var/lib/fastpaxos", /tmp]
 

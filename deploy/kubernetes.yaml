@@ -84,6 +84,8 @@ spec:
             - name: FASTPAXOS_NAME
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
+            # For the tools in `kubectl exec`.
+            - {name: FASTPAXOS_PASSWORD_FILE, value: /etc/fastpaxos/password}
           ports:
             - {name: client, containerPort: 7001}
             - {name: peer, containerPort: 8001}

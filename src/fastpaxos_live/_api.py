@@ -54,6 +54,7 @@ class Config(TypedDict, total=False):
     apply_work_max: int  # `apply_work` in a turn after which peers' entries wait (absent: APPLY_WORK_MAX)
     replay_work_max: int  # `apply_work` after which `feed_log` returns, though more groups follow (absent or 0: never)
     fetch_bytes: int  # of the log in one read for catch-up (absent: FETCH_BYTES)
+    login: int  # of the default user with the replica's `requirepass` (absent: LOGIN_ANONYMOUS, no password)
     level_max: int  # the highest level that the replica supports; less than LEVEL_MAX acts as an older program
     # The level that its directory has recorded. Absent: the driver ignores `level_wanted`, and a new cell stays at 1.
     level_stored: int
@@ -266,6 +267,19 @@ class Complaint(NamedTuple):
 class Call(NamedTuple):
     conn: int
     arguments: list[bytes]
+
+
+class Denial(NamedTuple):
+    """A request that its user may not make."""
+
+    conn: int  # or FORWARDED
+    user: int  # its id
+    reason: int  # DENIED_COMMAND or DENIED_KEY
+    command: str
+    key: bytes  # at most DENIAL_BYTES_MAX of it
+    database: int
+    in_multi: bool
+    age_us: int
 
 
 class ClientInfo(NamedTuple):
@@ -689,6 +703,21 @@ class ReplicaDriver(LogInterface, Protocol):
         `redirect`: the client asked for redirects (CLUSTER, READONLY). `readonly`: its reads are answered all the same
         (READONLY).
         """
+
+    def set_login(self, conn: int, login: int, packs: bool = False) -> None:
+        """Give a connection a login (spec/rights.py); a new one has LOGIN_ANONYMOUS. No request may be under way.
+
+        `packs`: it is the driver's own, and may send packed transactions as peers do.
+        """
+
+    def users(self) -> bytes:
+        """Return the table of users in force; nothing if the log has had none."""
+
+    def users_revision(self) -> int:
+        """Return the revision of that table, or 0."""
+
+    def drain_denials(self) -> list[Denial]:
+        """Return the requests that were refused for their user since the last call, at most the last DENIALS_MAX."""
 
     def mute_client(self, conn: int, how: int) -> None:
         """Execute CLIENT REPLY for a connection, from the reply to its current call on.

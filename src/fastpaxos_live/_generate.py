@@ -49,9 +49,13 @@ def _commands() -> str:
         arity, (encoder, opcode, flags, arg) = command.dispatched()
         row = f"{arity}, resp_{encoder}, {opcode}, {flags}, {arg}, {NUMBERS.get(name, UNCOUNTED)}"
         lines.append(f'    resp_command(b"{name.upper()}", {row})')
+        own = command.in_core()
+        needs = (own.category_bits() | command.category_bits(), *own.keys, *own.key_uses(), bool(command.subcommands))
+        lines.append(f'    resp_rights(b"{name.upper()}", {", ".join(map(str, needs))})')
     lines += ["", "", "resp_table()"]
     lines += [f"db_level_of[{opcode}] = {level}" for opcode, level in operations.LEVELS.items()]
-    lines += ["resp_note_kinds()"]
+    setuser = next(sub for sub in COMMANDS["acl"].subcommands if sub.name == "acl|setuser")
+    lines += ["resp_note_kinds()", f"resp_users_categories = {setuser.category_bits()}"]
     for role, names in operations.FUNCTIONS.items():
         lines += [f"db_{role}_of[{opcode}] = db_{role}_{name}" for opcode, name in names.items()]
     return "\n".join(lines) + "\n"

@@ -211,7 +211,8 @@ class Cell:
     `core` is "cython" or "python", and `fsync` the cell's policy. `limits` and `lease` become the tables of these names
     in the configuration. `env` adds variables to the environment of single replicas, by id. `with_parent` ends the
     replicas with the thread that started them, even if that is killed. `secret` says whether the cell has a secret.
-    `restarts` lets a replica restart itself, as after a peer's snapshot; otherwise it exits with code 75.
+    `restarts` lets a replica restart itself, as after a peer's snapshot; otherwise it exits with code 75. `password` is
+    the replicas' `requirepass`, which `client` sends.
 
     A second Cell on the same directory continues with the data, on other ports. On leaving the context the processes
     are killed; if an exception is the cause, the end of their output is printed.
@@ -230,7 +231,10 @@ class Cell:
         secret: bool = True,
         restarts: bool = False,
         reads: str = "lease",
+        password: str | None = None,
     ) -> None:
+        self.password = password
+        self._environ = _inherited() | ({"FASTPAXOS_REQUIREPASS": password} if password else {})
         self.directory = Path(directory).absolute()  # a configuration takes paths as relative to its own directory
         self.ids = range(1, replicas + 1)
         self.core = core
@@ -298,7 +302,7 @@ class Cell:
                     stdin=subprocess.DEVNULL,
                     stdout=log,
                     stderr=log,
-                    env={**_inherited(), "FASTPAXOS_RESTART": str(self._restarts), **self._env.get(i, {})},
+                    env={**self._environ, "FASTPAXOS_RESTART": str(self._restarts), **self._env.get(i, {})},
                 )
 
     def kill(self, *ids: int) -> None:
@@ -401,7 +405,7 @@ class Cell:
         its message if it fails.
         """
         command = [*PROGRAM, "member", action, self.addresses(), "--json", f"--wait={WAIT_S}", *words]
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, env=_inherited())
+        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, env=self._environ)
         if done.returncode:
             raise AssertionError(done.stderr)
         result: dict[str, Any] = json.loads(done.stdout)
@@ -413,7 +417,7 @@ class Cell:
 
     def client(self, i: int, **options: Any) -> redis.Redis:
         """Return a redis-py client of replica i; see `connect`."""
-        return connect(self.ports[i], **options)
+        return connect(self.ports[i], **{"password": self.password, **options})
 
     def info(self, i: int) -> dict[str, Any]:
         """Return INFO of replica i."""

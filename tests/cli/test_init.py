@@ -31,13 +31,20 @@ def test_three_machines(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> N
     cell = init("a=db1", "b=db2", "c=10.0.0.3:6379")
     assert [each.text() for each in cell.replicas] == [
         "a db1:7001 db1:8001 db1:9001", "b db2:7001 db2:8001 db2:9001", "c 10.0.0.3:6379 10.0.0.3:7379 10.0.0.3:8379"]
-    assert (cell.bootstrap, cell.insecure, cell.replica("b").data) == ("all", True, tmp_path / "cell/data-b")
-    assert sorted(files()) == ["cell", "cell/cell.toml", "cell/secret"]
-    assert stat.S_IMODE(os.stat("cell/secret").st_mode) == 0o600
+    assert (cell.bootstrap, cell.insecure, cell.replica("b").data) == ("all", False, tmp_path / "cell/data-b")
+    assert sorted(files()) == ["cell", "cell/cell.toml", "cell/password", "cell/secret"]
+    assert {stat.S_IMODE(os.stat(f"cell/{name}").st_mode) for name in ("secret", "password")} == {0o600}
     out, err = capsys.readouterr()
     assert "fastpaxos-live serve --config cell/cell.toml --name b --new   # on db2\n" in out
-    assert "insecure = true" in err
-    assert Path("cell/secret").read_text().strip() not in out + err
+    assert "FASTPAXOS_PASSWORD_FILE=cell/password fastpaxos-live status" in out and "nothing is encrypted" in err
+    secret, password = (Path(f"cell/{name}").read_text().strip() for name in ("secret", "password"))
+    assert secret != password and secret not in out + err and password not in out + err
+
+
+def test_without_a_password_it_is_insecure(capsys: pytest.CaptureFixture[str]) -> None:
+    cell = init("a=db1", "--no-password")
+    assert cell.insecure and cell.password_file is None and "cell/password" not in files()
+    assert "insecure = true" in capsys.readouterr().err
 
 
 def test_one_machine_stays_on_loopback(capsys: pytest.CaptureFixture[str]) -> None:
@@ -124,7 +131,7 @@ def test_it_never_overwrites(capsys: pytest.CaptureFixture[str]) -> None:
         assert files() == before
 
 
-@pytest.mark.parametrize("failing", range(5))
+@pytest.mark.parametrize("failing", range(7))
 def test_a_failure_of_the_disk_leaves_nothing(failing: int, monkeypatch: pytest.MonkeyPatch) -> None:
     calls = iter(range(100))
 

@@ -25,6 +25,7 @@ class Machines:
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
         written = subprocess.check_output(command("init", "--out", "cell", "--json", *self.places), cwd=root)
         self.said = json.loads(written)
+        self.password = (root / "cell/password").read_text().strip()
         for name in NAMES:
             self.install(name)
 
@@ -39,7 +40,8 @@ class Machines:
             "REPLICAS": ",".join(self.places), "CELL_ID": self.said["id"], "NAME": name, "DATA": f"cell/data-{name}",
             "SECRET": (self.root / "cell/secret").read_text(),
         }  # fmt: skip
-        return {**os.environ, **{f"FASTPAXOS_{key}": value for key, value in values.items() if not self.with_file}}
+        values = {"PASSWORD_FILE": "cell/password"} if self.with_file else values | {"REQUIREPASS": self.password}
+        return {**os.environ, **{f"FASTPAXOS_{key}": value for key, value in values.items()}}
 
     def own(self, name: str) -> list[str]:
         return ["--config", "cell/cell.toml", "--name", name] if self.with_file else []
@@ -62,12 +64,12 @@ class Machines:
     def expect(self, value: bytes) -> None:
         """Wait until each replica votes, and check the first value that it reads."""
         for name, port in self.ports.items():
-            with connect(port) as client:
+            with connect(port, password=self.password) as client:
                 assert wait_until(lambda client=client: [client.get("key")], f"{name} to answer") == [value]
         self.run("a", "status", f"127.0.0.1:{self.ports['a']}", "--check", "--wait", WAIT_S / 2)
 
     def set(self, value: bytes) -> None:
-        with connect(self.ports["a"]) as client:
+        with connect(self.ports["a"], password=self.password) as client:
             wait_until(lambda: client.set("key", value), "a write")
 
 

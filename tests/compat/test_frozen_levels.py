@@ -16,7 +16,7 @@ from tests.core.store.probes import KINDS, SEED, T
 from xxhash import xxh64_hexdigest
 
 from fastpaxos_live.codec.ops import op_code, op_parts
-from fastpaxos_live.spec import formats, operations
+from fastpaxos_live.spec import formats, operations, rights
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.limits import VALUE_BYTES_MAX
 from fastpaxos_live.spec.numbering import LATER, NUMBERS
@@ -93,7 +93,9 @@ def opcodes(case: str) -> set[int]:
 
 def tables(level: int) -> dict[str, dict[str, object]]:
     """Return the tables of a level. Frames, layouts and constants name none: these are those of the highest one."""
-    layouts = {name: one for name, one in vars(formats).items() if isinstance(one, type) and name != "Struct"}
+    named = vars(formats) | vars(rights)
+    layouts = {name: one for name, one in named.items() if isinstance(one, type) and name != "Struct"}
+    of_users = {name: one for name, one in vars(rights).items() if name.startswith(("LOGIN_", "RULE_", "KEY"))}
     return {
         "opcodes": {name: code for code, name in operations.NAMES.items() if operations.LEVELS[code] <= level},
         "commands": {name: number for name, number in NUMBERS.items() if LATER.get(name, 1) <= level},
@@ -102,7 +104,7 @@ def tables(level: int) -> dict[str, dict[str, object]]:
         "constants": {
             name: value for name, value in vars(operations).items()
             if type(value) is int and not name.startswith(("OP_", "COST_", "WATCHED_"))
-        },
+        } | of_users | {f"@{name}": bit for bit, name in enumerate(rights.CATEGORIES)},
     }
 
 
@@ -135,4 +137,5 @@ def test_the_effects_of_a_level_stay(kind: str, level: int) -> None:
 def test_the_record_has_each_case_and_each_write() -> None:
     assert list(recorded(LEVEL_MAX)["effects"]) == CASES
     missing = operations.WRITES - set().union(*(opcodes(case) for case in CASES if " * " not in case))
+    missing -= {operations.OP_USERS}  # no request encodes it, and it only stores its item
     assert not [operations.NAMES[code] for code in missing], "add a case"

@@ -92,6 +92,7 @@ class Machine:
 
     def __init__(self, name: str, address: str, pid: int, log: Path) -> None:
         self.name, self.address, self.pid, self.log = name, address, pid, log
+        self.exports = ""  # the lines with `export` that its operator has typed
 
     def path(self, path: str) -> Path:
         """Return where this process finds a file of the machine."""
@@ -177,7 +178,9 @@ class Machine:
 
 def client(to: Machine) -> redis.Redis:
     """Return a client that does not retry; it must connect from a machine's `thread`."""
-    return redis.Redis(to.address, CLIENT_PORT, socket_timeout=WAIT_S, retry=Retry(NoBackoff(), 0))
+    files = [to.path("/etc/fastpaxos/password"), *to.path("/home").glob("*/cell/password")]
+    password = next((file.read_text().strip() for file in files if file.exists()), None)
+    return redis.Redis(to.address, CLIENT_PORT, password=password, socket_timeout=WAIT_S, retry=Retry(NoBackoff(), 0))
 
 
 def innermost(process: subprocess.Popen) -> int:

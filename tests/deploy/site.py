@@ -36,6 +36,10 @@ def type_line(machine: Machine, line: str, **how: object) -> str:
             return machine.run(f"setpriv --reuid={user} --regid={user} --clear-groups {line} < {source}", cwd=HOME)
     elif line.startswith("sudo "):
         user, line = "root", line.removeprefix("sudo ")
+    elif line.startswith("export "):
+        machine.exports += f"{line}\n"
+    else:
+        line = machine.exports + line
     return machine.run(line, user=user, cwd=HOME, **how)
 
 

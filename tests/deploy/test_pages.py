@@ -21,6 +21,7 @@ from fastpaxos_live.testing import wait_until
 pytestmark = pytest.mark.long
 
 DATA = "/var/lib/fastpaxos"
+PASSWORD = "/etc/fastpaxos/password"
 BACKUPS = "/var/backups/fastpaxos"
 
 
@@ -63,7 +64,7 @@ def test_two_commands_make_a_cell_and_the_same_line_replaces_a_disk(network: Net
         stop(site.foreground[name], signal.SIGKILL)
         machine.run(f"rm -r cell/data-{name}", user=USER, cwd=HOME)
         site.type(name, start[-1])
-        site.follow(use[:1])
+        site.follow(use[:2])
         site.write(f"after {name}")
     site.check_written()
     assert [stop(process) for process in site.foreground.values()] == [0, 0, 0]
@@ -85,7 +86,9 @@ def test_two_lost_disks_do_not_make_an_empty_store(site: Site) -> None:
                 site.ask(name, "GET", "first")
             assert site.outsider.get(site.machines[name], "/readyz") == 503
             assert site.outsider.get(site.machines[name], "/livez") == 200
-        assert site.machines["db1"].attempt("fastpaxos-live status --check db1:7001".split()).returncode == 1
+        assert site.machines["db1"].attempt(
+            "fastpaxos-live status --check db1:7001".split(), env={"FASTPAXOS_PASSWORD_FILE": PASSWORD},
+        ).returncode == 1
 
     site.services["db3"].stop()
     for name in ("db1", "db2"):

@@ -104,13 +104,13 @@ MUTANTS = (
     ),
     Mutant(
         "end all sessions with FLUSHALL", "reference/store/databases",
-        "            if number != SESSIONS_AT:\n                store.clear()\n", "            store.clear()\n",
+        "            if number < DATABASES_MAX:\n                store.clear()\n", "            store.clear()\n",
         "sessions",
     ),
     Mutant(
         "load snapshots without sessions", "reference/store/databases",
         "self.of(database).load(chunk, count, version)",
-        "self.of(database).load(chunk, count, version) if database != SESSIONS_AT else None",
+        "self.of(database).load(chunk, count, version) if database < DATABASES_MAX else None",
         "sessions",
     ),
 )

@@ -37,6 +37,9 @@ class Replica:
             raise self.now
         return self.now
 
+    def users_revision(self) -> int:
+        return 0
+
     def lacks(self) -> list[int]:
         return []
 

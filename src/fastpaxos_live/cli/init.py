@@ -1,4 +1,4 @@
-"""`fastpaxos-live init`: the configuration and the secret of a new cell."""
+"""`fastpaxos-live init`: the configuration, the secret and the password of a new cell."""
 
 import json
 import os
@@ -12,21 +12,25 @@ from typing import Annotated, Any
 import tomli_w
 import typer
 
+from ..server.access.password import read_password
 from ..server.access.secret import make_secret, read_secret
 from ..server.config import CellConfig, ConfigError, parse_cell_id, parse_config, parse_fsync, parse_listen
 from ..server.layout import PORT, Place, parse_places
 from ..server.settings import NAME
 from ..text import escape, quoted
 from ..text.hosts import is_loopback
+from ..text.passwords import PASSWORD
 from .errors import CommandFailed
 from .files import sync
 from .local import CONFIG, DRAFT, RESTORED, SECRET, cell_id_text, lock_directory, write
 
+PASSWORD_FILE = "password"
 PRIVILEGED_BELOW = 1024  # ports that Linux lets only root bind, by default
 HEAD = "# Written by `fastpaxos-live init`, and the same on every machine. docs/configuration.md has all settings.\n"
 COMMENTS = {
     "id": "files and peers of another cell are refused",
     "secret": "a file; relative paths start at this file's directory",
+    "requirepass_file": "the password of the default user",
     "bootstrap": "only all replicas together found the cell, so `serve --new` is safe at every start",
     "insecure": "no passwords and no encryption: whoever reaches the ports can read and write all data",
 }
@@ -35,7 +39,7 @@ COMMENTS = {
 def init(
     replicas: Annotated[list[str], typer.Argument(
         metavar="NAME=HOST[:PORT]...", help="Each replica, and the address at which clients and peers reach it.")],
-    out: Annotated[Path, typer.Option(metavar="DIR", help="Where to write cell.toml and secret; made if missing.")],
+    out: Annotated[Path, typer.Option(metavar="DIR", help="Where to write the files; made if missing.")],
     cell: Annotated[str, typer.Option(metavar="NAME", help="The cell's name.")] = "fastpaxos",
     data: Annotated[str | None, typer.Option(
         metavar="PATH", help="The data directory on each machine; replicas that share one get PATH/NAME. A relative "
@@ -45,9 +49,11 @@ def init(
         metavar="HOSTS", help="Where replicas listen; '*' is all interfaces, for NAT and containers.")] = "auto",
     cell_id: Annotated[str | None, typer.Option(
         "--id", metavar="HEX", help="The cell's id, to restore its backup. Default: a random one.")] = None,
+    no_password: Annotated[bool, typer.Option(
+        "--no-password", help="Let whoever reaches the ports read and write all data.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
-    """Write the configuration and the secret of a new cell, and print how to start it.
+    """Write the configuration, the secret and the password of a new cell, and print how to start it.
 
     PORT is for clients: 7001 by default, or the next free one for more replicas on a host. Peer ports are 1000 higher
     and admin ports 2000. No file is overwritten.
@@ -55,9 +61,9 @@ def init(
     places = parse_places(" ".join(replicas))
     check_hosts(places)
     rows = [place.row() | {"data": data_of(place, places, data)} for place in places]
-    text = commented(cell_table(places, cell, cell_id, fsync, listen), rows)
+    text = commented(cell_table(places, cell, cell_id, fsync, listen, no_password=no_password), rows)
     config = parse_config(text, out / CONFIG)
-    warnings = warnings_of(config, has_secret=create(out, text))
+    warnings = warnings_of(config, kept=create(out, text, config))
     said = describe(config, out, warnings, [row["data"] for row in rows])
     if as_json:
         print(json.dumps(said, indent=2))
@@ -79,7 +85,9 @@ def check_hosts(places: list[Place]) -> None:
             "the name or address by which the other machines know it")
 
 
-def cell_table(places: list[Place], name: str, cell_id: str | None, fsync: str, listen: str) -> dict[str, Any]:
+def cell_table(
+    places: list[Place], name: str, cell_id: str | None, fsync: str, listen: str, *, no_password: bool
+) -> dict[str, Any]:
     """Return the table `[cell]`. Raises ConfigError, which names the option."""
     if not re.match(NAME, name):
         raise ConfigError(f"--cell {quoted(name)}: a name has 1 to 64 letters, digits, `.`, `_`, `-`")
@@ -89,12 +97,13 @@ def cell_table(places: list[Place], name: str, cell_id: str | None, fsync: str, 
         raise ConfigError("--id: expected 1 to 16 hexadecimal digits, not all 0") from None
     bound = [address.host for address in parse_listen(listen, PORT, "--listen", with_ports=False)]
     table: dict[str, Any] = {
-        "name": name, "id": cell_id_text(number), "secret": SECRET, "bootstrap": "all",
+        "name": name, "id": cell_id_text(number), "secret": SECRET,
+        **({} if no_password else {"requirepass_file": PASSWORD_FILE}), "bootstrap": "all",
         "fsync": str(parse_fsync(fsync.strip().lower())),
     }  # fmt: skip
     if bound:
         table["listen"] = ", ".join(bound)
-    if not all(map(is_loopback, bound or [place.host for place in places])):
+    if no_password and not all(map(is_loopback, bound or [place.host for place in places])):
         table["insecure"] = True
     return table
 
@@ -107,7 +116,7 @@ def data_of(place: Place, places: list[Place], data: str | None) -> str:
         raise ConfigError(f"--data {quoted(data)}: expected the name of a directory")
     shares = sum(other.machine == place.machine for other in places) > 1
     path = os.path.normpath(os.path.join(data, place.name) if shares else data)
-    if path in (".", CONFIG, SECRET):
+    if path in (".", CONFIG, SECRET, PASSWORD_FILE):
         raise ConfigError(f"--data {quoted(data)}: a replica needs a directory of its own, without the cell's files")
     return path
 
@@ -123,10 +132,10 @@ def commented(cell: dict[str, Any], rows: list[dict[str, str]]) -> str:
     return "\n".join(lines)
 
 
-def create(out: Path, text: str) -> bool:
-    """Write both files or neither; return whether the secret was there already. Raises CommandFailed, ConfigError.
+def create(out: Path, text: str, config: CellConfig) -> list[str]:
+    """Write all files or none; return the names of those that were there already. Raises CommandFailed, ConfigError.
 
-    The configuration comes last: after a crash there is at most a secret, which the next attempt uses.
+    The configuration comes last: after a crash there are at most the others, which the next attempt uses.
     """
     if out.exists() and not out.is_dir():
         raise CommandFailed(f"{out} is not a directory: --out names the one for {CONFIG} and {SECRET}")
@@ -138,10 +147,15 @@ def create(out: Path, text: str) -> bool:
                 raise CommandFailed(f"{out / name} exists, and is never overwritten: choose another --out")
         if is_new:
             undo.callback(remove, out)
-        if not (has_secret := os.path.lexists(out / SECRET)):
-            undo.callback(remove, out / SECRET)
-            make_secret(out / SECRET)
+        kept = []
+        for name in (SECRET, PASSWORD_FILE) if config.password_file else (SECRET,):
+            if os.path.lexists(out / name):
+                kept.append(name)
+            else:
+                undo.callback(remove, out / name)
+                make_secret(out / name)  # a password has the same form
         read_secret(out / SECRET)
+        read_password(config)
         undo.callback(remove, out / CONFIG)
         try:
             write(out / CONFIG, text)
@@ -150,7 +164,7 @@ def create(out: Path, text: str) -> bool:
         except OSError as error:
             raise CommandFailed(f"{out / CONFIG}: {error.strerror}") from None
         undo.pop_all()
-    return has_secret
+    return kept
 
 
 def remove(path: Path) -> None:
@@ -159,21 +173,22 @@ def remove(path: Path) -> None:
         path.rmdir() if path.is_dir() else path.unlink()
 
 
-def warnings_of(config: CellConfig, *, has_secret: bool) -> list[str]:
+def warnings_of(config: CellConfig, *, kept: list[str]) -> list[str]:
     """Return what the operator should know before the first start."""
     warnings, size = [], len(config.replicas)
     if config.insecure:
         warnings.append(
             "other machines can reach this cell (insecure = true), and it has no passwords and no encryption: whoever "
             "reaches its ports can read and write all data. Keep them on a private network.")
+    elif not all(is_loopback(replica.client.host) for replica in config.replicas):
+        warnings.append("nothing is encrypted, passwords included: keep the cell's ports on a private network.")
     if size % 2 == 0:
         warnings.append(
             f"{size} replicas tolerate no more failures than {size - 1}, since a majority is {config.quorum}: "
             f"{size + 1} tolerate one more.")
     if (port := min(replica.client.port for replica in config.replicas)) < PRIVILEGED_BELOW:
         warnings.append(f"only root, or a process with CAP_NET_BIND_SERVICE, may listen on port {port}.")
-    if has_secret:
-        warnings.append(f"{config.secret} was there already, and is this cell's secret.")
+    warnings += [f"{config.path.with_name(name)} was there already, and is this cell's {name}." for name in kept]
     return warnings
 
 
@@ -190,13 +205,14 @@ def describe(config: CellConfig, out: Path, warnings: list[str], data: list[str]
     return {
         "config": str(out / CONFIG), "secret": str(out / SECRET), "cell": config.name, "id": cell_id_text(config.id),
         "insecure": config.insecure, "failures_tolerated": len(replicas) - config.quorum, "warnings": warnings,
-        "replicas": replicas,
+        "password_file": config.password_file and str(out / PASSWORD_FILE), "replicas": replicas,
     }  # fmt: skip
 
 
 def instructions(said: dict[str, Any], places: list[Place], out: Path) -> list[str]:
     """Return the lines that say what to do next."""
-    lines = [f"Wrote {said['config']} and {said['secret']}.", ""]
+    *names, last = filter(None, (said["config"], said["secret"], said["password_file"]))
+    lines = [f"Wrote {', '.join(names)} and {last}.", ""]
     if all(is_loopback(place.host) for place in places):
         lines.append("Run each replica, with the same line at every start:")
     else:
@@ -205,4 +221,6 @@ def instructions(said: dict[str, Any], places: list[Place], out: Path) -> list[s
     width = max(map(len, commands))
     lines += [f"  {line:<{width}}   # on {place.host}" for line, place in zip(commands, places, strict=True)]
     status = shlex.join(["fastpaxos-live", "status", said["replicas"][0]["client"]])
+    if said["password_file"]:
+        status = f"{PASSWORD}_FILE={shlex.quote(said['password_file'])} {status}"
     return [*lines, "", f"The cell begins once all its replicas run. `{status}` shows it."]

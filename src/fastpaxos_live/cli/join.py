@@ -21,6 +21,7 @@ from ..disk.names import JOINED, is_data
 from ..host.member_changes import Request
 from ..peers.handshake import Refused, handshake_key
 from ..peers.seats import Membership, Seat, membership_of, seat_of
+from ..server.access.password import read_password
 from ..server.access.secret import cell_secret
 from ..server.config import CellConfig, ConfigError, parse_cell_id, parse_path, read_tables
 from ..server.environment import NO_FILE, REPLICAS, VARIABLES, load_settings, settings_of, variables
@@ -46,6 +47,7 @@ class Told(NamedTuple):
 
     settings: dict[str, Any]  # the tables of a configuration, without the replicas
     has_secret: bool
+    has_password: bool
     replicas: list[str]  # name and addresses of each
     members: dict[str, str]  # as `membership_lines`
 
@@ -161,6 +163,8 @@ class Join:
             raise ConfigError(f"the configuration is for cell {cell.id:#x}, and --join names cell {cell_id:#x}")
         if told.has_secret and cell.secret is None and cell.secret_value is None:
             raise ConfigError("the cell has a secret: copy it from another replica, and name it with --secret-file")
+        if read_password(cell) is None and told.has_password:
+            raise ConfigError("the cell has a password: give this replica the same, with FASTPAXOS_REQUIREPASS_FILE")
         return cell
 
     def _described(self, told: Told, own: Seat) -> CellConfig:

@@ -56,15 +56,19 @@ class Asker:
         self._connections: dict[Address, redis.Redis] = {}
         self._pool = ThreadPoolExecutor(REPLICAS_MAX + 1, thread_name_prefix="ask")  # and one for `begin`
         self._errors: dict[Address, str] = {}  # why the last query there failed
+        self._refusals: dict[Address, str] = {}  # the same, if that was the user
 
     def ask(self, address: Address) -> Info | None:
         """Return INFO of the replica at that address; None if it does not answer."""
         connection = self.connection(address)
+        self._refusals.pop(address, None)
         try:
             info = connection.info()
         except Exception as error:  # redis-py fails in many ways on the replies of other services
             connection.close()
             self._errors[address] = trouble_text(error)
+            if refusal := refusal_of(error):
+                self._refusals[address] = refusal
             return None
         if "replica_role" not in info:
             self._errors[address] = "not a fastpaxos-live replica"
@@ -92,6 +96,10 @@ class Asker:
         """Return the message for addresses at which `ask` has failed, with the causes."""
         causes = dict.fromkeys(self._errors[address] for address in addresses)
         return f"no replica answers at {','.join(map(str, addresses))}: {', '.join(causes)}"
+
+    def refusals(self) -> list[str]:
+        """Return a line for each replica that has refused the user at the last query."""
+        return [f"{address} refuses the user: {why}" for address, why in sorted(self._refusals.items())]
 
     def ask_member(self, member: Member) -> Info | None:
         """Do the same as `ask`. If the replica is at its client limit, return the fields that its admin HTTP has."""

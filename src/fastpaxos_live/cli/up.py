@@ -17,6 +17,8 @@ import typer
 from rich.live import Live
 
 from ..host.exits import AGAIN, STAY_DOWN
+from ..login import Login
+from ..server.access.password import read_password
 from ..server.config import CellConfig, parse_fsync
 from ..server.environment import ignored_by_up, local_environment
 from ..server.members import on_this_machine
@@ -288,7 +290,8 @@ class Supervisor:
         self.console = output()
         self.live = live
         self.is_new = is_new  # then it is ready only with the highest level, which its first master proposes
-        self.asker = Asker(ASK_TIMEOUT_S)
+        password = read_password(cell)
+        self.asker = Asker(ASK_TIMEOUT_S, Login(password=password) if password or is_new else None)
         self.children = [Child(cell.path, replica.name, directory, core) for replica in cell.replicas]
         self.follow()
         self.ready = False
@@ -376,6 +379,7 @@ class Supervisor:
                 child.answers()
         result = report(self.cell.name, self.members, infos)
         result["problems"] += [child.problem for child in self.children if child.problem and child.name in by_name]
+        result["problems"] += self.asker.refusals()
         return result
 
     def supervise(self) -> None:

@@ -87,7 +87,7 @@ class Entry(NamedTuple):
     key: bytes
     value: bytes
     deadline: int = 0  # ms since 1970, 0: none
-    database: int = 0  # SESSIONS_AT: it is a session
+    database: int = 0  # SESSIONS_AT: it is a session; USERS_AT: the table of users
     version: int = 0  # the write that changed it last, 0: unknown, or an early one
 
 
@@ -476,12 +476,12 @@ def data_in(directory: Directory, cell_id: int, handle: Handle) -> Iterator[byte
 def living(
     database: int, count: int, chunk: bytes, time_ms: int, version: int = ENTRIES_VERSION, *, sessions: bool = False
 ) -> Iterator[Entry]:
-    """Yield those of a chunk's keys that have not expired at that time, and `sessions` only on request.
+    """Yield those of a chunk's keys that have not expired at that time, `sessions` and users only on request.
 
     `version` is that of the section.
     """
     for key, value, deadline, _, changed in entries_of(chunk, count, version):
-        if (sessions or database != SESSIONS_AT) and not 0 < deadline <= time_ms:
+        if (sessions or database < SESSIONS_AT) and not 0 < deadline <= time_ms:
             yield Entry(key, value, deadline, database, changed)
 
 

@@ -22,6 +22,7 @@ from ..spec.limits import MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX, REQUEST_SLACK, SL
 from ..text import Address, InputError, did_you_mean, parse_address, parse_duration, read_text
 from ..text.hosts import ANY, is_loopback, is_unspecified, parse_endpoint, split_list
 from ..text.toml import CONFIDENTIAL, check_keys, convert, explain, read_toml
+from .access.gate import configured_login
 from .memory import SHARE, data_limit, memory_bytes
 from .settings import HOMES as HOMES
 from .settings import LEASE_MS_MAX as LEASE_MS_MAX
@@ -37,6 +38,11 @@ FILE_BYTES_MAX = 1 << 20  # of a configuration
 # shorter than the replicas' lease by the fastest one, or two masters could serve.
 DRIFT_PERMILLE = 25
 DIGITS = r"\s*(0x)?[0-9A-Fa-f]{32,}\s*"  # a secret in the place of the name of its file
+
+UNPROTECTED = (
+    "is open to other machines and there is no authentication; [cell] insecure = true allows it. To be safe, give the "
+    "cell both a password (requirepass_file) and a secret"
+)
 
 READS = {"lease": False, "quorum": True, "everywhere": False}
 REDIRECTS = {"auto": 0, "moved": 1, "forward": 2}
@@ -103,11 +109,18 @@ class CellConfig:
     secret_value: bytes | None = field(default=None, repr=False)  # from the environment, in place of a file
     secret_setting: str = "[cell] secret"  # what named the file, for errors
     is_managed: bool = False  # the replicas are those of the log: there may be learners, and gaps between the ids
+    password_file: Path | None = None  # absolute
+    password: bytes | None = field(default=None, repr=False)  # of the default user: from that file, or the environment
 
     def __post_init__(self) -> None:
         if isinstance(self.reads, Limits):  # the first release takes `limits` and `lease` in these two positions
             for name, value in {"limits": self.reads, "lease": self.align, "reads": "lease", "align": 64}.items():
                 object.__setattr__(self, name, value)
+
+    @property
+    def may_be_public(self) -> bool:
+        """Whether replicas may listen beyond loopback: both clients and peers are authenticated, or `insecure`."""
+        return self.insecure or bool((self.password_file or self.password) and (self.secret or self.secret_value))
 
     @property
     def quorum(self) -> int:
@@ -188,8 +201,10 @@ def parse_config(text: str, path: Path) -> CellConfig:
     return config_of(read_toml(text), path)
 
 
-def config_of(data: dict[str, Any], path: Path) -> CellConfig:
-    """Validate the tables of the file `path`. Raises ConfigError without the name of the file."""
+def config_of(
+    data: dict[str, Any], path: Path, secret: bytes | None = None, password: bytes | None = None
+) -> CellConfig:
+    """Validate the tables of the file `path`, with values from the environment. Raises ConfigError without its name."""
     check_keys(data, ["cell", "replica", "limits", "lease"], "the file", HOMES)
     cell = convert(data.get("cell", {}), _Cell, "[cell]", HOMES)
     rows = data.get("replica", [])
@@ -204,7 +219,9 @@ def config_of(data: dict[str, Any], path: Path) -> CellConfig:
                   for each in paths)
     replicas = tuple(parse_replica(row, number, base, lenient, cell.listen) for number, row in enumerate(rows, 1))
     check_distinct(replicas)
-    check_reachable(replicas, cell.insecure)
+    has_both = (secret or cell.secret) and (password or cell.requirepass_file)
+    check_reachable(replicas, cell.insecure or bool(has_both))
+    password_file = cell.requirepass_file
     lease = parse_lease(data.get("lease", {}))
     return CellConfig(
         path=path.absolute(),
@@ -221,6 +238,10 @@ def config_of(data: dict[str, Any], path: Path) -> CellConfig:
         lease=lease,
         bootstrap=cell.bootstrap,
         insecure=cell.insecure,
+        secret_value=secret,
+        password_file=None if password_file is None else parse_path(
+            password_file, "file", "[cell] requirepass_file", base),
+        password=password,
     )
 
 
@@ -335,7 +356,7 @@ def check_distinct(replicas: tuple[ReplicaConfig, ...]) -> None:
 
 
 def check_reachable(replicas: tuple[ReplicaConfig, ...], insecure: bool) -> None:
-    """Check that replicas listen on loopback unless `insecure` allows more, since clients aren't authenticated yet."""
+    """Check that replicas listen on loopback unless `insecure` allows more."""
     for replica in replicas:
         for key in ROLES:
             address: Address = getattr(replica, key)
@@ -346,10 +367,7 @@ def check_reachable(replicas: tuple[ReplicaConfig, ...], insecure: bool) -> None
                 )
             for bound in replica.listen.get(key, (address,)):
                 if not insecure and not is_loopback(bound.host):
-                    raise ConfigError(
-                        f"{key} of {replica.name!r}: {bound} is open to other machines and there is "
-                        "no authentication; [cell] insecure = true allows it"
-                    )
+                    raise ConfigError(f"{key} of {replica.name!r}: {bound} {UNPROTECTED}")
 
 
 def parse_lease(table: Any) -> Lease:
@@ -456,6 +474,7 @@ def replica_config(
         wait_master_us=cell.limits.wait_master_ms * 1000,
         write_timeout_us=cell.limits.write_timeout_ms * 1000,
         redirect=REDIRECTS[cell.redirect],
+        login=configured_login(cell.password),
         quorum_reads=READS[cell.reads],
         sub_leases=cell.reads == "everywhere",
     )

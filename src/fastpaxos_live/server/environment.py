@@ -16,6 +16,7 @@ import msgspec
 from msgspec.structs import FieldInfo
 
 from ..text import did_you_mean, parse_addresses, quoted
+from ..text.passwords import PASSWORD, REQUIREPASS, USER, password_of
 from ..text.toml import value_of_text
 from .access.secret import secret_of
 from .config import DIGITS, CellConfig, ConfigError, config_of, parse_path, read_tables
@@ -31,6 +32,7 @@ SECRET = "FASTPAXOS_SECRET"  # the digits themselves; as in most images, the nam
 OF_ANY_REPLICA = ("FASTPAXOS_CORE", "FASTPAXOS_LOG_LEVEL")
 OF_ONE_REPLICA = (
     CONFIG, NAME, "FASTPAXOS_NEW", "FASTPAXOS_RESTART", "FASTPAXOS_LOG_FORMAT", "FASTPAXOS_JOIN", "FASTPAXOS_ADDRESS")
+OF_TOOLS = (USER, PASSWORD, f"{PASSWORD}_FILE")
 # What Kubernetes and Docker's links define for a service or container whose name begins with "fastpaxos".
 LINKS = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?)\Z|\AFASTPAXOS_(\w+_)?ENV_")
 
@@ -61,7 +63,7 @@ class Setting(NamedTuple):
 
 SETTINGS = [Setting(title.strip("[]"), each) for title, kind in TABLES.items() for each in msgspec.structs.fields(kind)]
 VARIABLES = {variable: setting for setting in SETTINGS for variable in setting.variables}
-KNOWN = (*VARIABLES, REPLICAS, SECRET, *OF_ANY_REPLICA, *OF_ONE_REPLICA)
+KNOWN = (*VARIABLES, REPLICAS, SECRET, REQUIREPASS, *OF_ANY_REPLICA, *OF_ONE_REPLICA, *OF_TOOLS)
 
 
 def variables(environ: Mapping[str, str] = os.environ) -> dict[str, str]:
@@ -109,7 +111,7 @@ def local_environment(environ: Mapping[str, str] = os.environ) -> dict[str, str]
 
 def ignored_by_up(environ: Mapping[str, str] = os.environ) -> list[str]:
     """Return a warning for each variable that has no effect on a local cell."""
-    dropped = [name for name in variables(environ) if not _fits_any_cell(name)]
+    dropped = [name for name in variables(environ) if not _fits_any_cell(name) and name not in OF_TOOLS]
     return [f"{name} is ignored: it is for `serve`" for name in dropped] + misspelled_variables(environ)
 
 
@@ -131,13 +133,13 @@ def load_settings(path: Path | None, name: str, environ: Mapping[str, str] = os.
 def settings_of(tables: dict[str, Any], path: Path | None, name: str, environ: Mapping[str, str]) -> CellConfig:
     """Return the configuration in these tables, which come from that file, under the variables. Raises ConfigError."""
     overlay = _Overlay(tables, name, variables(environ))
-    secret = overlay.take_secret(environ)
+    secret, password = overlay.take_secret(environ), overlay.take_password(environ)
     try:
-        cell = config_of(tables, path or NO_FILE)
+        cell = config_of(tables, path or NO_FILE, secret, password)
     except ConfigError as error:
         raise ConfigError(overlay.explain(str(error), path)) from None
     cell.replica(name)
-    return replace(cell, secret_value=secret, secret_setting=overlay.source_of(cell.secret_setting))
+    return replace(cell, secret_setting=overlay.source_of(cell.secret_setting))
 
 
 def _require(given: dict[str, str]) -> None:
@@ -186,7 +188,7 @@ class _Overlay:
 
     def _put(self, setting: Setting, variable: str) -> None:
         text, key, rows = self._given[variable], setting.key, self._rows()
-        if key in ("data", "secret"):
+        if key in ("data", "secret", "requirepass_file"):
             if key == "secret" and re.fullmatch(DIGITS, text) and not os.path.lexists(text):
                 raise ConfigError(f"{variable} names a file, and does not hold the secret: {SECRET} does")
             what = "directory" if key == "data" else "file"
@@ -235,6 +237,20 @@ class _Overlay:
         if isinstance(cell, dict):
             cell.pop("secret", None)
         return secret
+
+    def take_password(self, environ: Mapping[str, str]) -> bytes | None:
+        """Do the same for the password, which keeps its quotes: they may be a part of it."""
+        cell = self._tables.get("cell")
+        if not environ.get(REQUIREPASS, "").strip():
+            empty = [name for name in KNOWN if "REQUIREPASS" in name and name in environ]
+            if empty and isinstance(cell, dict) and "requirepass_file" not in cell:
+                raise ConfigError(f"{empty[0]} is empty: give it a value, or unset it to run without a password")
+            return None
+        if other := self._sources.get("[cell] requirepass_file"):
+            raise ConfigError(f"{REQUIREPASS} and {other} are the same setting: set only one of them")
+        if isinstance(cell, dict):
+            cell.pop("requirepass_file", None)
+        return password_of(environ[REQUIREPASS], REQUIREPASS)
 
     def source_of(self, place: str) -> str:
         """Return the variable that replaced a key of the file, or else that key."""

@@ -9,7 +9,7 @@ import structlog
 
 from ..text import Address
 from ..text.hosts import ANY, is_loopback
-from .config import CellConfig, ReplicaConfig
+from .config import UNPROTECTED, CellConfig, ReplicaConfig
 from .sockets import NOT_HERE, Binding, Endpoint, address_text, is_ip_address, local_endpoints, resolve
 
 log = structlog.get_logger()
@@ -35,10 +35,8 @@ def _endpoints(cell: CellConfig, me: ReplicaConfig, role: str) -> list[Endpoint]
     else:
         endpoints = _automatic(cell, me, role)
     for _, place in endpoints:
-        if not cell.insecure and not is_loopback(place[0]):
-            raise OSError(errno.EACCES, (
-                f"can't listen on {address_text(place)}: it is open to other machines and there is no "
-                "authentication; [cell] insecure = true allows it"))
+        if not cell.may_be_public and not is_loopback(place[0]):
+            raise OSError(errno.EACCES, f"can't listen on {address_text(place)}: it {UNPROTECTED}")
     return endpoints
 
 

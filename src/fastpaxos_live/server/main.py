@@ -29,6 +29,8 @@ from ..host.limits import HostLimits
 from ..peers.seats import Membership, Seat
 from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX
 from ..text import escape
+from .access.changes import Loopback, UserChanges
+from .access.password import with_password
 from .access.secret import cell_secret
 from .admin.http import Admin
 from .admin.starting import answering_probes
@@ -124,6 +126,7 @@ async def serve(
 
     Raises Stopped, and ServeError, ConfigError or one of REFUSALS when it can't start.
     """
+    config = with_password(config)
     cell = at_start(config, name, known)
     me, limits = cell.replica(name), config.limits
     secret = cell_secret(config, new=new)
@@ -210,10 +213,11 @@ class Process:
         self.commands = Commands(replica, config, me.name, lambda: self.edge.touch(), self.loop.call_later)
         self.commands.context.host = host.context
         self.commands.context.counters.memory_faults = host.faults.known
-        self.readiness = self.commands.context.readiness
+        self.readiness, gate = self.commands.context.readiness, self.commands.context.gate
+        self.commands.context.user_changes = UserChanges(gate, Loopback(self._on_own), self.loop.call_later)
         self.admin = Admin(
             replica, config, me.name, lambda: self.edge.profile(), host.data_dir.directory, self.readiness,
-            listening.bindings["admin"])
+            listening.bindings["admin"], gate)
         self.monitors = (
             RowLog(self.loop, replica), SlowDisk(self.loop, replica, config.lease.replica_ms),
             FullMemory(self.loop, replica))
@@ -367,6 +371,12 @@ class Process:
         except OSError:
             pass  # the client is gone already
         sock.close()
+
+    def _on_own(self, sock: Any, login: int) -> None:
+        if self.readiness.is_stopping:
+            raise OSError("this replica is stopping")
+        self.edge.adopt_client(sock, str(self.me.client))
+        self.commands.own_newest(login)
 
     def _on_peer(self, sock: Any, peer: int, channel: int) -> None:
         self.edge.adopt_peer(sock, peer, channel)

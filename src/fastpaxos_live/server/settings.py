@@ -115,9 +115,11 @@ class _Cell(Struct, frozen=True):
     secret: Annotated[str | None, Meta(
         description="The file with the secret that peers prove to each other. Without it peers are not authenticated, "
         "and each start logs a warning.")] = None
+    requirepass_file: Annotated[str | None, Meta(
+        description="The file with the [password](security.md) of the default user, the same on every machine. Without "
+        "it, whoever reaches the client or admin port can read and write everything.")] = None
     insecure: Annotated[bool, Meta(
-        description="Allow listening beyond loopback. Clients are not authenticated: whoever reaches the client "
-        "port can read and write everything. Without a secret, the peer port is open as well.")] = False
+        description="Allow listening beyond loopback although the cell lacks a password or a secret.")] = False
     bootstrap: Annotated[Literal["majority", "all"], Meta(
         description='Which replicas found a new cell. `"majority"`: any majority that was started with `--new`, which '
         'is then for the first start only. `"all"`: all of them, each with an empty directory, so `--new` may stay in '

@@ -7,6 +7,7 @@ The arity and the key positions follow from the arguments. A command without `Co
 from typing import NamedTuple
 
 from .operations import *
+from .rights import CATEGORIES, KEY_READ, KEY_VARIES, KEY_WRITE
 from .syntax import arity_of, keys_of
 
 READ = "readonly fast"
@@ -23,6 +24,13 @@ UNORDERED = "nondeterministic_output_order"
 VARYING = "nondeterministic_output"
 
 TIMES = "EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds"
+
+GROUP_CATEGORIES = {  # of the ACL
+    "string": "@string", "bitmap": "@bitmap", "generic": "@keyspace", "scripting": "@scripting",
+    "connection": "@connection", "transactions": "@transaction",
+}  # fmt: skip
+KEY_USES = {
+    "access": KEY_READ, "insert": KEY_WRITE, "update": KEY_WRITE, "delete": KEY_WRITE, "variable_flags": KEY_VARIES}
 
 ALONE = 1  # in Core.flags of a command that Python answers: it is not allowed inside a transaction
 
@@ -72,6 +80,30 @@ class Command(NamedTuple):
         if not first:
             return range(0)
         return range(first, (last if last > 0 else count + last) + 1, step)
+
+    def key_uses(self) -> tuple[int, int]:
+        """Return the rights that it needs to its first key, and to the others."""
+        uses = [sum({KEY_USES.get(flag, 0) for flag in flags.split()}) for flags in self.key_flags.split("|")]
+        return uses[0], uses[-1]
+
+    def categories(self) -> list[str]:
+        """Return the ACL categories that Redis gives to this command."""
+        flags = self.flags.split()
+        named = ["@" + flag for flag in ("write", "admin", "blocking") if flag in flags]
+        if "readonly" in flags:
+            named.append("@read")
+        named.append("@fast" if "fast" in flags else "@slow")
+        if "admin" in flags:
+            named.append("@dangerous")
+        return named + (GROUP_CATEGORIES.get(self.group, "") if self.acl is None else self.acl).split()
+
+    def category_bits(self) -> int:
+        """Return the same as a table of users has them."""
+        return sum({1 << CATEGORIES.index(name[1:]) for name in self.categories()})
+
+    def in_core(self) -> "Command":
+        """Return the command as far as the core answers it: for a container, like all its subcommands with `Core`."""
+        return next((sub._replace(name=self.name) for sub in self.subcommands if sub.core), self)
 
 
 def container(
@@ -289,6 +321,23 @@ GROUPS["generic"] = [
 ]
 
 GROUPS["server"] = [
+    container(
+        "acl", "6.0.0", "Shows and changes the users of the cell.",
+        Command("cat", "[categoryname]", DESCRIBING, "6.0.0", "Lists the categories, or the commands of one."),
+        Command("deluser", "username...", ADMIN, "6.0.0", "Deletes users, and closes their connections."),
+        Command(
+            "dryrun", "username command [arg...]", ADMIN, "7.0.0", "Returns whether a user may make a request."),
+        Command("genpass", "[bits:integer]", DESCRIBING, "6.0.0", "Returns a random password."),
+        Command("getuser", "username", ADMIN, "6.0.0", "Returns the rules of a user."),
+        Command("list", "", ADMIN, "6.0.0", "Returns the rules of all users."),
+        Command("load", "", ADMIN, "6.0.0", "Is refused: there is no ACL file."),
+        Command(
+            "log", "[operation=count:integer|RESET]", ADMIN, "6.0.0", "Returns what this replica has refused lately."),
+        Command("save", "", ADMIN, "6.0.0", "Is refused: each change is stored at once."),
+        Command("setuser", "username [rule...]", ADMIN, "6.0.0", "Creates or changes a user, on all replicas."),
+        Command("users", "", ADMIN, "6.0.0", "Returns the names of all users."),
+        Command("whoami", "", DESCRIBING, "6.0.0", "Returns the user of the connection."),
+        acl="", help_since="6.0.0"),
     Command(
         "bgrewriteaof", "", "admin noscript no_async_loading", "1.0.0",
         "Takes a snapshot at this replica, and compacts its log.", acl="@dangerous"),
@@ -413,11 +462,11 @@ GROUPS["transactions"] = [
         "EPOCH relation epoch:integer>]... [then=THEN numargs:integer command [arg...]]... "
         "[otherwise=ELSE numargs:integer command [arg...]]...", "write denyoom", "0.1.0",
         "Evaluates tests, and executes the commands for their outcome, atomically.", Core("multiop"),
-        "that of its parts", acl="@keyspace"),
+        "that of its parts", acl="@keyspace @transaction"),
     Command(
         "fpl.session", "<OPEN|CLOSE session|session number command [arg...]>", "write denyoom", "0.1.0",
         "Executes a request exactly once, however often it is repeated.", Core("session"), "that of its parts",
-        acl="@keyspace"),
+        acl="@keyspace @transaction"),
     Command(
         "fpl.version", "key", READ, "0.1.0", "Returns the version of a key, which each write changes; 0: no key.",
         Core("keys", OP_VERSION), "O(V)", key_flags="RO", acl="@keyspace"),
@@ -503,5 +552,4 @@ HINTS = {
     "EVAL EVALSHA SCRIPT FCALL": "there are no scripts: SET with NX, XX or GET, GETDEL and INCR are atomic",
     "SUBSCRIBE PSUBSCRIBE SSUBSCRIBE PUBLISH SPUBLISH": "there is no pub/sub: poll the value of a key instead",
     "MONITOR SLOWLOG LATENCY": "requests are not recorded: use INFO, and fastpaxos-live profile",
-    "ACL": "there is one user, without a password: restrict who can reach the port",
 }

@@ -47,6 +47,9 @@ ERR_LEVEL = (
     b"raise it with `fastpaxos-live upgrade finish`\r\n"
 )
 ERR_EXEC_LEVEL = b"-EXECABORT Transaction discarded because of: " + ERR_LEVEL[1:]
+ERR_NO_AUTH = b"-NOAUTH Authentication required.\r\n"
+ERR_KEY_DENIED = b"-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
+ERR_USERS_UNKNOWN = b"-TRYAGAIN this replica does not know the users yet, nothing was done\r\n"
 ERR_OFFSET = b"-ERR bit offset is not an integer or out of range\r\n"
 ERR_INDEX = b"-ERR DB index is out of range\r\n"
 ERR_SAME = b"-ERR source and destination objects are the same\r\n"

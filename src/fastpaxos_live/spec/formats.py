@@ -70,7 +70,7 @@ compacted"""
 STREAM_DATA = 15
 """extra = stream, number = requests before, flags = RESP version + 16 * the database, payload = whole requests,
 instance = their count. From level 2 on they may come in parts: sent = bytes of the parts before, and instance = 0 in
-all but the last"""
+all but the last; and commit = the login of the connection"""
 STREAM_REPLIES = 16
 """number = requests answered before, sent = bytes before, instance = requests whose replies end here, flags = 0, or
 1 + the reason why the stream ends, payload = replies or a part of one, at most 1 MiB"""

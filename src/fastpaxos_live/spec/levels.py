@@ -32,6 +32,8 @@ LEVEL_HANDOVER = 2
 """a master hands over: it has its followers pause, and releases their grants"""
 LEVEL_WATCHES = 2
 """a new epoch does not count as a change of all watched keys"""
+LEVEL_USERS = 2
+"""the state has users, and forwarded requests name their login"""
 LEVEL_XXH3 = 2
 """entries with operations have an XXH3 checksum, and their frames do not hash them again"""
 LEVEL_SUB_LEASES = 2

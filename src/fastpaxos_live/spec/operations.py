@@ -129,6 +129,9 @@ OP_SESSION = _row(50, WRITES, SESSIONS, GIVES_VALUE)
 OP_SESSION_OPEN = _row(51, WRITES, NO_ITEMS, SESSIONS)
 OP_SESSION_CLOSE = _row(52, WRITES, KEYLESS, SESSIONS)
 
+# users: the item has their table (rights.py), and `arg` is the revision that it replaces
+OP_USERS = _row(53, WRITES, KEYLESS, level=2)
+
 # connection
 OP_LITERAL = _row(74, READS, KEYLESS, bound="literal")
 

@@ -15,7 +15,8 @@ T = TypeVar("T", bound=Struct)
 
 UNITS = {"ms": "milliseconds", "s": "seconds"}  # by the end of a key
 TRUTHS = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(("false", "no", "off", "0"), False)
-CONFIDENTIAL = re.compile("secret|password|[0-9a-f]{32}", re.IGNORECASE)  # errors don't quote such keys and values
+# Errors don't quote such keys and values.
+CONFIDENTIAL = re.compile("secret|password|requirepass|[0-9a-f]{32}", re.IGNORECASE)
 
 
 def read_toml(text: str) -> dict[str, Any]:

@@ -76,7 +76,7 @@ LATER_OTHERWISE = {"command|getkeys", "command|getkeysandflags", "wait"}
 OF_7_2 = {"client|setinfo", "client|no-touch", "cluster|myshardid"} | LATER_OTHERWISE | NOT_REDIS
 ONLY_7_2 = OF_7_2 - LATER_OTHERWISE
 OTHERS = [  # commands that don't exist; all leave a witness unchanged
-    b"LLEN nosuch", b"MEMORY DOCTOR", b"SLOWLOG LEN", b"LATENCY LATEST", b"ACL WHOAMI",
+    b"LLEN nosuch", b"MEMORY DOCTOR", b"SLOWLOG LEN", b"LATENCY LATEST",
     b"BGSAVE nosuch", b"PUBSUB CHANNELS", b"LOLWUT", b"CLIENT GETREDIR", b"CLIENT TRACKINGINFO",
 ]  # fmt: skip
 SAMPLES = [  # (of a cluster, at a follower, request): together they show each row of the table
@@ -123,6 +123,7 @@ class AnyCommand:
         self._random = random
         self._data = Sensible(random, now_ms)
         plain = [name for name in names() if name not in NO_PLAIN | ONLY_7_2 and not name.startswith("cluster|")]
+        plain = [name for name in plain if not name.startswith("acl|")]  # tests/access/ compares these
         self._names = CLUSTER if cluster else [*plain, "client", "command", "config"]
         self._cluster = cluster
 

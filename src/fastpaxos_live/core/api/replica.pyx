@@ -23,6 +23,7 @@ cdef class Replica(LogInterface):
         s.quorum_reads = config.get("quorum_reads", False)
         for id, address in enumerate(config["clients"], 1):
             self.set_address(id, address)
+        self.state.access.users.configured = config.get("login", LOGIN_ANONYMOUS)
         replica_init(&self.state)
         texts_from_config(self.log, config)
 
@@ -42,6 +43,7 @@ cdef class Replica(LogInterface):
 
     def start(self, uint64_t boot_us, uint64_t wall_ms):
         replica_clock(&self.state, boot_us, wall_ms)
+        access_load(&self.state)
         log_start(&self.state.log)
         self.state.masterless = boot_us
 
@@ -149,6 +151,30 @@ cdef class Replica(LogInterface):
         c.resp = resp
         c.redirect = redirect
         c.readonly = readonly
+
+    def set_login(self, uint32_t conn, uint64_t login, bint packs=False):
+        cdef Client *c = self.client(conn)
+        c.packs = packs
+        access_log_in(&self.state, c, login, STRANGER_US)
+
+    def users(self) -> bytes:
+        cdef const Buf *table = &self.state.access.users.table
+        return table.data[:buf_size(table)] if buf_size(table) else b""
+
+    def users_revision(self) -> int:
+        return users_revision(self.state.access.users.table.data, buf_size(&self.state.access.users.table))
+
+    def drain_denials(self) -> list:
+        cdef Buf *noted = &self.state.access.denials
+        cdef Denial one
+        denials = []
+        while buf_size(noted):
+            memcpy(&one, noted.data + noted.start, sizeof(Denial))
+            buf_take(noted, sizeof(Denial))
+            denials.append(_api.Denial(
+                one.conn, one.user, one.reason, one.command.decode("latin-1"), one.key[:one.key_size], one.database,
+                one.in_multi, self.state.now - one.at))
+        return denials
 
     def mute_client(self, uint32_t conn, int how):
         replica_mute(&self.state, self.client(conn), how)

@@ -72,7 +72,7 @@ cdef inline void db_put_session(DbCall *call, const char *id, size_t size, const
 
 cdef void db_run_session_open(DbCall *call) noexcept nogil:
     cdef SessionRecord none
-    cdef char id[SESSION_ID_BYTES_MAX]
+    cdef char id[2 * SESSION_ID_BYTES_MAX]
     cdef size_t size
     cdef Buf value
     if db_size(db_sessions(call.all)) >= SESSIONS_MAX:
@@ -83,6 +83,9 @@ cdef void db_run_session_open(DbCall *call) noexcept nogil:
     size = integer_format(call.time_ms, id)
     id[size] = c'-'
     size += 1 + integer_format(<int64_t>db_stamp(&call.all.shared), id + size + 1)
+    if <uint32_t>call.arg:   # a restricted user: see replica/access.pyx
+        id[size] = c'u'
+        size += 1 + integer_format(<uint32_t>call.arg, id + size + 1)
     none.number, none.resp = 0, 2
     memset(&value, 0, sizeof(value))
     buf_add(&value, &none, SESSION_BYTES)

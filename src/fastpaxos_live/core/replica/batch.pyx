@@ -230,6 +230,8 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
     replica_note_applied(replica, instance, v.checksum)
     if replica.comparing.questions:
         compare_answer(replica, instance)
+    if replica.dbs.has_new_users:
+        access_load(replica)
 
 
 cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t size) noexcept nogil:

@@ -101,6 +101,12 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     bint readonly           # ... except for reads
     uint64_t active_at      # when bytes were last received or sent
     uint64_t accounted      # its share of ReplicaState.clients_bytes
+    bint packs              # it may send packed transactions: it is forwarded, or the driver's own
+    uint8_t is_guarded      # there are requests that its user may not make
+    uint8_t is_unchecked    # its current request was not checked against the present users
+    uint64_t login          # see spec/rights.py
+    const LoginRecord *grant  # its rights; NULL: it is a stranger
+    uint64_t ends_at        # when it ends if it is still a stranger; 0: it is none, or another replica's
     Queue queue             # its transaction and watched keys
     Stream stream           # if it is forwarded
     # Its current request.
@@ -239,6 +245,8 @@ cdef Client *client_new(ReplicaState *replica, uint32_t id, uint32_t peer, uint6
     c.resp = 2
     c.active_at = replica.now
     resp_init(&c.parser, replica.settings.value_bytes_max, most)
+    c.packs = peer > 0
+    access_log_in(replica, c, LOGIN_UNNAMED if peer else LOGIN_ANONYMOUS, STRANGER_US)
     clients_set(&replica.forwarded[peer] if peer else &replica.clients, id, c)
     return c
 

@@ -187,6 +187,7 @@ cdef bint stream_offer_data(ReplicaState *replica, Client *c, uint32_t count, si
     h.instance = count
     h.sent = replica.parted_bytes if c.stream.id == replica.parted else 0
     h.flags = <uint8_t>(<uint32_t>c.resp | c.database << 4)
+    h.commit = c.login if log_level(&replica.log) >= LEVEL_USERS else LOGIN_UNNAMED
     h.extra = c.stream.id
     if not log_offer(&replica.log, c.stream.master, 1, &h, c.stream.outbox.data + c.stream.outbox.start, size):
         stream_block(replica, c)
@@ -361,6 +362,8 @@ cdef void stream_on_requests(
     c.stream.expected += h.instance
     c.resp = h.flags & 15
     c.database = h.flags >> 4
+    if h.commit != c.login:
+        access_log_in(replica, c, h.commit, 0)
     buf_add(&c.input, payload, size)
     client_account(replica, c)
     if not connection_waits(c):

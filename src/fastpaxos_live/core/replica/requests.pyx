@@ -29,6 +29,8 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
         fresh = c.kind == RESP_NOTHING
         if fresh and not replica_parse(replica, c):
             break
+        if db_unlikely(c.is_unchecked):
+            access_check_again(replica, c)
         replied = buf_size(&c.output)
         if not replica_execute(replica, c):
             if fresh or c.kind == RESP_READ or c.kind == RESP_DEPART:   # it was parsed, or its keys were looked up
@@ -77,6 +79,8 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
     cdef int status = resp_next(&c.parser, data, buf_size(&c.input))
     cdef bint refused = False
     debug_expect(c.kind == RESP_NOTHING, b"the previous request must be done before the next is parsed")
+    if db_unlikely(c.is_guarded):
+        status = access_limit(c, status)
     if status == RESP_BROKEN:
         if c.parser.error == NULL:
             replica_complain(replica, c, COMPLAINT_TLS)
@@ -94,11 +98,11 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
     if status == RESP_TOO_LARGE:
         c.command = 0
         admit_request(c, True)
-    elif c.peer and transaction_unpack(replica, c, data):
+    elif c.packs and transaction_unpack(replica, c, data):
         replica_mark_newer(replica, c)
     else:
         c.kind = resp_dispatch(&c.parser, data, c.resp, c.database, &c.data, &c.data, &c.command)
-        if c.kind < RESP_ALIEN and c.transaction == TRANSACTION_OUTSIDE:
+        if c.kind < RESP_ALIEN and c.transaction == TRANSACTION_OUTSIDE and not c.is_guarded:
             admit_request(c, False)
         elif c.kind == RESP_ALIEN:
             replica_complain(replica, c, COMPLAINT_HTTP)
@@ -116,12 +120,14 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 cdef bint replica_take_other(ReplicaState *replica, Client *c) noexcept nogil:
-    # Take a request that is about a transaction, comes after MULTI, or may be of a later level. Return False if the
-    # transaction rejects it.
+    # Take a request that is about a transaction, comes after MULTI, may be of a later level, or needs a right. Return
+    # False if it is rejected.
     cdef bint taken = True
     debug_expect(c.data.start == 0, b"a request's operation must be at the start of its buffer")
     if c.kind == RESP_NEWER:
         c.kind = resp_unmark(c.data.data, c.database)
+    if c.is_guarded and not access_admit(replica, c):
+        return False
     if admit_request(c, False) and (c.kind > RESP_ALIEN or c.transaction != TRANSACTION_OUTSIDE):
         if c.kind == RESP_WRITE:   # its operation may be much longer than the request
             replica_charge(replica, buf_size(&c.data))

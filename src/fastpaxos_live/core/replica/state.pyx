@@ -80,6 +80,7 @@ cdef struct ReplicaState:
     uint64_t idle_us                       # how long a client may be idle; 0: forever
     uint64_t idle_at                       # when to check that next
     bint stopping                          # requests about data are refused
+    Access access                          # the users of the connections
     # Forwarding.
     Buf blocked                            # clients whose requests or reports found the channel full
     uint32_t leader                        # the replica followed last, possibly this one
@@ -118,6 +119,7 @@ cdef void replica_init(ReplicaState *replica) noexcept nogil:
     host.confirm_state = replica_confirm_state
     log_init(&replica.log, &replica.settings.log, &host)
     db_init(&replica.dbs, replica.settings.hash_seed)
+    access_init(&replica.access)
     replica.open = batch_new()
 
 
@@ -133,6 +135,7 @@ cdef void replica_free(ReplicaState *replica) noexcept nogil:
     list_drop(&replica.blocked)
     list_drop(&replica.calls)
     buf_free(&replica.complaints)
+    access_free(&replica.access)
     batch_free(replica.open)
     db_growth_free(&replica.timed_out)
     for i in range(SLOTS):
@@ -159,6 +162,7 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     replica_scrub(replica)
     replica_time_out(replica)
     replica_end_idle(replica)
+    access_end_strangers(replica)
     count_rate(&replica.counts, replica.now)
     replica_track_master(replica)
     replica.is_turn = True

@@ -194,7 +194,7 @@ cdef bint transaction_unpack(ReplicaState *replica, Client *c, const char *data)
     cdef uint16_t number
     if c.parser.args[0].size != name_size or memcmp(resp_arg(&c.parser, data, 0), FORWARDED_EXEC, name_size):
         return False
-    debug_expect(c.peer > 0, b"only a peer may send a packed transaction")
+    debug_expect(c.packs, b"only a peer or the driver may send a packed transaction")
     for i in range(1, c.parser.argc):
         buf_add(&c.data, resp_arg(&c.parser, data, i), c.parser.args[i].size)
     op = c.data.data + c.data.start

@@ -60,8 +60,8 @@ cdef void db_leap(Databases *all, uint64_t epoch) noexcept nogil:
 
 
 cdef void db_clear_all(Databases *all) noexcept nogil:
-    # Remove the keys of all databases, but no sessions.
-    cdef uint32_t left = all.used & ~(<uint32_t>1 << SESSIONS_AT)
+    # Remove the keys of all databases, but no sessions or users.
+    cdef uint32_t left = all.used & ((<uint32_t>1 << DATABASES_MAX) - 1)
     while left:
         db_clear(db_next(all, &left))
 

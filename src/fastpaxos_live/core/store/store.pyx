@@ -118,6 +118,7 @@ cdef struct Databases:
     uint32_t level                  # whose rules apply to the operations (spec/levels.py)
     uint64_t handled                # bytes of stored values that applied writes have read or made (db_note_work)
     uint64_t changed[CHANGED_KEYS]  # hashes of the last keys whose long values changed in place
+    bint has_new_users              # a write has replaced their table since the replica read it
     uint64_t checks                 # self-checks requested, in a debugging build
 
 # An entry whose value a write may change in place.

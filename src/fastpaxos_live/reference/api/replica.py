@@ -115,6 +115,22 @@ class Replica(LogInterface, ReplicaState):
         client = self.clients.local[conn]
         client.resp, client.redirect, client.readonly = resp, redirect, readonly
 
+    def set_login(self, conn: int, login: int, packs: bool = False) -> None:
+        client = self.clients.local[conn]
+        client.packs = packs
+        self.access.log_in(client, login)
+
+    def users(self) -> bytes:
+        return self.access.users.table
+
+    def users_revision(self) -> int:
+        return self.access.users.revision
+
+    def drain_denials(self) -> list[_api.Denial]:
+        denials = [denial._replace(age_us=self.times.now - denial.age_us) for denial in self.access.denials]
+        self.access.denials.clear()
+        return denials
+
     def mute_client(self, conn: int, how: int) -> None:
         self.replies.mute(self.clients.local[conn], how)
 

@@ -69,6 +69,14 @@ class Parser:
         """Return whether `args` belong to a request that is not whole yet."""
         return self._left > 0
 
+    def announced(self) -> int:
+        """Return the number of arguments of the request that is not whole yet, or 0."""
+        return len(self.args) + self._left if self._left else 0
+
+    def is_skipping(self) -> bool:
+        """Return whether that request is too large."""
+        return self._skipping
+
     def forget(self) -> None:
         """Drop the request in progress; nothing more is parsed."""
         self.args = []

@@ -70,6 +70,8 @@ def run_session_open(call: Call) -> bytes:
     # No other write has this stamp. A cell that is restored twice from the same files may reuse stamps, but not at the
     # same time.
     id = b"%d-%d" % (call.time_ms, call.all.shared.stamp)
+    if user := call.arg & 0xFFFFFFFF:  # a restricted one: see replica/access.py
+        id += b"u%d" % user
     _put(call, id, 0, 2, b"")
     return bulk(id)
 

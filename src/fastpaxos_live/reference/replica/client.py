@@ -1,10 +1,12 @@
 """Clients: their state, the batch in which they wait (PML 4.2), and the order in which they run."""
 
 from collections import deque
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from ..._api import FORWARDED, Complaint
 from ...codec.ops import op_code
+from ...codec.users import Grant
 from ...spec.formats import ITEM_BYTES, OP_BYTES
 from ...spec.limits import (
     ARGUMENT_BYTES,
@@ -15,6 +17,7 @@ from ...spec.limits import (
     REQUEST_SLACK,
 )
 from ...spec.operations import MULTIOP_PLAIN, MULTIOPS
+from ...spec.rights import LOGIN_ANONYMOUS, LOGIN_UNNAMED
 from ..commands.bounds import Growth
 from ..commands.changes import Changes
 from ..commands.dispatch import COMMANDS
@@ -129,6 +132,13 @@ class Client:
     readonly: bool = False  # ... except for reads
     active_at: int = 0  # when data last came or went
     accounted: int = 0  # its share of `Clients.bytes`
+    packs: bool = False  # it may send packed transactions: it is forwarded, or the driver's own
+    # Its user; `Access` fills these.
+    login: int = LOGIN_UNNAMED
+    grant: Grant | None = None  # None: it is a stranger
+    is_guarded: bool = False  # there are requests that it may not make
+    is_unchecked: bool = False  # its current request was not checked against the present users
+    ends_at: int = 0  # when it ends if it is still a stranger; 0: it is none, or another replica's
     # Its current request.
     input: bytearray = field(default_factory=bytearray)
     command: str = ""  # "" if it is unknown
@@ -351,12 +361,15 @@ class Clients:
         self.forwarded_touched: list[Client] = []  # their origins must get replies
         self.bytes = 0  # in all buffers, as last accounted
         self.complaints: list[Complaint] = []
+        self.log_in: Callable[[Client, int], None]  # `Access` sets it
 
     def open(self, id: int, peer: int = 0, stream: int = 0) -> Client:
         """Add a client of this replica, or one that `peer` forwards."""
         most = max(self.request_bytes_max, FORWARDED_BYTES_MAX if peer else 0)  # a transaction may exceed any request
         client = Client(id, peer, Parser(self.value_bytes_max, most), self.counts, Stream(stream))
         (self.forwarded[peer] if peer else self.local)[id] = client
+        client.packs = peer > 0
+        self.log_in(client, LOGIN_UNNAMED if peer else LOGIN_ANONYMOUS)
         return client
 
     def by_id(self) -> list[Client]:

@@ -8,7 +8,7 @@ ends with it. Requests that still waited for the channel were not executed.
 from ...codec.frames import Frame
 from ...codec.ops import op_size
 from ...spec.formats import HEADER_BYTES, STREAM_DATA, STREAM_REPLIES, STREAM_RESET, STREAM_WINDOW
-from ...spec.levels import LEVEL_NUMBERS, LEVEL_PARTS
+from ...spec.levels import LEVEL_NUMBERS, LEVEL_PARTS, LEVEL_USERS
 from ...spec.limits import (
     FORWARD_BYTES_MAX,
     NUMBER_BYTES,
@@ -18,6 +18,7 @@ from ...spec.limits import (
     STREAMS_MAX,
     UNCOUNTED,
 )
+from ...spec.rights import LOGIN_UNNAMED
 from ..commands.request import WATCH
 from ..log.paxos import PaxosLog
 from . import connection as machine
@@ -187,7 +188,8 @@ class Forwarding:
         stream = client.stream
         return self.log.frame(
             STREAM_DATA, number=stream.sent, instance=count, sent=self.parted_bytes if stream.id == self.parted else 0,
-            flags=client.resp | client.database << 4, extra=stream.id, payload=bytes(stream.outbox[:size]))
+            flags=client.resp | client.database << 4, extra=stream.id, payload=bytes(stream.outbox[:size]),
+            commit=client.login if self.log.level() >= LEVEL_USERS else LOGIN_UNNAMED)
 
     def _send_part(self, client: Client) -> bool:
         stream = client.stream
@@ -318,6 +320,8 @@ class Forwarding:
             return
         stream.expected += frame.instance
         client.resp, client.database = frame.flags & 15, frame.flags >> 4
+        if frame.commit != client.login:
+            self.clients.log_in(client, frame.commit)
         client.input += before + frame.payload
         self.clients.account(client)
         if not machine.connection_waits(client):

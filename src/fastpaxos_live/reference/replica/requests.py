@@ -31,6 +31,7 @@ from ..commands.request import (
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
+from .access import Access
 from .admission import LEVEL_AWAITED, LEVEL_LACKING, Admission
 from .client import Client, Clients, Scheduler, has_arity, is_exec, is_reset
 from .follower_reads import FollowerReads
@@ -49,11 +50,11 @@ class Requests:
     def __init__(
         self, log: PaxosLog, dbs: Databases, clients: Clients, scheduler: Scheduler, replies: Replies,
         forwarding: Forwarding, admission: Admission, reads: Reads, follower_reads: FollowerReads,
-        transactions: Transactions,
+        transactions: Transactions, access: Access,
     ) -> None:
         self.log, self.dbs, self.clients, self.scheduler, self.replies = log, dbs, clients, scheduler, replies
         self.forwarding, self.admission, self.reads, self.transactions = forwarding, admission, reads, transactions
-        self.follower_reads = follower_reads
+        self.follower_reads, self.access = follower_reads, access
         self.calls: deque[Client] = deque()  # the driver answers their requests
         self.call_work = 0  # for these requests, since the last turn
         self.is_stopping = False  # requests about data are refused
@@ -77,6 +78,8 @@ class Requests:
             fresh = client.kind == NOTHING
             if fresh and not self._parse(client):
                 break
+            if client.is_unchecked:
+                self.access.check_again(client)
             replied = len(client.output)
             if not self._execute(client):
                 if fresh or client.kind in (READ, DEPART):  # parsing it, or looking up its keys, was work, too
@@ -101,6 +104,8 @@ class Requests:
     def _parse(self, client: Client) -> bool:
         parser = client.parser
         status = parser.next(client.input, 0)
+        if client.is_guarded:
+            status = self.access.limit(client, status)
         if status == BROKEN:
             if not parser.error:
                 self.clients.complain(client, TLS)
@@ -118,7 +123,7 @@ class Requests:
         if status == TOO_LARGE:
             client.command = ""
             self.admission.admit_request(client, oversized=True)
-        elif not client.peer or not self.transactions.unpack(client):
+        elif not client.packs or not self.transactions.unpack(client):
             client.kind, client.data = encode(parser.args, client.resp, parser.value_bytes_max, client.database)
             name = parser.args[0].upper()
             client.command = name.lower().decode() if name in COMMANDS else ""
@@ -129,7 +134,9 @@ class Requests:
                 self._end_input(client, b"")
                 return False
             is_plain = client.kind < ALIEN and client.transaction == machine.TRANSACTION_OUTSIDE
-            if self.admission.admit_request(client) and not is_plain:
+            if client.is_guarded and not self.access.admit(client):
+                rejected = True
+            elif self.admission.admit_request(client) and not is_plain:
                 if client.kind == WRITE:  # its operation may be much longer than the request
                     self.scheduler.charge(len(client.data))
                 rejected = not self.transactions.take(client)

@@ -13,6 +13,7 @@ from ...spec.limits import WORK_MAX
 from ..commands.apply import operations_level, value_is_sound
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
+from .access import Access
 from .admission import Admission, ClientLimits
 from .batch import Batches
 from .client import Clients, Scheduler
@@ -51,9 +52,11 @@ class ReplicaState:
         self.pause = Pause(log, clients, replies, batches, forwarding, self.limits)
         self.reads = Reads(config, clock, log, dbs, clients, scheduler, replies, batches, forwarding, admission)
         transactions = Transactions(clock, log, dbs, scheduler, replies, batches, forwarding, admission)
+        self.access = Access(config, clock, log, dbs, clients, scheduler, self.limits)
         self.follower_reads = FollowerReads(config, clock, log, dbs, scheduler, replies, admission)
         self.requests = Requests(
-            log, dbs, clients, scheduler, replies, forwarding, admission, self.reads, self.follower_reads, transactions)
+            log, dbs, clients, scheduler, replies, forwarding, admission, self.reads, self.follower_reads, transactions,
+            self.access)
         # Callbacks of the log that concern a single part; the others are methods.
         self.gap_value, self.epoch_value = batches.gap_value, batches.epoch_value
         self.show_state, self.hear_state = self.comparing.heartbeat_hash, self.comparing.on_heartbeat
@@ -67,6 +70,7 @@ class ReplicaState:
 
     def start(self, boot_us: int, wall_ms: int) -> None:
         self.clock(boot_us, wall_ms)
+        self.access.load()
         self.log.start()
         self.admission.masterless = boot_us
 
@@ -85,6 +89,7 @@ class ReplicaState:
         self.comparing.scrub()
         self._time_out()
         self.limits.end_idle()
+        self.access.end_strangers()
         self.counters.update_rate(self.times.now)
         self._track_master()
         self.follower_reads.is_turn = True
@@ -155,6 +160,8 @@ class ReplicaState:
         if instance > self.loaded:  # else the snapshot has its effects
             self.batches.apply(instance, value)
             self.comparing.on_applied(instance)
+            if self.dbs.has_new_users:
+                self.access.load()
 
     def is_sound(self, value: bytes) -> bool:
         most = self.log.level_supported()

@@ -15,7 +15,6 @@ from ...spec.limits import (
     DATABASES_MAX,
     REMOVED_BYTES,
     REMOVED_KEYS,
-    SESSIONS_AT,
     SLOT_BYTES,
     SLOTS_OF_STORE_MIN,
     STAMPS_LOST,
@@ -42,6 +41,7 @@ class Databases:
         self.handled = 0  # bytes of stored values that applied writes have read or made (`note_work`)
         self.changed: deque[int] = deque(maxlen=CHANGED_KEYS)  # hashes of keys whose long values changed in place
         self.applies = False  # the present operation is a write, or a part of one
+        self.has_new_users = False  # a write has replaced their table since the replica read it
         self._seed = seed
         self._stores: dict[int, Store] = {}
 
@@ -56,7 +56,7 @@ class Databases:
 
     def sizes(self) -> dict[int, tuple[int, int]]:
         """Return by database the number of keys, and of those with a deadline, without hidden ones."""
-        used = [(number, store) for number, store in self._used() if store.size and number != SESSIONS_AT]
+        used = [(number, store) for number, store in self._used() if store.size and number < DATABASES_MAX]
         return {number: (store.size, store.expiring) for number, store in used}
 
     @property
@@ -124,12 +124,12 @@ class Databases:
 
     def having(self, key: bytes) -> set[int]:
         """Return the databases that have this key."""
-        return {number for number, store in self._used() if number != SESSIONS_AT and store.peek(key) is not None}
+        return {number for number, store in self._used() if number < DATABASES_MAX and store.peek(key) is not None}
 
     def clear(self) -> None:
-        """Remove the keys of all databases, but no sessions."""
+        """Remove the keys of all databases, but no sessions or users."""
         for number, store in self._used():
-            if number != SESSIONS_AT:
+            if number < DATABASES_MAX:
                 store.clear()
 
     def swap(self, one: int, other: int) -> None:

@@ -67,34 +67,7 @@ def secret_of(digits: str) -> bytes | None:
 
 def read_secret(path: Path) -> bytes:
     """Return the secret that the file holds. Raises ConfigError."""
-    try:
-        file = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)  # opening a pipe would block forever
-    except FileNotFoundError:
-        raise ConfigError(
-            f"[cell] secret: {path} is missing: copy it from another replica's machine, or from where `init` wrote it"
-        ) from None
-    except PermissionError as error:
-        raise ConfigError(
-            f"[cell] secret: {path}: {error.strerror} for user {os.geteuid()}: give the file to this user, or to one "
-            "of its groups (in Kubernetes with fsGroup)"
-        ) from None
-    except OSError as error:
-        raise ConfigError(f"[cell] secret: {path}: {error.strerror}") from None
-    try:
-        status = os.fstat(file)
-        if not stat.S_ISREG(status.st_mode):
-            raise ConfigError(f"[cell] secret: {path} is not a file")
-        if is_open_to_others(status, {os.getegid(), *os.getgroups()}):
-            mode = f"{stat.S_IMODE(status.st_mode):04o}"
-            if not os.fstatvfs(file).f_flag & os.ST_RDONLY:
-                raise ConfigError(f"[cell] secret: {path} is accessible to other users (mode {mode}): chmod 600 {path}")
-            # Docker mounts secrets with 0444 and Kubernetes with 0644, for one container; chmod is impossible there.
-            log.warning("other users can access the cell's secret: mount it with mode 0440", file=str(path), mode=mode)
-        text = os.read(file, FILE_BYTES_MAX + 1)
-    except OSError as error:
-        raise ConfigError(f"[cell] secret: {path}: {error.strerror}") from None
-    finally:
-        os.close(file)
+    text = read_private(path, "[cell] secret", "secret", FILE_BYTES_MAX)
     try:
         digits = "".join(Stream(io.BytesIO(text), str(path)).pieces()).strip()
     except InputError:
@@ -102,6 +75,38 @@ def read_secret(path: Path) -> bytes:
     if len(text) > FILE_BYTES_MAX or (secret := secret_of(digits)) is None:
         raise ConfigError(f"[cell] secret: {path} must hold {TEXT_BYTES} hexadecimal digits and nothing else")
     return secret
+
+
+def read_private(path: Path, setting: str, what: str, bytes_max: int) -> bytes:
+    """Return a file that other users must not read, up to one byte above the limit. Raises ConfigError."""
+    try:
+        file = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)  # opening a pipe would block forever
+    except FileNotFoundError:
+        raise ConfigError(
+            f"{setting}: {path} is missing: copy it from another replica's machine, or from where `init` wrote it"
+        ) from None
+    except PermissionError as error:
+        raise ConfigError(
+            f"{setting}: {path}: {error.strerror} for user {os.geteuid()}: give the file to this user, or to one "
+            "of its groups (in Kubernetes with fsGroup)"
+        ) from None
+    except OSError as error:
+        raise ConfigError(f"{setting}: {path}: {error.strerror}") from None
+    try:
+        status = os.fstat(file)
+        if not stat.S_ISREG(status.st_mode):
+            raise ConfigError(f"{setting}: {path} is not a file")
+        if is_open_to_others(status, {os.getegid(), *os.getgroups()}):
+            mode = f"{stat.S_IMODE(status.st_mode):04o}"
+            if not os.fstatvfs(file).f_flag & os.ST_RDONLY:
+                raise ConfigError(f"{setting}: {path} is accessible to other users (mode {mode}): chmod 600 {path}")
+            # Docker mounts secrets with 0444 and Kubernetes with 0644, for one container; chmod is impossible there.
+            log.warning(f"other users can access the cell's {what}: mount it with mode 0440", file=str(path), mode=mode)
+        return os.read(file, bytes_max + 1)
+    except OSError as error:
+        raise ConfigError(f"{setting}: {path}: {error.strerror}") from None
+    finally:
+        os.close(file)
 
 
 def is_open_to_others(status: os.stat_result, groups: set[int]) -> bool:

@@ -24,6 +24,7 @@ from ... import __version__
 from ..._api import ReplicaDriver
 from ...disk.files import Directory, File
 from ...disk.snapshots import snapshot_name, snapshots
+from ..access.gate import Gate
 from ..commands.info import ALIASES, STANDINGS, assessment_of, state_checksum
 from ..config import CellConfig
 from ..edge.interface import EdgeFailed
@@ -31,6 +32,7 @@ from ..listening import binding
 from ..logging import lines_dropped
 from ..readiness import Readiness
 from ..sockets import Binding, Listener, is_ip_address
+from .rights import CHALLENGE, refusal
 
 log = structlog.get_logger()
 
@@ -66,6 +68,7 @@ class Request(NamedTuple):
     method: str
     path: str  # decoded, without the query
     authorities: list[str]  # "host:port" or "host", from the Host header and from an absolute target
+    authorization: bytes | None = None  # that header
 
 
 async def read_request(loop: asyncio.AbstractEventLoop, sock: socket.socket) -> Request:
@@ -94,7 +97,8 @@ def parse_request(head: bytes) -> Request:
             if not path.startswith("/"):
                 url = urlsplit(path)
                 path, authorities = url.path or "/", [*authorities, url.netloc]
-            return Request(event.method.decode(), unquote(path), [each for each in authorities if each])
+            authorization = dict(event.headers).get(b"authorization")
+            return Request(event.method.decode(), unquote(path), [each for each in authorities if each], authorization)
     except (h11.RemoteProtocolError, ValueError):
         pass
     raise BadRequest(400, "not a valid HTTP/1.1 request")
@@ -198,7 +202,9 @@ class Admin(HttpServer):
     def __init__(
         self, replica: ReplicaDriver, cell: CellConfig, name: str, counters: Callable[[], dict[str, Any]],
         directory: Directory, readiness: Readiness | None = None, listen: Binding | None = None,
+        gate: Gate | None = None,
     ) -> None:
+        self.gate = gate or Gate(replica, cell.password)
         self.replica = replica
         self.counters = counters
         self.directory = directory
@@ -220,6 +226,8 @@ class Admin(HttpServer):
         allowed = ("GET",) if request.path == DOWNLOAD else METHODS
         if request.method not in allowed:
             answer = 405, f"expected {' or '.join(allowed)}\n"
+        elif refused := refusal(self.gate, request.path, request.authorization):
+            answer = refused
         elif request.path != DOWNLOAD:
             answer = self._answer(request.path)
         elif all(map(self._is_own, request.authorities)):
@@ -319,6 +327,7 @@ def response(answer: Answer, allowed: tuple[str, ...] = METHODS, with_body: bool
     kind = "application/json" if text.startswith("{") else "text/plain"
     lines = (
         f"HTTP/1.1 {status} {HTTPStatus(status).phrase}", f"Content-Type: {kind}; charset=utf-8",
-        f"Content-Length: {len(body)}", f"Allow: {', '.join(allowed)}", "Connection: close", "\r\n",
+        f"Content-Length: {len(body)}", f"Allow: {', '.join(allowed)}", *[CHALLENGE] * (status == 401),
+        "Connection: close", "\r\n",
     )  # fmt: skip
     return "\r\n".join(lines).encode() + (body if with_body else b"")

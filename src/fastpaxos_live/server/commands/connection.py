@@ -3,6 +3,9 @@
 import time
 from collections.abc import Iterable
 
+from ..access.users import DEFAULT
+from .access import WRONG_PASSWORD as WRONG_PASSWORD
+from .access import authenticate, is_stranger, log_in, with_users_for
 from .arguments import SYNTAX, c_text, option, parse_integer, parse_name, text
 from .context import Args, Client, Context
 from .info import VERSION_OF_REDIS
@@ -12,12 +15,22 @@ NO_PASSWORD = (
     "ERR AUTH <password> called without any password configured for the default user. "
     "Are you sure your configuration is correct?"
 )
-WRONG_PASSWORD = "WRONGPASS invalid username-password pair or user is disabled."
+HELLO_NEEDS_AUTH = (
+    "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option "
+    "can be used to authenticate the client and select the RESP protocol version at the same time"
+)
 REPLIES = (b"ON", b"SKIP", b"OFF")  # in the order of `Replica.mute_client`
 CLIENTS_LISTED_MAX = 2_000  # in one reply
 
 
 def hello(context: Context, client: Client, args: Args) -> object:
+    at = next((at for at in range(2, len(args) - 2) if option(args[at]) == b"AUTH"), None)
+    if at is None:
+        return _hello(context, client, args)
+    return with_users_for(context, client, args[at + 1], args[at + 2], lambda: _hello(context, client, args))
+
+
+def _hello(context: Context, client: Client, args: Args) -> object:
     resp = client.resp
     if len(args) > 1:
         if (version := parse_integer(args[1])) is None:
@@ -29,7 +42,7 @@ def hello(context: Context, client: Client, args: Args) -> object:
     while rest:
         word = option(rest[0])
         if word == b"AUTH" and len(rest) >= 3:
-            check_user(rest[1])
+            authenticate(context, client, rest[1], rest[2], args[0])
             rest = rest[3:]
         elif word == b"SETNAME" and len(rest) >= 2:
             client.name = parse_name(rest[1], "Client names")  # also when an error follows, as in Redis 7.0
@@ -37,6 +50,8 @@ def hello(context: Context, client: Client, args: Args) -> object:
             rest = rest[2:]
         else:
             raise CommandError(f"ERR Syntax error in HELLO option '{c_text(rest[0])}'")
+    if is_stranger(context, client):
+        raise CommandError(HELLO_NEEDS_AUTH)
     client.resp = resp
     client.rename()
     context.update_core(client)
@@ -54,10 +69,17 @@ def hello(context: Context, client: Client, args: Args) -> object:
 def auth(context: Context, client: Client, args: Args) -> object:
     if len(args) > 3:
         raise CommandError(SYNTAX)
-    if len(args) == 2:
-        raise CommandError(NO_PASSWORD)
-    check_user(args[1])
-    return OK
+    name, password = args[1] if len(args) == 3 else DEFAULT, args[-1]
+
+    def made() -> object:
+        if len(args) == 2 and not context.gate.has_password():
+            raise CommandError(NO_PASSWORD)
+        authenticate(context, client, name, password, args[0])
+        return OK
+
+    if len(args) == 2 and not context.gate.has_password():  # the master may know of one
+        return context.current(client, made)
+    return with_users_for(context, client, name, password, made)
 
 
 def quit(context: Context, client: Client, args: Args) -> object:
@@ -67,7 +89,7 @@ def quit(context: Context, client: Client, args: Args) -> object:
 
 def reset(context: Context, client: Client, args: Args) -> object:
     client.resp, client.redirect, client.readonly, client.name = 2, False, False, ""
-    client.rename()
+    log_in(context, client)
     context.update_core(client)
     context.replica.select_client(client.conn, 0)
     if client.muted:  # CLIENT REPLY SKIP stays in effect
@@ -182,12 +204,6 @@ def readwrite(context: Context, client: Client, args: Args) -> object:
     return OK
 
 
-def check_user(user: bytes) -> None:
-    """Accept only the user "default", who needs no password. Raises CommandError."""
-    if user != b"default":
-        raise CommandError(WRONG_PASSWORD)
-
-
 def select_clients(clients: dict[int, Client], options: Args) -> list[Client]:
     """Apply the options of CLIENT LIST: TYPE normal|master|replica|pubsub, ID id... Raises CommandError."""
     if not options:
@@ -226,8 +242,9 @@ def clients_to_kill(context: Context, client: Client, options: Args) -> list[Cli
             case b"TYPE":
                 normal = is_normal(value)
             case b"USER":
-                if value != b"default":
+                if context.gate.user(value) is None:
                     raise CommandError(f"ERR No such user '{c_text(value)}'")
+                fields["user"] = text(value)
             case b"ADDR":
                 fields["address"] = text(value)
             case b"LADDR":

@@ -16,6 +16,9 @@ from ...host.context import Context as HostContext
 from ...host.handover import Failover
 from ...host.roster import Roster
 from ...host.saving import Saving
+from ...spec.rights import LOGIN_ANONYMOUS
+from ..access.changes import UserChanges
+from ..access.gate import Gate
 from ..config import CellConfig
 from ..logging import RateLimit
 from ..readiness import Readiness
@@ -69,12 +72,15 @@ class Client:
     head: str = ""  # parts of `line`, which seldom change
     flags: str = ""
     tail: str = ""
+    login: int = LOGIN_ANONYMOUS
+    user: str = "default"
 
     def rename(self) -> None:
         """Rebuild the cached parts of `line`. Call this when any field except `last` has changed."""
         self.head = f"id={self.id} addr={self.address} laddr={self.local} fd=-1 name={self.name} age="
         self.flags = f" flags={'r' if self.readonly else 'N'} db="
-        self.tail = f" user=default redir=-1 resp={self.resp} lib-name={self.lib_name} lib-ver={self.lib_version}\n"
+        self.tail = (
+            f" user={self.user} redir=-1 resp={self.resp} lib-name={self.lib_name} lib-ver={self.lib_version}\n")
 
     def line(self, now: float, seen: tuple[str, int, int, int]) -> str:
         """Return the line of CLIENT LIST. It has all of Redis's fields, since client libraries expect them."""
@@ -158,6 +164,9 @@ class Context:
         self.roster: Roster | None = None  # the process sets it
         self.me = cell.replica(name)
         self.settings = Settings(cell, self.me, replica)
+        assert cell.password_file is None or cell.password, "a replica must have read its password"
+        self.gate = Gate(replica, cell.password)
+        self.user_changes: UserChanges  # whoever has the edge sets it
         self.counters = Counters()
         self.saving = Saving()
         self.failover = Failover()
@@ -186,7 +195,8 @@ class Context:
         if self.clients.get(client.conn) is client:
             failed = isinstance(value, CommandError)
             self.counters.failed_calls[client.last] += failed
-            self.replica.answer(client.conn, encode_error(str(value)) if failed else encode(value, client.resp))
+            reply = encode_error(str(value)) if failed else encode(value, client.resp)
+            self.replica.answer(client.conn, reply, client.ends)
             self.touch()
 
     def cut(self, client: Client) -> None:
@@ -217,6 +227,8 @@ class Context:
                 return
             try:
                 value = make()
+            except CommandError as error:
+                value = error
             except Exception:  # only this request fails
                 value = self.failed(client)
             self.answer(client, value)

@@ -16,7 +16,8 @@ from ..._api import ReplicaDriver
 from ...codec.reply import unknown
 from ...spec.commands import COMMANDS, HINTS, Command
 from ..config import CellConfig
-from . import cluster, connection, debug, failover, introspection, joining, members, scripting, server, upgrade
+from . import cluster, connection, debug, failover, introspection, joining, members, scripting, server, upgrade, users
+from .access import collect_denials, refusal
 from .arguments import c_text, text
 from .context import Args, Client, Context, Later
 from .info import statm
@@ -30,7 +31,8 @@ HINTED_MAX = 1000  # (host, hint) pairs that are remembered; after that nothing 
 Handler = Callable[[Context, Client, Args], object]
 HANDLERS: dict[str, Handler] = {
     name: one
-    for group in (connection, introspection, server, debug, scripting, cluster, upgrade, failover, members, joining)
+    for group in (
+        connection, introspection, server, debug, scripting, cluster, upgrade, failover, members, joining, users)
     for name, one in vars(group).items()
     if isinstance(one, FunctionType) and one.__module__ == group.__name__
 }
@@ -57,7 +59,7 @@ class Hints:
 
 
 class NoCommand(CommandError):
-    """There is no such command, or not with that many arguments: then `command` names it."""
+    """There is no such command, or not with that many arguments or for this user: then `command` names it."""
 
     def __init__(self, text: str, command: str = "") -> None:
         super().__init__(text)
@@ -86,8 +88,14 @@ class Commands:
         client.rename()
         self.context.clients[conn] = self.context.numbered[client.id] = client
 
+    def own_newest(self, login: int) -> None:
+        """Make the connection that was opened last one of this replica to itself, with that login."""
+        if (client := self.context.numbered.get(self.context.counters.connections)) is not None:
+            self.context.replica.set_login(client.conn, login, True)
+
     def on_close(self, conn: int) -> None:
         """Forget a connection that is gone."""
+        collect_denials(self.context)
         if (client := self.context.clients.pop(conn, None)) is not None:
             self.context.numbered.pop(client.id, None)
             if client.sleep is not None:
@@ -107,6 +115,8 @@ class Commands:
                 self._hints.tell(client.address, text(args[0]), hint)
             command = find(args)
             client.last, client.container = command.name, command.name.partition("|")[0]
+            if denied := refusal(self.context, client, command, args):
+                raise NoCommand(denied, command.name)
             counters.calls[command.name] += 1
             value = handler(command)(self.context, client, args)
             return None if value is LATER else (encode(value, client.resp), client.ends, False)

@@ -3,16 +3,13 @@
 from collections.abc import Iterable
 from functools import cache
 
-from ...spec.commands import COMMANDS, Command
+from ...spec.commands import COMMANDS, GROUP_CATEGORIES, Command
 from ...spec.syntax import Argument, parse
 from .arguments import SYNTAX, matcher, option, text
 from .context import Args, Client, Context
 from .reply import CommandError, Encoded, Members, Simple, encode
 
-CATEGORIES = {  # of the ACL, by group
-    "string": "@string", "bitmap": "@bitmap", "generic": "@keyspace", "scripting": "@scripting",
-    "connection": "@connection", "transactions": "@transaction",
-}  # fmt: skip
+CATEGORIES = GROUP_CATEGORIES
 
 WITHOUT_ARGUMENTS = ("debug", "quit")  # for Redis, although they take some
 
@@ -98,15 +95,7 @@ def lookup(asked: bytes) -> Command | None:
 
 def acl(command: Command) -> list[str]:
     """Return the ACL categories that Redis gives to this command."""
-    flags = command.flags.split()
-    named = ["@" + flag for flag in ("write", "admin", "blocking") if flag in flags]
-    if "readonly" in flags:
-        named.append("@read")
-    named.append("@fast" if "fast" in flags else "@slow")
-    if "admin" in flags:
-        named.append("@dangerous")
-    more = CATEGORIES.get(command.group, "") if command.acl is None else command.acl
-    return named + more.split()
+    return command.categories()
 
 
 def array(entries: Iterable[bytes]) -> Encoded:

@@ -1,4 +1,4 @@
-"""FPL.MEMBER CELL: what a new replica must know of its cell (`serve --join`). The secret is not part of it."""
+"""FPL.MEMBER CELL: what a new replica must know of its cell (`serve --join`). It has no secret or password."""
 
 import json
 
@@ -16,10 +16,13 @@ def fpl_member_cell(context: Context, client: Client, args: Args) -> object:
     }  # fmt: skip
     if cell.secret is not None:
         shared["secret"] = str(cell.secret)  # most machines have it in the same place
+    if cell.password_file is not None:
+        shared["requirepass_file"] = str(cell.password_file)
     return json.dumps({
         "settings": {
             "cell": shared, "limits": msgspec.to_builtins(cell.limits), "lease": msgspec.to_builtins(cell.lease)},
         "has_secret": cell.secret is not None or cell.secret_value is not None,
+        "has_password": cell.password is not None,
         "replicas": [replica.text() for replica in cell.replicas],
         "members": membership_lines(roster.known if roster is not None else None),
     })

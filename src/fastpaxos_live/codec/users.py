@@ -1,0 +1,227 @@
+"""The table of users (spec/rights.py) as bytes and back, and whether its rules allow a request."""
+
+from collections.abc import Iterator, Sequence
+from functools import cache, cached_property
+from typing import NamedTuple
+
+from ..spec import rights as spec
+from ..spec.commands import COMMANDS, Command
+from ..spec.formats import packing
+from ..spec.limits import PATTERN_BYTES_MAX, PATTERN_WORK_MAX
+from .glob import Glob
+from .integer import parse_integer
+
+_HEAD, _LOGIN, _RULE = packing(spec.UsersHead), packing(spec.LoginRecord), packing(spec.RuleRecord)
+_TEST_WORDS = {b"VALUE": 4, b"VERSION": 4, b"EPOCH": 3}  # of a test in FPL.MULTIOP; the others have 2
+
+
+class Rule(NamedTuple):
+    """A RuleRecord with its text."""
+
+    kind: int
+    bits: int = 0
+    text: bytes = b""
+
+
+class Grant(NamedTuple):
+    """What a login may do."""
+
+    user: int
+    is_free: bool
+    rules: tuple[Rule, ...] = ()
+
+
+FREE = Grant(spec.DEFAULT_USER, True)  # of the default user, until there is a table
+
+
+def table_encode(revision: int, grants: Sequence[tuple[Grant, Sequence[int]]], rest: bytes) -> bytes:
+    """Return the table for these users, each with its logins."""
+    records: list[tuple[int, ...]] = []
+    rules: list[bytes] = []
+    for grant, logins in grants:
+        records += [(login, grant.user, grant.is_free, len(rules), len(grant.rules)) for login in logins]
+        rules += [_RULE.pack(kind, bits, len(text)) + text for kind, bits, text in grant.rules]
+    packed = [_LOGIN.pack(*record) for record in sorted(records)]
+    return b"".join([_HEAD.pack(revision, len(packed), len(rules)), *packed, *rules, rest])
+
+
+def table_revision(table: bytes) -> int:
+    """Return the revision of a table; 0 without one."""
+    return int.from_bytes(table[:8], "little") if len(table) >= _HEAD.size else 0
+
+
+class Users:
+    """The users in force at one replica."""
+
+    def __init__(self, table: bytes, configured: int) -> None:
+        """Take a table, and the login with the replica's `requirepass`; LOGIN_ANONYMOUS without one."""
+        self.table, self.configured = table, configured
+        self.revision = table_revision(table)
+
+    @cached_property
+    def _parts(self) -> tuple[dict[int, Grant], bytes]:
+        try:
+            return _decode(self.table) if self.table else ({spec.LOGIN_ANONYMOUS: FREE}, b"")
+        except ValueError:  # then nobody has a right
+            return {}, b""
+
+    @property
+    def rest(self) -> bytes:
+        """The part of the table that no core reads."""
+        return self._parts[1]
+
+    def grant_of(self, login: int) -> Grant | None:
+        """Return the rights of a login. The configured password takes the place of the default user's `nopass`."""
+        if login == spec.LOGIN_UNNAMED and not self.table:
+            return FREE  # its replica has checked the only password that there is
+        if login <= spec.LOGIN_ANONYMOUS != self.configured:
+            return None
+        grants = self._parts[0]
+        is_default = login in (self.configured, spec.LOGIN_UNNAMED)
+        return grants.get(login) or (grants.get(spec.LOGIN_ANONYMOUS) if is_default else None)
+
+
+def _decode(table: bytes) -> tuple[dict[int, Grant], bytes]:
+    # Raises ValueError.
+    if len(table) < _HEAD.size:
+        raise ValueError
+    _, logins, count = _HEAD.unpack_from(table)
+    at = end = _HEAD.size + logins * _LOGIN.size
+    rules = []
+    for _ in range(count):
+        if at + _RULE.size > len(table):
+            raise ValueError
+        kind, bits, size = _RULE.unpack_from(table, at)
+        at += _RULE.size + size
+        if size > PATTERN_BYTES_MAX:
+            raise ValueError
+        rules.append(Rule(kind, bits, table[at - size : at]))
+    if at > len(table):
+        raise ValueError
+    records = list(_LOGIN.iter_unpack(table[_HEAD.size : end]))
+    if any(first + count > len(rules) for *_, first, count in records):
+        raise ValueError
+    grants = {
+        login: Grant(user, bool(is_free), tuple(rules[first : first + count]))
+        for login, user, is_free, first, count in records
+    }
+    return grants, table[at:]
+
+
+# --- what a request needs
+class Demand(NamedTuple):
+    """What one command needs; a single selector must allow all of it."""
+
+    command: Command  # a subcommand, if there is one
+    word: bytes | None = b""  # its first argument; None: it is not known any more
+    keys: Sequence[tuple[bytes, int]] = ()  # each with its uses
+
+
+def demand_of(command: Command, args: Sequence[bytes]) -> Demand:
+    """Return the demand of a request itself, without those of the commands in it."""
+    first, rest = command.key_uses()
+    if first & spec.KEY_VARIES and command.name == "set":
+        first = spec.KEY_WRITE | spec.KEY_READ * (b"GET" in map(_option, args[3:]))
+    elif first & spec.KEY_VARIES:
+        first = spec.KEY_READ | spec.KEY_WRITE * bool({b"SET", b"INCRBY"} & set(map(_option, args[2:])))
+    places = [at for at in command.key_positions(len(args)) if at < len(args)]
+    keys = [(args[at], rest if number else first) for number, at in enumerate(places)]
+    return Demand(command, args[1] if len(args) > 1 else b"", keys)
+
+
+def command_of(args: Sequence[bytes]) -> Command | None:
+    """Return the command or subcommand that a request names."""
+    command = COMMANDS.get(args[0].lower().decode("latin-1"))
+    if command is None or not command.subcommands or len(args) == 1:
+        return command
+    name = f"{command.name}|{args[1].lower().decode('latin-1')}"
+    return next((sub for sub in command.subcommands if sub.name == name), command)
+
+
+def demands_in(args: Sequence[bytes], *, nested: bool = True) -> Iterator[Demand]:
+    """Yield the demand of a request, and if `nested`, those of the commands and tests in it."""
+    if (command := command_of(args)) is None:
+        return
+    yield demand_of(command, args)
+    if nested and command.name == "fpl.session" and len(args) > 3:
+        yield from demands_in(args[3:])
+    at = 1
+    while nested and command.name == "fpl.multiop" and at + 2 < len(args):
+        if _option(args[at]) == b"IF":
+            subject = _option(args[at + 1])
+            if subject != b"EPOCH":
+                yield Demand(command, b"", [(args[at + 2], spec.KEY_READ * (subject == b"VALUE"))])
+            at += 1 + _TEST_WORDS.get(subject, 2)
+        else:
+            count = max(parse_integer(args[at + 1]) or 0, 1)
+            yield from demands_in(args[at + 2 : at + 2 + count], nested=False)
+            at += 2 + count
+
+
+def _option(arg: bytes) -> bytes:
+    return arg.partition(b"\0")[0].upper()
+
+
+@cache
+def _bits_of(command: Command) -> int:
+    return command.category_bits() | COMMANDS[command.name.partition("|")[0]].category_bits()
+
+
+class Check:
+    """The check of one request, whose work has a bound."""
+
+    def __init__(self, grant: Grant) -> None:
+        self.grant = grant
+        self.work = PATTERN_WORK_MAX  # comparisons left
+        self.key = b""  # after DENIED_KEY: the key
+        self._globs: dict[bytes, Glob] = {}
+
+    def denial(self, demand: Demand) -> int:
+        """Return 0 if the user may do this, else DENIED_COMMAND, DENIED_KEY or DENIED_COST."""
+        if self.grant.is_free:
+            return 0
+        rules, first, reason, furthest = self.grant.rules, 0, spec.DENIED_COMMAND, -1
+        while first < len(rules) and self.work >= 0:
+            end = next((at for at in range(first, len(rules)) if rules[at].kind == spec.RULE_SELECTOR), len(rules))
+            selector, first = rules[first:end], end + 1
+            self.work -= 1 + len(selector)
+            if not _allows_command(selector, demand):
+                continue
+            bad = next((at for at, key in enumerate(demand.keys) if not self._allows_key(selector, *key)), None)
+            if bad is None:
+                return 0
+            if bad > furthest:
+                reason, furthest, self.key = spec.DENIED_KEY, bad, demand.keys[bad][0]
+        return reason if self.work >= 0 else spec.DENIED_COST
+
+    def _allows_key(self, selector: Sequence[Rule], key: bytes, uses: int) -> bool:
+        for kind, bits, text in selector:
+            self.work -= 1
+            if self.work < 0:
+                return False
+            if kind != spec.RULE_KEYS or uses & ~bits:
+                continue
+            if bits & spec.KEYS_ALL:
+                return True
+            glob = self._globs.get(text) or self._globs.setdefault(text, Glob(text))
+            glob.work = self.work
+            matches = glob.matches(key)
+            self.work = glob.work
+            if matches and self.work >= 0:
+                return True
+        return False
+
+
+def _allows_command(selector: Sequence[Rule], demand: Demand) -> bool:
+    name = demand.command.name.partition("|")[0].upper().encode()
+    for kind, bits, text in reversed(selector):
+        if kind not in (spec.RULE_ALLOW, spec.RULE_DENY):
+            continue
+        named, _, word = text.partition(b"|")
+        if not word:
+            fits = True
+        else:
+            fits = kind == spec.RULE_ALLOW if demand.word is None else word == demand.word.upper()
+        if bits & _bits_of(demand.command) or named == name and fits:
+            return kind == spec.RULE_ALLOW
+    return False

@@ -1,0 +1,199 @@
+# The table of users (spec/rights.py), and whether its rules allow a command.
+
+cdef struct Rule:
+    uint32_t kind     # RULE_SELECTOR and so on
+    uint32_t bits     # categories, or uses of keys
+    uint64_t name[2]  # of a command, as a RespName; zeros: none
+    const char *word  # its subcommand or first argument, in upper case, ...
+    size_t word_size  # ... 0: any
+    Glob glob         # of RULE_KEYS
+
+cdef struct Users:             # in force at one replica
+    Buf table                  # empty: the log has had none
+    uint64_t configured        # the login with the replica's `requirepass`, or LOGIN_ANONYMOUS
+    const LoginRecord *logins  # sorted
+    uint32_t count             # of these
+    Buf rules                  # of Rule
+
+cdef struct Use:     # of a key
+    const char *key  # in the request or its operation
+    uint32_t size    # of the key
+    uint32_t uses    # KEY_READ, KEY_WRITE, both or none
+
+cdef struct Demand:      # what one command needs; a single selector must allow all of it
+    uint64_t name[2]     # of the command
+    uint32_t categories  # as bits
+    const char *word     # its first argument; NULL: it is not known any more
+    size_t word_size     # of that
+    Buf keys             # of Use
+    int64_t work         # comparisons that are left for the whole request
+    Use denied           # after DENIED_KEY: the key
+
+cdef LoginRecord USERS_FREE  # the default user, until there is a table
+USERS_FREE.login, USERS_FREE.user, USERS_FREE.is_free = LOGIN_ANONYMOUS, DEFAULT_USER, 1
+
+
+cdef inline uint64_t users_revision(const char *table, size_t size) noexcept nogil:
+    return xx_u64(table) if size >= sizeof(UsersHead) else 0
+
+
+cdef void users_free(Users *users) noexcept nogil:
+    cdef size_t i
+    for i in range(buf_size(&users.rules) // sizeof(Rule)):
+        glob_free(&(<Rule *>users.rules.data)[i].glob)
+    buf_free(&users.rules)
+    buf_free(&users.table)
+    users.logins, users.count = &USERS_FREE, 1
+
+
+cdef void users_load(Users *users, const char *table, size_t size) noexcept nogil:
+    # If the table is invalid, nobody has a right.
+    users_free(users)
+    buf_add(&users.table, table, size)
+    if size and not users_read(users, users.table.data, size):
+        users.count = 0
+
+
+cdef bint users_read(Users *users, const char *table, size_t size) noexcept nogil:
+    cdef UsersHead head
+    cdef RuleRecord record
+    cdef uint64_t at
+    cdef uint32_t i
+    if size < sizeof(UsersHead):
+        return False
+    memcpy(&head, table, sizeof(UsersHead))
+    at = sizeof(UsersHead) + <uint64_t>head.logins * sizeof(LoginRecord)
+    for i in range(head.rules):
+        if at + sizeof(RuleRecord) > size:
+            return False
+        memcpy(&record, table + at, sizeof(RuleRecord))
+        at += sizeof(RuleRecord)
+        if record.size > PATTERN_BYTES_MAX or at + record.size > size:
+            return False
+        users_add_rule(users, &record, table + at)
+        at += record.size
+    if at > size:
+        return False
+    users.logins, users.count = <const LoginRecord *>(table + sizeof(UsersHead)), head.logins
+    for i in range(head.logins):
+        if <uint64_t>users.logins[i].first + users.logins[i].count > head.rules:
+            return False
+    return True
+
+
+cdef void users_add_rule(Users *users, const RuleRecord *record, const char *text) noexcept nogil:
+    cdef const char *bar = <const char *>memchr(text, c'|', record.size)
+    cdef size_t name_size = record.size if bar == NULL else <size_t>(bar - text)
+    cdef Rule rule
+    memset(&rule, 0, sizeof(Rule))
+    rule.kind, rule.bits = record.kind, record.bits
+    if rule.kind == RULE_KEYS:
+        glob_read(&rule.glob, text, record.size)
+    elif name_size <= sizeof(rule.name):
+        memcpy(rule.name, text, name_size)
+        if bar != NULL:
+            rule.word, rule.word_size = bar + 1, record.size - name_size - 1
+    buf_add(&users.rules, &rule, sizeof(Rule))
+
+
+cdef const LoginRecord *users_find(const Users *users, uint64_t login) noexcept nogil:
+    cdef uint32_t low = 0, high = users.count, middle
+    while low < high:
+        middle = (low + high) // 2
+        if users.logins[middle].login < login:
+            low = middle + 1
+        else:
+            high = middle
+    return &users.logins[low] if low < users.count and users.logins[low].login == login else NULL
+
+
+cdef const LoginRecord *users_grant(const Users *users, uint64_t login) noexcept nogil:
+    # Return the rights of a login, or NULL. The configured password takes the place of the default user's `nopass`.
+    cdef const LoginRecord *found
+    if login == LOGIN_UNNAMED and not buf_size(&users.table):
+        return &USERS_FREE   # its replica has checked the only password that there is
+    if login <= LOGIN_ANONYMOUS and users.configured != LOGIN_ANONYMOUS:
+        return NULL
+    found = users_find(users, login)
+    if found == NULL and (login == users.configured or login == LOGIN_UNNAMED):
+        return users_find(users, LOGIN_ANONYMOUS)
+    return found
+
+
+cdef inline void demand_key(Demand *demand, const char *key, size_t size, uint32_t uses) noexcept nogil:
+    cdef Use use
+    use.key, use.size, use.uses = key, <uint32_t>size, uses
+    buf_add(&demand.keys, &use, sizeof(Use))
+
+
+cdef int users_denial(Users *users, const LoginRecord *grant, Demand *demand) noexcept nogil:
+    # Return 0 if a restricted user may do this, else DENIED_COMMAND, DENIED_KEY or DENIED_COST.
+    cdef Rule *rules = <Rule *>users.rules.data
+    cdef const Use *keys = <const Use *>demand.keys.data
+    cdef size_t count = buf_size(&demand.keys) // sizeof(Use), bad, reached = 0
+    cdef size_t first = grant.first, end, last = <size_t>grant.first + grant.count
+    cdef int reason = DENIED_COMMAND
+    while first < last and demand.work >= 0:
+        end = first
+        while end < last and rules[end].kind != RULE_SELECTOR:
+            end += 1
+        demand.work -= <int64_t>(1 + end - first)
+        if rules_allow_command(rules + first, end - first, demand):
+            bad = 0
+            while bad < count and rules_allow_key(rules + first, end - first, &keys[bad], &demand.work):
+                bad += 1
+            if bad == count:
+                return 0
+            if bad >= reached:
+                reason, reached, demand.denied = DENIED_KEY, bad + 1, keys[bad]
+        first = end + 1
+    return reason if demand.work >= 0 else DENIED_COST
+
+
+cdef bint rules_allow_command(const Rule *rules, size_t count, const Demand *demand) noexcept nogil:
+    cdef const Rule *rule
+    while count:
+        count -= 1
+        rule = &rules[count]
+        if rule.kind != RULE_ALLOW and rule.kind != RULE_DENY:
+            continue
+        if rule.bits & demand.categories or (
+            rule.name[0] == demand.name[0] and rule.name[1] == demand.name[1] and rule_fits_word(rule, demand)
+        ):
+            return rule.kind == RULE_ALLOW
+    return False
+
+
+cdef bint rule_fits_word(const Rule *rule, const Demand *demand) noexcept nogil:
+    cdef size_t i
+    cdef char c
+    if not rule.word_size:
+        return True
+    if demand.word == NULL:
+        return rule.kind == RULE_ALLOW
+    if demand.word_size != rule.word_size:
+        return False
+    for i in range(rule.word_size):
+        c = demand.word[i]
+        if (c - 32 if c'a' <= c <= c'z' else c) != rule.word[i]:
+            return False
+    return True
+
+
+cdef bint rules_allow_key(Rule *rules, size_t count, const Use *use, int64_t *work) noexcept nogil:
+    cdef size_t i
+    cdef bint matches
+    for i in range(count):
+        work[0] -= 1
+        if work[0] < 0:
+            return False
+        if rules[i].kind != RULE_KEYS or use.uses & ~rules[i].bits:
+            continue
+        if rules[i].bits & KEYS_ALL:
+            return True
+        rules[i].glob.work = work[0]
+        matches = glob_matches(&rules[i].glob, use.key, use.size)
+        work[0] = rules[i].glob.work
+        if matches and work[0] >= 0:
+            return True
+    return False

@@ -1,0 +1,107 @@
+"""The users of one replica, for all that its core does not check: AUTH, the other commands, and the admin port."""
+
+import time
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from hmac import compare_digest
+from itertools import islice
+
+import structlog
+
+from ..._api import ReplicaDriver
+from ...codec.users import Check, Demand, Grant, Users
+from ...spec import rights as spec
+from .users import DEFAULT, Book, User, hash_of, login_of
+
+log = structlog.get_logger()
+
+GROUPED_S = 60.0  # as in Redis: equal refusals within this time are one entry of ACL LOG, ...
+GROUPED_MAX = 10  # ... if that is among the newest ones
+ENTRIES_MAX = 1024  # whatever acllog-max-len says
+
+
+def configured_login(password: bytes | None) -> int:
+    """Return the login of the default user with a replica's `requirepass`."""
+    return login_of(spec.DEFAULT_USER, b"" if password is None else hash_of(password))
+
+
+@dataclass(slots=True)
+class Refusal:
+    """An entry of ACL LOG."""
+
+    reason: str  # "auth", "command" or "key"
+    context: str  # "toplevel" or "multi"
+    subject: bytes  # the command or the key
+    user: bytes
+    client: str = field(compare=False)  # its line of CLIENT LIST
+    at: float = field(default_factory=time.monotonic, compare=False)
+    count: int = field(default=1, compare=False)
+
+
+class Gate:
+    """Follows the core's table of users."""
+
+    def __init__(self, replica: ReplicaDriver, password: bytes | None) -> None:
+        """`password` is the replica's `requirepass`."""
+        self._replica = replica
+        self.configured = b"" if password is None else hash_of(password)
+        self._users = Users(b"", configured_login(password))
+        self._book = Book()
+        self._has_warned = False
+        self.refusals: list[Refusal] = []  # the newest first
+
+    def users(self) -> Users:
+        """Return the table in force."""
+        if self._replica.users_revision() != self._users.revision:
+            self._users = Users(self._replica.users(), self._users.configured)
+            self._book = Book.of(self._users.rest)
+            if self.configured and not self._has_warned and self._users.grant_of(self._users.configured) is None:
+                self._has_warned = True
+                log.warning("requirepass has no effect: ACL SETUSER has changed the passwords of the default user")
+        return self._users
+
+    def names(self) -> list[bytes]:
+        self.users()
+        return sorted(self._book.users)
+
+    def user(self, name: bytes) -> User | None:
+        """Return a user as it is in force here. The caller must not change it."""
+        self.users()
+        return self._book.user(name, self.configured)
+
+    def name_of(self, id: int) -> bytes:
+        """Return the name of a user; nothing if it was deleted."""
+        self.users()
+        return next((name for name, user in self._book.users.items() if user.id == id), b"")
+
+    def has_password(self) -> bool:
+        """Return whether the default user needs one."""
+        user = self.user(DEFAULT)
+        return user is None or not user.nopass
+
+    def login(self, name: bytes, password: bytes) -> int | None:
+        """Return the login for a user and a password, or None if they are wrong."""
+        user, hash = self.user(name), hash_of(password)
+        if user is None or not user.is_on:
+            return None
+        if user.nopass:
+            return login_of(user.id, b"")
+        return login_of(user.id, hash) if any(compare_digest(hash, one) for one in user.hashes) else None
+
+    def note(self, refusal: Refusal, most: int) -> None:
+        """Add a refusal to ACL LOG, which has at most that many entries."""
+        for at, old in enumerate(islice(self.refusals, GROUPED_MAX)):
+            if old == refusal and refusal.at - old.at < GROUPED_S:
+                refusal.count += self.refusals.pop(at).count
+                break
+        self.refusals.insert(0, refusal)
+        del self.refusals[min(most, ENTRIES_MAX) :]
+
+
+def denial_of(grant: Grant, demands: Iterable[Demand]) -> tuple[int, str, bytes] | None:
+    """Return reason, command and key for the first demand that a user may not make, or None."""
+    check = Check(grant)
+    for demand in demands:
+        if reason := check.denial(demand):
+            return reason, demand.command.name, check.key
+    return None

@@ -1,0 +1,37 @@
+"""The password that a replica demands of the default user: `requirepass`, from a file or a variable."""
+
+import io
+import os
+from dataclasses import replace
+
+import structlog
+
+from ...text import InputError, Stream
+from ...text.passwords import PASSWORD, PASSWORD_BYTES_MAX, REQUIREPASS, password_of
+from ..config import CellConfig
+from .secret import read_private
+
+log = structlog.get_logger()
+
+SETTING = "[cell] requirepass_file"
+
+
+def read_password(cell: CellConfig) -> bytes | None:
+    """Return the cell's password, or None if it has none. Raises ConfigError."""
+    path = cell.password_file
+    if path is None:
+        return cell.password
+    data = read_private(path, SETTING, "password", 4 * PASSWORD_BYTES_MAX)
+    try:
+        text = "".join(Stream(io.BytesIO(data), str(path)).pieces())
+    except InputError:
+        raise InputError(f"{SETTING}: {path} is not text") from None
+    return password_of(text, f"{SETTING}: {path}")
+
+
+def with_password(cell: CellConfig) -> CellConfig:
+    """Return the configuration with which a replica serves: its password is read. Raises ConfigError."""
+    password = read_password(cell)
+    if password is None and (os.environ.get(PASSWORD) or os.environ.get(f"{PASSWORD}_FILE")):
+        log.warning(f"this replica demands no password: {PASSWORD} is for tools and clients, {REQUIREPASS} sets one")
+    return replace(cell, password=password)

@@ -1,0 +1,45 @@
+"""Who may ask the admin port for what. Users and passwords are those of the client port, in HTTP's Basic scheme."""
+
+from base64 import b64decode
+
+from ...codec.users import Demand, Grant, Rule, demands_in
+from ...spec import rights as spec
+from ...spec.commands import COMMANDS
+from ..access.gate import Gate, denial_of
+from ..access.users import DEFAULT
+
+PUBLIC = ("/livez", "/readyz", "/healthz", "/")  # the health checks; any other path needs a user
+CHALLENGE = 'WWW-Authenticate: Basic realm="fastpaxos-live", charset="UTF-8"'
+
+
+def refusal(gate: Gate, path: str, authorization: bytes | None) -> tuple[int, str] | None:
+    """Return status and text if a request with this header may not have the path."""
+    if path in PUBLIC:
+        return None
+    login = spec.LOGIN_ANONYMOUS if authorization is None else _login(gate, authorization)
+    grant = None if login is None else gate.users().grant_of(login)
+    if grant is None:
+        return 401, "this needs a user and its password\n"
+    if path == "/snapshot":
+        return None if _may_copy(grant) else (403, "this needs the rights %R~* +dump +acl|list\n")
+    return None if denial_of(grant, [Demand(COMMANDS["info"])]) is None else (403, "this needs the right +info\n")
+
+
+def _login(gate: Gate, authorization: bytes) -> int | None:
+    scheme, _, encoded = authorization.strip().partition(b" ")
+    try:
+        name, colon, password = b64decode(encoded.strip(), validate=True).partition(b":")
+    except ValueError:
+        return None
+    return gate.login(name or DEFAULT, password) if colon and scheme.lower() == b"basic" else None
+
+
+def _may_copy(grant: Grant) -> bool:
+    # A snapshot has every key, and the hashes of all passwords. So only patterns that match any key count.
+    rules = tuple(rule for rule in grant.rules if rule.kind != spec.RULE_KEYS or _matches_all(rule))
+    demands = [*demands_in([b"DUMP", b"any"]), *demands_in([b"ACL", b"LIST"])]
+    return denial_of(grant._replace(rules=rules), demands) is None
+
+
+def _matches_all(rule: Rule) -> bool:
+    return bool(rule.bits & spec.KEYS_ALL) or rule.text == b"*"

@@ -1,0 +1,135 @@
+"""Every command of spec/commands.py, sent by connections that may not: none has an effect, or shows data."""
+
+from collections.abc import Iterator
+from itertools import islice
+
+import pytest
+from tests.access.guarded import OK, Connection, Guarded, words
+from tests.kit.costs import ON_ALL, ON_KEYS, ON_MANY
+
+from fastpaxos_live.spec.commands import COMMANDS, Command
+from fastpaxos_live.spec.syntax import Argument, parse
+
+EVERY = [sub for command in COMMANDS.values() for sub in command.subcommands or [command]]
+GUARDED = [command for command in EVERY if "no_auth" not in command.flags]
+DATA = "SET k hidden"
+SPECIAL = {
+    "fpl.multiop": "FPL.MULTIOP IF VALUE k = x", "fpl.session": "FPL.SESSION OPEN", "debug": "DEBUG POPULATE 3",
+    "bitop": "BITOP NOT k k", "acl|setuser": "ACL SETUSER u on >pw +@all ~*", "acl|deluser": "ACL DELUSER u",
+}  # fmt: skip
+
+
+def least(argument: Argument) -> Iterator[str]:
+    if argument.token:
+        yield argument.token
+    if argument.parts:
+        for part in islice(argument.parts, 1 if argument.type == "oneof" else None):
+            yield from () if part.optional and argument.type != "oneof" else least(part)
+    elif argument.type != "pure-token":
+        yield "k" if argument.type == "key" else "1"
+
+
+def sample(command: Command) -> str:
+    """Return a request with the arguments that the command needs; its keys are all `k`."""
+    needed = [word for argument in parse(command.syntax) if not argument.optional for word in least(argument)]
+    line = SPECIAL.get(command.name, " ".join([*command.name.split("|"), *needed]))
+    assert command.fits(len(words(line))), line
+    return line
+
+
+def state(cell: Guarded) -> object:
+    cell.settle()
+    return [(cell[id].glance().state_sum, cell[id].status()["operations"], cell[id].users()) for id in cell.ids]
+
+
+def is_refusal(reply: bytes, code: bytes) -> bool:
+    return reply.removeprefix(b"-EXECABORT Transaction discarded because of: ").lstrip(b"-").startswith(code)
+
+
+def prepared(core: str, rules: str) -> tuple[Guarded, Connection]:
+    cell = Guarded(core, b"top")
+    admin = cell.connect(cell.serving, "AUTH top", DATA, f"ACL SETUSER u on >pw {rules}")
+    cell.settle()
+    return cell, admin
+
+
+@pytest.mark.parametrize(("login", "code"), [("RESET", b"NOAUTH"), ("AUTH u pw", b"NOPERM")])
+def test_without_a_user_or_without_rights(core: str, where: str, login: str, code: bytes) -> None:
+    cell, _ = prepared(core, "~*")
+    before, client = state(cell), cell.connect(cell.place(where))
+    client.ask(login)
+    assert [line for line in map(sample, GUARDED) if not is_refusal(client.ask(line), code)] == []
+    assert state(cell) == before
+
+
+def test_each_right_allows_only_its_own_command(core: str) -> None:
+    cell, admin = prepared(core, "~*")
+    client = cell.connect(cell.serving, "AUTH u pw")
+    for command in GUARDED:
+        if COMMANDS[command.name.partition("|")[0]].core:
+            admin.must(f"ACL SETUSER u +@all -{command.name}")
+            assert is_refusal(client.ask(sample(command)), b"NOPERM"), command.name
+            admin.must(f"ACL SETUSER u -@all +{command.name}")
+            assert not is_refusal(client.ask(sample(command)), b"NOPERM"), command.name
+            client.ask("RESET")
+            client.must("AUTH u pw")
+
+
+def on_keys() -> list[str]:
+    """Return requests for all commands with keys, each with `k` in one of its places."""
+    lines = []
+    for pattern in (*ON_KEYS, *ON_MANY):
+        if ";" not in pattern and "{k}" in pattern and not pattern.startswith("DEBUG"):
+            line = pattern.format(k="k", n="own", far=1, dump="x").replace("one", "own")
+            lines += [line, line.replace(" k", " own", 1)] if line.count(" k") > 1 else [line]
+    named = {line.split()[0].lower() for line in lines}
+    lines += [sample(command) for command in EVERY if command.keys[0] and command.name not in named]
+    return [*lines, "COPY own k", "RENAME own k", "BITOP AND k own"]
+
+
+def test_no_way_of_sending_a_command_reaches_a_foreign_key(core: str, where: str) -> None:
+    cell, _ = prepared(core, "+@all ~own")
+    client = cell.connect(cell.place(where), "AUTH u pw")
+    session = client.ask("FPL.SESSION OPEN").split()[1].decode()
+    before = state(cell)
+    for line in on_keys():
+        assert is_refusal(client.ask(line), b"NOPERM"), line
+        assert b"no permissions to access the 'k' key" in client.ask(f"ACL DRYRUN u {line}"), line
+        if line.startswith("WATCH"):
+            continue
+        part = f"{len(line.split())} {line}"
+        multiop = f"FPL.MULTIOP IF EPOCH > 0 IF ABSENT own IF VERSION own = 0 THEN 3 SET own 1 ELSE {part}"
+        for wrapped in (multiop, f"FPL.SESSION {session} 1 {line}", f"FPL.SESSION {session} 1 {multiop}"):
+            reply = client.ask(wrapped)
+            assert is_refusal(reply, b"NOPERM") or reply.startswith((b"-ERR DUMP", b"-ERR TTL, PTTL")), wrapped
+        client.send("MULTI", "SET own 1", line, "EXEC")
+        assert [client.reply()[:7] for _ in range(4)] == [OK, b"+QUEUED", b"-NOPERM", b"-EXECAB"], line
+    for test in ("ABSENT k", "PRESENT k", "VALUE k = hidden", "VERSION k > 0"):
+        assert is_refusal(client.ask(f"FPL.MULTIOP IF VALUE own = k IF {test}"), b"NOPERM")
+    assert state(cell) == before
+
+
+@pytest.mark.parametrize(
+    ("revocation", "code"),
+    [("ACL DELUSER u", b"NOAUTH"), ("ACL SETUSER u resetpass >new", b"NOAUTH"), ("ACL SETUSER u off", b"NOAUTH"),
+     ("ACL SETUSER u -@all +exec", b"NOPERM"), ("ACL SETUSER u resetkeys ~own", b"NOPERM")],
+)  # fmt: skip
+def test_a_follower_that_has_missed_a_revocation_admits_nothing(core: str, revocation: str, code: bytes) -> None:
+    cell, admin = prepared(core, "+@all ~*")
+    follower = cell.place("follower")
+    cell.stuck.add((cell.serving, follower, 0))  # it hears of no entry, and still forwards
+    admin.ask(revocation)
+    summary = cell[cell.serving].glance().state_sum
+    client = cell.connect(follower, "AUTH u pw")
+    lines = on_keys() + ([] if "~own" in revocation else [*ON_ALL, "DEBUG POPULATE 3"])
+    client.send(*lines)
+    assert [line for line in lines if not is_refusal(client.reply(), code)] == []
+    parts = [line for line in lines if not line.startswith("WATCH")]
+    client.send(*(each for line in parts for each in ("MULTI", line, "EXEC")))
+    for line in parts:
+        replies = [client.reply() for _ in range(3)]
+        assert replies[:2] == [OK, b"+QUEUED\r\n"] and is_refusal(replies[2], code), line
+    if "~own" not in revocation:
+        assert is_refusal(client.ask("ACL SETUSER other on nopass +@all"), code)
+    assert cell[follower].users() != cell[cell.serving].users()  # so it was the master that refused
+    assert cell[cell.serving].glance().state_sum == summary
