@@ -37,7 +37,7 @@ SCOPE_OF = {
     "a new voter enlists before its promise is durable": "one to three",
     "a change is taken over without the new voters": "a change taken over",
     "a master writes while its change is in flight": "one to three",
-    "the acknowledgement of a removed replica counts": "lease and a removal",
+    "the acknowledgement of a removed replica counts": "three to one",
     "the grant of a removed replica counts": "lease and a removal",
     "the promise of a removed replica counts": "lease and a removal",
     "a grant ends when another master is followed": "an old majority",

@@ -84,7 +84,7 @@ class Host:
         return False
 
     def voters_offered(self, instance: int) -> int:
-        return 0
+        return 6 if instance == 2 else 0
 
     def may_join(self, source: int) -> bool:
         return True

@@ -46,10 +46,11 @@ NEW_DISK = (
     *THREE_TICKS, ("tick", 1, 0), ("deliver", 3, "Heartbeat"), ("deliver", 1, "HeartbeatAck"),
     ("deliver", 1, "Ack"), ("deliver", 4, "Propose"), ("teach", 5, 1),
 )  # fmt: skip
+PROPOSED = (("request", 1, 0), ("deliver", 2, "Enlist"), ("deliver", 1, "Enlisted"), ("tick", 1, 0))
 # Replicas 4 and 5 choose their own removal, and only the master knows it.
 REMOVAL = (
-    ("request", 1, 0), ("deliver", 2, "Enlist"), ("deliver", 1, "Enlisted"), ("tick", 1, 0), ("deliver", 4, "Accept"),
-    ("deliver", 1, "Ack"), ("deliver", 5, "Accept"), ("deliver", 1, "Ack"), *THREE_TICKS,
+    *PROPOSED, ("deliver", 4, "Accept"), ("deliver", 1, "Ack"), ("deliver", 5, "Accept"), ("deliver", 1, "Ack"),
+    *THREE_TICKS,
 )  # fmt: skip
 # They elect replica 3, which takes the change over, while replica 2 grants the master its lease.
 OLD_MAJORITY = (
@@ -60,7 +61,7 @@ OLD_MAJORITY = (
 )  # fmt: skip
 FIVE_TO_THREE = {
     **CHANGE, **TIME, "replicas": 5, "alike": 4, "one": voters(1, 2, 3), "head_start": 0, "beats": 9, "ticks": 3,
-    "teach": voters(2, 3),
+    "teach": voters(2, 3), "submits": 0,
 }  # fmt: skip
 LENT = (("tick", 1, 0), ("deliver", 3, "Heartbeat"), ("deliver", 1, "Borrow"))
 RESTARTED = (*LENT, ("deliver", 3, "Lend"), ("submit", 1, 0), ("deliver", 3, "Accept"), ("crash", 3, 0))
@@ -236,19 +237,24 @@ SCOPES = (
     Scope(
         "add or remove", "three voters add a fourth or remove one, twice; an election",
         {**CHANGE, "replicas": 4, "first": voters(1, 2, 3), "one": voters(1, 2, 3, 4), "other": voters(1, 2),
-         "changes": 2},
+         "changes": 2, "submits": 0, "teach": voters(2, 4)},
     ),
     Scope(
         "a change taken over", "a voter takes over its own replacement, and the new voter runs for election",
-        {**REPLACE, "one": voters(1, 2, 4), "coordinators": 3, "stands": 2, "rounds": 4, "submits": 0, "ordered": 1},
+        {**REPLACE, "one": voters(1, 2, 4), "coordinators": 3, "stands": 2, "rounds": 4, "submits": 0, "ordered": 1,
+         "opening": (*PROPOSED, ("stand", 3, 0))},
     ),
     Scope(
-        "lease and a removal", "two of five are removed and still answer; a lease, a write, an election",
-        {**FIVE_TO_THREE, "opening": REMOVAL},
+        "a replacement, wide", "a replacement, two elections, a write and a crash",
+        {**REPLACE, "coordinators": 3, "stands": 2, "rounds": 4, "crashes": 1, "ordered": 1}, bounded=True,
+    ),
+    Scope(
+        "lease and a removal", "two of five are removed and still answer; a lease, an election",
+        {**FIVE_TO_THREE, "opening": (*REMOVAL, ("teach", 2, 1), ("teach", 3, 1))},
     ),
     Scope(
         "an old majority", "the two elect a third, which takes the removal over and runs again, under a lease",
-        {**FIVE_TO_THREE, "coordinators": 3, "stands": 2, "submits": 0, "opening": OLD_MAJORITY},
+        {**FIVE_TO_THREE, "coordinators": 3, "stands": 2, "opening": OLD_MAJORITY},
     ),
     Scope(
         "a snapshot", "a replica gets another one's snapshot, a log is compacted, another is elected",

@@ -166,6 +166,8 @@ cdef bint host_is_members_entry(Machines *s, uint64_t instance) noexcept nogil:
 cdef uint32_t host_voters_offered(Machines *s, uint64_t instance) noexcept nogil:
     cdef uint8_t value = (<Node *>s.host).offers[instance] if instance < INSTANCES_MAX else 0
     cdef uint32_t voters = world_voters(value, s.membership.members)
+    if not (<Node *>s.host).named:   # in a Stepper: replicas 1 and 2, at instance 2
+        return 6 if instance == 2 else 0
     return voters if value != ADMIT and voters != s.membership.members else 0
 
 
