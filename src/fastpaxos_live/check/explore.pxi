@@ -204,6 +204,26 @@ cdef bint fits(Node *n) noexcept nogil:
     return n.machines.reign.proposed < bounds.instances
 
 
+cdef bint may_tick(World *w, Node *n) noexcept nogil:
+    cdef Machines *s = &n.machines
+    if s.acceptor.state == ACCEPTOR_SILENT and n.clock >= s.acceptor.silent_until:
+        return True
+    if s.handover.state == HANDOVER_SUCCEEDING:
+        return may_stand(w, n)
+    if s.reign.state == REIGN_OPENING and membership_offered(s) and not reign_waits(s):
+        return fits(n) and s.reign.proposed <= s.acceptor.chosen and s.membership.state != MEMBERSHIP_ENLISTING
+    if s.reign.state == REIGN_OPENING and (s.reign.proposed < s.reign.offered or s.reign.epoch == 0):
+        return fits(n) and not reign_waits(s)
+    if s.membership.state == MEMBERSHIP_DRAINING:
+        return fits(n) and s.reign.proposed <= s.acceptor.chosen and not s.lessor.holders
+    if s.boost.state == BOOST_DRAINING:
+        return may_stand(w, n) and s.reign.proposed <= s.acceptor.chosen
+    return (
+        s.reign.state != REIGN_IDLE and s.reign.beat <= n.clock and s.coordinator.state == COORDINATOR_IDLE
+        and w.used.beats < bounds.beats and s.me <= bounds.beaters
+    )
+
+
 cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept nogil:
     cdef Node *n = &w.nodes[r]
     cdef Machines *s = &n.machines
@@ -218,22 +238,7 @@ cdef bint possible(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept n
             and s.acceptor.state != ACCEPTOR_NONVOTING
         )
     if kind == TICK:
-        if s.acceptor.state == ACCEPTOR_SILENT and n.clock >= s.acceptor.silent_until:
-            return True
-        if s.handover.state == HANDOVER_SUCCEEDING:
-            return may_stand(w, n)
-        if s.reign.state == REIGN_OPENING and membership_offered(s) and not reign_waits(s):
-            return fits(n) and s.reign.proposed <= s.acceptor.chosen and s.membership.state != MEMBERSHIP_ENLISTING
-        if s.reign.state == REIGN_OPENING and (s.reign.proposed < s.reign.offered or s.reign.epoch == 0):
-            return fits(n) and not reign_waits(s)
-        if s.membership.state == MEMBERSHIP_DRAINING:
-            return fits(n) and s.reign.proposed <= s.acceptor.chosen and not s.lessor.holders
-        if s.boost.state == BOOST_DRAINING:
-            return may_stand(w, n) and s.reign.proposed <= s.acceptor.chosen
-        return (
-            s.reign.state != REIGN_IDLE and s.reign.beat <= n.clock and s.coordinator.state == COORDINATOR_IDLE
-            and w.used.beats < bounds.beats and r <= bounds.beaters
-        )
+        return may_tick(w, n)
     if kind == SUBMIT:
         return (
             s.reign.state == REIGN_SERVING and s.boost.state == BOOST_IDLE and w.used.submits < bounds.submits
@@ -323,14 +328,7 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
         m.number = w.nodes[arg].log[m.instance].number
         world_step(w, n, &m, w.nodes[arg].log[m.instance].value)
     elif kind == CHALLENGE:
-        w.used.boosts += 1
-        m.type = M_REJECT
-        # `arg` is a replica that promised a higher number, or 0: then the boost is due by time.
-        m.sender = arg if arg else 1 + r % bounds.replicas
-        m.number = s.reign.number
-        m.promised = w.nodes[arg].machines.acceptor.promised if arg else s.reign.number + 1
-        s.election.seen = u64_max(s.election.seen, w.nodes[arg].machines.acceptor.promised if arg else 0)
-        world_step(w, n, &m, 0)
+        world_challenge(w, n, arg)
     elif kind == PASS:
         n.clock += 1
     elif kind == HOLD:
@@ -362,6 +360,18 @@ cdef void world_act(World *w, uint32_t kind, uint32_t r, uint32_t arg) noexcept 
     elif kind == CUT or kind == INSTALL:
         world_compact(w, n, &w.nodes[arg if kind == INSTALL else r])
     world_settle(w, n)
+
+
+cdef void world_challenge(World *w, Node *n, uint32_t arg) noexcept nogil:
+    cdef Machines *s = &n.machines
+    cdef Message m = node_event(n, M_REJECT)
+    w.used.boosts += 1
+    # `arg` is a replica that promised a higher number, or 0: then the boost is due by time.
+    m.sender = arg if arg else 1 + s.me % bounds.replicas
+    m.number = s.reign.number
+    m.promised = w.nodes[arg].machines.acceptor.promised if arg else s.reign.number + 1
+    s.election.seen = u64_max(s.election.seen, w.nodes[arg].machines.acceptor.promised if arg else 0)
+    world_step(w, n, &m, 0)
 
 
 cdef void world_compact(World *w, Node *n, const Node *source) noexcept nogil:

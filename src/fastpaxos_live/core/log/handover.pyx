@@ -22,7 +22,7 @@ cdef struct HandOverPause:
 
 cdef inline void handover_tick(Log *log) noexcept nogil:
     # Begin or end the pause, before the requests of a turn run.
-    cdef HandOverPause *o = &log.handover
+    cdef HandOverPause *o = &log.pause
     cdef Acceptor *a = &log.machines.acceptor
     if log.machines.handover.state == HANDOVER_LEAVING:
         handover_prepare(log)
@@ -35,7 +35,7 @@ cdef inline void handover_tick(Log *log) noexcept nogil:
 
 cdef bint handover_on_frame(Log *log, uint32_t id, const Head *h) noexcept nogil:
     # Take a PAUSE; return False if no replica sends such a frame.
-    cdef HandOverPause *o = &log.handover
+    cdef HandOverPause *o = &log.pause
     cdef bint asks = h.flags <= PAUSE_END
     cdef bint is_current = o.master != 0 and h.number == o.number and h.sent == o.began
     if h.flags > PAUSE_ABLE or h.extra > 2 * HANDOVER_LEASES * <uint64_t>SPAN_US_MAX:
@@ -55,17 +55,17 @@ cdef bint handover_on_frame(Log *log, uint32_t id, const Head *h) noexcept nogil
 
 cdef inline bint log_is_paused(Log *log) noexcept nogil:
     # Whether new requests of this replica's clients must wait, since the master is about to change.
-    return log.handover.is_paused
+    return log.pause.is_paused
 
 
 cdef inline uint64_t log_pause_name(Log *log) noexcept nogil:
     # Return a number that differs from one pause of a master to the next.
-    return log.handover.began
+    return log.pause.began
 
 
 cdef inline bint log_awaits_quiet(Log *log) noexcept nogil:
     # Whether the layer above must call log_note_quiet as soon as none of its requests is under way.
-    return log.handover.is_paused and (log.handover.is_asked or log.handover.outcome == HAND_BEGUN)
+    return log.pause.is_paused and (log.pause.is_asked or log.pause.outcome == HAND_BEGUN)
 
 
 cdef void log_note_quiet(Log *log, bint is_willing) noexcept nogil:
@@ -73,23 +73,23 @@ cdef void log_note_quiet(Log *log, bint is_willing) noexcept nogil:
     cdef bint is_sound = not log.disk.limit and not disk_is_stalled(&log.disk, log.now)
     cdef bint is_able = is_willing and is_sound and log.machines.acceptor.state == ACCEPTOR_VOTING
     debug_expect(log_awaits_quiet(log), b"only a pause waits for quiet")
-    if log.handover.outcome == HAND_BEGUN:
+    if log.pause.outcome == HAND_BEGUN:
         handover_step_down(log)
         return
-    log.handover.is_asked = False
-    handover_send(log, log.handover.master, PAUSE_ABLE if is_able else PAUSE_QUIET, 0)
+    log.pause.is_asked = False
+    handover_send(log, log.pause.master, PAUSE_ABLE if is_able else PAUSE_QUIET, 0)
 
 
 cdef void handover_send(Log *log, uint32_t id, uint8_t flags, uint64_t wait_us) noexcept nogil:
-    cdef Head h = log_head(log, PAUSE, log.handover.number)
-    h.sent, h.extra, h.flags = log.handover.began, wait_us, flags
+    cdef Head h = log_head(log, PAUSE, log.pause.number)
+    h.sent, h.extra, h.flags = log.pause.began, wait_us, flags
     log_offer(log, id, 1, &h, NULL, 0)
 
 
 # At the master.
 cdef uint32_t log_hand_over(Log *log, uint32_t to) noexcept nogil:
     # See _api.LogInterface.hand_over.
-    cdef HandOverPause *o = &log.handover
+    cdef HandOverPause *o = &log.pause
     cdef uint32_t obstacle
     if not log_serving(log):
         return HAND_NOT_MASTER
@@ -107,18 +107,19 @@ cdef uint32_t log_hand_over(Log *log, uint32_t to) noexcept nogil:
 
 
 cdef inline uint32_t log_hand_over_outcome(Log *log) noexcept nogil:
-    return log.handover.outcome
+    return log.pause.outcome
 
 
 cdef void log_give_up_hand_over(Log *log, uint32_t reason) noexcept nogil:
     # End the attempt, if there is one, and the pause.
     cdef uint32_t id
+    expect(reason > HAND_RELEASED, b"an attempt that is given up must have a reason")
     if log.machines.handover.state != HANDOVER_LEAVING:
         return
     for id in range(1, log.replicas + 1):
-        if log.handover.master and id != log.me:
+        if log.pause.master and id != log.me:
             handover_send(log, id, PAUSE_END, 0)
-    log.handover.outcome, log.handover.master = reason, 0
+    log.pause.outcome, log.pause.master = reason, 0
     paxos_raise(log, M_STAY)
 
 
@@ -132,11 +133,11 @@ cdef uint32_t handover_obstacle(Log *log, uint32_t id) noexcept nogil:
         return HAND_UNREACHABLE
     if not handover_has_all(log, id) and log.now >= u64_max(peer.caught_up_at, log.machines.reign.since) + lease_us:
         return HAND_LAGS
-    return HAND_UNABLE if (log.handover.quiet & ~log.handover.able) >> id & 1 else 0
+    return HAND_UNABLE if (log.pause.quiet & ~log.pause.able) >> id & 1 else 0
 
 
 cdef inline bint handover_may_choose(Log *log, uint32_t id) noexcept nogil:
-    return id != log.me and (log.handover.to == 0 or log.handover.to == id)
+    return id != log.me and (log.pause.to == 0 or log.pause.to == id)
 
 
 cdef uint32_t handover_least_obstacle(Log *log) noexcept nogil:
@@ -158,7 +159,7 @@ cdef uint32_t handover_successor(Log *log) noexcept nogil:
     # Return the nearest of those that are ready, or 0.
     cdef uint32_t id, best = 0
     for id in range(1, log.replicas + 1):
-        if handover_may_choose(log, id) and log.handover.able >> id & 1 and handover_has_all(log, id):
+        if handover_may_choose(log, id) and log.pause.able >> id & 1 and handover_has_all(log, id):
             if not handover_obstacle(log, id) and (
                 not best or log.peers[id].round_trip_us < log.peers[best].round_trip_us
             ):
@@ -170,7 +171,7 @@ cdef bint handover_awaits_any(Log *log) noexcept nogil:
     # Whether a peer may have requests under way. One that was silent for a lease knows no master.
     cdef uint32_t id
     for id in range(1, log.replicas + 1):
-        if id != log.me and log.peers[id].links[1].up and not log.handover.quiet >> id & 1:
+        if id != log.me and log.peers[id].links[1].up and not log.pause.quiet >> id & 1:
             if log.now < u64_max(log.peers[id].heard_at, log.machines.reign.since) + log.settings.lease_us:
                 return True
     return False
@@ -180,12 +181,12 @@ cdef bint handover_has_majority(Log *log) noexcept nogil:
     cdef uint32_t id, able = 1
     for id in range(1, log.replicas + 1):
         if not log.members.records[id].out:
-            able += log.handover.able >> id & 1
+            able += log.pause.able >> id & 1
     return able >= log_quorum(log)
 
 
 cdef void handover_prepare(Log *log) noexcept nogil:
-    cdef HandOverPause *o = &log.handover
+    cdef HandOverPause *o = &log.pause
     cdef bint is_answered = o.master != 0 and not handover_awaits_any(log)
     cdef uint32_t id, obstacle = handover_least_obstacle(log)
     if obstacle:
@@ -207,7 +208,7 @@ cdef void handover_prepare(Log *log) noexcept nogil:
 
 
 cdef void handover_step_down(Log *log) noexcept nogil:
-    cdef HandOverPause *o = &log.handover
+    cdef HandOverPause *o = &log.pause
     cdef Message m = paxos_event(log, M_RESIGN)
     if o.number != log.machines.reign.number or handover_awaits_any(log):
         return

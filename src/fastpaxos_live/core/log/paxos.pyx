@@ -46,7 +46,7 @@ cdef struct Log:
     PendingFrames pending           # received frames that wait
     Divergence divergence           # comparisons with the master
     Lag lag                         # behind the master
-    HandOverPause handover          # of the mastership
+    HandOverPause pause             # of the mastership
     SubLeases sub_leases            # their horizons
     CatchUp catchup                 # from a peer ...
     FetchServer server              # ... and from this replica
@@ -99,7 +99,7 @@ cdef void log_init(Log *log, const LogSettings *settings, const Host *host) noex
     log.disk.incarnation = settings.incarnation
     log.disk.stall_us = u64_max(STALL_US_MIN, STALL_LEASES * settings.lease_us)
     log.disk.group = 1
-    log.handover.outcome = HAND_NOT_MASTER
+    log.pause.outcome = HAND_NOT_MASTER
     sub_leases_init(log)
     levels_init(log)
     members_init(log)

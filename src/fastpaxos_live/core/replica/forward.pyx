@@ -246,6 +246,7 @@ cdef void stream_report(ReplicaState *replica, Client *c) noexcept nogil:
 cdef bint stream_open_window(ReplicaState *replica, Client *c) noexcept nogil:
     # Let the master send more replies; return False if the channel is full.
     cdef Head h = log_head(&replica.log, STREAM_WINDOW, 0)
+    debug_expect(c.stream.master > 0, b"only a stream has a window")
     h.sent = c.stream.received_bytes
     h.extra = c.stream.id
     if not log_offer(&replica.log, c.stream.master, 1, &h, NULL, 0):

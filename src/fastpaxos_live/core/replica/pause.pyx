@@ -21,6 +21,7 @@ cdef bint pause_settle_stream(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Settings *s = &replica.settings
     cdef bint has_room
     cdef Head h
+    debug_expect(not c.peer, b"only local clients have streams to the master")
     if not c.stream.master or not connection_hears(c):
         return True
     if host_away(c):
@@ -53,6 +54,7 @@ cdef bint pause_on_frame(
         return True
     if c.stream.master != peer or not c.stream.id == c.queue.watch_stream == h.extra or h.number != c.stream.sent:
         return True   # the pause is over, and the client may have watched more
+    expect(c.stream.answered == c.stream.sent, b"tests must come back only when all requests are answered")
     stream_hang_up(replica, c)
     if size and buf_size(&c.queue.recalled) + size <= PARTS_BYTES_MAX:
         buf_add(&c.queue.recalled, tests + head, size - head)

@@ -306,6 +306,7 @@ cdef bint transaction_add_recalled(Client *c) noexcept nogil:
     cdef uint32_t counts[3]
     cdef Buf joined
     cdef int i
+    debug_expect(client_is_exec(c) and c.data.start == 0, b"only a transaction takes tests")
     if not q.recalled_count:
         return False
     for i in range(3):

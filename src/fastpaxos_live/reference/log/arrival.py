@@ -55,7 +55,7 @@ class Arrival:
     events: Events
     dropped: list[int]
     lag: Lag
-    handover: HandOverPause
+    pause: HandOverPause
 
     def feed(self, id: int, channel: int, data: bytes) -> bool:
         """See `_api.LogInterface.feed_peer`."""
@@ -154,7 +154,7 @@ class Arrival:
         elif type == F.FETCHED:
             self.catchup.on_fetched(id, frame)
         elif type == F.PAUSE:
-            if not self.handover.on_frame(id, frame):
+            if not self.pause.on_frame(id, frame):
                 raise BadFrame
         elif type in F.OF_DRIVER:
             self.pending.keep_for_driver(frame)

@@ -125,10 +125,10 @@ class PaxosLog:
             s, host, clock, machines, self.questions, disk, entries, peers, members, pending, divergence, self.catchup,
             dropped, self.sub_leases)
         self.lag = Lag(s, clock, acceptor)
-        self.handover = HandOverPause(s, clock, machines, disk, peers, self.progress, members, events)
+        self.pause = HandOverPause(s, clock, machines, disk, peers, self.progress, members, events)
         self.arrival = Arrival(
             s, host, clock, machines, peers, self.progress, members, space, pending, divergence, self.catchup,
-            self.server, events, dropped, self.lag, self.handover)
+            self.server, events, dropped, self.lag, self.pause)
         self.replayer = Replay(s, host, machines, disk, entries, members, pending, events)
         self.timers = Timers(clock, machines, disk, peers, members, space, events)
 
@@ -160,7 +160,7 @@ class PaxosLog:
         self.catchup.poll()
         self.timers.tick(nudge)
         if not nudge:
-            self.handover.tick()
+            self.pause.tick()
 
     def wakeup(self) -> int:
         """Return when the next tick has work to do, if nothing happens before."""
@@ -202,30 +202,30 @@ class PaxosLog:
 
     # --- hand-over
     def hand_over(self, to: int) -> int:
-        return self.handover.begin(to)
+        return self.pause.begin(to)
 
     def abort_hand_over(self) -> None:
-        self.handover.give_up(HAND_ABORTED)
+        self.pause.give_up(HAND_ABORTED)
 
     def hand_over_outcome(self) -> int:
         """Return the code of spec/handover_codes.py for this replica's last attempt."""
-        return self.handover.outcome
+        return self.pause.outcome
 
     def is_paused(self) -> bool:
         """Return whether new requests of this replica's clients must wait, since the master is about to change."""
-        return self.handover.is_paused
+        return self.pause.is_paused
 
     def pause_name(self) -> int:
         """Return a number that differs from one pause of a master to the next."""
-        return self.handover.began
+        return self.pause.began
 
     def awaits_quiet(self) -> bool:
         """See `HandOverPause.awaits_quiet`."""
-        return self.handover.awaits_quiet()
+        return self.pause.awaits_quiet()
 
     def note_quiet(self, is_willing: bool) -> None:
         """See `HandOverPause.note_quiet`."""
-        self.handover.note_quiet(is_willing)
+        self.pause.note_quiet(is_willing)
 
     # --- the master's lease
     def may_read(self) -> bool:
