@@ -186,6 +186,17 @@ def test_another_is_elected_if_the_successor_dies_at_the_last_moment(core):
     assert cell.now_us - began < 2 * LEASE_US
 
 
+def test_a_pause_whose_master_has_died_holds_no_request_beyond_the_wait_for_a_master(core):
+    cell, master, to, other = started(core, wait_master_us=BEAT_US)
+    cell.replicas[master].hand_over(to)
+    cell.step()
+    cell.stop(master)
+    cell.stop(to)
+    began = cell.now_us
+    assert cell.ask(other, b"GET k").startswith(b"-CLUSTERDOWN")
+    assert cell.now_us - began < 2 * BEAT_US
+
+
 def test_an_old_release_ends_no_later_grant(core):
     cell, first, second, third = started(core)
     hand_over(cell, first, second)

@@ -93,6 +93,10 @@ cdef bint replica_route(ReplicaState *replica, Client *c) noexcept nogil:
     master = replica_remote_master(replica, c)
     if master:
         return replica_forward(replica, c, master)
+    return replica_wait_for_master(replica, c)
+
+
+cdef bint replica_wait_for_master(ReplicaState *replica, Client *c) noexcept nogil:
     if replica.masterless and replica.now - replica.masterless > replica.settings.wait_master_us:
         return replica_refuse(replica, c, <const char *>replica.outage if replica.outage[0] else ERR_NO_MASTER)
     client_push(&replica.waiting, c)
@@ -306,9 +310,7 @@ cdef bint replica_wait(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef bint replica_wait_for_successor(ReplicaState *replica, Client *c) noexcept nogil:
     # Retry the request after the pause for a hand-over, which the log bounds.
-    if connection_quiet(c):   # else its replies give it a turn
-        client_push(&replica.waiting, c)
-    return False
+    return connection_quiet(c) and replica_wait_for_master(replica, c)   # else its replies give it a turn
 
 
 cdef bint replica_wait_for_expiry(ReplicaState *replica, Client *c) noexcept nogil:

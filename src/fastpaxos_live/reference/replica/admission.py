@@ -119,6 +119,9 @@ class Admission:
             return self.refuse(client, moved)
         if master := self._remote_master(client):
             return self.forwarding.forward(client, master)
+        return self._wait_for_master(client)
+
+    def _wait_for_master(self, client: Client) -> bool:
         if self.masterless and self.clock.now - self.masterless > self.config["wait_master_us"]:
             return self.refuse(client, self.outage or ERR_NO_MASTER)
         self.scheduler.waiting.append(client)
@@ -274,9 +277,7 @@ class Admission:
 
     def wait_for_successor(self, client: Client) -> bool:
         """Retry the request after the pause for a hand-over, which the log bounds."""
-        if machine.connection_quiet(client):  # else its replies give it a turn
-            self.scheduler.waiting.append(client)
-        return False
+        return machine.connection_quiet(client) and self._wait_for_master(client)  # else its replies give it a turn
 
     def wait_for_expiry(self, client: Client) -> bool:
         """Retry the request after a log entry has advanced the log time."""
