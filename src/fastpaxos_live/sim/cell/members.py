@@ -83,7 +83,7 @@ class Members:
         return sum(nodes[id] not in without for id in sound) - len(voters) // 2 - 1
 
     def _is_sound(self, node: "Node", disk_id: int) -> bool:
-        if node.damage or not self.has(node) or not node.writer.durable:
+        if node.damage or not self.has(node):
             return False
         if self.seats[node.id].is_voter and node.is_non_voting():
             return False
@@ -106,7 +106,8 @@ class Members:
         self.seats = {seat.id: seat for seat in seats}
         self.fewest, self.changed_at = min(self.fewest, len(self.voters)), world.now
         for node in world.nodes[1:]:
-            node.machine.was_removed |= node.is_installed and not self.has(node)
+            if node.is_installed and not self.has(node):
+                node.machine.was_removed = world.check.views[node.id].was_removed = True
         if kinds := _kinds(before, self.seats):
             world.outcome.changes.update(kinds)
             self.changes += 1

@@ -97,7 +97,8 @@ class Node:
         self.wall_ahead_ms = self.wall_behind_ms = 0  # the largest errors so far
         self.set_wall(self.wall_offset_ms)
         self.settings = world.plan.settings(like + 1)
-        self.paused_until = 0
+        self.paused_until = self._paused_at = 0
+        self.held_up_us = 0  # the longest pause or stall so far
         self.clock_stopped = 0  # true time when its clock stopped; 0: it runs
         self.stall: tuple[int, str] | None = None  # (us, before which step) of the next turn
         self.stalled_until = 0
@@ -170,7 +171,10 @@ class Node:
 
     def pause(self, time: int) -> None:
         """Let it take no turn for that time (us)."""
-        self.paused_until = max(self.paused_until, self.world.now + time)
+        now = self.world.now
+        self._paused_at = now if now >= self.paused_until else self._paused_at
+        self.paused_until = max(self.paused_until, now + time)
+        self.held_up_us = max(self.held_up_us, self.paused_until - self._paused_at)
 
     def resume(self) -> None:
         """End a pause."""
@@ -265,11 +269,17 @@ class Node:
         if known is None:
             return True
         is_lost = bool(self.damage) and world.plan.replicas == 1  # by its configuration it is alone
-        if machine.must_join or (machine.has_joined or is_lost) and not recall(self.disk, world.cell_id, self.name):
+        if machine.must_join or (machine.has_joined or is_lost) and not self._has_members():
             seat = known.named(self.name)
             self._told = known if seat is not None and seat.id == self.id else None
             return self._told is not None or machine.must_join
         return True
+
+    def _has_members(self) -> bool:
+        trouble, self.disk.trouble = self.disk.trouble, None  # that is meant for the process
+        recalled = recall(self.disk, self.world.cell_id, self.name)
+        self.disk.trouble = trouble
+        return recalled is not None
 
     def _follow_roster(self) -> None:
         # Does what `server/` does with the roster: it listens, closes and dials as that says.
@@ -733,7 +743,7 @@ class Node:
             return
         world.trace.event(world.now, self.id, t.CLOCK, boot, wall)
         (time, before), self.stall = self.stall, None
-        self.stalled_until = world.now + time
+        self.stalled_until, self.held_up_us = world.now + time, max(self.held_up_us, time)
         if before == "turn":
             self._feed_received()
         world.after(time, self._end_stalled, boots, before)

@@ -155,11 +155,12 @@ class ReplicaView:
     __slots__ = (
         "applied", "promised", "told", "kept", "epoch", "serving_until", "quiet_until",
         "committed", "recovered", "seen", "worked", "values", "accepted", "reign", "reigns", "leads", "led", "granted",
-        "records", "replica_id", "disk_id",
+        "records", "replica_id", "disk_id", "was_removed",
     )
 
     def __init__(self, replica_id: int = 0) -> None:
         self.replica_id = replica_id
+        self.was_removed = False
         self.disk_id = 0  # of its newest process
         self.told = 0  # highest number in a promise or an acknowledgement that left: survives a crash
         self.kept = 0  # highest promise that is durable: survives a crash
@@ -346,8 +347,8 @@ class CellCheck:
         shown: dict[int, int] = {}
         for fields in frames:
             kind, number = fields[0], fields[5]
-            # A candidate that has committed its own removal tells the others in a last heartbeat.
-            if not fields[4] and kind in _OF_MEMBERS and (kind, number) != (HEARTBEAT, view.leads):
+            # At its removal, answers may be waiting for its disk, and a candidate sends a last heartbeat.
+            if not fields[4] and kind in _OF_MEMBERS and (not view.was_removed or kind in (PROPOSE, ACCEPT)):
                 raise Violation(f"replica {replica} takes part in {number_text(number)}, while it is non-voting")
             if (kind == ACCEPT or kind == HEARTBEAT) and number > view.leads:
                 view.led, view.leads = view.leads, number

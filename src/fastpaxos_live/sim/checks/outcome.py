@@ -31,6 +31,6 @@ class Outcome:
     instances: int = 0
     elections: int = 0
     faults: Counter[str] = field(default_factory=Counter)
-    changes: Counter[str] = field(default_factory=Counter)  # of members that were chosen, by kind
     replies: Counter[str] = field(default_factory=Counter)  # errors and time-outs
     rows: Counter[str] = field(default_factory=Counter)  # of the replicas' machines: how often each was taken
+    changes: Counter[str] = field(default_factory=Counter)  # of members that were chosen, by kind

@@ -48,9 +48,9 @@ class Campaign:
     slowest: Outcome | None = None
     violations: list[Outcome] = field(default_factory=list)
     faults: Counter[str] = field(default_factory=Counter)
-    changes: Counter[str] = field(default_factory=Counter)
     rows: Counter[str] = field(default_factory=Counter)
     _hash: xxh64 = field(default_factory=xxh64)
+    changes: Counter[str] = field(default_factory=Counter)
 
     def add(self, outcome: Outcome) -> None:
         """Add one run."""

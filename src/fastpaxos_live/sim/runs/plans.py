@@ -700,21 +700,21 @@ def members_plan(random: Random) -> Plan:
     plan = draw(random)
     plan = replace(
         plan, clients=3, readers=min(plan.readers, 1), pipeline=min(plan.pipeline, 3), think_us=plan.lease_us // 3,
-        arrival_us=plan.lease_us // 3, value_bytes=min(plan.value_bytes, 3000 if plan.zeros else 300), doomed=False,
-        faults={kind: mean * 2 for kind, mean in plan.faults.items()})
+        arrival_us=plan.lease_us // 3, value_bytes=min(plan.value_bytes, 3000 if plan.zeros else 300), doomed=False)
     return _with_changes(random, plan)
 
 
 def changes_plan(random: Random) -> Plan:
     """Draw a plan like `failover` in which one change of members follows the other, with faults aimed at them."""
     replicas = random.choice((1, 3, 3, 5))
+    others = ("emptied_dir", "rot", "disk_rollback", "power", "sigterm", "double_failover", "failover", "recover")
     return replace(
         failover_plan(random), replicas=replicas, drift_ppm=(0,) * replicas, wall_offset_ms=(0,) * replicas, clients=3,
         readers=1, pipeline=2, think_us=40_000, fsync="always", snapshot_us=random.choice((0, 0, 300_000)),
         segment_bytes=16 << 10,
         faults={
             "change_members": 30_000, "disturb_change": random.choice((100_000, 500_000)), "oversleep": 1_000_000,
-            "removed_returns": 500_000},
+            "removed_returns": 500_000, random.choice(others): 600_000},
     )  # fmt: skip
 
 

@@ -420,10 +420,13 @@ class Simulation:
         plan = self.plan
         ahead = sorted((node.wall_ahead_ms for node in self.nodes[1:] if node.name), reverse=True)
         agreed = ahead[self.members.fewest // 2]
+        # To a candidate that is paused while promises wait for it, the clocks of the others look slow.
+        held_up_ms = max(node.held_up_us for node in self.nodes[1:]) // 1000
+        behind_ms = max(node.wall_behind_ms for node in self.nodes[1:])
         return Clocks(
             wall_ms=WALL_MS,
             ahead_ms=min(ahead[0], agreed + CLOCK_BOUND_MS),
-            behind_ms=max(node.wall_behind_ms for node in self.nodes[1:]),
+            behind_ms=behind_ms + max(0, held_up_ms - CLOCK_BOUND_MS),
             drift_ppm=self.drift_ppm_max,
             late_us=max(plan.write_timeout_us, *plan.timeouts_us, 2_000_000 if plan.changes else 0) * 11 // 10
             + 3 * plan.lease_us_max,
