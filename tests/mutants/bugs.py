@@ -8,6 +8,7 @@ from fastpaxos_live.mutants import (
     in_host,
     in_levels,
     in_log,
+    in_members,
     in_replica,
     in_store,
     specification,
@@ -73,7 +74,7 @@ RAISES = {"one promise is a majority": "IndexError"}
 
 AROUND = tuple(
     one for part in (
-        in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels, in_follower_reads, in_health)
+        in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels, in_follower_reads, in_health, in_members)
     for one in part.MUTANTS)
 
 # Names that bugs had in a release: `sim --mutant` takes them, too.

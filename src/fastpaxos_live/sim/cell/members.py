@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from ...codec.frames import members_decode, members_managed
 from ...peers.seats import Membership, Seat, seat_of
 from ...spec.formats import LEARNER, REMOVED
-from ...spec.limits import REPLICAS_MAX
+from ...spec.limits import REPLICAS_MAX, SLOTS
 from ..checks.invariants import Voters
 from .machine import Machine, founder_seat, host_of
 
@@ -33,7 +33,8 @@ class Members:
         self.fewest = world.plan.replicas  # voters, at any time
         self.changes = 0  # chosen so far
         self.changed_at = 0  # true time of the last sign of a change
-        self.intended: list[Voters] = []  # asked for since the last change, and not refused
+        self.intended: list[Voters] = []  # that the operator's request may bring
+        self._abandoned: list[tuple[int, Voters]] = []  # ... and earlier ones, until that instance is chosen
         self.request = ""  # the name of the fault that the operator is busy with
         self.hosts = REPLICAS_MAX  # numbers of hosts given so far
         self.watch: Watch | None = None
@@ -73,8 +74,28 @@ class Members:
 
     # --- the budget of faults
     def configurations(self) -> list[Voters]:
-        """Return the configuration in force, and all that may follow it without another request."""
-        return [dict.fromkeys(self.voters, 0), *self._world.check.chosen.proposed(), *self.intended]
+        """Return the configurations whose majorities the cell needs, or may need without another request.
+
+        The one before a change is among them until the next instance is chosen: only then do enough disks know of it.
+        """
+        chosen = self._world.check.chosen
+        before = [] if chosen.is_blind else [chosen.voters_at(chosen.mark)]
+        return [*before, dict.fromkeys(self.voters, 0), *self.possible()]
+
+    def possible(self) -> list[Voters]:
+        """Return the configurations that may follow the one in force without another request."""
+        chosen = self._world.check.chosen
+        self._abandoned = [each for each in self._abandoned if each[0] > chosen.mark]
+        return [*chosen.proposed(), *(voters for _, voters in self._abandoned), *self.intended]
+
+    def end_request(self, is_done: bool) -> None:
+        """Note that the operator no longer waits. Unless the request is done, its entry may still be chosen."""
+        world = self._world
+        is_changing = any(node.replica.is_changing() for node in world.nodes[1:] if node.replica is not None)
+        last = world.check.chosen.mark + 1 + SLOTS * is_changing  # it is proposed after what is in flight
+        self._abandoned += [] if is_done else [(last, voters) for voters in self.intended]
+        self.request, self.intended, self.changed_at = "", [], world.now
+        self.set_up()
 
     def spare(self, voters: Voters, without: Collection["Node"] = ()) -> int:
         """Return how many more of these voters the cell can do without; below 0, no majority has its data."""
@@ -83,16 +104,17 @@ class Members:
         return sum(nodes[id] not in without for id in sound) - len(voters) // 2 - 1
 
     def _is_sound(self, node: "Node", disk_id: int) -> bool:
-        if node.damage or not self.has(node):
+        if node.damage or not node.is_installed:
             return False
-        if self.seats[node.id].is_voter and node.is_non_voting():
+        if self.has(node) and self.seats[node.id].is_voter and node.is_non_voting():
             return False
         return disk_id in (0, self._world.check.views[node.id].disk_id)
 
     def may_lose(self, node: "Node") -> bool:
         """Return whether the disk of this machine may be damaged."""
-        if not self.has(node):  # with --new it would found the cell again, if all that it knows of are as blank
-            return self._world.plan.replicas > 1 and not self._world.plan.always_new
+        plan = self._world.plan
+        if not self.has(node) and (plan.replicas == 1 or plan.always_new):
+            return False  # with --new it would found the cell again, if all that it knows of are as blank
         return all(self.spare(voters, [node]) >= 0 for voters in self.configurations() if node.id in voters)
 
     # --- changes
@@ -111,7 +133,7 @@ class Members:
         if kinds := _kinds(before, self.seats):
             world.outcome.changes.update(kinds)
             self.changes += 1
-            self.intended = [voters for voters in self.intended if self.request and [*voters] != self.voters]
+            self.intended = [voters for voters in self.intended if [*voters] != self.voters]
             if (then := self.on_chosen) is not None:
                 self.on_chosen = None
                 world.at(world.now, then)

@@ -151,12 +151,13 @@ class _Operator:
         ctx, world, request = self._ctx, self._ctx.world, self._requests[0]
         voters = self._wanted(request)
         is_late = world.faulty and world.now > self._since + PATIENCE_LEASES * world.plan.lease_us
-        if is_late or world.broken or world.plan.doomed and not world.faulty or world.members.spare(voters) < 0 and (
-                any(node.damage or node.refused for node in world.members.nodes()) or not request.promote):
+        is_safe = world.members.spare(voters) >= 0  # no replica may have noticed yet that a disk is damaged
+        is_hopeless = not is_safe and any(node.damage for node in world.members.nodes())
+        if is_late or is_hopeless or world.broken:
             self._end()
             return
         masters = [node for node in ctx.nodes() if node.serving and not (node.halted or node.drain)]
-        if not masters or world.members.spare(voters) < 0:
+        if not masters or not is_safe:
             self._repeat(self._attempts)
             return
         node = ctx.random.choice(masters)
@@ -209,12 +210,8 @@ class _Operator:
             self._ctx.world.after(self._ctx.leases(0.1, 0.6), self._send)
 
     def _end(self) -> None:
-        world = self._ctx.world
         self._attempts += 1
-        world.members.request, world.members.changed_at = "", world.now
-        if not any(node.replica.is_changing() for node in self._ctx.nodes() if node.replica is not None):
-            world.members.intended.clear()
-        world.members.set_up()
+        self._ctx.world.members.end_request(is_done=not self._requests)
 
 
 def _described(request: Request) -> str:

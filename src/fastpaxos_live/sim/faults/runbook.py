@@ -161,7 +161,7 @@ def _replay(node: "Node", data_dir: DataDir) -> Replica:
 
 def _members_in(node: "Node", disk: Disk) -> Membership | None:
     # Returns the members of a recovered log, if they were ever changed.
-    if not node.world.members.intended and not node.world.members.changes:
+    if "change_members" not in node.world.plan.faults:
         return None
     with closing(_open(node, deepcopy(disk))) as data_dir:
         replica = _replay(node, data_dir)

@@ -203,7 +203,7 @@ class Simulation:
         settled = self._settled_at()
         return (
             not self.faulty and since > settled and not self.plan.doomed and not self.broken
-            and not self.members.request and len(self.members.configurations()) == 1
+            and not self.members.request and not self.members.possible()
             and self.elected[-1:] < [(settled, 0)] and not any(node.damage for node in self.nodes[1:])
         )  # fmt: skip
 

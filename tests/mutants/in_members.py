@@ -1,0 +1,35 @@
+"""Bugs in changes of members that lie outside the specification, so that the model check can't see them."""
+
+from fastpaxos_live.mutants.core_mutant import Mutant
+
+
+def _planted(name: str, module: str, old: str, new: str) -> Mutant:
+    return Mutant(name, module, old, new, "changes")
+
+
+MUTANTS = (
+    _planted(
+        "let a learner vote", "reference/log/members",
+        "        if member.out:\n            return 0\n",
+        "        if member.out:\n            return member.incarnation * (member.out == LEARNER)\n"),
+    _planted(
+        "admit a learner like a lost disk", "reference/log/members",
+        "return member.out <= RETURNING and self._is_present(id)", "return self._is_present(id)"),
+    _planted(
+        "take over a change of voters like any other entry", "reference/log/members",
+        "return voters if members_managed(value) and voters != self.voters else 0", "return 0"),
+    _planted(
+        "follow the members of old entries while catching up", "host/roster",
+        "if self.known is None or known[:2] > self.known[:2]:", "if True:"),
+    _planted(
+        "keep the connection of a removed replica", "host/roster",
+        "return not self.is_managed or id in self.reachable and self.reachable[id].name == name", "return True"),
+    _planted(
+        "ignore the members that a peer knows", "peers/handshake",
+        "if self._roster is not None and hello.members is not None:", "if False:"),
+    _planted(
+        "report a change before it is chosen", "host/member_changes",
+        "        await _propose(context, wanted)\n",
+        "        context.replica.change_members(members_encode(0, 0, wanted, LEVEL_MEMBERS, True))\n"
+        "        context.touch()\n        return Outcome(wanted, True)\n"),
+)
