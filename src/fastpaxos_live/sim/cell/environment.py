@@ -2,12 +2,13 @@
 
 from collections.abc import Callable, Sequence
 from random import Random
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from ..._api import Config, Replica
 from ...host.drain import Drain
 from ...host.host import Host
 from ...host.saving import Saving
+from ...peers.seats import Membership
 from ..checks.invariants import CellCheck
 from ..checks.levels import LevelCheck
 from ..checks.outcome import Outcome
@@ -16,8 +17,8 @@ from .disk import Disk
 from .machine import Machine
 from .plan import Plan, Settings
 
-if TYPE_CHECKING:
-    from .members import Members
+Watch = Callable[[Any, bytes], None]
+"""Called with a node, and the frames that it is about to send or to write."""
 
 
 class Process(Protocol):
@@ -64,6 +65,16 @@ class Process(Protocol):
     def fail(self, error: Exception) -> None: ...
 
 
+class Seating(Protocol):
+    """A part of `members.Members`."""
+
+    known: Membership | None
+    watch: Watch | None
+
+    def has(self, node: Any) -> bool: ...
+    def hear(self, known: Membership | None) -> None: ...
+
+
 class Environment(Protocol):
     """A part of `sim.runs.simulation.Simulation`: time, randomness, and the checks."""
 
@@ -79,7 +90,6 @@ class Environment(Protocol):
     new_replica: Callable[[Config], Replica]
     check: CellCheck
     levels: LevelCheck
-    members: "Members"
     trace: Trace
     outcome: Outcome
     count: Callable[[str], None]  # counts a fault by its kind
@@ -89,6 +99,10 @@ class Environment(Protocol):
     @property
     def nodes(self) -> Sequence[Process]:
         """The machines by number, from 1."""
+
+    @property
+    def members(self) -> Seating:
+        """Who the members are."""
 
     def at(self, time: int, call: Callable, *arguments: object) -> None:
         """Schedule a call at that time, or now if it has passed."""

@@ -7,27 +7,34 @@ moves machines, acts only on what some replica has *known*.
 from collections.abc import Callable, Collection
 from dataclasses import replace
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import Protocol
 
 from ...codec.frames import members_decode, members_managed
 from ...peers.seats import Membership, Seat, seat_of
 from ...spec.formats import LEARNER, REMOVED
 from ...spec.limits import REPLICAS_MAX, SLOTS
 from ..checks.invariants import Voters
+from .environment import Watch
 from .machine import Machine, founder_seat, host_of
+from .node import Node, Nodes
 
-if TYPE_CHECKING:
-    from .node import Node
-    from .world import World
 
-Watch = Callable[[Any, bytes], None]
-"""Called with a node, and the frames that it is about to send or to write."""
+class Site(Nodes, Protocol):
+    """A run in which machines come and go."""
+
+    broken: dict[int, str]  # replicas that stay broken when the faults end, and how
+
+    def place(self, number: int) -> Node:
+        """Return the machine with that number, which need not be installed."""
+
+    def replace(self, id: int, machine: Machine) -> Node:
+        """Install a machine with an empty disk for that id. The one that had it goes on under another number."""
 
 
 class Members:
     """The members of one cell. Machine i is the replica with id i; one that has lost its id gets a number above all."""
 
-    def __init__(self, world: "World") -> None:
+    def __init__(self, world: Site) -> None:
         self.seats = {id: founder_seat(id) for id in range(1, world.plan.replicas + 1)}  # chosen; also removed ones
         self.known: Membership | None = None  # the newest that any replica has known
         self.fewest = world.plan.replicas  # voters, at any time
@@ -49,15 +56,15 @@ class Members:
         """The ids of the voters, and of those that return after a recovery."""
         return [id for id, seat in self.seats.items() if seat.is_voter]
 
-    def has(self, node: "Node") -> bool:
+    def has(self, node: Node) -> bool:
         """Return whether a machine is a voter or a learner."""
         seat = self.seats.get(node.id)
         return node.is_installed and seat is not None and seat.standing != REMOVED and seat.name == node.name
 
-    def is_learner(self, node: "Node") -> bool:
+    def is_learner(self, node: Node) -> bool:
         return self.has(node) and self.seats[node.id].standing == LEARNER
 
-    def nodes(self) -> list["Node"]:
+    def nodes(self) -> list[Node]:
         """Return the machines of the voters and learners."""
         return [node for node in self._world.nodes[1:] if self.has(node)]
 
@@ -97,20 +104,20 @@ class Members:
         self.request, self.intended, self.changed_at = "", [], world.now
         self.set_up()
 
-    def spare(self, voters: Voters, without: Collection["Node"] = ()) -> int:
+    def spare(self, voters: Voters, without: Collection[Node] = ()) -> int:
         """Return how many more of these voters the cell can do without; below 0, no majority has its data."""
         nodes = self._world.nodes
         sound = [id for id in voters if id < len(nodes) and self._is_sound(nodes[id], voters[id])]
         return sum(nodes[id] not in without for id in sound) - len(voters) // 2 - 1
 
-    def _is_sound(self, node: "Node", disk_id: int) -> bool:
+    def _is_sound(self, node: Node, disk_id: int) -> bool:
         if node.damage or not node.is_installed:
             return False
         if self.has(node) and self.seats[node.id].is_voter and node.is_non_voting():
             return False
         return disk_id in (0, self._world.check.views[node.id].disk_id)
 
-    def may_lose(self, node: "Node") -> bool:
+    def may_lose(self, node: Node) -> bool:
         """Return whether the disk of this machine may be damaged."""
         plan = self._world.plan
         if not self.has(node) and (plan.replicas == 1 or plan.always_new):
@@ -171,10 +178,11 @@ class Members:
         if world.nodes[seat.id].is_installed:
             world.count("id_has_two_machines")
         node = world.replace(seat.id, Machine(seat, has_joined=True))
+        node.machine.was_removed = not self.has(node)  # the operator may not know yet
         self.changed_at = world.now
         world.after(self._delay_us(), node.start)
 
-    def move(self, node: "Node", seat: Seat) -> None:
+    def move(self, node: Node, seat: Seat) -> None:
         """Stop a replica, and start it on another host, with its directory."""
         world = self._world
         node.machine = replace(node.machine, seat=seat, has_joined=True, must_join=not world.faulty)

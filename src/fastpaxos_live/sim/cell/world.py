@@ -1,17 +1,14 @@
 """The interface of a run for its clients, faults and checks."""
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from ...peers.seats import Membership
 from ..checks.outcome import Happened
 from ..checks.requests import Request
 from .disk import Disk, SimFile
 from .machine import Machine
-from .node import Node, Nodes
-
-if TYPE_CHECKING:
-    from ..faults.schedule import Schedule
+from .members import Members, Site
 
 
 class Restart(NamedTuple):
@@ -37,26 +34,20 @@ class Backup(NamedTuple):
     file: SimFile
 
 
-class World(Nodes, Protocol):
+class World(Site, Protocol):
     """A part of `sim.runs.simulation.Simulation`. Times are true times in microseconds."""
 
     heal_at: int  # when the faults end
     load_until: int  # when clients stop sending new requests
     count_reply: Callable[[str], None]  # counts an error or a time-out
     completed: int  # requests answered
-    broken: dict[int, str]  # replicas that stay broken when the faults end, and how
-    faults: "Schedule"
+    members: Members
+    note_fault: Callable[[str, str], None]  # records what a fault with that name does now
     happened: list[Happened]
     history: list[Request]
     backups: list[Backup]
     finished_in: int | None  # the epoch of the last master that began to raise the level for an operator
     restart: Restart | None  # what the last `recover` has left
-
-    def place(self, number: int) -> Node:
-        """Return the machine with that number, which need not be installed."""
-
-    def replace(self, id: int, machine: Machine) -> Node:
-        """Install a machine with an empty disk for that id. The one that had it goes on under another number."""
 
     def is_settled(self, since: int) -> bool:
         """Return whether the cell was healthy at `since`, and had been for a while, under the current master."""

@@ -169,9 +169,11 @@ class _Operator:
         Task(node.runtime, partial(self._ask, node, request, self._attempts))
 
     def _wanted(self, request: Request) -> dict[int, int]:
-        seats = [seat for seat in self._ctx.world.members.seats.values() if seat.standing != REMOVED]
+        # Returns the voters after the request, with their present disks; -1 for one that has none yet.
+        world = self._ctx.world
+        seats = [seat for seat in world.members.seats.values() if seat.standing != REMOVED]
         return {
-            seat.id: 0 for seat in seats
+            seat.id: world.check.views[world.place(seat.id).id].disk_id or -1 for seat in seats
             if (seat.is_voter or seat.name in request.promote) and seat.name not in request.remove}
 
     async def _ask(self, node: "Node", request: Request, attempt: int) -> None:
@@ -179,7 +181,7 @@ class _Operator:
         try:
             await change(node.host.context, request)
         except Refused as error:
-            world.faults.note(self._ctx.name, f"replica {node.id}: {error}")
+            world.note_fault(self._ctx.name, f"replica {node.id}: {error}")
             if error.is_transient:
                 self._repeat(attempt)
             else:
@@ -272,7 +274,7 @@ def _strike(ctx: FaultContext, how: str, master: "Node", voters: list[int]) -> N
             "all die": ctx.nodes()}
         world.at(world.now, _kill, ctx, dying[how])
     world.count("change_disturbed")
-    world.faults.note(ctx.name, f"now {how}")
+    world.note_fault(ctx.name, f"now {how}")
 
 
 STRIKES = (

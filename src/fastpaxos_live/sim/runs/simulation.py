@@ -136,6 +136,7 @@ class Simulation:
         self.clients += [SteadyClient(self, self.plan.clients + 1)] if self.plan.steady_us else []
         self.clients += [HeavyClient(self, len(self.clients) + 1)] if self.plan.heavy_us else []
         self.faults = Schedule(self, takes)
+        self.note_fault: Callable[[str, str], None] = self.faults.note
 
     def place(self, number: int) -> Node:
         """Return the machine with that number, which need not be installed."""
