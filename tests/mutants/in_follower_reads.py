@@ -15,9 +15,6 @@ MUTANTS = (
     _in_reads("answer a read before the forwarded requests of its connection", "if client.away():", "if False:"),
     _in_reads("show a TTL at a follower", "or shows_time_left(self.dbs, read, 0)", ""),
     Mutant(
-        "keep a read index across a forwarded request", "reference/replica/forward",
-        "client.indexed_at = client.followed = 0", "client.followed = 0", "sub_leases"),
-    Mutant(
         "answer reads at a follower without a sub-lease", "reference/log/paxos",
         "return M.holder_may_read(self.machines, self.time.now)", "return self.machines.holder.until > 0",
         "sub_leases"),

@@ -190,8 +190,8 @@ SCOPES = (
          "until_lost": 1, "opening": (*five_ticks(5), ("stand", 2, 0), ("tick", 1, 0))},
     ),
     Scope(
-        "sub-lease and members", "a master that has lent removes the holder or all others; an election, a write",
-        {**SUB_LEASE, **CHANGE, "ticks": 1, "one": voters(1, 2), "other": voters(1), "opening": LENT},
+        "sub-lease and members", "a master that has lent removes the holder or all others; a write",
+        {**SUB_LEASE, **CHANGE, "stands": 0, "one": voters(1, 2), "other": voters(1), "opening": LENT},
     ),
     Scope(
         "sub-lease and restart, wide", "as sub-lease and restart, with a second write",

@@ -111,6 +111,14 @@ def test_a_pipeline_keeps_its_order(core: str) -> None:
     assert answered(cell) == 1 and len(cell.sent(STREAM_DATA)) == 1
 
 
+def test_a_read_index_ends_with_a_forwarded_request(core: str) -> None:
+    cell = started(core)
+    cell.lose |= {LEND, HEARTBEAT}
+    cell.feed_client(HOLDER, b"GET key", b"SET key new", b"SELECT 0", b"GET key")  # SELECT waits for the reply
+    cell.until(lambda: len(cell.replies[HOLDER]) >= len(OLD + 2 * OK + NEW))
+    assert cell.replies[HOLDER] == OLD + 2 * OK + NEW
+
+
 def test_a_connection_that_never_rests_returns_from_the_master(core: str) -> None:
     cell = started(core)
     cell.feed_client(HOLDER, b"SET key new")

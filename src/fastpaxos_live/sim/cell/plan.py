@@ -107,7 +107,7 @@ class Plan:
     changes: float = 0.0  # how often a replica starts with other settings than before
     sessions: float = 0.0  # share of the writes of all clients that belong to sessions
     ttl_echoes: float = 0.0  # share of the requests that set a time to live and read it back in one MultiOp
-    counters: float = 0.0  # share of the commands of writers that read or change a counter, or its time to live
+    counters: float = 0.0  # share of the commands that read or change one counter, or its time to live
     heavy_us: int = 0  # mean pause of the client of `sim/load/heavy.py`; 0: there is no such client
     watches: bool = False  # clients send nothing but WATCH, GET, and a transaction
     zeros: bool = False  # long values are zeros, as a sector is that was never written

@@ -41,6 +41,7 @@ TO_QUEUE = frozenset((Kind.MULTI, Kind.QUEUED, Kind.WRONG, Kind.ABORTED))  # do 
 LOCAL = TO_QUEUE | {Kind.SELECT}  # never forwarded to the master
 COUNTERS = frozenset((Kind.INCR, Kind.INCRBY, Kind.INCRBYFLOAT))  # use keys that no other command writes
 ON_COUNTERS = (Kind.GET, Kind.GET, Kind.GET, Kind.PTTL, Kind.PEXPIRE, Kind.PERSIST)  # sometimes sent to these keys
+ON_ONE_COUNTER = (Kind.INCR, Kind.INCR, Kind.INCR, Kind.PTTL, *ON_COUNTERS)  # see `Plan.counters`
 TTLS_MS = (5, 50, 300, 2000)
 OTHER_DATABASE = 0.1  # probability that a request is for another database than the one before
 SHUFFLES = 0.1  # of the requests for SHUFFLED
@@ -201,8 +202,8 @@ class Client:
     def _draw_command(self) -> Request:
         random, keys = self.world.random, self.world.plan.keys
         reader = self.id <= self.world.plan.readers
-        if not reader and self.world.plan.counters and random.random() < self.world.plan.counters:
-            return self._request(random.choice((Kind.INCR, Kind.PTTL, *ON_COUNTERS)), (b"c0",))
+        if self.world.plan.counters and random.random() < self.world.plan.counters:
+            return self._request(Kind.GET if reader else random.choice(ON_ONE_COUNTER), (b"c0",))
         kind = Kind.MGET if reader else KINDS[bisect(WEIGHTS, int(random.random() * WEIGHTS[-1]))]
         if COMMANDS[kind].has("kk", "kv") and kind != Kind.DEL:
             return self._request(kind, tuple([b"r%d" % number for number in self._several()]))

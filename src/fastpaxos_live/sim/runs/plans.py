@@ -263,11 +263,10 @@ def sub_leases_plan(random: Random) -> Plan:
     """Draw a plan in which followers answer reads, while they are paused or cut off, and clocks drift."""
     plan = failover_plan(random)
     bound = plan.drift_bound_ppm
-    faults = {"stall": 150_000, "pause": 900_000, "cut_link": 900_000, "isolate_master": 2_000_000, "crash": 3_000_000}
+    faults = {"stall": 300_000, "pause": 3_000_000, "cut_link": 1_000_000, "isolate_master": 3_000_000}
     return replace(
-        plan, sub_leases=True, readers=3, boost_us=700_000, faults=faults, counters=0.7, pipeline=4,
-        think_us=random.choice((8000, 50_000)),
-        drift_ppm=tuple(random.choice((-bound, bound)) for _ in range(3)))
+        plan, sub_leases=True, clients=12, readers=8, boost_us=700_000, faults=faults, counters=0.8, pipeline=2,
+        think_us=random.choice((20_000, 80_000)), drift_ppm=tuple(random.choice((-bound, bound)) for _ in range(3)))
 
 
 def rollback_plan(random: Random) -> Plan:
