@@ -8,7 +8,9 @@ def _in_reads(name: str, old: str, new: str) -> Mutant:
 
 
 MUTANTS = (
-    _in_reads("take a read index with the clock from before the request", "if not self.is_turn:", "if False:"),
+    Mutant(
+        "take a read index with the clock from before the request", "reference/api/replica",
+        "if self.log.holds_sub_lease():", "if False:", "sub_leases"),
     _in_reads(
         "use a read index for requests that came later", " or len(client.input) < client.unindexed:", ":"),
     _in_reads("answer before the read index is applied", "if client.read_index > log.applied():", "if False:"),

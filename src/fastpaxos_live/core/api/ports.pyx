@@ -33,18 +33,25 @@ cdef inline void replica_fed(ReplicaState *replica, Client *c, size_t size) noex
     c.unindexed += size
     replica.counts.bytes_in += size
     replica_charge(replica, size)
-    if not connection_waits(c) and not c.lists & IN_READY:
-        replica_run(replica, c)
+    replica_run_fed(replica, c)
     client_account(replica, c)
     if buf_size(&c.input) - c.consume > replica.settings.client_bytes_max and c.connection != CONNECTION_CALLING:
         replica_end_unread(replica, c)
 
 
+cdef inline void replica_run_fed(ReplicaState *replica, Client *c) noexcept nogil:
+    if connection_waits(c) or c.lists & IN_READY:
+        return
+    if log_holds_sub_lease(&replica.log):   # a read index needs a clock that was sampled after the request came
+        replica_queue(replica, c)
+    else:
+        replica_run(replica, c)
+
+
 cdef void replica_client_end(ReplicaState *replica, uint32_t conn) noexcept nogil:
     cdef Client *c = replica.clients.items[conn]
     connection_end(c)
-    if not connection_waits(c) and not c.lists & IN_READY:
-        replica_run(replica, c)
+    replica_run_fed(replica, c)
 
 
 cdef void replica_client_close(ReplicaState *replica, uint32_t conn) noexcept nogil:

@@ -1,8 +1,8 @@
 # Reads at a follower that holds a sub-lease (docs/internals/protocol.md, "Sub-leases").
 #
-# The lease check comes before the read here, so that a read which fails it can still go to the master. In a turn, whose
-# clock was sampled after all input, a client gets a read index for the requests that have arrived. They are answered
-# once that instance is applied, however long that takes.
+# The lease check comes before the read here, so that a read which fails it can still go to the master. A holder runs
+# its clients only in a turn, whose clock was sampled after all input. There a client gets a read index for the requests
+# that have arrived. They are answered once that instance is applied, however long that takes.
 
 cdef bint follower_read(ReplicaState *replica, Client *c) noexcept nogil:
     # Answer a read, or route it. Return False if it has to wait.
@@ -14,9 +14,6 @@ cdef bint follower_read(ReplicaState *replica, Client *c) noexcept nogil:
     if host_away(c):
         return follower_follow(replica, c)
     if not c.indexed_at or buf_size(&c.input) - c.consume < c.unindexed:
-        if not replica.is_turn:
-            replica_queue(replica, c)
-            return False
         c.read_index = log_read_index(log)
         c.indexed_at = replica.now
         c.unindexed = 0

@@ -62,7 +62,6 @@ cdef struct ReplicaState:
     uint64_t call_work                     # work units for requests that the driver answers, since the last turn
     uint64_t effort                        # work units since the start
     uint64_t heaviest                      # most work units for one request
-    bint is_turn                           # the clock was sampled after all input
     # Batches.
     Batch *open                            # collects operations for the next log entry
     Batch *in_flight[SLOTS]                # by instance
@@ -165,9 +164,7 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     access_end_strangers(replica)
     count_rate(&replica.counts, replica.now)
     replica_track_master(replica)
-    replica.is_turn = True
     replica_schedule(replica)
-    replica.is_turn = False
     log_end_turn(&replica.log)
     replica_evict(replica)
     replica_release_reads(replica)

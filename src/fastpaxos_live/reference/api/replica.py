@@ -47,7 +47,11 @@ class Replica(LogInterface, ReplicaState):
         self._run(self.clients.local[conn])
 
     def _run(self, client: Client) -> None:
-        if not machine.connection_waits(client) and not client.lists & IN_READY:
+        if machine.connection_waits(client) or client.lists & IN_READY:
+            return
+        if self.log.holds_sub_lease():  # a read index needs a clock that was sampled after the request came
+            self.scheduler.queue(client)
+        else:
             self.requests.run(client)
 
     def close_client(self, conn: int) -> None:

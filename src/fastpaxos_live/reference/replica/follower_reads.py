@@ -1,8 +1,8 @@
 """Reads at a follower that holds a sub-lease (docs/internals/protocol.md, "Sub-leases").
 
-The lease check comes before the read here, so that a read which fails it can still go to the master. In a turn, whose
-clock was sampled after all input, a client gets a *read index* for the requests that have arrived. They are answered
-once that instance is applied, however long that takes.
+The lease check comes before the read here, so that a read which fails it can still go to the master. A holder runs
+its clients only in a turn, whose clock was sampled after all input. There a client gets a *read index* for the requests
+that have arrived. They are answered once that instance is applied, however long that takes.
 """
 
 from ...codec.ops import op_code
@@ -26,7 +26,6 @@ class FollowerReads:
         self.clock, self.log, self.dbs, self.scheduler = clock, log, dbs, scheduler
         self.replies, self.admission = replies, admission
         self.wait_us = config["beat_us"]  # for a read index; after that the master may be quicker
-        self.is_turn = False  # the clock was sampled after all input
         self.answered = 0
 
     def read(self, client: Client) -> bool:
@@ -37,9 +36,6 @@ class FollowerReads:
         if client.away():
             return self._follow(client)
         if not client.indexed_at or len(client.input) < client.unindexed:
-            if not self.is_turn:
-                self.scheduler.queue(client)
-                return False
             client.read_index, client.indexed_at, client.unindexed = log.read_index(), self.clock.now, 0
         if client.read_index > log.applied():
             is_late = self.clock.now >= client.indexed_at + self.wait_us

@@ -92,9 +92,7 @@ class ReplicaState:
         self.access.end_strangers()
         self.counters.update_rate(self.times.now)
         self._track_master()
-        self.follower_reads.is_turn = True
         self._schedule()
-        self.follower_reads.is_turn = False
         self.log.end_turn()
         self.limits.evict()
         if self.replies.held:
