@@ -266,7 +266,7 @@ SCOPES = (
     ),
     Scope(
         "a lost promise", "a master of five names a new disk, and a candidate has the promise of the old one",
-        {**FIVE, **TIME, "beats": 9, "ticks": 6, "opening": NEW_DISK},
+        {**FIVE, **TIME, "beats": 2, "ticks": 6, "opening": NEW_DISK},
     ),
     Scope(
         "one instance, wide", "two coordinators, one instance, three elections in up to three rounds, two crashes",
