@@ -304,15 +304,16 @@ def fullness(values: dict[str, Any]) -> int:
 def reached() -> list[tuple[dict[str, Any], Event]]:
     """Return reachable states, each with an event that a row takes there: for each row, an early and a full state."""
     random = Random(1)
-    found: dict[tuple[str, ...], dict[str, Any]] = {}  # by row, and by the states of the machines
+    found: dict[str, dict[tuple[int, ...], dict[str, Any]]] = {}  # after each row, by the states of the machines
     early: dict[str, tuple[dict[str, Any], Event]] = {}
     full: dict[str, tuple[dict[str, Any], Event]] = {}
     for _ in range(WALKS_MAX):
         side = Reference(STANDARD, LOG)
         if found and random.random() < 0.8:  # also start from states that are hard to reach
-            side.load(random.choice([*found.values()]))
+            side.load(random.choice([*random.choice([*found.values()]).values()]))
         for state, event, row in walk(side, random):
-            found.setdefault((row, *(str(state[f"{key}.state"]) for key in KEYS)), state)
+            after = side.values()
+            found.setdefault(row, {}).setdefault(tuple(after[f"{key}.state"] for key in KEYS), after)
             early.setdefault(row, (state, event))
             if row not in full or fullness(state) > fullness(full[row][0]):
                 full[row] = state, event
