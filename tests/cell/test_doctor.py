@@ -153,3 +153,28 @@ def test_another_secret_is_named(tmp_path: Path, capsys: Capture) -> None:
         cell.start(1)
         wait_until(
             lambda: re.search("0 of 1 failures: r1 .*another secret file", ask(capsys, "status", cell, 2)[1]), "why")
+
+
+@pytest.mark.long
+def test_status_follows_the_members_and_shows_learners(tmp_path: Path, capsys: Capture) -> None:
+    def wait_for(i: int, members: str, number: int) -> None:
+        def is_so() -> bool:
+            result = asked(capsys, "status", cell, i)
+            listed = " ".join(row["name"] + "?" * (row["standing"] == "learner") for row in result.get("replicas", ()))
+            numbers = {result.get("failures_tolerated"), result.get("failures_configured")}
+            return (listed, numbers, result.get("problems")) == (members, {number}, [])
+
+        wait_until(is_so, f"status to show {members}")
+
+    with Cell(tmp_path, lease=LEASE, restarts=True) as cell:
+        wait_for(1, "r1 r2 r3", 1)
+        cell.join()
+        cell.join()
+        wait_for(4, "r1 r2 r3 r4? r5?", 1)
+        wait_until(lambda: ask(capsys, "doctor", cell, 5)[0] == 0, "learners to be no fault")
+        assert "r5 is a learner: it keeps up and does not count" in ask(capsys, "status", cell, 1)[1]
+        cell.member("promote", "r4", "r5")
+        wait_for(1, "r1 r2 r3 r4 r5", 2)
+        cell.member("remove", "r1", "r3")
+        wait_for(2, "r2 r4 r5", 1)
+        wait_until(lambda: ask(capsys, "doctor", cell, 5)[0] == 0, "the removed ones to be forgotten")
