@@ -137,7 +137,7 @@ def test_an_even_cell_fails_only_the_doctor_and_facts_touch_no_disk(tmp_path: Pa
     with Cell(tmp_path, 4, lease=LONG_LEASE) as cell:
         assert ask(capsys, "status", cell, 1, "--wait", "1m")[0] == 0
         code, said = ask(capsys, "doctor", cell, 1, "--json")
-        failed = [check for check in json.loads(said)["checks"] if check["result"] != "ok"]
+        failed = [check for check in json.loads(said)["checks"] if check["result"] == "failed"]
         assert (code, [check["findings"][0]["kind"] for check in failed]) == (1, ["even_size"])
         wait_until(is_idle, "idle disks")
         assert {cell.info(i)["failures_tolerated"] for i in cell.ids} == {1}

@@ -7,7 +7,7 @@ import pytest
 from rich.console import Console
 from tests.kit import ROOT
 
-from fastpaxos_live.cli.doctor import CHECK_OF, diagnosis
+from fastpaxos_live.cli.doctor import CHECK_OF, CHECKS, NEED_ALL, diagnosis
 from fastpaxos_live.cli.health import confirmed
 from fastpaxos_live.cli.query import Info, Member, info_of, members_of, parse_info
 from fastpaxos_live.cli.status import cell_table, report
@@ -259,12 +259,20 @@ def test_the_number_comes_with_its_causes_and_their_remedies() -> None:
     assert failed(result) == {"voters": "failed"}
 
 
-@pytest.mark.parametrize(("severity", "checks"), [("warning", {"hosts": "failed"}), ("note", {})])
-def test_only_the_doctor_fails_for_a_warning_and_nobody_for_a_note(severity: str, checks: dict[str, str]) -> None:
+@pytest.mark.parametrize(("severity", "verdict"), [("warning", "failed"), ("note", "note")])
+def test_only_the_doctor_fails_for_a_warning_and_nobody_for_a_note(severity: str, verdict: str) -> None:
     result = told(host_failures_tolerated=0, **cause("shared_host", severity, "r1 r2", "r1 and r2 share a host"))
-    assert (result["health"], failed(result), diagnosis(result)["ok"]) == ("healthy", checks, not checks)
+    assert (result["health"], failed(result), diagnosis(result)["ok"]) == (
+        "healthy", {"hosts": verdict}, severity == "note")
     lines = shown(result, 200)
     assert lines[0].endswith("1 of 1 failures of processes, 0 of hosts") and "share a host" in lines[-1]
+
+
+def test_the_doctor_passes_nothing_that_it_could_not_see() -> None:
+    result = report("test", MEMBERS, [info(1, "master", **NEW), info(2, **NEW), None])
+    assert failed(result) == {"answers": "failed"} | dict.fromkeys(NEED_ALL, "unknown")
+    nobody = report("", [], []) | {"problems": ["no replica answers"]}
+    assert failed(nobody) == dict.fromkeys(CHECKS, "unknown") | {"answers": "failed"}
 
 
 def test_at_level_1_each_replica_speaks_for_its_own_disk() -> None:

@@ -18,7 +18,7 @@ from .status import ADDRESS, DEFAULT, NO_MASTER, TOLERATES, look, text, title
 from .terminal import output
 
 OK, FAILED, UNKNOWN = "ok", "failed", "unknown"
-STYLES = {OK: "green", FAILED: "bold red", UNKNOWN: "yellow"}
+STYLES = {OK: "green", FAILED: "bold red", UNKNOWN: "yellow", NOTE: ""}
 INDENT = len(UNKNOWN) + 2
 
 CHECKS = {
@@ -37,7 +37,8 @@ CHECKS = {
 }  # fmt: skip
 """By name: what the check asks for, and the kinds of causes that belong to it."""
 CHECK_OF = {kind: name for name, (_, kinds) in CHECKS.items() for kind in kinds.split()}
-NEED_FACTS = ("hosts", "clocks")  # of all voters
+NEED_ALL = ("links", "hosts", "disks", "clocks", "versions", "state")  # can't pass while a voter is silent ...
+NEED_FACTS = ("hosts", "clocks")  # ... or unless a master has the facts of all
 
 Finding = dict[str, Any]
 
@@ -69,12 +70,15 @@ def diagnosis(report: health.Report) -> dict[str, Any]:
     for finding in findings(report):
         found[CHECK_OF.get(finding["kind"], "voters")].append(finding)  # a later version may know more kinds
     has_facts = (report["level"] or 1) >= LEVEL_FACTS and report["host_failures_tolerated"] is not None
+    has_all = all(row["role"] != "down" for row in report["replicas"] if row["standing"] != "learner")
 
     def result(name: str) -> str:
         if any(finding["severity"] != NOTE for finding in found[name]):
             return FAILED
-        is_open = not report["replicas"] or name in NEED_FACTS and not (has_facts and report["master"])
-        return UNKNOWN if is_open and not found[name] else OK
+        if found[name]:
+            return NOTE
+        lacks = name in NEED_ALL and not has_all or name in NEED_FACTS and not (has_facts and report["master"])
+        return UNKNOWN if lacks or not report["replicas"] else OK
 
     checks = [
         {"name": name, "asks": asks, "result": result(name), "findings": found[name]}
@@ -113,8 +117,8 @@ def listing(result: dict[str, Any]) -> Group:
         lines.append(Text.assemble((check["result"].ljust(INDENT), STYLES[check["result"]]), check["asks"]))
         for finding in check["findings"]:
             is_note = finding["severity"] == NOTE
-            said = Text(text(f"{'note: ' if is_note else ''}{finding['text']}"), "" if is_note else "yellow")
-            lines.append(Text(" " * INDENT) + said)
+            head = " " * INDENT + ("note: " if is_note and check["result"] != NOTE else "")
+            lines.append(Text(text(head + finding["text"]), "" if is_note else "yellow"))
             if finding["remedy"]:
                 lines.append(Text(text(f"{' ' * INDENT}-> {finding['remedy']}")))
     return Group(*lines)

@@ -197,7 +197,7 @@ def hints(rows: Sequence[dict[str, Any]], *, has_master: bool) -> list[str]:
 def loss_hints(infos: Sequence[Info | None], master: Info | None) -> list[str]:
     """Return the way out if so many replicas rebuild that the others, running or not, are no majority."""
     rebuilding = sum(not info.get("incarnation", 1) for info in infos if info)
-    if master is not None or len(infos) - rebuilding > len(infos) // 2:
+    if master is not None or not infos or len(infos) - rebuilding > len(infos) // 2:
         return []
     return ["too few replicas have kept their data to elect a master: see `fastpaxos-live recover --help`, or restore"]
 

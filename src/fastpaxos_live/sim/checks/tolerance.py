@@ -53,7 +53,7 @@ class ToleranceCheck:
         # While a clock stands still, facts don't age.
         era = world.members.changes, sum(node.wall_behind_ms + world.now * bool(node.clock_stopped) for node in voters)
         since = self._since = {state: self._since.get(state, world.now) for state in (era, *troubles, *links)}
-        long_ago = world.now - self._true_us(2 * FACTS_AGE_LEASES * world.plan.lease_us)
+        long_ago = world.now - self._true_us(int(2 * FACTS_AGE_LEASES * world.plan.lease_us))
         if since[era] > long_ago or len(voters) < 3:
             return
         noticed = long_ago - self._true_us(max(STALL_US_MIN, STALL_LEASES * world.plan.lease_us_max))
