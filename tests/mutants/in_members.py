@@ -26,7 +26,7 @@ MUTANTS = (
         "return not self.is_managed or id in self.reachable and self.reachable[id].name == name", "return True"),
     _planted(
         "ignore the members that a peer knows", "peers/handshake",
-        "if self._roster is not None and hello.members is not None:", "if False:"),
+        "self._roster.hear(hello.replica, hello.members, hello.is_applied)", "pass"),
     _planted(
         "report a change before it is chosen", "host/member_changes",
         "        await _propose(context, wanted)\n",

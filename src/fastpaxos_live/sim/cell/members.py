@@ -208,10 +208,14 @@ class Members:
         for id, seat in self.seats.items():
             if seat.standing != REMOVED and not (id < len(self._world.nodes) and self.has(self._world.nodes[id])):
                 return f"no replica knows that {seat.name} was added"
-        for node in self._world.nodes[1:]:
-            roster = node.host.roster if node.replica is not None and not self._world.broken else None
-            if roster is not None and roster.me is None and roster.known == self.known:
+        nodes = self._world.nodes
+        for node in nodes[1:] if self.known is not None and not self._world.broken else ():
+            if node.replica is None or self.has(node):
+                continue
+            if node.host.roster.known == self.known:
                 return f"machine {node.id} goes on, though it knows that {node.name} was removed"
+            if any(self.has(nodes[conn.other(node.id)]) for conn in node.peers.values()):
+                return f"a member stays connected to machine {node.id}, though {node.name} was removed"
         return None
 
 
