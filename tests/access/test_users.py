@@ -2,11 +2,12 @@
 
 
 import pytest
+from structlog.testing import capture_logs
 from tests.access.guarded import OK, Guarded
 from tests.kit.hand import config
 
 from fastpaxos_live._select import load_core
-from fastpaxos_live.server.access.changes import request_of
+from fastpaxos_live.server.access.changes import WAITING_MAX, request_of
 from fastpaxos_live.server.access.gate import configured_login
 from fastpaxos_live.server.access.users import Book
 from fastpaxos_live.spec import rights
@@ -86,6 +87,25 @@ def test_requirepass_counts_until_the_default_user_gets_other_passwords(core: st
     assert stored.nopass and not stored.hashes  # so a replica that starts with another one demands that
     assert cell.connect(cell.serving).ask("PING") == NO_AUTH
     assert cell.connect(cell.serving, "AUTH top").ask("FLUSHALL").startswith(b"-NOPERM")
+    with capture_logs() as logs:
+        cell.connect(cell.serving, "AUTH top", "ACL SETUSER default resetpass >new")
+    assert any(line["event"].startswith("requirepass has no effect") for line in logs)
+    assert cell.connect(cell.serving).ask("AUTH top").startswith(b"-WRONGPASS")
+
+
+def test_without_a_majority_a_replica_knows_its_users_and_few_changes_wait(core: str) -> None:
+    cell = Guarded(core, b"top")
+    cell.connect(cell.serving, "AUTH top", "ACL SETUSER u on >pw +info")
+    cell.settle()
+    alone = cell.place("follower")
+    cell.down = set(cell.ids) - {alone}
+    cell.until(lambda: not cell[alone].status()["master"])
+    assert b"replica_role" in cell.connect(alone, "AUTH u pw").ask("INFO")
+    clients = [cell.connect(alone, "AUTH top") for _ in range(WAITING_MAX + 1)]
+    for client in clients:
+        client.send("ACL DELUSER u")
+    assert clients[-1].reply().startswith(b"-TRYAGAIN too many")
+    assert clients[0].reply().startswith(b"-CLUSTERDOWN")
 
 
 @pytest.mark.parametrize("password", [None, b"other"])

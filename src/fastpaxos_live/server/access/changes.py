@@ -22,6 +22,7 @@ from .users import BadRule, Book
 POLL_S = 0.005
 POLLS_MAX = 400  # while this replica applies a table that the master has
 TRIES_MAX = 32
+WAITING_MAX = 256  # changes; those of clients that have left stay, too
 ARGUMENT_BYTES = 1024  # the least value_bytes_max
 
 STORED, OUTDATED = b"*1\r\n:1\r\n", b"*1\r\n:0\r\n"
@@ -51,13 +52,17 @@ def request_of(table: bytes, revision: int, flags: int) -> bytes:
 
 
 class UserChanges:
-    """The changes that clients of this replica have asked for, one at a time. Each client waits for its own."""
+    """The changes that clients of this replica have asked for, one at a time."""
 
     def __init__(self, gate: Gate, send: Send, later: Callable[[float, Callable[[], None]], object]) -> None:
         self._gate, self._send, self._later = gate, send, later
         self._waiting: deque[Change] = deque()
 
     def add(self, change: Change) -> None:
+        """Queue a change. Its `end` is called once, and never before this returns."""
+        if len(self._waiting) >= WAITING_MAX:
+            self._later(0, lambda: change.end("TRYAGAIN too many changes of users wait, nothing was done"))
+            return
         self._waiting.append(change)
         if len(self._waiting) == 1:
             self._later(0, self._try)

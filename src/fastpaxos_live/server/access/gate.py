@@ -47,6 +47,7 @@ class Gate:
         self.configured = b"" if password is None else hash_of(password)
         self._users = Users(b"", configured_login(password))
         self._book = Book()
+        self._names = {spec.DEFAULT_USER: DEFAULT}  # by id
         self._has_warned = False
         self.refusals: list[Refusal] = []  # the newest first
 
@@ -55,9 +56,10 @@ class Gate:
         if self._replica.users_revision() != self._users.revision:
             self._users = Users(self._replica.users(), self._users.configured)
             self._book = Book.of(self._users.rest)
+            self._names = {user.id: name for name, user in self._book.users.items()}
             if self.configured and not self._has_warned and self._users.grant_of(self._users.configured) is None:
                 self._has_warned = True
-                log.warning("requirepass has no effect: ACL SETUSER has changed the passwords of the default user")
+                log.warning("requirepass has no effect: ACL SETUSER has taken it from the default user")
         return self._users
 
     def names(self) -> list[bytes]:
@@ -72,7 +74,7 @@ class Gate:
     def name_of(self, id: int) -> bytes:
         """Return the name of a user; nothing if it was deleted."""
         self.users()
-        return next((name for name, user in self._book.users.items() if user.id == id), b"")
+        return self._names.get(id, b"")
 
     def has_password(self) -> bool:
         """Return whether the default user needs one."""
