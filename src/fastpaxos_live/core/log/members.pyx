@@ -14,9 +14,13 @@ cdef struct MemberInfo:   # what a members entry says of one replica
     uint64_t disk_id      # with which it votes; 0: any
     Buf text              # its name and addresses; empty: unknown
 
-cdef struct PeerState:  # see `_api.PeerState`
-    bint connected
-    uint64_t disk_id, answered_us, voted_us, commit, behind
+cdef struct PeerState:    # see `_api.PeerState`
+    bint connected        # on both channels
+    uint64_t disk_id      # that it stated in the handshake
+    uint64_t answered_us  # when it last answered
+    uint64_t voted_us     # when it last did so as a voter
+    uint64_t commit       # its commit index
+    uint64_t behind       # instances by which it lags
 
 cdef struct Members:                      # according to the last members entry applied
     MemberInfo records[REPLICAS_MAX + 1]  # by replica; REMOVED where the entry has none
@@ -47,6 +51,7 @@ cdef inline Head log_head(Log *log, uint8_t type, uint64_t number) noexcept nogi
 
 cdef void members_init(Log *log) noexcept nogil:
     cdef uint32_t id
+    expect(1 <= log.settings.replicas <= REPLICAS_MAX, b"the founders must fit into the records")
     log.members.count = log.settings.replicas
     log.members.incarnation = log.members.first_incarnation = log.settings.incarnation
     records_clear(log.members.records, 0)
