@@ -118,6 +118,16 @@ def stall(ctx: FaultContext) -> str | None:
     return f"replica {node.id} for {time} us before its {before}"
 
 
+def stall_holder(ctx: FaultContext) -> str | None:
+    """Stall a follower after it took the time, until its sub-lease is over: requests then meet an old clock."""
+    holders = [node for node in ctx.nodes() if node.replica is not None and node.replica.status()["sub_lease_us_left"]]
+    if not holders:
+        return None
+    node, time = ctx.random.choice(holders), ctx.leases(0.5, 1.5)
+    node.stall = time, "feed"
+    return f"replica {node.id} for {time} us"
+
+
 def slow_disk(ctx: FaultContext) -> str:
     """Slow down the writes of one replica: they take up to a second."""
     node = ctx.target()
@@ -158,5 +168,5 @@ def drift(ctx: FaultContext) -> str:
 
 KINDS: tuple[Fault, ...] = (
     crash, sigterm, outage, crash_sending, crash_all, quick_restart, pause, vm_pause, stall, slow_disk, wall_jump,
-    wall_wrong, drift,
+    wall_wrong, drift, stall_holder,
 )  # fmt: skip

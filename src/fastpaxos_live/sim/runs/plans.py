@@ -30,7 +30,7 @@ NOT_IN_SWARM = frozenset((
     "malformed", "all_full", "isolate_master", "vm_pause", "disk_rollback", "rollback_election", "rot_end",
     "rot_snapshot", "power_in_takeover", "flip", "flip_sum", "outage", "sigterm", "recover", "backup",
     "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority", "change_members", "disturb_change",
-    "oversleep", "removed_returns", "cut_followers", "hang_follower",
+    "oversleep", "removed_returns", "cut_followers", "hang_follower", "stall_holder",
 ))  # fmt: skip
 NOT_IN_BASIC = frozenset(("disk_hang", "wall_wrong"))
 DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
@@ -263,10 +263,14 @@ def sub_leases_plan(random: Random) -> Plan:
     """Draw a plan in which followers answer reads, while they are paused or cut off, and clocks drift."""
     plan = failover_plan(random)
     bound = plan.drift_bound_ppm
-    faults = {"stall": 300_000, "pause": 3_000_000, "cut_link": 1_000_000, "isolate_master": 3_000_000}
+    faults, clients, think_us = random.choice((
+        # Without elections clients stay with the followers, and with long pauses some ask late in a stall.
+        ({"stall_holder": 250_000}, 30, 120_000),
+        ({"stall": 300_000, "pause": 3_000_000, "cut_link": 1_000_000, "isolate_master": 3_000_000}, 12, 20_000),
+    ))
     return replace(
-        plan, sub_leases=True, clients=12, readers=8, boost_us=700_000, faults=faults, counters=0.8, pipeline=2,
-        think_us=random.choice((20_000, 80_000)), drift_ppm=tuple(random.choice((-bound, bound)) for _ in range(3)))
+        plan, sub_leases=True, clients=clients, readers=clients // 2, think_us=think_us, boost_us=700_000,
+        faults=faults, counters=0.8, pipeline=2, drift_ppm=tuple(random.choice((-bound, bound)) for _ in range(3)))
 
 
 def rollback_plan(random: Random) -> Plan:
