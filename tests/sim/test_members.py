@@ -74,7 +74,8 @@ def test_a_machine_that_loses_its_id_keeps_its_identity_and_its_disk() -> None:
 
 
 def test_both_cores_change_the_members_alike() -> None:
-    cython, python = (run_case(Case(1, core, "changes", 1.5)) for core in ("cython", "python"))
+    cases = (Case(1, core, "changes", 1.5, settings=(("snapshot_us", 0),)) for core in ("cython", "python"))
+    cython, python = map(run_case, cases)
     assert (cython.violation, python.violation) == (None, None)
     assert cython.trace_hash == python.trace_hash and cython.changes["promote"]
 

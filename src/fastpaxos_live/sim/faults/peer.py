@@ -7,7 +7,7 @@ from ...codec.frames import frame_encode, members_decode, members_encode, value_
 from ...codec.ops import op_encode
 from ...spec.formats import ACCEPT, ENTRY, LEARN, OP_BYTES, OPERATIONS
 from ...spec.limits import INSTANCE_MAX, TIME_MS_MAX
-from ...spec.operations import LAST, OP_GET, OP_INCRBY, OP_SET
+from ...spec.operations import NAMES, OP_GET, OP_INCRBY, OP_SET
 from .context import Fault, FaultContext
 
 SET = op_encode(OP_SET, 0, 0, [(b"key", b"malformed")])
@@ -17,7 +17,7 @@ BODIES = {  # malformed bodies of values that have one operation
     "an operation longer than its value": pack("<IIqBBH", len(SET) + 9, 1, 0, OP_SET, 0, 0) + SET[OP_BYTES:],
     "an operation of no bytes": bytes(OP_BYTES),
     "a read": op_encode(OP_GET, 0, 0, [(b"key", b"")]),
-    "an unknown operation": op_encode(LAST + 1, 0, 0, [(b"key", b"")]),
+    "an unknown operation": op_encode(max(NAMES) + 1, 0, 0, [(b"key", b"")]),
     "no key": op_encode(OP_INCRBY, 0, 1, []),
     "an operation too many": SET + SET,
 }
