@@ -91,6 +91,20 @@ def test_a_replica_that_missed_changes_hears_of_them_from_one_that_it_never_knew
     assert not stale.roster.refusals.recent() and not new.roster.refusals.recent()
 
 
+def test_a_new_voter_gets_its_promotion_from_a_removed_replica(side):
+    removed, new = side(3, "c", "a b c", "a -b -c d e", 50), side(4, "d", "d", "a b c +d +e", 20)
+    new.greeter._incarnation, new.greeter._notes.votes = 0, lambda: False
+    meet(removed, new)
+    assert not new.replica.incarnation() and 3 in new.roster.calls()
+    assert meet(removed, new) == ("", "")
+
+
+def test_the_members_carry_the_size_of_the_first_configuration(side):
+    founder, joiner = side(1, "a", "a b c", "a b c +d +e", 50), side(4, "d", "d", "a b c +d", 20)
+    meet(founder, joiner)
+    assert joiner.roster.known.founders == 3
+
+
 def test_older_members_never_replace_newer_ones(side):
     old, new = side(1, "a", "a b c", "a b c +d", 20), side(2, "b", "a b c", "a b c -d", 30)
     changes = []

@@ -67,7 +67,9 @@ class Host:
         self.limits = limits
         self.verdict: Fatal | None = None  # the first reason to end, also one during a stop
         self._configured = seats or [Seat(id, "") for id in range(1, replicas + 1)]
-        self._founders, self._kept = max(known.present()) if known else replicas, None
+        self._founders, self._kept = replicas, None
+        if known is not None:  # a replica with a higher id never voted among the founders, and the core needs its id
+            self._founders = max(known.founders or max(known.present()), identity.replica_id)
         if recalled := recall(directory, identity.cell_id, identity.replica):
             _, self._founders, self._kept = recalled
         self._known = max(filter(None, (known, self._kept)), key=lambda each: each[:2], default=None)

@@ -127,7 +127,8 @@ class Roster:
         if self.known is not None and self.known.generation < meta.generation:
             self.known = None  # that log was abandoned
         if is_evidence and members_managed(value):
-            self._take(Membership(meta.generation, polled[1], tuple(self._in_force)))
+            founders = len(self.configured) if self.known is None else self.known.founders
+            self._take(Membership(meta.generation, polled[1], tuple(self._in_force), founders))
         self._publish()
 
     def hear(self, peer: int, theirs: Membership, is_applied: bool) -> None:
@@ -141,7 +142,7 @@ class Roster:
             return
         if theirs.generation > meta.generation and is_restored(theirs.generation) and self._log.highest():
             return  # such a generation has no rank: see `peers/notes.py`
-        was_alone = self._data_dir.alone
+        was_alone = self._data_dir.alone and meta.incarnation > 0
         self._take(theirs)
         if is_applied and self.known is not None and theirs.seats == self.known.seats:
             self._told_by.add(peer)
@@ -158,8 +159,9 @@ class Roster:
 
     def _leaving(self, known: Membership) -> dict[int, Seat]:
         # Returns the removed replicas that a vote of this one may still depend on, and this one if it is removed.
+        # A new voter needs them, too: they may be the only ones that can give it the entry that lets it vote.
         needed = {self._own}
-        if not self.is_applied and self._log.incarnation():
+        if not self.is_applied and (self._log.incarnation() or self._own in self.voters):
             needed |= {seat.id for seat in self._in_force if seat.is_voter}
         return {seat.id: seat for seat in known.seats if seat.standing == REMOVED and seat.id in needed}
 

@@ -421,7 +421,8 @@ class Greeter:
 
     def _check_identity(self, hello: Hello, seats: Mapping[int, Seat]) -> None:
         own = seats.get(self._own)
-        is_needed = hello.incarnation and not hello.is_applied
+        is_voter = hello.incarnation or hello.replica in seats and seats[hello.replica].is_voter
+        is_needed = is_voter and not hello.is_applied
         if own is None or own.name != self._name or own.standing == REMOVED and not is_needed:
             raise Inquiry(f"this replica, {self._name}, is no member any more")
         if hello.replica not in seats or seats[hello.replica].name != hello.name:

@@ -11,9 +11,10 @@ from ..codec.frames import Member
 from ..spec.formats import LEARNER, REMOVED, VOTER
 from ..spec.limits import MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX
 
-LINES_BYTES_MAX = 64 + REPLICAS_MAX * (40 + MEMBER_TEXT_BYTES_MAX)  # of `membership_lines`, with their keys
+LINES_BYTES_MAX = 80 + REPLICAS_MAX * (40 + MEMBER_TEXT_BYTES_MAX)  # of `membership_lines`, with their keys
 
 _AS_OF = "members_at"
+_FOUNDERS = "founders"
 _U64_END = 1 << 64
 
 
@@ -44,6 +45,7 @@ class Membership(NamedTuple):
     generation: int
     instance: int
     seats: tuple[Seat, ...]  # in the order of their ids, with the removed ones
+    founders: int = 0  # the size of the configuration before the first change; 0: unknown
 
     def present(self) -> dict[int, Seat]:
         """Return the seats by id, without the removed ones."""
@@ -70,7 +72,7 @@ def membership_lines(known: Membership | None) -> dict[str, str]:
     if known is None:
         return {}
     seats = {f"member{seat.id}": f"{seat.standing} {seat.disk_id} {seat.text().decode()}" for seat in known.seats}
-    return {_AS_OF: f"{known.generation}:{known.instance}", **seats}
+    return {_AS_OF: f"{known.generation}:{known.instance}", _FOUNDERS: str(known.founders), **seats}
 
 
 def membership_of(lines: dict[str, str]) -> Membership | None:
@@ -91,4 +93,6 @@ def membership_of(lines: dict[str, str]) -> Membership | None:
         seats.append(seat)
     if not (0 <= generation < _U64_END and 0 <= instance < _U64_END and any(seat.is_voter for seat in seats)):
         raise ValueError(_AS_OF)
-    return Membership(generation, instance, tuple(seats))
+    if not 0 <= (founders := int(lines.pop(_FOUNDERS, "0"))) <= REPLICAS_MAX:
+        raise ValueError(_FOUNDERS)
+    return Membership(generation, instance, tuple(seats), founders)

@@ -140,9 +140,9 @@ def _copy(node: "Node", random: Random) -> Disk:
 
 # --- recover
 def _open(node: "Node", disk: Disk) -> DataDir:
-    plan = node.world.plan
+    plan, replicas = node.world.plan, sum(each.is_member() for each in node.world.nodes[1:])
     return open_data_dir(
-        disk, node.identity, new=False, replicas=len(node.world.members.nodes()), fsync=plan.fsync, disk_id=node.id,
+        disk, node.identity, new=False, replicas=replicas, fsync=plan.fsync, disk_id=node.id,
         segment_bytes=plan.segment_bytes)
 
 
@@ -166,8 +166,8 @@ def _members_in(node: "Node", disk: Disk) -> Membership | None:
     with closing(_open(node, deepcopy(disk))) as data_dir:
         replica = _replay(node, data_dir)
     seats = tuple(map(seat_of, members_decode(replica.members())))
-    is_managed = members_managed(replica.members())
-    return Membership(data_dir.meta.generation, replica.members_instance(), seats) if is_managed else None
+    known = Membership(data_dir.meta.generation, replica.members_instance(), seats, node.world.plan.replicas)
+    return known if members_managed(replica.members()) else None
 
 
 def _survey(node: "Node", disk: Disk, provable: int, history: str) -> list[FoundLog]:
