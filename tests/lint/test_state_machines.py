@@ -7,6 +7,7 @@ from pathlib import Path
 
 from tests.kit import ROOT
 
+from fastpaxos_live.generated.machines import STEPS
 from fastpaxos_live.spec import MACHINES
 
 
@@ -49,6 +50,12 @@ def test_only_rows_change_what_the_machines_know() -> None:
     wrong = [text for path in sorted((package / "reference").rglob("*.py")) for text in assigned_in_python(path)]
     wrong += [text for path in sorted((package / "core").rglob("*.p[xy][xdi]")) for text in assigned_in_cython(path)]
     assert wrong == []
+
+
+def test_machines_take_events_in_the_listed_order() -> None:
+    """An import in spec/ can change it. The compiled core skips the last two machines if it has no sub-leases."""
+    assert tuple(step.__name__.removesuffix("_step") for step in STEPS) == MACHINES
+    assert MACHINES[-2:] == ("lessor", "holder")
 
 
 def test_only_events_change_a_connection() -> None:

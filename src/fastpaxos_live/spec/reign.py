@@ -1,9 +1,6 @@
 """The reign (term) of a master: it proposes and commits values, and keeps its lease and epoch.  PML 4.2, 5.2, 5.3."""
 from .words import *
 from .membership import Membership  # noqa: F401 -- these are compiled with this file, even if no argument names them
-from .handover import Handover  # noqa: F401
-from .lessor import Lessor  # noqa: F401
-from .holder import Holder  # noqa: F401
 
 @machine("idle", "opening", "serving")     # opening: until its epoch is applied
 class Reign:
@@ -128,3 +125,8 @@ class Reign:
 
     ignore(Elected, Tick, Ack, Commit, HeartbeatAck, Nack, Followed, Stalled, Applied, Submit, Boosted, Change)
     ignore(Admitted, Reconfigured, Unblocked)
+
+# Only here, since machines take an event in the order in which they are read.
+from .handover import Handover  # noqa: F401
+from .lessor import Lessor  # noqa: F401
+from .holder import Holder  # noqa: F401
