@@ -58,13 +58,13 @@ class Known:
         self.peers[id] |= peer
         return self.cut(*((id, other) for other in self.seats if other != id))
 
-    def at(self, own: int = 1, *, is_complete: bool = True) -> Assessment:
+    def at(self, own: int = 1, *, is_complete: bool = True, awaited: tuple[int, ...] = ()) -> Assessment:
         hears = self.facts[own].hears
         peers = {
             id: Peer(self.facts[id] if id in hears and is_complete else None, **{"is_linked": id in hears} | known)
             for id, known in self.peers.items() if id != own
         }  # fmt: skip
-        verdict = assess(Evidence(self.seats, self.facts[own], peers, is_complete, NOON_MS - 60_000))
+        verdict = assess(Evidence(self.seats, self.facts[own], peers, is_complete, NOON_MS - 60_000, awaited))
         assert not any(set(cause.text + cause.remedy) & set(",=\n\x1b") for cause in verdict.causes)
         return verdict
 
@@ -197,6 +197,21 @@ def test_without_a_majority_clients_learn_who_is_missing() -> None:
         b"-CLUSTERDOWN The cell has no master: b finds 1 of 3 replicas able to vote and needs 2; a has been missing "
         b"since 11:59:51 UTC; c was never heard of; run `fastpaxos-live doctor b:7001`\r\n")
     assert Known(3).set(1, reign=None).set(1, 2, 3, master=0).at(2).outage == ""  # an election is under way
+
+
+def test_a_replacement_is_advised_only_while_a_master_can_make_it() -> None:
+    assert "member replace" in Known(3).lose(3).at().causes[0].remedy
+    causes = Known(3).lose(1).lose(3).set(2, master=0).at(2).causes
+    assert "recover" in causes[0].remedy and not any("member replace" in cause.remedy for cause in causes)
+
+
+def test_a_new_cell_blames_only_the_replica_that_it_waits_for() -> None:
+    known = Known(3).lose(2, seen_ms=0, is_known=False).lose(3, seen_ms=0, is_known=False)
+    known.set(1, master=0, reign=None, refused=(Refused("b", 2, "b:8001", "this replica has no data"),))
+    verdict = known.at(awaited=(3,))
+    assert said(verdict) == [
+        "problem no_majority: a has no data and waits for c", "problem never_heard: c was never heard of"]
+    assert not any("recover" in cause.remedy for cause in verdict.causes)
 
 
 def test_a_long_error_keeps_what_to_run() -> None:

@@ -5,6 +5,7 @@ from the time of that echo, by the receiver's own clock. So facts that were held
 fresh, and fresh ones prove that the link works in both directions. Nothing here touches the disk.
 """
 
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from .._api import Status
@@ -56,6 +57,7 @@ class Health:
     def __init__(self, context: Context, notes: Notes) -> None:
         self.site = Site()  # the driver sets this ...
         self.is_stopping = False  # ... and this
+        self.awaited: Callable[[], list[int]] = list  # as `peers.handshake.Greeter.awaited`
         self._context = context
         self._replica = context.replica
         self._notes = notes
@@ -193,7 +195,7 @@ class Health:
         }  # fmt: skip
         # When the level rises, the peers get a moment to begin. Otherwise each upgrade would end with a false alarm.
         is_complete = self._level_at is not None and now >= self._level_at + self._age_us
-        return assess(Evidence(seats, facts, peers, is_complete, self._started_ms))
+        return assess(Evidence(seats, facts, peers, is_complete, self._started_ms, self.awaited()))
 
     def _publish(self, status: Status, facts: Facts, now: int) -> None:
         # Tells clients why there is no master, and at the master the log when the number changes.

@@ -139,6 +139,7 @@ class Host:
         greeter = Greeter(
             terms, meta.replica_id, meta.incarnation, self.notes, lambda text: self.fail(LevelUnsupported(text)),
             self.roster)
+        self.health.awaited = greeter.awaited
         if awaited := greeter.awaited():
             self.runtime.log.info("the data directory is new: waiting for all peers, or one with data", peers=awaited)
         return greeter

@@ -47,6 +47,7 @@ class Evidence(NamedTuple):
     peers: Mapping[int, Peer]  # all other seats
     is_complete: bool = True  # False at level 1, where replicas send no facts
     started_ms: int = 0  # the wall clock when this process began
+    awaited: Collection[int] = ()  # its disk is empty, and it refuses its peers until it has heard from these
 
 
 class Cause(NamedTuple):
@@ -181,6 +182,12 @@ class _Judge:
     def majority(self) -> Iterator[Cause]:
         if self._has_master():
             return
+        if awaited := self.evidence.awaited:
+            yield self._cause(
+                "no_majority", PROBLEM, (),
+                f"{self._name(self.own.id)} has no data and waits for {' and '.join(map(self._name, awaited))}",
+                "start all replicas: a new cell begins only when each of them runs with --new")
+            return
         able = [id for id in self.meant if self._is_present(id) and not self._ailment(id)]
         if len(able) <= len(self.meant) // 2:
             yield self._cause(
@@ -196,7 +203,10 @@ class _Judge:
         return "; ".join((*problems, f"run `fastpaxos-live doctor {self.address or 'HOST:PORT'}`"))
 
     def replicas(self) -> Iterator[Cause]:
+        awaited = () if self._has_master() else self.evidence.awaited
         for id, seat in self.seats.items():
+            if awaited and id not in (*awaited, self.own.id):
+                continue  # it has called, and waits as well
             if seat.is_voter:
                 found = self._absence(id) if not self._is_present(id) else self._ailment(id) or self._masters_word(id)
                 yield from [found] if found else ()
@@ -234,10 +244,9 @@ class _Judge:
                     "refused", PROBLEM, [id], f"{text} (the handshake fails: {each.reason})",
                     f"compare the configuration and the secret of {seat.name} with the others'; its log says more")
         action = "see whether its process or machine hangs" if kind == "silent" else f"start {seat.name}"
-        return self._cause(
-            kind, PROBLEM, [id], text,
-            f"{action} or check the network to {seat.peer or 'it'}; if it is gone for good see "
-            "`fastpaxos-live member replace --help`")
+        otherwise = "; if it is gone for good see `fastpaxos-live member replace --help`" * self._has_master()
+        remedy = f"{action} or check the network to {seat.peer or 'it'}{otherwise}"
+        return self._cause(kind, PROBLEM, [id], text, remedy)
 
     def _unknown(self) -> list[Refused]:
         names = {seat.name for seat in self.seats.values()}
