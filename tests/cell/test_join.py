@@ -1,6 +1,7 @@
 """Real replicas join a cell, leave it, and miss its changes."""
 
 import json
+import os
 import shutil
 import socket
 import subprocess
@@ -14,7 +15,9 @@ import redis
 
 from fastpaxos_live.cli.join import Join
 from fastpaxos_live.cli.member_requests import Remote
+from fastpaxos_live.cli.up import Supervisor
 from fastpaxos_live.host.member_changes import Request
+from fastpaxos_live.server.config import load_config
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, connect, free_ports, listens, wait_until
 
 SERVE = [sys.executable, "-m", "fastpaxos_live", "serve"]
@@ -176,6 +179,48 @@ def test_a_replica_listens_where_the_log_says_and_keeps_its_id_in_an_edited_file
 
 
 @pytest.mark.long
+def test_a_move_to_a_port_that_is_taken_can_be_corrected(tmp_path: Path) -> None:
+    taken, free = free_ports(2, (0, 1000, 2000))
+    with Cell(tmp_path, 1, lease=LEASE, restarts=True) as cell, socket.create_server((HOST, taken + 2000)):
+        change(founded(cell).ports[1], move=(text_of("r1", taken),))
+        wait_until(lambda: f"{HOST}:{taken + 2000} is in use" in cell.log(1).read_text(), "the warning")
+        wait_until(lambda: is_ready(cell.ports[1]), "r1 at its old address")
+        change(cell.ports[1], move=(text_of("r1", free),))
+        assert wait_until(lambda: ask(free, "GET", "key"), "a read at the new address") == b"value"
+
+
+@pytest.mark.long
+def test_one_file_gives_a_joiner_the_password_for_its_login_and_for_its_clients(tmp_path: Path, join) -> None:
+    file, data = tmp_path / "pass$word", tmp_path / "r3"
+    file.touch(0o600)
+    file.write_text("sesame\n")
+
+    def refusal(*words: object, **variables: str) -> str:
+        command = [*SERVE, "--name", "r3", "--data", data, *words]
+        environ = os.environ | variables
+        return subprocess.run(command, capture_output=True, text=True, timeout=WAIT_S, env=environ).stderr
+
+    with Cell(tmp_path, 1, lease=LEASE, password="sesame") as cell:
+        seed = f"{HOST}:{founded(cell).ports[1]}"
+        assert "--password-file" in refusal("--join", seed)
+        secret = (tmp_path / "secret").rename(tmp_path / "copy")  # as on another machine
+        assert "add --secret-file FILE --password-file FILE" in refusal("--join", seed, FASTPAXOS_PASSWORD="sesame")
+        new = join("r2", cell.ports[1], "--secret-file", str(secret), "--password-file", str(file))
+        new.wait_for("has caught up")
+        with connect(new.port, password="sesame") as client:
+            assert client.get("key") == b"value"
+        with pytest.raises(redis.AuthenticationError):
+            ask(new.port, "GET", "key")
+
+        # With the unit of systemd, only the configuration names the files.
+        config = tmp_path / "etc.toml"
+        config.write_text(cell.config.read_text().replace('"secret"', f'"copy"\nrequirepass_file = "{file.name}"'))
+        joined, _ = Join(seed, "r3", config, f"{HOST}:{free_port()}", {"FASTPAXOS_DATA": str(data)}).settings()
+        assert joined.password_file == file
+        assert "start it with --join" in refusal("--config", config)
+
+
+@pytest.mark.long
 def test_a_join_that_cannot_work_says_why_and_leaves_the_cell_alone(tmp_path: Path) -> None:
     other, foreign = tmp_path / "other-secret", tmp_path / "foreign"
     other.touch(0o600)
@@ -244,6 +289,9 @@ def test_up_lets_a_removed_replica_go_and_follows_one_that_joined(tmp_path: Path
     with up(f"{HOST}:{port},{HOST}:{port + 1}"):
         new = join("new", port)
         new.wait_for("has caught up")
+        cell = load_config(tmp_path / "cell" / "cell.toml")
+        supervisor = Supervisor(cell, tmp_path, None, restart=False, signals=None, live=False)
+        assert [member.is_voter for member in supervisor.members] == [True, True, False]
         change(port, promote=("new",), remove=("r1", "r2"))
         for name in ("r1", "r2"):
             log = tmp_path / "cell" / f"{name}.log"

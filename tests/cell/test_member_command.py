@@ -1,6 +1,7 @@
 """`fastpaxos-live member` on cells of real processes; tests/deploy/test_members.py adds load and partitions."""
 
 import json
+import re
 import signal
 import tarfile
 from collections.abc import Callable
@@ -14,8 +15,10 @@ from tests.kit.programs import command
 from tests.kit.terminal import Terminal
 
 from fastpaxos_live.cli.application import run
+from fastpaxos_live.cli.member import next_steps
 from fastpaxos_live.client import Client
 from fastpaxos_live.host.exits import STAY_DOWN
+from fastpaxos_live.server.layout import Place
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, free_ports, wait_until
 
 Member = Callable[..., str]
@@ -48,12 +51,22 @@ def standings(result: dict | str) -> str:
     ("remove r1 r2", "'r1' is not an address"),
     ("add h:1 r\x1b[2J=h", r"'r\x1b[2J=h': a replica's name has"),
     ("remove h:1 r\udcff", "is not a name"),
+    ("add h:1 r2 h:2", "give a new replica as NAME=HOST[:PORT]"),
     ("add h:1 r2=0.0.0.0", "wildcard"),
     ("add h:1 r2=h r3=h --peer h:2", "exactly one"),
     ("remove h:1 r1 --learner", "--learner is for"),
 ])  # fmt: skip
 def test_wrong_usage_is_found_before_any_request(member: Member, words: str, message: str) -> None:
     assert message in member(*words.split(), code=2)
+
+
+@pytest.mark.parametrize(("names", "may_be_empty"), [("a", False), ("ab", False), ("abc", True)])
+def test_a_replica_may_move_without_its_data_only_if_a_majority_stays(names: str, may_be_empty: bool) -> None:
+    def view(host_of_a: str) -> dict:
+        rows = [Place(name, host_of_a if name == "a" else name, 7001).row() | {"standing": "voter"} for name in names]
+        return {"members": rows, "master": "a", "has_secret": True, "has_password": True}
+
+    assert ("an empty one" in next_steps(view("old"), view("new"))[0]) == may_be_empty
 
 
 def test_the_only_replica_is_replaced_and_a_client_follows(tmp_path: Path, member: Member) -> None:
@@ -86,13 +99,16 @@ def test_an_operator_grows_repairs_and_shrinks_a_cell(tmp_path: Path, member: Me
             assert terminal.finish(signal.SIGINT) == 1 and "the same command continues" in terminal.screen
         assert "Repeat the command" in member("promote", at(cell, 1), "r2", "r3", "--wait=0", code=1)
         cell.start(2, 3)
-        assert standings(cell.member("add", *places)) == "r1 r2 r3"
+        grown = cell.member("add", *places)
+        assert standings(grown) == "r1 r2 r3" and "take --new off" in grown["next"][0]
         cell.wait_counting()
 
         assert json.loads(member("transfer", at(cell, 2), "r3", "--json"))["master"] == "r3" == f"r{cell.master()}"
         assert "(unchanged)" in member("transfer", at(cell, 2), "r3")
+        assert json.loads(member("transfer", at(cell, 2), "--dry-run", "--json"))["master"] is None
         cell.pause(1)  # connected, and heard a moment ago
         assert "would lose the majority" in member("remove", at(cell, 3), "r2", "--force", code=1)
+        wait_until(lambda: re.search("^r1 .* silent", member("list", at(cell, 3)), re.M), "r1 to be listed as silent")
         cell.kill(1)
         cell.join()
         assert standings(cell.member("replace", "r1", "r4")) == "r2 r3 r4"

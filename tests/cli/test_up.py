@@ -227,6 +227,8 @@ def test_a_child_that_does_not_stop_is_killed(tmp_path: Path) -> None:
     ("fastpaxos-live: port 7001 is in use", "port 7001 is in use"),
     ("timestamp='2026-01-01' level='critical' replica='r1' event='FATAL lost state: r1'", "lost state: r1"),
     ("""level='critical' replica='r1' event="FATAL can't sync 'r1'\"""", "can't sync 'r1'"),
+    ("level='info' replica='r1' event='this replica has new addresses'", "this replica has new addresses"),
+    ("level='info' event='serving' peer='a'", "level='info' event='serving' peer='a'"),
     ("MemoryError", "MemoryError"),
 ])  # fmt: skip
 def test_how_a_replica_ended_is_said_in_plain_words(line: str, message: str) -> None:

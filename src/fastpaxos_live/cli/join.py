@@ -1,13 +1,12 @@
 """`serve --join`: a new replica gets its settings from a running cell, and has itself named as a learner.
 
-It checks all that it can before it changes the cell: its directory, its ports and the secret. What the cell told it
-stays in its directory, so later starts with the same command line ask nobody.
+It checks all that it can before it changes the cell: its directory, its ports, the secret and the password. What the
+cell told it stays in its directory, so later starts with the same command line ask nobody.
 """
 
-import errno
 import json
+import os
 import re
-import socket
 import sys
 from collections.abc import Mapping
 from contextlib import closing
@@ -21,19 +20,29 @@ from ..disk.names import JOINED, is_data
 from ..host.member_changes import Request
 from ..peers.handshake import Refused, handshake_key
 from ..peers.seats import Membership, Seat, membership_of, seat_of
-from ..server.access.password import read_password
+from ..server.access.password import SETTING, password_at, read_password
 from ..server.access.secret import cell_secret
 from ..server.config import CellConfig, ConfigError, parse_cell_id, parse_path, read_tables
-from ..server.environment import NO_FILE, REPLICAS, VARIABLES, load_settings, settings_of, variables
+from ..server.environment import (
+    NO_FILE,
+    OF_TOOLS,
+    REPLICAS,
+    VALUES_OF_FILES,
+    load_settings,
+    path_in,
+    settings_of,
+    variables,
+)
 from ..server.files import OsDirectory
 from ..server.joining import hello_of
 from ..server.layout import PORT, Place, parse_places
 from ..server.listening import ANY_PORT, binding, facing
 from ..server.settings import NAME, ROLES
-from ..server.sockets import error_text, resolve
+from ..server.sockets import error_text, is_in_use, resolve
 from ..spec.formats import VOTER
 from ..text import Address, escape, parse_address, quoted
 from ..text.hosts import parse_endpoint
+from ..text.passwords import REQUIREPASS, password_in
 from .errors import CommandFailed
 
 if TYPE_CHECKING:
@@ -87,14 +96,22 @@ class Join:
         return self._configured(told, written, self._own_seat(told, written)), told.known
 
     def _first_start(self, written: CellConfig | None, data: Path) -> Told:
-        from .member_requests import Remote  # late: redis-py would delay every restart
+        from ..login import ADVICE, Login  # late: redis-py would delay every restart
+        from .member_requests import Remote
 
+        login = Login.of_environment({name: self.environ[name] for name in OF_TOOLS if name in self.environ})
+        if is_own := login.password is None:
+            login = Login(password=self._password())
         try:
-            with closing(Remote(self.cell)) as remote, closing(OsDirectory(data)) as directory:
+            with closing(Remote(self.cell, login)) as remote, closing(OsDirectory(data)) as directory:
                 directory.enter(make=True)
                 lock(directory)
                 told = self._enter(remote, written, data, is_used=any(map(is_data, directory.names())))
                 write_fields(directory, JOINED, {"replica": self.name, **told._asdict()})
+        except CommandFailed as error:
+            if is_own:  # one file then serves for the login, and for the replica
+                raise CommandFailed(str(error).replace(ADVICE, "name the cell's with --password-file")) from None
+            raise
         except DataDirError as error:
             raise CommandFailed(str(error)) from None
         except OSError as error:
@@ -114,10 +131,20 @@ class Join:
         return load_settings(self.config, self.name, self.environ)
 
     def _data(self) -> Path:
-        for variable, value in variables(self.environ).items():
-            if variable in VARIABLES and VARIABLES[variable].key == "data":
-                return parse_path(value, "directory", variable, Path.cwd())
+        if data := path_in(self.environ, "data"):
+            return data
         raise ConfigError("--join needs --data DIR, the new replica's data directory")
+
+    def _password(self) -> bytes | None:
+        # The one that this replica will demand, as far as that is known before the cell has answered.
+        if (path := path_in(self.environ, "requirepass_file")) is not None:
+            return password_at(path)
+        if password := password_in(self.environ, REQUIREPASS):
+            return password
+        table = read_tables(self.config).get("cell") if self.config else None
+        if self.config and isinstance(table, dict) and isinstance(text := table.get("requirepass_file"), str):
+            return password_at(parse_path(text, "file", SETTING, self.config.absolute().parent))
+        return None
 
     def _enter(self, remote: "Remote", written: CellConfig | None, data: Path, *, is_used: bool) -> Told:
         # Returns what the cell tells once it has this replica.
@@ -158,14 +185,27 @@ class Join:
         return Seat(0, self.name, row["client"], row["peer"], row["admin"])
 
     def _configured(self, told: Told, written: CellConfig | None, own: Seat) -> CellConfig:
+        self._check_files(told)
         cell = written or self._described(told, own)
         if cell.id != (cell_id := parse_cell_id(told.settings["cell"]["id"])):
             raise ConfigError(f"the configuration is for cell {cell.id:#x}, and --join names cell {cell_id:#x}")
-        if told.has_secret and cell.secret is None and cell.secret_value is None:
-            raise ConfigError("the cell has a secret: copy it from another replica, and name it with --secret-file")
-        if read_password(cell) is None and told.has_password:
-            raise ConfigError("the cell has a password: give this replica the same, with FASTPAXOS_REQUIREPASS_FILE")
+        read_password(cell)  # the start would find a bad file only after the cell has changed
         return cell
+
+    def _check_files(self, told: Told) -> None:
+        # Without --config the paths are those of another machine, which need not exist here.
+        table = read_tables(self.config).get("cell") if self.config else told.settings["cell"]
+        table, given = table if isinstance(table, dict) else {}, variables(self.environ)
+        lacking = [
+            what for what, key, is_needed in (
+                ("secret", "secret", told.has_secret), ("password", "requirepass_file", told.has_password))
+            if is_needed and VALUES_OF_FILES[key] not in given and not path_in(self.environ, key)
+            and not (key in table and (self.config or os.path.lexists(table[key])))
+        ]  # fmt: skip
+        if lacking:
+            raise ConfigError(
+                f"the cell has a {' and a '.join(lacking)}, which this replica needs, too: copy from another replica's "
+                f"machine, and add {' '.join(f'--{what}-file FILE' for what in lacking)}")
 
     def _described(self, told: Told, own: Seat) -> CellConfig:
         # The cell's settings, or those of the file, with the cell's replicas and this one.
@@ -207,18 +247,9 @@ def _free_port(told: Told, host: str) -> int:
     taken = {getattr(seat, role) for seat in told.seats.values() for role in ROLES}
     for port in range(PORT, PORT + PORTS_TRIED):
         places = [Place("", host, port).row()[role] for role in ROLES]
-        if taken.isdisjoint(places) and not any(_is_in_use(parse_address(place)) for place in places):
+        if taken.isdisjoint(places) and not any(is_in_use(parse_address(place)) for place in places):
             return port
     raise CommandFailed(f"no port from {PORT} on is free: choose one with --address HOST:PORT")
-
-
-def _is_in_use(place: tuple[Any, ...]) -> bool:
-    try:
-        family = socket.AF_INET6 if ":" in place[0] else socket.AF_INET
-        socket.create_server(tuple(place), family=family).close()
-    except OSError as error:
-        return error.errno == errno.EADDRINUSE
-    return False
 
 
 def _check_ports(cell: CellConfig, name: str) -> None:
@@ -228,7 +259,7 @@ def _check_ports(cell: CellConfig, name: str) -> None:
             endpoints = binding(cell, me, role).endpoints()
         except OSError as error:
             raise CommandFailed(error.strerror or str(error)) from None
-        if any(_is_in_use(place) for _, place in endpoints):
+        if any(is_in_use(place) for _, place in endpoints):
             raise CommandFailed(f"can't listen on {getattr(me, role)}: it is in use. Does {name} run already?")
 
 

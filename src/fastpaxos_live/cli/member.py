@@ -120,7 +120,9 @@ def check_usage(action: Action, items: Sequence[str], learner: bool, others: dic
         if item in placed:
             parse_places(item)
         elif not re.match(NAME, item):
-            raise InputError(f"{quoted(hide_passwords(item))} is not a name; `member list` shows those of the members")
+            is_new = action in (Action.ADD, Action.REPLACE)
+            advice = "give a new replica as NAME=HOST[:PORT]" if is_new else "`member list` shows those of the members"
+            raise InputError(f"{quoted(hide_passwords(item))} is not a name; {advice}")
     for text in others.values():
         parse_address(text)
 
@@ -196,8 +198,8 @@ def lateness(cell: Remote, row: Row) -> str:
     """Return why a learner can't vote yet, or ""."""
     if not row["connected"]:
         return f"{row['name']} is not connected at {row['peer']}"
-    if row["behind"] is None:
-        return f"{row['name']} has not answered yet"
+    if row["behind"] is None or row["silent"]:
+        return f"{row['name']} does not answer"
     if row["behind"] <= NEAR_INSTANCES:
         return ""
     reason = cell.why_not_ready(row["client"])  # the master sees no progress during a snapshot, or on a full disk
@@ -217,7 +219,7 @@ def transfer(cell: Remote, name: str | None, dry_run: bool) -> View:
     if not any(row["standing"] == "voter" and row["connected"] for row in chosen):
         raise CommandFailed(f"{name} is not a connected voter" if name else "no other voter is connected")
     if dry_run:
-        return first | {"changed": True, "master": name or "another voter"}
+        return first | {"changed": True, "master": name}  # without a name, the master chooses at the last moment
     to = () if name is None else ("TO", *parse_address(members[name]["client"]))
     is_sent = False
 
@@ -242,6 +244,10 @@ def rows_of(view: View) -> dict[str, tuple[str, ...]]:
     return {row["name"]: (row["standing"], *(row[role] for role in ROLES)) for row in view["members"]}
 
 
+def voters_in(view: View) -> list[str]:
+    return [row["name"] for row in view["members"] if row["standing"] == "voter"]
+
+
 def client_of(view: View) -> str:
     """Return the address at which a further command reaches the cell: the master's, if it stays."""
     best = min(view["members"], key=lambda row: (row["name"] != view["master"], row["standing"] != "voter"))
@@ -249,10 +255,10 @@ def client_of(view: View) -> str:
 
 
 def join_steps(view: View, rows: Sequence[Row]) -> list[str]:
-    secret = " --secret-file FILE" if view["has_secret"] else ""
+    files = "".join(f" --{what}-file FILE" for what in ("secret", "password") if view[f"has_{what}"])
     return [
         f"unless {row['name']} runs, start it on {parse_address(row['peer']).host}: `fastpaxos-live serve --join "
-        f"{client_of(view)} --name {row['name']} --data DIRECTORY{secret}`"
+        f"{client_of(view)} --name {row['name']} --data DIRECTORY{files}`"
         for row in rows
     ]  # fmt: skip
 
@@ -266,21 +272,30 @@ def next_steps(before: View, after: View) -> list[str]:
         names = " ".join(row["name"] for row in waiting)
         steps.append(f"to let learners vote, run `fastpaxos-live member promote {client_of(after)} {names}`")
     steps += [f"disable the service of {name}, which exits by itself if it runs" for name in old if name not in new]
+    moved = [name for name in old if name in new and old[name][1:] != new[name][1:]]
+    voters = voters_in(after)
+    # A replica with an empty directory can only rebuild from a majority of the others.
+    data = "its data directory" + " or an empty one" * (len({*voters} - {*moved}) > len(voters) // 2)
     steps += [
-        f"if {name} moves to another machine, start it there, with its data directory or an empty one"
-        for name in old if name in new and old[name][1:] != new[name][1:]
+        f"if {name} moves to another machine, start it there with {data}, and the new addresses in its file or "
+        "as --address" for name in moved
     ]  # fmt: skip
+    if len(first := voters_in(before)) == 1 < len(voters) and first[0] in voters:
+        steps.append(
+            f"if the file of {first[0]} lists no other replica, take --new off its command line: on an empty disk it "
+            "would found a second cell")
     if old != new:
         steps.append(f"check the cell with `fastpaxos-live status --wait 1m {client_of(after)}`")
     return steps
 
 
 def show(result: View, is_change: bool) -> None:
-    console, voters = output(), sum(row["standing"] == "voter" for row in result["members"])
+    console, voters = output(), len(voters_in(result))
     state = "" if not is_change else " (unchanged)" if not result["changed"] else ""
     state = " (dry run: nothing was changed)" if result["dry_run"] and result["changed"] else state
     view = "" if result["serving"] else f"; as {result['replica']} knows it"
-    title = f"cell {result['cell']}: {voters} voter{'s' * (voters != 1)}, master {result['master'] or 'none'}"
+    master = result["master"] or ("another voter" if result["serving"] else "none")
+    title = f"cell {result['cell']}: {voters} voter{'s' * (voters != 1)}, master {master}"
     console.print(escape(title + view + state))
     table = Table(box=None, pad_edge=False)
     for heading in ("name", "standing", *ROLES, "state"):
@@ -297,4 +312,6 @@ def state_of(row: Row, view: View) -> str:
         return "not connected"
     if row["name"] == view["master"]:
         return "master"
+    if row["silent"]:
+        return "silent"
     return f"{row['behind']} behind" if (row["behind"] or 0) > NEAR_INSTANCES else "connected"

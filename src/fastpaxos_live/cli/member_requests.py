@@ -8,6 +8,7 @@ from typing import Any
 import redis
 
 from ..host.member_changes import Request
+from ..login import Login
 from ..text import Address, parse_address, parse_addresses
 from .errors import CommandFailed
 from .health import Waiting
@@ -27,13 +28,13 @@ class NotYet(CommandFailed):
 class Remote:
     """The cell at some addresses. It remembers the members, so the replicas at those addresses may leave."""
 
-    def __init__(self, addresses: str) -> None:
-        """Raise InputError."""
+    def __init__(self, addresses: str, login: Login | None = None) -> None:
+        """Ask as that user; by default as that of the environment. Raises InputError."""
         self._given = parse_addresses(addresses)
         self._known: list[Address] = []  # the likeliest master first
         self._cell_id = ""
         self._answered = self._given[0]
-        self._quick, self._patient = Asker(), Asker(ANSWER_S)
+        self._quick, self._patient = Asker(login=login), Asker(ANSWER_S, login)
         self.waiting = Waiting()
         self.is_unsure = False  # a change may have been made without a reply
 
@@ -95,7 +96,7 @@ class Remote:
             return view
         if master := next((row for row in view["members"] if row["name"] == view["master"]), None):
             raise NotYet(f"the master {master['name']} does not serve at {master['client']}")
-        raise NotYet("the cell has no master; `fastpaxos-live status` shows why")
+        raise NotYet(f"a change needs a master, and there is none: see `fastpaxos-live status {self._answered}`")
 
     def why_not_ready(self, client: str) -> str:
         """Return what the member with that client address says of itself, if it answers."""

@@ -14,10 +14,11 @@ from typing import Annotated, TypeVar
 import typer
 
 from .._select import CORES
+from ..disk.names import JOINED
 from ..peers.seats import Membership
 from ..server import restart as restarts
 from ..server.config import CellConfig, ConfigError
-from ..server.environment import CONFIG, NAME, load_settings, with_options
+from ..server.environment import CONFIG, NAME, load_settings, path_in, with_options
 from ..server.restart import Restart
 from ..text import escape
 from .choices import Core, LogFormat, LogLevel
@@ -43,6 +44,8 @@ AddressOption = Annotated[str | None, typer.Option(
 DataOption = Annotated[Path | None, typer.Option(help="The data directory, in place of the configured one.")]
 SecretOption = Annotated[Path | None, typer.Option(
     help="The file with the cell's secret, in place of the configured one.")]
+PasswordOption = Annotated[Path | None, typer.Option(
+    help="The file with the cell's password, in place of the configured one.")]
 
 
 def serve(
@@ -84,6 +87,7 @@ def serve(
     address: AddressOption = None,
     data: DataOption = None,
     secret_file: SecretOption = None,
+    password_file: PasswordOption = None,
 ) -> None:
     """Run one replica in the foreground, until SIGINT or SIGTERM.
 
@@ -95,7 +99,8 @@ def serve(
         again = None  # a pipe can't be read twice
     if with_parent:
         end_with_parent(check=again is None or not again.count)
-    settings = partial(settings_for, config, name, join, address, with_options({"data": data, "secret": secret_file}))
+    environ = with_options({"data": data, "secret": secret_file, "requirepass_file": password_file})
+    settings = partial(settings_for, config, name, join, address, environ)
     cell, known = settings() if again is None or not again.count else when_valid(again, settings)
     chosen = choose_core(core, cell)
     new = new and join is None and not (again is not None and again.has_opened)
@@ -121,7 +126,12 @@ def settings_for(
         return Join(join, name, config, address, environ).settings()
     if address is not None:
         raise typer.BadParameter("--address goes with --join")
-    return load_settings(config, name, environ), None
+    try:
+        return load_settings(config, name, environ), None
+    except ConfigError as error:
+        if (data := path_in(environ, "data")) and os.path.exists(data / JOINED):
+            raise ConfigError(f"{error}. The replica in {data} has joined its cell: start it with --join") from None
+        raise
 
 
 def when_valid(restart: Restart, settings: Callable[[], T]) -> T:

@@ -44,7 +44,7 @@ BACKOFF_S = 0.1  # ... which begins with this, and doubles each time ...
 BACKOFF_MAX_S = 5.0  # ... up to this
 REFUSED_S = 10.0  # the pause after a process that could not start: the reason may be gone by then
 TAIL_BYTES = 4096
-FATAL = re.compile(r""" event=(['"])FATAL (?P<message>.*)\1$""")
+FATAL = re.compile(r""" event=(['"])(?:FATAL )?(?P<message>(?:\\.|(?!\1).)*)\1$""")  # also an end that is expected
 
 STOPS = frozenset({signal.SIGINT, signal.SIGTERM, signal.SIGHUP})
 
@@ -302,9 +302,10 @@ class Supervisor:
         """Take the members that the replicas have recorded. A removed one is not started again."""
         self.cell = on_this_machine(self._configured)
         self.members = [
-            Member(replica.name, replica.client, str(replica.peer), str(replica.admin))
+            Member(replica.name, replica.client, str(replica.peer), str(replica.admin),
+                   "voter" if replica in self.cell.voters else "learner")
             for replica in self.cell.replicas
-        ]
+        ]  # fmt: skip
         names = {replica.name for replica in self.cell.replicas}
         self.children = [child for child in self.children if child.name in names or child.is_running()]
 

@@ -60,7 +60,7 @@ async def watch_rebuild(context: Context) -> None:
     """Log the progress of a non-voting replica, and record in its directory when it votes again."""
     if context.data_dir.meta.incarnation and not await _finds_data(context):
         return
-    logged_at, was_learner = context.now(), False
+    logged_at, was_learner = context.now(), (me := context.roster.me) is not None and not me.is_voter
     while not context.replica.is_back():
         if await context.stopping.wait(context.limits.vote_check_s):
             return

@@ -28,6 +28,7 @@ CONFIG = "FASTPAXOS_CONFIG"
 NAME = "FASTPAXOS_NAME"
 REPLICAS = "FASTPAXOS_REPLICAS"
 SECRET = "FASTPAXOS_SECRET"  # the digits themselves; as in most images, the name of their file is in ..._FILE
+VALUES_OF_FILES = {"secret": SECRET, "requirepass_file": REQUIREPASS}  # these stand for the files of those keys
 # Read by the commands, as their options. FASTPAXOS_CORE yields to the file, unlike the others.
 OF_ANY_REPLICA = ("FASTPAXOS_CORE", "FASTPAXOS_LOG_LEVEL")
 OF_ONE_REPLICA = (
@@ -79,10 +80,19 @@ def variable_of(table: str, key: str) -> str | None:
     return next((name for name, setting in settings if (setting.table, setting.key) == (table, key)), None)
 
 
+def path_in(environ: Mapping[str, str], key: str) -> Path | None:
+    """Return the path that a variable gives for a key, if one does. Raises ConfigError."""
+    for variable, value in variables(environ).items():
+        if variable in VARIABLES and VARIABLES[variable].key == key:
+            return parse_path(value, "directory" if key == "data" else "file", variable, Path.cwd())
+    return None
+
+
 def with_options(options: Mapping[str, Path | None], environ: Mapping[str, str] = os.environ) -> dict[str, str]:
     """Return the environment in which these paths, by the key of their setting, replace its variables."""
     given = {key: str(path).replace("$", "$$") for key, path in options.items() if path is not None}
-    replaced = {name for name, setting in VARIABLES.items() if setting.key in given} | {SECRET * ("secret" in given)}
+    replaced = {name for name, setting in VARIABLES.items() if setting.key in given}
+    replaced |= {name for key, name in VALUES_OF_FILES.items() if key in given}
     kept = {name: value for name, value in environ.items() if name not in replaced}
     return kept | {setting.variables[0]: given[setting.key] for setting in SETTINGS if setting.key in given}
 

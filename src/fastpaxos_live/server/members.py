@@ -1,5 +1,6 @@
 """A replica's configuration under the members of its log, which win over those of the file."""
 
+import errno
 from collections.abc import Callable, Iterable
 from contextlib import closing
 from dataclasses import replace
@@ -14,6 +15,7 @@ from .environment import NO_FILE
 from .files import OsDirectory
 from .listening import binding
 from .settings import ROLES
+from .sockets import address_text, is_in_use
 
 log = structlog.get_logger()
 
@@ -82,9 +84,9 @@ def log_differences(config: CellConfig, cell: CellConfig) -> None:
 
 
 class Listening:
-    """Where a process listens: at its addresses in the log, or if they are another machine's, in its configuration.
+    """Where a process listens: at its addresses in the log, or if it can't have them, at those of its configuration.
 
-    A replica that was moved while it was down knows only its old addresses, and must start to hear of the new ones.
+    A replica that was moved while it was down, or to a port that is taken, must start to hear of better addresses.
     """
 
     def __init__(
@@ -95,6 +97,8 @@ class Listening:
         self._wanted = me.text()
         try:
             self._choose(me)
+            if written.text() != me.text():
+                self._check_free()
         except OSError as error:
             if written.text() == me.text():
                 raise
@@ -107,6 +111,11 @@ class Listening:
         for role in ("client", "peer"):
             self._on_step()
             self.bindings[role].endpoints()
+
+    def _check_free(self) -> None:
+        for each in self.bindings.values():
+            if taken := next((place for _, place in each.endpoints() if is_in_use(place)), None):
+                raise OSError(errno.EADDRINUSE, f"{address_text(taken)} is in use")
 
     def is_outdated(self, seat: Seat) -> bool:
         """Return whether the next start would try other addresses than this one did."""

@@ -51,6 +51,15 @@ def resolve(host: str, port: int) -> list[Endpoint]:
     return list(dict.fromkeys((family, address) for family, _, _, _, address in found))
 
 
+def is_in_use(place: tuple) -> bool:
+    """Return whether another socket listens at this host and port."""
+    try:
+        socket.create_server(tuple(place), family=socket.AF_INET6 if ":" in place[0] else socket.AF_INET).close()
+    except OSError as error:
+        return error.errno == errno.EADDRINUSE
+    return False
+
+
 def error_text(error: OSError) -> str:
     """Return the system's message, without the library's additions."""
     if isinstance(error, socket.gaierror) or not error.errno:

@@ -3,6 +3,7 @@
 import io
 import os
 from dataclasses import replace
+from pathlib import Path
 
 import structlog
 
@@ -18,9 +19,11 @@ SETTING = "[cell] requirepass_file"
 
 def read_password(cell: CellConfig) -> bytes | None:
     """Return the cell's password, or None if it has none. Raises ConfigError."""
-    path = cell.password_file
-    if path is None:
-        return cell.password
+    return cell.password if cell.password_file is None else password_at(cell.password_file)
+
+
+def password_at(path: Path) -> bytes:
+    """Return the password in a replica's file. Raises ConfigError."""
     data = read_private(path, SETTING, "password", 4 * PASSWORD_BYTES_MAX)
     try:
         text = "".join(Stream(io.BytesIO(data), str(path)).pieces())

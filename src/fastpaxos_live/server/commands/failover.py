@@ -44,7 +44,7 @@ def failover(context: Context, client: Client, args: Args) -> object:
         is_alone = not to and outcome in (H.HAND_NO_VOTER, H.HAND_UNREACHABLE)
         reason = NO_REPLICAS if is_alone else ERRORS.get(outcome, f"nothing was done: {REASONS[outcome]}")
         raise CommandError(f"ERR {reason}")
-    log.info("handing over", to=to or "any", client=client.address)
+    log.info("handing over", to=context.cell.name_of(to) if to else "any", client=client.address)
     context.failover.follow(context.host, outcome, to, options.timeout_ms / 1000 or None)
     return OK
 

@@ -84,6 +84,7 @@ def _view(context: Context, seats: Iterable[Seat]) -> dict[str, object]:
     replica, cell = context.replica, context.cell
     status, peers, known = replica.status(), replica.peer_states(), context.host.roster.seats
     committed = status["instance_committed"]
+    lately_us = context.host.runtime.boot_us() - cell.lease.replica_ms * 1000
 
     def row(seat: Seat) -> dict[str, object]:
         is_own, peer = seat.id == context.me.id, peers[seat.id]
@@ -92,6 +93,7 @@ def _view(context: Context, seats: Iterable[Seat]) -> dict[str, object]:
         return {
             "id": seat.id, "name": seat.name, **{role: getattr(seat, role) for role in ROLES},
             "standing": STANDINGS[seat.standing], "connected": is_connected,
+            "silent": bool(status["serving"] and is_connected and not is_own and peer.answered_us < lately_us),
             "behind": behind if status["serving"] and is_connected else None,
         }  # fmt: skip
 
@@ -100,5 +102,6 @@ def _view(context: Context, seats: Iterable[Seat]) -> dict[str, object]:
         "master": known[status["master"]].name if status["master"] in known else None, "serving": status["serving"],
         "level": replica.levels().current, "instance": replica.members_instance(), "committed": committed,
         "has_secret": cell.secret is not None or cell.secret_value is not None,
+        "has_password": cell.password is not None,
         "members": [row(seat) for seat in seats if seat.standing != REMOVED],
     }  # fmt: skip
