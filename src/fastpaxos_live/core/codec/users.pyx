@@ -58,12 +58,12 @@ cdef bint users_read(Users *users, const char *table, size_t size) noexcept nogi
     cdef UsersHead head
     cdef RuleRecord record
     cdef uint64_t at
-    cdef uint32_t i
+    cdef uint32_t i, _
     if size < sizeof(UsersHead):
         return False
     memcpy(&head, table, sizeof(UsersHead))
     at = sizeof(UsersHead) + <uint64_t>head.logins * sizeof(LoginRecord)
-    for i in range(head.rules):
+    for _ in range(head.rules):
         if at + sizeof(RuleRecord) > size:
             return False
         memcpy(&record, table + at, sizeof(RuleRecord))
