@@ -105,6 +105,16 @@ def test_the_members_carry_the_size_of_the_first_configuration(side):
     assert joiner.roster.known.founders == 3
 
 
+def test_a_voter_drops_a_removed_one_that_lags_while_another_peer_has_the_entry(side):
+    stale, informed = side(2, "b", "a b c"), side(3, "c", "a b c", "-a b c", 50)
+    meet(stale, informed)
+    for connect, is_kept in (stale.replica.open_peer, False), (stale.replica.close_peer, True):
+        connect(3, 0)
+        connect(3, 1)
+        stale.roster.poll()
+        assert stale.roster.keeps(1, "a") == is_kept
+
+
 def test_older_members_never_replace_newer_ones(side):
     old, new = side(1, "a", "a b c", "a b c +d", 20), side(2, "b", "a b c", "a b c -d", 30)
     changes = []

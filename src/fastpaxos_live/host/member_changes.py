@@ -180,8 +180,8 @@ async def change(context: Context, request: Request) -> Outcome:
     """
     own = context.data_dir.meta.replica_id
     present, wanted, successor = await _prepare(context, request)
-    if request.dry_run or wanted == present:
-        return Outcome(wanted, wanted != present)
+    if (is_done := _is_done(context, request, present, wanted)) or request.dry_run:
+        return Outcome(wanted, not is_done)
     if not successor:
         if own not in voters_of(wanted):
             _set(wanted, present[own - 1])
@@ -190,7 +190,7 @@ async def change(context: Context, request: Request) -> Outcome:
             present, wanted, successor = await _prepare(context, request)
         except Refused as reason:
             raise Undecided(f"the change is not confirmed: {reason}") from None
-        if wanted == present:
+        if _is_done(context, request, present, wanted):
             return Outcome(present, True)
     if not successor:
         raise NotYet("the change had no effect: the new voters did not answer in time, or another change came between")
@@ -199,6 +199,11 @@ async def change(context: Context, request: Request) -> Outcome:
     except HandOverFailed as reason:
         raise NotYet(f"the master must hand over before it leaves: {reason}") from None
     raise NotYet(f"the master has handed over to {name_of(present[successor - 1])}, which can remove it")
+
+
+def _is_done(context: Context, request: Request, present: list[Member], wanted: list[Member]) -> bool:
+    # Until the cell is managed, the master's configuration may have a new address that those of the others lack.
+    return wanted == present and (context.roster.is_managed or not request.move)
 
 
 def members_in_force(context: Context) -> list[Member]:

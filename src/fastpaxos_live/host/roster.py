@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import NamedTuple, Protocol
 
+from .._api import PeerState
 from ..codec.frames import members_decode, members_managed
 from ..disk.datadir import DataDir, DataDirError, read_fields, read_meta
 from ..disk.files import Directory, LostState
@@ -30,6 +31,7 @@ class Follows(Protocol):
     def members(self) -> bytes: ...
     def members_instance(self) -> int: ...
     def delivered(self) -> int: ...
+    def peer_states(self) -> list[PeerState]: ...
     def highest(self) -> int: ...
     def incarnation(self) -> int: ...
 
@@ -79,7 +81,7 @@ class Roster:
         self._log = log
         self._data_dir = data_dir
         self._own, self.name = data_dir.meta.replica_id, data_dir.meta.replica
-        self._polled: tuple[int, int, bool] | None = None
+        self._polled: tuple[int, int, bool, bool] | None = None
         self._in_force: list[Seat] = []  # by the own log
         self._told_by: set[int] = set()  # replicas whose logs have this replica's removal
         self._subscribers: list[Callable[[], object]] = []
@@ -119,7 +121,7 @@ class Roster:
         log, meta = self._log, self._data_dir.meta
         # A snapshot may be a backup, whose members the entry after it replaces.
         is_evidence = log.delivered() > meta.begins.instance or log.incarnation() > 0
-        polled = meta.generation, log.members_instance(), is_evidence
+        polled = meta.generation, log.members_instance(), is_evidence, self._has_source()
         if polled == self._polled:
             return
         self._polled, value = polled, log.members()
@@ -157,12 +159,20 @@ class Roster:
                 self._told_by.clear()
             self.known = known
 
+    def _has_source(self) -> bool:
+        # Whether the own log lags behind the roster, and a connected peer can give it the entry.
+        if self.is_applied or not self._told_by:
+            return False
+        return any(peer.connected for id, peer in enumerate(self._log.peer_states()) if id in self._told_by)
+
     def _leaving(self, known: Membership) -> dict[int, Seat]:
         # Returns the removed replicas that a vote of this one may still depend on, and this one if it is removed.
         # A new voter needs them, too: they may be the only ones that can give it the entry that lets it vote.
         needed = {self._own}
         if not self.is_applied and (self._log.incarnation() or self._own in self.voters):
-            needed |= {seat.id for seat in self._in_force if seat.is_voter}
+            # With a source it drops those that lag, too: as its master, one would keep it from asking that source.
+            former = {seat.id for seat in self._in_force if seat.is_voter}
+            needed |= former & self._told_by if self._has_source() else former
         return {seat.id: seat for seat in known.seats if seat.standing == REMOVED and seat.id in needed}
 
     def _publish(self) -> None:

@@ -172,6 +172,9 @@ class Members:
                 self._install(seat)
             elif host_of(node.machine.seat) != host_of(seat):
                 self.move(node, seat)
+            elif node.replica is None and node.machine.was_removed:  # it was added again, and has its old disk
+                node.machine.must_join = True
+                node.start()
 
     def _install(self, seat: Seat) -> None:
         world = self._world

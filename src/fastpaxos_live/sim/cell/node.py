@@ -802,6 +802,7 @@ class Node:
         if entries:
             self.spins = 0  # it goes on with values that were left over
             world.check.applied(self.id, entries, world.now)
+        if entries or not self.host.roster.is_applied:
             self.host.roster.poll()
         if world.trace.with_rows:
             self._show_rows()
