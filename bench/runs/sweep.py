@@ -289,5 +289,5 @@ def _versus(row: Row) -> str:
     rate = intervals.Interval(**versus["rps"])
     if rate.sign:
         return f"{rate.low:.2g}-{rate.high:.2g}x: {versus['verdict']}"
-    is_vague = rate.high is not None and rate.high >= 2 * rate.value
+    is_vague = rate.high is None or rate.high >= 2 * rate.value
     return "too few rounds to tell" if is_vague else str(versus["verdict"])

@@ -88,6 +88,11 @@ def test_a_single_round_shows_no_difference() -> None:
     assert found.keep_default and "unknown after a single round" in found.why
 
 
+def test_the_table_does_not_call_settings_equal_after_a_single_round() -> None:
+    (compared,) = choice.compare([row(DEFAULT[0], [100.0]), row(4096, [10.0])], DEFAULT)
+    assert sweep._versus({"versus": compared.entry()}) == "too few rounds to tell"
+
+
 def test_only_a_setting_that_is_nowhere_worse_replaces_the_default() -> None:
     rates = {1 << 20: (10, 100), 4096: (5, 900), 8192: (10, 150)}
     rows = [row(batch, [of[at]] * 3, clients=n) for batch, of in rates.items() for at, n in enumerate((1, 50))]
