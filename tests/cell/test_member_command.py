@@ -15,11 +15,13 @@ from tests.kit.programs import command
 from tests.kit.terminal import Terminal
 
 from fastpaxos_live.cli.application import run
-from fastpaxos_live.cli.member import next_steps
+from fastpaxos_live.cli.member import Action, next_steps, request_of
 from fastpaxos_live.client import Client
 from fastpaxos_live.host.exits import STAY_DOWN
+from fastpaxos_live.host.member_changes import Request
 from fastpaxos_live.server.layout import Place
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, free_ports, wait_until
+from fastpaxos_live.text import InputError
 
 Member = Callable[..., str]
 
@@ -60,13 +62,37 @@ def test_wrong_usage_is_found_before_any_request(member: Member, words: str, mes
     assert message in member(*words.split(), code=2)
 
 
+def view(voters: str, learners: str = "", **hosts: str) -> dict:
+    """Return a reply to FPL.MEMBER LIST. Each letter is a member, and by default also its host."""
+    rows = [
+        Place(name, hosts.get(name, name), 7001).row()
+        | {"standing": "voter" if name in voters else "learner", "connected": True}
+        for name in voters + learners
+    ]  # fmt: skip
+    return {"members": rows, "master": "a", "has_secret": True, "has_password": True}
+
+
 @pytest.mark.parametrize(("names", "may_be_empty"), [("a", False), ("ab", False), ("abc", True)])
 def test_a_replica_may_move_without_its_data_only_if_a_majority_stays(names: str, may_be_empty: bool) -> None:
-    def view(host_of_a: str) -> dict:
-        rows = [Place(name, host_of_a if name == "a" else name, 7001).row() | {"standing": "voter"} for name in names]
-        return {"members": rows, "master": "a", "has_secret": True, "has_password": True}
+    assert ("an empty one" in next_steps(view(names), view(names, a="new"))[0]) == may_be_empty
 
-    assert ("an empty one" in next_steps(view("old"), view("new"))[0]) == may_be_empty
+
+def test_no_promotion_is_advised_that_would_be_refused() -> None:
+    assert "even number" in next_steps(view("abc"), view("abc", "x"))[0]
+    assert "member promote a:7001 x y" in next_steps(view("abc"), view("abc", "xy"))[0]
+
+
+@pytest.mark.parametrize(("words", "message"), [
+    ("c c=new", "`member move`"), ("c z=c:7001", "start it as c"), ("b c x y", "c is a voter already"),
+])  # fmt: skip
+def test_a_replacement_that_cannot_be_meant_says_what_to_do(words: str, message: str) -> None:
+    with pytest.raises(InputError, match=message):
+        request_of(Action.REPLACE, words.split(), view("abc", "xy"), {})
+
+
+@pytest.mark.parametrize("voters", ["ax", "x"])
+def test_a_replacement_can_be_repeated_at_each_stage(voters: str) -> None:
+    assert request_of(Action.REPLACE, ["a", "x"], view(voters), {}) == Request(promote=("x",), remove=("a",))
 
 
 def test_the_only_replica_is_replaced_and_a_client_follows(tmp_path: Path, member: Member) -> None:

@@ -141,10 +141,28 @@ def request_of(action: Action, items: Sequence[str], view: View, others: dict[st
             placed.append(row_of(item, members.get(item.partition("=")[0]), [*members.values(), *placed]) | others)
         elif item not in members:
             raise InputError(f"{quoted(item)} is not a learner: give a new replica as NAME=HOST[:PORT]")
+    for leaving, item in zip(old, new, strict=False):
+        check_replacement(leaving, item.partition("=")[0], [*placed, *members.values()], view)
     texts = tuple(" ".join([row["name"], *(str(parse_address(row[role])) for role in ROLES)]) for row in placed)
     if action is Action.MOVE:
         return Request(move=texts)
     return Request(add=texts, promote=tuple(item.partition("=")[0] for item in new), remove=tuple(old))
+
+
+def check_replacement(old: str, new: str, rows: Sequence[Row], view: View) -> None:
+    """Raise InputError for a pair that can't be meant as one. `rows` has the addresses of both."""
+    if old == new:
+        raise InputError(f"to keep the name {old}, give it the new machine's address with `member move`")
+    leaving = next((row for row in view["members"] if row["name"] == old), None)
+    if leaving is None:
+        return
+    if any(row["name"] == new and row["client"] == leaving["client"] for row in rows):
+        raise InputError(
+            f"{old} is at {leaving['client']}. A new machine with that address needs no change: start it as {old} on "
+            "an empty directory")
+    # An even number may be the middle of a replacement of all voters, which the same command must complete.
+    if new in (voters := voters_in(view)) and len(voters) % 2:
+        raise InputError(f"{new} is a voter already, and can't replace {old}: expected pairs, as in OLD NEW OLD NEW")
 
 
 def row_of(item: str, known: Row | None, members: Sequence[Row]) -> Row:
@@ -270,7 +288,9 @@ def next_steps(before: View, after: View) -> list[str]:
     steps = join_steps(after, [row for row in waiting if not row["connected"]])
     if waiting:
         names = " ".join(row["name"] for row in waiting)
-        steps.append(f"to let learners vote, run `fastpaxos-live member promote {client_of(after)} {names}`")
+        step = f"to let learners vote, run `fastpaxos-live member promote {client_of(after)} {names}`"
+        even = f"with {names} the voters would be an even number: add another learner, or use `member replace`"
+        steps.append(step if len(new) % 2 else even)
     steps += [f"disable the service of {name}, which exits by itself if it runs" for name in old if name not in new]
     moved = [name for name in old if name in new and old[name][1:] != new[name][1:]]
     voters = voters_in(after)
