@@ -38,7 +38,7 @@ from fastpaxos_live.spec.formats import (
 )
 from fastpaxos_live.spec.limits import INSTANCE_MAX, ROUNDS_AHEAD_MAX, SERVED_MAX, STREAMS_MAX, TIME_MS_MAX
 from fastpaxos_live.spec.operations import (
-    LAST,
+    NAMES,
     OP_APPEND,
     OP_BITFIELD,
     OP_DEL,
@@ -138,7 +138,7 @@ BAD = {
     "no key to delete": value(op_encode(OP_DEL, 0, 0, [])),
     "a flush with a key": value(op_encode(OP_FLUSH, 0, 0, [(b"a", b"")])),
     "a read": value(op_encode(OP_GET, 0, 0, [(b"a", b"")])),
-    "an unknown operation": value(op_encode(LAST + 1, 0, 0, [(b"a", b"")])),
+    "an unknown operation": value(op_encode(max(NAMES) + 1, 0, 0, [(b"a", b"")])),
     "no field": value(op_encode(OP_BITFIELD, 0, 0, [(b"a", b"")])),
     "half a field": value(op_encode(OP_BITFIELD, 0, 0, [(b"a", field()[:23])])),
     **{
