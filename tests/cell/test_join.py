@@ -2,7 +2,9 @@
 
 import json
 import os
+import select
 import shutil
+import signal
 import socket
 import subprocess
 import sys
@@ -18,7 +20,7 @@ from fastpaxos_live.cli.member_requests import Remote
 from fastpaxos_live.cli.up import Supervisor
 from fastpaxos_live.host.member_changes import Request
 from fastpaxos_live.server.config import load_config
-from fastpaxos_live.testing import HOST, WAIT_S, Cell, connect, free_ports, listens, wait_until
+from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, connect, free_ports, listens, request, wait_until
 
 SERVE = [sys.executable, "-m", "fastpaxos_live", "serve"]
 LEASE = {"replica_ms": 1000, "master_ms": 900}
@@ -72,9 +74,9 @@ def join(tmp_path: Path) -> Iterator:
         print(f"--- {joiner.name}\n{joiner.log.read_text()[-4000:]}")
 
 
-def change(port: int, **request: object) -> None:
+def change(port: int, **fields: object) -> None:
     with closing(Remote(f"{HOST}:{port}")) as cell:
-        cell.change(Request(**request), WAIT_S)
+        cell.change(Request(**fields), WAIT_S)
 
 
 def ask(port: int, *words: str) -> object:
@@ -257,7 +259,7 @@ def test_a_changed_cell_keeps_its_members_through_a_lost_founder_and_a_recovery(
         shutil.rmtree(cell.data(1))
         cell.start(1)  # its file lists only itself, so it founds a cell
         wait_until(lambda: "this replica votes again" in cell.log(1).read_text(), "r1 to be rebuilt")
-        assert "that cell exists and has grown" in cell.log(1).read_text()
+        assert "names another disk for this replica" in cell.log(1).read_text()
 
         cell.kill(1)
         second.kill()
@@ -269,6 +271,30 @@ def test_a_changed_cell_keeps_its_members_through_a_lost_founder_and_a_recovery(
         wait_until(lambda: cell.info(1)["quorum"] == 2 and is_ready(third.port) and is_ready(cell.ports[1]), "all")
         second.kill()
         assert wait_until(lambda: ask(third.port, "GET", "key"), "a read without r2") == b"value"
+
+
+@pytest.mark.long
+def test_a_wiped_founder_takes_no_write_before_the_others_have_called(tmp_path: Path, join) -> None:
+    variables = {"FASTPAXOS_NEW": "true"}
+    with Cell(tmp_path, 1, restarts=True, env={1: variables}) as cell:
+        others = [join(name, founded(cell).ports[1]) for name in ("r2", "r3")]
+        for joiner in others:
+            joiner.wait_for("has caught up")
+        change(cell.ports[1], promote=("r2", "r3"))
+        cell.kill(1)
+        shutil.rmtree(cell.data(1))
+        for joiner in others:
+            joiner.process.send_signal(signal.SIGSTOP)
+        variables["FASTPAXOS_BOOTSTRAP"] = "all"  # only now, since the first start made the secret
+        cell.start(1)
+        wait_until(lambda: listens(cell.ports[1]), "r1 to listen")
+        with Connection(cell.ports[1]) as connection:
+            connection.send(request(b"SET", b"lost", b"write"))
+            assert not select.select([connection.socket], [], [], 1)[0], connection.reply()  # a pause between calls
+        for joiner in others:
+            joiner.process.send_signal(signal.SIGCONT)
+        wait_until(lambda: "this replica votes again" in cell.log(1).read_text(), "r1 to be rebuilt")
+        assert wait_until(lambda: ask(cell.ports[1], "GET", "key"), "a read") == b"value"
 
 
 @pytest.mark.long

@@ -37,7 +37,9 @@ class Side:
         self.data_dir = open_data_dir(
             OsDirectory(folder), identity, new=True, replicas=len(seats), fsync="never", disk_id=disk_id)
         self.replica = _core.Replica(config(id, disk_id=disk_id, level_stored=2, replicas=max(id, len(seats))))
-        records = [Member(s.id, s.standing, 1, s.disk_id, s.text()) for s in seats_of(members or configured)]
+        records = [
+            Member(s.id, s.standing, 1, disk_id if s.id == id else s.disk_id, s.text())
+            for s in seats_of(members or configured)]
         self.replica.begin_log(0, instance, 1, members_encode(CELL_ID, 0, records, 2, managed=bool(members)))
         self.replica.start(1, 1)
         self.roster = Roster(self.replica, self.data_dir, seats, None, lambda: 7.0)
@@ -170,6 +172,13 @@ def test_a_cell_of_one_that_was_founded_again_yields_to_the_one_that_has_grown(s
     wiped = side(1, "a", "a", disk_id=99)
     assert meet(joined, wiped)[1] == "Forgotten"
     assert not wiped.data_dir.alone
+    assert meet(wiped, joined)[0] == "Forgotten"  # as after a crash that left it only the members
+
+
+def test_founders_that_began_again_yield_to_the_members_that_they_never_knew(side):
+    joined = side(4, "d", "d", "a -b -c d e", 50)
+    assert meet(side(1, "a", "a b c"), joined) == ("", "")
+    assert meet(joined, side(1, "a", "a b c", disk_id=99))[1] == "Forgotten"
 
 
 @pytest.mark.parametrize(
@@ -195,7 +204,7 @@ def test_the_directory_recalls_members_only_for_its_replica_and_generation(side)
 def test_the_longest_members_fit_into_a_hello(side):
     host = "h" * ((MEMBER_TEXT_BYTES_MAX - 5) // 3)
     seats = [Seat(id, f"r{id}", host, host, host, VOTER, (1 << 64) - 1) for id in range(1, REPLICAS_MAX + 1)]
-    first, second = side(1, "r1", "r1 r2"), side(2, "r2", "r1 r2")
+    first, second = (side(id, f"r{id}", "r1 r2", disk_id=seats[0].disk_id) for id in (1, 2))
     first.roster.hear(3, Membership(1, (1 << 64) - 1, tuple(seats)), True)
     assert meet(first, second) == ("", "")
     assert second.roster.known == first.roster.known

@@ -378,14 +378,14 @@ class DataDir:
 def open_data_dir(
     directory: Directory, identity: Identity, *, new: bool, replicas: int = 0, fsync: str, disk_id: int,
     segment_bytes: int = SEGMENT_BYTES, saving: AbstractContextManager[object] | None = None,
-    level_max: int = LEVEL_MAX, reuse: bool = False,
+    level_max: int = LEVEL_MAX, reuse: bool = False, first_wait_us: int = 0,
 ) -> DataDir:
     """Lock the directory and check its owner.
 
     `new` formats an empty or missing directory for a new cell; one that was used is refused, or with `reuse` opened. In
     a cell of several `replicas` an empty one, or one that has lost data, is formatted for a rebuild. `disk_id` (random)
-    and `segment_bytes` matter only then. `saving` is a lock, for callers with several threads. Raises DataDirError, or
-    LostState.
+    and `segment_bytes` matter only then. `first_wait_us` is the least start-up wait of a new cell, until one run has
+    passed it. `saving` is a lock, for callers with several threads. Raises DataDirError, or LostState.
     """
     fresh = Meta(
         format=FORMAT, **identity._asdict(), disk_id=disk_id, incarnation=0, segment_bytes=segment_bytes, fsync=fsync,
@@ -397,7 +397,7 @@ def open_data_dir(
             on_error.callback(directory.close)
             lock(directory)
             if is_new := new and _is_unused(directory, identity):
-                meta, lost = _format(directory, fresh), ""
+                meta, lost = _format(directory, msgspec.structs.replace(fresh, lease_us=first_wait_us)), ""
             elif new and not reuse:
                 raise DataDirError(f"data directory {directory.path} is not empty, so it can't be formatted")
             else:

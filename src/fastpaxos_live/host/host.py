@@ -56,12 +56,12 @@ class Host:
     def __init__(
         self, runtime: Runtime, limits: HostLimits, directory: Directory, identity: Identity, *, new: bool,
         replicas: int, fsync: str, segment_bytes: int, level_max: int = LEVEL_MAX, reuse: bool = True,
-        seats: Sequence[Seat] = (), known: Membership | None = None,
+        seats: Sequence[Seat] = (), known: Membership | None = None, begins_with_all: bool = False,
     ) -> None:
         """Lock the directory; see `open_data_dir` for `new` and `reuse`. Raises one of `disk.startup.REFUSALS`.
 
         `seats` are the `replicas` members of the configuration. A replica that joins has got `known` from the cell.
-        With a lower `level_max` the host acts as an older program.
+        With a lower `level_max` the host acts as an older program. `begins_with_all`: `new` may be set at every start.
         """
         self.runtime = runtime
         self.limits = limits
@@ -78,9 +78,14 @@ class Host:
             new = new and replicas == 1  # an empty directory must not found that cell again
         self._fsync = fsync
         self._level_max = level_max
+        # A blank disk may be that of a cell of one that has grown. Only the others know, so they get time to call.
+        wait_s = limits.founding_s if begins_with_all and replicas == 1 else 0
         self.data_dir = open_data_dir(
             directory, identity, new=new, replicas=replicas, fsync=fsync, disk_id=runtime.random_id(),
-            segment_bytes=segment_bytes, saving=runtime.new_lock(), level_max=level_max, reuse=reuse)
+            segment_bytes=segment_bytes, saving=runtime.new_lock(), level_max=level_max, reuse=reuse,
+            first_wait_us=round(wait_s * 1e6))
+        if wait_s and self.data_dir.is_new:
+            runtime.log.info("the data directory is new: waiting in case the cell exists", seconds=wait_s)
 
     def recover(
         self, make_replica: Callable[[Config], R], load: Load[R], *, beat_us: int, touch: Callable[[], None],

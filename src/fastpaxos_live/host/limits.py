@@ -61,6 +61,7 @@ class HostLimits:
     change_s: float = 10.0  # for the outcome of an entry
 
     # --- life cycle
+    founding_s: float = 3.0  # for calls, before a blank cell of one begins: peers inquire at most 2 s apart
     vote_check_s: float = 0.5  # between two checks whether a rebuild is complete, or a memory fault is explained
     progress_s: float = 10.0  # between two log lines about a rebuild or a transfer
     notes_s: float = 1.0  # between two writes of the notes about the peers' disks

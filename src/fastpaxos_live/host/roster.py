@@ -144,14 +144,19 @@ class Roster:
             return
         if theirs.generation > meta.generation and is_restored(theirs.generation) and self._log.highest():
             return  # such a generation has no rank: see `peers/notes.py`
-        was_alone = self._data_dir.alone and meta.incarnation > 0
         self._take(theirs)
         if is_applied and self.known is not None and theirs.seats == self.known.seats:
             self._told_by.add(peer)
         self._publish()
-        # Only its own log makes a cell of one larger. But `--new` founds it again on an empty disk, with nobody to ask.
-        if was_alone and (me := self.me) is not None and me.disk_id not in (0, meta.disk_id):
-            raise Forgotten("lost state: this disk began a new cell of one, but that cell exists and has grown")
+        if (me := self.me) is not None and me.disk_id not in (0, meta.disk_id) and self._is_founder():
+            raise Forgotten("lost state: the cell has changed its members, and names another disk for this replica")
+
+    def _is_founder(self) -> bool:
+        # Whether this disk votes among the configured members, and their cell has begun or needs nobody else for that.
+        # `--new` on empty disks founds that cell again, since members that the configuration lacks are not asked.
+        log = self._log
+        has_begun = log.highest() > 0 or len(self._in_force) == 1
+        return has_begun and log.incarnation() > 0 and not members_managed(log.members())
 
     def _take(self, known: Membership) -> None:
         if self.known is None or known[:2] > self.known[:2]:

@@ -142,7 +142,7 @@ async def serve(
     host = Host(
         runtime, host_limits, OsDirectory(me.data), Identity(config.id, config.name, me.id, me.name), new=new,
         replicas=len(config.replicas), fsync=str(config.fsync), segment_bytes=limits.segment_bytes,
-        seats=[replica.seat() for replica in config.replicas], known=known)
+        seats=[replica.seat() for replica in config.replicas], known=known, begins_with_all=config.bootstrap == "all")
     if new and len(config.replicas) > 1 and config.bootstrap != "all" and not host.data_dir.is_new:
         log.warning('--new is safe on every start only with [cell] bootstrap = "all"')
     if restart is not None:
