@@ -9,6 +9,7 @@ import socket
 import subprocess
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from pathlib import Path
 
@@ -295,6 +296,30 @@ def test_a_wiped_founder_takes_no_write_before_the_others_have_called(tmp_path: 
             joiner.process.send_signal(signal.SIGCONT)
         wait_until(lambda: "this replica votes again" in cell.log(1).read_text(), "r1 to be rebuilt")
         assert wait_until(lambda: ask(cell.ports[1], "GET", "key"), "a read") == b"value"
+
+
+@pytest.mark.long
+def test_the_clients_of_a_removed_replica_learn_the_outcome_of_each_write(tmp_path: Path) -> None:
+    with Cell(tmp_path, 3, lease=LEASE) as cell, ThreadPoolExecutor() as pool:
+        master = founded(cell).master()
+        leaving = master % 3 + 1
+
+        def write_until_refused(key: bytes) -> tuple[int, bytes]:
+            with Connection(cell.ports[leaving]) as connection:
+                done = 0
+                while True:
+                    connection.send(request(b"INCR", key))
+                    if not (reply := connection.reply()).startswith(b":"):
+                        return done, reply
+                    done += 1
+
+        writers = {key: pool.submit(write_until_refused, key) for key in (b"a", b"b", b"c", b"d")}
+        wait_until(lambda: cell.client(master).exists(*writers) == len(writers), "writes")
+        change(cell.ports[master], remove=(f"r{leaving}",), force=True)
+        for key, writer in writers.items():
+            done, reply = writer.result()
+            assert reply.startswith(b"-TRYAGAIN") and int(cell.client(master).get(key)) == done
+        assert cell.wait_end(leaving) == 65
 
 
 @pytest.mark.long

@@ -39,6 +39,7 @@ REDIAL_MIN_S = 0.02
 REDIAL_MAX_S = 0.1  # a replica that restarts can't serve before its peers have called it
 INQUIRE_MIN_S = 0.2  # by then a lower id that knows this replica has called it
 INQUIRE_MAX_S = 1.0
+LEAVING_S = 5.0  # for a removed replica to stop, and to get the replies to what it has forwarded
 BAD_FRAMES = "it sent damaged bytes, or frames that no replica of this version sends"
 STEADY_S = 1.0  # after a connection that lived this long, dial again at once
 USER_TIMEOUT_MS = 3000  # a connection with unacknowledged bytes this old is dead
@@ -112,9 +113,10 @@ class Links:
                     self._addresses[peer] = parse_address(seat.peer)
                 except InputError as error:
                     self._warn_once(seat.peer, str(error))
+            # The end of channel 0 makes a removed replica ask why. Channel 1 still owes its clients their replies.
             for (peer, channel), name in list(self._open.items()):
                 if not roster.keeps(peer, name):
-                    self._drop(peer, channel)
+                    self._loop.call_later(LEAVING_S if channel else 0, self._drop_if_removed, roster, peer, channel)
         self._resolvers = {
             address: self._resolvers.get(address) or Resolver(self._loop, address)
             for address in self._addresses.values()}
@@ -126,6 +128,11 @@ class Links:
                 self._callers[peer] = [self._spawn(self._stay_connected(peer, channel)) for channel in range(CHANNELS)]
             else:
                 self._callers[peer] = [self._spawn(self._inquire(peer))]
+
+    def _drop_if_removed(self, roster: Roster, peer: int, channel: int) -> None:
+        name = self._open.get((peer, channel))
+        if name is not None and not self._is_closed and not roster.keeps(peer, name):
+            self._drop(peer, channel)
 
     def lost(self, peer: int, channel: int, refused: bool) -> None:
         """Note that the edge lost this connection; `refused`: it ended it because of invalid data from the peer."""
