@@ -2,7 +2,7 @@
 
 import csv
 import subprocess
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from fastpaxos_live.testing import HOST
@@ -37,11 +37,12 @@ def measure(
     seconds: float = 0.0,
     value_bytes: int = VALUE_BYTES,
     keys: int = KEYS,
+    options: Sequence[str] = (),
 ) -> dict[str, float]:
     """Run redis-benchmark once, for about `seconds`. Returns rps, p50_ms and p99_ms. Raises LoadError."""
     line = ["redis-benchmark", "-h", HOST, "-p", str(port), "-t", command, "-n", str(requests)]
     line += ["-c", str(shape.clients), "-P", str(shape.depth)]
-    line += ["-d", str(value_bytes), "-r", str(keys), "--csv"]
+    line += ["-d", str(value_bytes), "-r", str(keys), "--csv", *options]
     limit = LIMIT_S + TIMEOUT_FACTOR * seconds
     try:
         done = subprocess.run(line, capture_output=True, text=True, timeout=limit)

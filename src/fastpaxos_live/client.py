@@ -19,7 +19,8 @@ reply differently: `ttl`, `pttl`, `object`, `scan`, `keys` and `randomkey` are e
 is not about data, such as `time`, `wait` or `info`.
 
 There is no SELECT, since requests use many connections: the option `db` chooses the database. Without the options
-`username` and `password`, the variables of `fastpaxos_live.login` apply.
+`username` and `password`, the variables of `fastpaxos_live.login` apply. TLS is on with a rediss:// address, with
+`ssl=True` or `ssl_ca_certs`, or with those variables.
 """
 
 import asyncio
@@ -50,11 +51,12 @@ from redis.exceptions import (
     TryAgainError,
 )
 
-from .login import Login
+from .login import Login, Trust
 from .multiop import MultiOp, raise_first, split
 from .spec.commands import COMMANDS
 from .spec.limits import SESSION_MS
 from .text import Address, InputError, parse_address, parse_addresses, parse_url
+from .text.addresses import names_tls
 
 PAUSE_S = 0.02  # before a request is repeated
 CONNECTIONS = 100  # to one replica, unless `max_connections` is given
@@ -132,7 +134,7 @@ def replicas_of(addresses: tuple[str, ...]) -> list[Address]:
     """Return the addresses in the arguments of a client; each argument may be a list. Raises ValueError."""
     if not addresses:
         raise InputError("a client needs the address of at least one replica, such as '127.0.0.1:7001'")
-    return [address for text in addresses for address in parse_addresses(text)]
+    return [address for text in addresses for address in parse_addresses(text, tls=True)]
 
 
 def code_of(error: redis.RedisError) -> str:
@@ -168,15 +170,15 @@ class Following:
         The URL may have the options that redis.Redis takes there. Raises ValueError.
         """
         parts = parse_url(url)
-        if parts.scheme != "redis":
-            raise ValueError(f"{parts.scheme}: replicas support only redis://")
+        if parts.scheme == "unix":
+            raise ValueError(f"{parts.scheme}: replicas support only redis:// and rediss://")
         named = {"username": parts.user, "password": parts.password, "db": parts.database}
         found = {**options, **parse_options(f"redis://?{urlencode(parts.options)}")}
         found |= {name: value for name, value in named.items() if value is not None}
         found |= {name: float(found[name]) for name in ("retry_timeout", "patience") if name in found}
         found = {name: value for name, value in found.items() if name not in ("host", "port")}
         make: Any = cls
-        return make(*map(str, parts.addresses), **found)
+        return make(*map(str, parts.addresses), **with_tls((parts.scheme + "://",), found))
 
     def client(self) -> NoReturn:
         """Refuse redis-py's client with a single connection, which could not follow the master."""
@@ -382,6 +384,20 @@ def no_watch(*_: Any, **__: Any) -> Any:
     raise refusal("watch")
 
 
+def with_tls(addresses: tuple[str, ...], options: dict[str, Any]) -> dict[str, Any]:
+    """Return the options with TLS, if the addresses, the options or the environment ask for it. Raises ValueError."""
+    is_asked = any(map(names_tls, addresses)) or any(options.get(name) for name in ("ssl", "ssl_ca_certs"))
+    if "ssl" in options and not options["ssl"]:
+        if any(map(names_tls, addresses)):
+            raise InputError("rediss:// contradicts ssl=False")
+        return options
+    trust = None if any(name.startswith("ssl_ca_") for name in options) else Trust.of_environment()
+    if trust is None and not is_asked:
+        return options
+    checks = options.get("ssl_cert_reqs", "required") not in ("none", 0, None)  # redis-py 5 accepts any host name
+    return {"ssl": True, "ssl_check_hostname": checks, **(trust.options() if trust else {}), **options}
+
+
 def settings(options: dict[str, Any], on_connect: Any) -> dict[str, Any]:
     """Return redis-py's options for the client of one replica, which never retries and gets redirects."""
     timeout = options.get("socket_timeout", 2.0)  # also to connect: redis-py has a longer one for that
@@ -414,7 +430,7 @@ class Client(Following, redis.Redis):
         retry_s = retry_timeout if patience is None else patience
         replicas = replicas_of(addresses)
         redis.Redis.__init__(self, host=replicas[0].host, port=replicas[0].port, **options)
-        self._follow(redis.Redis, replicas, retry_s, settings(options, ask_redirects))
+        self._follow(redis.Redis, replicas, retry_s, settings(with_tls(addresses, options), ask_redirects))
 
     def execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute a command, and return its parsed reply."""
@@ -534,7 +550,7 @@ class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redi
         retry_s = retry_timeout if patience is None else patience
         replicas = replicas_of(addresses)
         redis.asyncio.Redis.__init__(self, host=replicas[0].host, port=replicas[0].port, **options)
-        self._follow(replica_async, replicas, retry_s, settings(options, ask_redirects_async))
+        self._follow(replica_async, replicas, retry_s, settings(with_tls(addresses, options), ask_redirects_async))
 
     async def execute_command(self, *args: Any, **options: Any) -> Any:
         """Execute a command, and return its parsed reply."""

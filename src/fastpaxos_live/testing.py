@@ -212,7 +212,7 @@ class Cell:
     in the configuration. `env` adds variables to the environment of single replicas, by id. `with_parent` ends the
     replicas with the thread that started them, even if that is killed. `secret` says whether the cell has a secret.
     `restarts` lets a replica restart itself, as after a peer's snapshot; otherwise it exits with code 75. `password` is
-    the replicas' `requirepass`, which `client` sends.
+    the replicas' `requirepass`, which `client` sends. With `tls` the cell demands TLS, and has a CA in `tls_dir`.
 
     A second Cell on the same directory continues with the data, on other ports. On leaving the context the processes
     are killed; if an exception is the cause, the end of their output is printed.
@@ -232,6 +232,7 @@ class Cell:
         restarts: bool = False,
         reads: str = "lease",
         password: str | None = None,
+        tls: bool = False,
     ) -> None:
         self.password = password
         self._environ = _inherited() | ({"FASTPAXOS_REQUIREPASS": password} if password else {})
@@ -251,10 +252,14 @@ class Cell:
         self._joined: set[int] = set()  # those that the configuration lacks
         self._removed: set[int] = set()
         self.directory.mkdir(parents=True, exist_ok=True)
+        self.tls_dir = self.directory / "tls" if tls else None
+        if self.tls_dir is not None:
+            self._environ["FASTPAXOS_CA_FILE"] = str(self.tls_dir / "ca.crt")
+            self._certify(*self.ids)
         kinds = {"client": self.ports, "peer": self.peer_ports, "admin": self.admin_ports}
         tables = {
             "cell": {"name": "test", "id": 4711, "fsync": fsync, **({"secret": "secret"} if secret else {})}
-            | ({"reads": reads} if reads != "lease" else {}),
+            | ({"reads": reads} if reads != "lease" else {}) | ({"tls_dir": "tls"} if tls else {}),
             # Small log files: a test cell is formatted quickly, and its log crosses file boundaries.
             "limits": {"segment_bytes": 4 << 20, **(limits or {})},
             "lease": dict(lease or {}),
@@ -264,6 +269,11 @@ class Cell:
             ],
         }
         self.config.write_text(tomli_w.dumps(tables), encoding="utf-8")
+
+    def _certify(self, *ids: int) -> None:
+        if self.tls_dir is not None:
+            command = [*PROGRAM, "cert", str(self.tls_dir), "--renew", *(f"r{i}={HOST}" for i in ids)]
+            subprocess.run(command + ["--new-ca"] * (not self.tls_dir.exists()), check=True, stdout=subprocess.DEVNULL)
 
     def data(self, i: int) -> Path:
         """Return the directory of replica i's files."""
@@ -384,6 +394,7 @@ class Cell:
         i, (port,) = self.ids[-1], free_ports(1, JOINED_OFFSETS)
         self.ports[i], self.peer_ports[i], self.admin_ports[i] = (port + offset for offset in JOINED_OFFSETS)
         self._joined.add(i)
+        self._certify(i)
         return i
 
     def join(self, count: int = 1) -> list[int]:
@@ -417,7 +428,8 @@ class Cell:
 
     def client(self, i: int, **options: Any) -> redis.Redis:
         """Return a redis-py client of replica i; see `connect`."""
-        return connect(self.ports[i], **{"password": self.password, **options})
+        tls = {} if self.tls_dir is None else {"ssl": True, "ssl_ca_certs": str(self.tls_dir / "ca.crt")}
+        return connect(self.ports[i], **{"password": self.password, **tls, **options})
 
     def info(self, i: int) -> dict[str, Any]:
         """Return INFO of replica i."""

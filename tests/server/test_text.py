@@ -42,7 +42,7 @@ def test_a_url_has_defaults():
 @pytest.mark.parametrize(
     ("text", "words"),
     [
-        ("http://a:1", "expected host:port, without `http://`"), ("rediss://a:1", "only redis://"),
+        ("http://a:1", "expected host:port, without `http://`"), ("rediss://a:1", "not rediss://"),
         ("redis://a:1/3", "without a database"), ("redis://:hush@a:1", "without a user or a password"),
         ("redis://a:1?password=hush", "without a database or options"), ("::1", "[host]:port"),
         ("fd00::1", "[host]:port"), ("a:1:2", "[host]:port"), ("7001", "such as 127.0.0.1:7001"),

@@ -25,7 +25,7 @@ from .errors import CommandFailed
 # Modules of this package, each with a function of the same name. Only the requested one is imported: a replica starts
 # in half the time without the dependencies of the simulator and of the other commands' clients.
 COMMANDS = (
-    "up", "init", "serve", "status", "doctor", "snapshot", "backup", "restore", "export", "import", "replay",
+    "up", "init", "cert", "serve", "status", "doctor", "snapshot", "backup", "restore", "export", "import", "replay",
     "inspect", "verify", "recover", "member", "upgrade", "profile", "bench", "sim", "check",
 )
 

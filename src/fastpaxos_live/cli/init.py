@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import sys
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -20,19 +21,22 @@ from ..server.settings import NAME
 from ..text import escape, quoted
 from ..text.hosts import is_loopback
 from ..text.passwords import PASSWORD
+from ..text.tls import CA, CA_FILE
 from .errors import CommandFailed
 from .files import sync
 from .local import CONFIG, DRAFT, RESTORED, SECRET, cell_id_text, lock_directory, write
 
 PASSWORD_FILE = "password"
+TLS_DIR = "tls"
 PRIVILEGED_BELOW = 1024  # ports that Linux lets only root bind, by default
 HEAD = "# Written by `fastpaxos-live init`, and the same on every machine. docs/configuration.md has all settings.\n"
 COMMENTS = {
     "id": "files and peers of another cell are refused",
     "secret": "a file; relative paths start at this file's directory",
     "requirepass_file": "the password of the default user",
+    "tls_dir": "the certificates; all ports demand TLS",
     "bootstrap": "only all replicas together found the cell, so `serve --new` is safe at every start",
-    "insecure": "no passwords and no encryption: whoever reaches the ports can read and write all data",
+    "insecure": "no passwords: whoever reaches the ports can read and write all data",
 }
 
 
@@ -52,6 +56,7 @@ def init(
     no_password: Annotated[bool, typer.Option(
         "--no-password", help="Let whoever reaches the ports read and write all data.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+    tls: Annotated[bool, typer.Option("--tls", help="Encrypt all connections: make a CA, and certificates.")] = False,
 ) -> None:
     """Write the configuration, the secret and the password of a new cell, and print how to start it.
 
@@ -61,7 +66,8 @@ def init(
     places = parse_places(" ".join(replicas))
     check_hosts(places)
     rows = [place.row() | {"data": data_of(place, places, data)} for place in places]
-    text = commented(cell_table(places, cell, cell_id, fsync, listen, no_password=no_password), rows)
+    table = cell_table(places, cell, cell_id, fsync, listen, no_password=no_password)
+    text = commented(table | ({"tls_dir": TLS_DIR} if tls else {}), rows)
     config = parse_config(text, out / CONFIG)
     warnings = warnings_of(config, kept=create(out, text, config))
     said = describe(config, out, warnings, [row["data"] for row in rows])
@@ -116,7 +122,7 @@ def data_of(place: Place, places: list[Place], data: str | None) -> str:
         raise ConfigError(f"--data {quoted(data)}: expected the name of a directory")
     shares = sum(other.machine == place.machine for other in places) > 1
     path = os.path.normpath(os.path.join(data, place.name) if shares else data)
-    if path in (".", CONFIG, SECRET, PASSWORD_FILE):
+    if path in (".", CONFIG, SECRET, PASSWORD_FILE, TLS_DIR):
         raise ConfigError(f"--data {quoted(data)}: a replica needs a directory of its own, without the cell's files")
     return path
 
@@ -156,6 +162,8 @@ def create(out: Path, text: str, config: CellConfig) -> list[str]:
                 make_secret(out / name)  # a password has the same form
         read_secret(out / SECRET)
         read_password(config)
+        if config.tls_dir is not None:
+            make_certificates(out / TLS_DIR, config, undo)
         undo.callback(remove, out / CONFIG)
         try:
             write(out / CONFIG, text)
@@ -165,6 +173,19 @@ def create(out: Path, text: str, config: CellConfig) -> list[str]:
             raise CommandFailed(f"{out / CONFIG}: {error.strerror}") from None
         undo.pop_all()
     return kept
+
+
+def make_certificates(directory: Path, config: CellConfig, undo: ExitStack) -> None:
+    """Make a CA, and a certificate for each replica. Raises CommandFailed."""
+    from .authority import for_replica, new_authority  # late: its library takes long to load
+
+    if os.path.lexists(directory):
+        raise CommandFailed(f"{directory} exists, and is never overwritten: move it away, or choose another --out")
+    undo.callback(shutil.rmtree, directory, ignore_errors=True)
+    authority = new_authority()
+    authority.save(directory, "ca")
+    for replica in config.replicas:
+        for_replica(authority, replica.name, [replica.client.host]).save(directory, f"replica-{replica.name}")
 
 
 def remove(path: Path) -> None:
@@ -178,10 +199,11 @@ def warnings_of(config: CellConfig, *, kept: list[str]) -> list[str]:
     warnings, size = [], len(config.replicas)
     if config.insecure:
         warnings.append(
-            "other machines can reach this cell (insecure = true), and it has no passwords and no encryption: whoever "
-            "reaches its ports can read and write all data. Keep them on a private network.")
-    elif not all(is_loopback(replica.client.host) for replica in config.replicas):
-        warnings.append("nothing is encrypted, passwords included: keep the cell's ports on a private network.")
+            "other machines can reach this cell (insecure = true), and it has no passwords"
+            f"{'' if config.tls_dir else ' and no encryption'}: whoever reaches its ports can read and write all data. "
+            "Keep them on a private network.")
+    elif config.tls_dir is None and not all(is_loopback(replica.client.host) for replica in config.replicas):
+        warnings.append("nothing is encrypted, passwords included: use --tls, or a private network.")
     if size % 2 == 0:
         warnings.append(
             f"{size} replicas tolerate no more failures than {size - 1}, since a majority is {config.quorum}: "
@@ -206,12 +228,15 @@ def describe(config: CellConfig, out: Path, warnings: list[str], data: list[str]
         "config": str(out / CONFIG), "secret": str(out / SECRET), "cell": config.name, "id": cell_id_text(config.id),
         "insecure": config.insecure, "failures_tolerated": len(replicas) - config.quorum, "warnings": warnings,
         "password_file": config.password_file and str(out / PASSWORD_FILE), "replicas": replicas,
+        "ca_file": config.tls_dir and str(out / TLS_DIR / CA),
     }  # fmt: skip
 
 
 def instructions(said: dict[str, Any], places: list[Place], out: Path) -> list[str]:
     """Return the lines that say what to do next."""
     *names, last = filter(None, (said["config"], said["secret"], said["password_file"]))
+    if said["ca_file"]:
+        names, last = [*names, last], f"the certificates in {out / TLS_DIR}"
     lines = [f"Wrote {', '.join(names)} and {last}.", ""]
     if all(is_loopback(place.host) for place in places):
         lines.append("Run each replica, with the same line at every start:")
@@ -223,4 +248,8 @@ def instructions(said: dict[str, Any], places: list[Place], out: Path) -> list[s
     status = shlex.join(["fastpaxos-live", "status", said["replicas"][0]["client"]])
     if said["password_file"]:
         status = f"{PASSWORD}_FILE={shlex.quote(said['password_file'])} {status}"
+    if said["ca_file"]:
+        status = f"{CA_FILE}={shlex.quote(said['ca_file'])} {status}"
+        lines += ["", f"Of {out / TLS_DIR}, a replica needs only {CA} and its own two files, and a client only {CA}. "
+                  "Keep ca.key elsewhere: it issues certificates."]
     return [*lines, "", f"The cell begins once all its replicas run. `{status}` shows it."]

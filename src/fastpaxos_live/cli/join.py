@@ -39,6 +39,7 @@ from ..server.layout import PORT, Place, parse_places
 from ..server.listening import ANY_PORT, binding, facing
 from ..server.settings import NAME, ROLES
 from ..server.sockets import error_text, is_in_use, resolve
+from ..server.tls.certificates import certificates_of
 from ..spec.formats import VOTER
 from ..text import Address, escape, parse_address, quoted
 from ..text.hosts import parse_endpoint
@@ -96,12 +97,14 @@ class Join:
         return self._configured(told, written, self._own_seat(told, written)), told.known
 
     def _first_start(self, written: CellConfig | None, data: Path) -> Told:
-        from ..login import ADVICE, Login  # late: redis-py would delay every restart
+        from ..login import ADVICE, Login, Trust  # late: redis-py would delay every restart
         from .member_requests import Remote
 
         login = Login.of_environment({name: self.environ[name] for name in OF_TOOLS if name in self.environ})
         if is_own := login.password is None:
-            login = Login(password=self._password())
+            login = Login(password=self._password(), trust=login.trust)
+        if login.trust is None and (files := self._tls_dir()) is not None:
+            login = replace(login, trust=Trust.of_replica(files, self.name))
         try:
             with closing(Remote(self.cell, login)) as remote, closing(OsDirectory(data)) as directory:
                 directory.enter(make=True)
@@ -134,6 +137,13 @@ class Join:
         if data := path_in(self.environ, "data"):
             return data
         raise ConfigError("--join needs --data DIR, the new replica's data directory")
+
+    def _tls_dir(self) -> Path | None:
+        table = read_tables(self.config).get("cell") if self.config else None
+        text = table.get("tls_dir") if isinstance(table, dict) else None
+        if (path := path_in(self.environ, "tls_dir")) is None and self.config and isinstance(text, str):
+            return parse_path(text, "directory", "[cell] tls_dir", self.config.absolute().parent)
+        return path
 
     def _password(self) -> bytes | None:
         # The one that this replica will demand, as far as that is known before the cell has answered.
@@ -267,11 +277,12 @@ def _check_peers(cell: CellConfig, told: Told, name: str) -> None:
     # One replica must answer at its peer address, and agree about the secret and the fsync policy.
     has_secret = cell.secret is not None or cell.secret_value is not None
     key, troubles = handshake_key(cell.id, cell_secret(cell, new=False) if has_secret else None), []
+    certificates = certificates_of(cell, name)
     for seat in told.seats.values():
         if seat.name == name:
             continue
         try:
-            theirs = hello_of(parse_address(seat.peer), key).settings.get("fsync")
+            theirs = hello_of(parse_address(seat.peer), key, certificates).settings.get("fsync")
         except (OSError, Refused) as error:
             reason = error_text(error) if isinstance(error, OSError) else error
             troubles.append(f"{seat.name} at {seat.peer}: {reason}")

@@ -9,7 +9,7 @@ import redis
 
 from ..host.member_changes import Request
 from ..login import Login
-from ..text import Address, parse_address, parse_addresses
+from ..text import Address, parse_address
 from .errors import CommandFailed
 from .health import Waiting
 from .query import Asker, trouble_text
@@ -30,7 +30,7 @@ class Remote:
 
     def __init__(self, addresses: str, login: Login | None = None) -> None:
         """Ask as that user; by default as that of the environment. Raises InputError."""
-        self._given = parse_addresses(addresses)
+        self._given = (login or Login.of_environment()).addresses(addresses)
         self._known: list[Address] = []  # the likeliest master first
         self._cell_id = ""
         self._answered = self._given[0]

@@ -12,7 +12,7 @@ import redis
 
 from ..login import Login, refusal_of, status_text
 from ..spec.limits import REPLICAS_MAX
-from ..text import Address, parse_address, parse_addresses
+from ..text import Address, parse_address
 from .errors import CommandFailed
 
 TIMEOUT_S = 2.0
@@ -21,7 +21,7 @@ TIMEOUT_S = 2.0
 NAMES = {"cell", "cell_id", "replica", "master", "active_replicas", "heard", "lagging", "connected_replicas"}
 NUMBER = re.compile("-?[0-9]+")
 RECORD = re.compile("(member|cause)[0-9]+")  # INFO fields that consist of key=value
-ADMIN_URL = re.compile(r"\s*http://([^/]*)(?:/status|/)?\s*", re.IGNORECASE)
+ADMIN_URL = re.compile(r"\s*https?://([^/]*)(?:/status|/)?\s*", re.IGNORECASE)
 FIRST_VERSION = "0.1.0"  # its /status does not state one
 LEVELS = ("level", "level_needed", "level_supported")
 CLIENTS_FULL = "max number of clients reached"
@@ -80,12 +80,13 @@ class Asker:
 
         Raises CommandFailed, InputError.
         """
+        self._login.check(addresses)
         if url := ADMIN_URL.fullmatch(addresses):
             info = self._ask_admin(parse_address(url[1]))
             if "members" not in info:
                 raise CommandFailed(f"the replica at {url[1]} is too old to list its members: use a client address")
             return info
-        places = parse_addresses(addresses)
+        places = self._login.addresses(addresses)
         if found := next(filter(None, map(self.ask, places)), None):
             return found
         is_full = any(self._errors[place] == CLIENTS_FULL for place in places)
@@ -99,7 +100,8 @@ class Asker:
 
     def refusals(self) -> list[str]:
         """Return a line for each replica that has refused the user at the last query."""
-        return [f"{address} refuses the user: {why}" for address, why in sorted(self._refusals.items())]
+        return [f"{address} refuses the {'connection' if 'TLS' in why else 'user'}: {why}"
+                for address, why in sorted(self._refusals.items())]
 
     def ask_member(self, member: Member) -> Info | None:
         """Do the same as `ask`. If the replica is at its client limit, return the fields that its admin HTTP has."""
@@ -209,7 +211,7 @@ def fetch(admin: Address, path: str, timeout_s: float = TIMEOUT_S, login: Login 
                 cause = "not a fastpaxos-live replica"
     except (OSError, HTTPException, ValueError) as error:
         cause = trouble_text(error)
-    raise CommandFailed(f"no {path[1:]} at http://{admin}{path}: {cause}")
+    raise CommandFailed(f"no {path[1:]} at {'https' if login.trust else 'http'}://{admin}{path}: {cause}")
 
 
 def info_of(status: dict[str, Any]) -> Info:
@@ -290,7 +292,7 @@ def answering(text: str) -> Address:
 
     Raises InputError, CommandFailed.
     """
-    addresses = parse_addresses(text)
+    addresses = Login.of_environment().addresses(text)
     if len(addresses) == 1:
         return addresses[0]
     with closing(Asker()) as asker:

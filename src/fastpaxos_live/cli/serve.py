@@ -42,6 +42,8 @@ AddressOption = Annotated[str | None, typer.Option(
     help="With --join: where clients reach this replica; the ports for peers and admin HTTP are 1000 and 2000 higher. "
     "Default: as the cell lists it, else this machine's address and the first free port from 7001.")]
 DataOption = Annotated[Path | None, typer.Option(help="The data directory, in place of the configured one.")]
+TlsOption = Annotated[Path | None, typer.Option(
+    help="The directory with the certificates, in place of the configured one.")]
 SecretOption = Annotated[Path | None, typer.Option(
     help="The file with the cell's secret, in place of the configured one.")]
 PasswordOption = Annotated[Path | None, typer.Option(
@@ -88,6 +90,7 @@ def serve(
     data: DataOption = None,
     secret_file: SecretOption = None,
     password_file: PasswordOption = None,
+    tls_dir: TlsOption = None,
 ) -> None:
     """Run one replica in the foreground, until SIGINT or SIGTERM.
 
@@ -99,7 +102,7 @@ def serve(
         again = None  # a pipe can't be read twice
     if with_parent:
         end_with_parent(check=again is None or not again.count)
-    environ = with_options({"data": data, "secret": secret_file, "requirepass_file": password_file})
+    environ = with_options({"data": data, "secret": secret_file, "requirepass_file": password_file, "tls_dir": tls_dir})
     settings = partial(settings_for, config, name, join, address, environ)
     cell, known = settings() if again is None or not again.count else when_valid(again, settings)
     chosen = choose_core(core, cell)

@@ -10,6 +10,7 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -17,7 +18,7 @@ import typer
 from rich.live import Live
 
 from ..host.exits import AGAIN, STAY_DOWN
-from ..login import Login
+from ..login import Login, Trust
 from ..server.access.password import read_password
 from ..server.config import CellConfig, parse_fsync
 from ..server.environment import ignored_by_up, local_environment
@@ -291,7 +292,9 @@ class Supervisor:
         self.live = live
         self.is_new = is_new  # then it is ready only with the highest level, which its first master proposes
         password = read_password(cell)
-        self.asker = Asker(ASK_TIMEOUT_S, Login(password=password) if password or is_new else None)
+        login = Login(password=password) if password or is_new else Login.of_environment()
+        trust = cell.tls_dir and Trust.of_replica(cell.tls_dir, cell.replicas[0].name)
+        self.asker = Asker(ASK_TIMEOUT_S, replace(login, trust=trust))
         self.children = [Child(cell.path, replica.name, directory, core) for replica in cell.replicas]
         self.follow()
         self.ready = False
@@ -314,8 +317,9 @@ class Supervisor:
         if not self.children:
             clients = ",".join(str(replica.client) for replica in self.cell.replicas)
             raise CommandFailed(f"all replicas of {self.cell.path} were removed from the cell, which is at {clients}")
+        scheme = "https" if self.cell.tls_dir else "http"
         for replica in self.cell.replicas:
-            self.print_line(f"{replica.name}: peers {replica.peer}, admin http://{replica.admin}/status")
+            self.print_line(f"{replica.name}: peers {replica.peer}, admin {scheme}://{replica.admin}/status")
         first, *others = self.children
         first.start()
         if others and self.signals.wait(HEAD_START_S):

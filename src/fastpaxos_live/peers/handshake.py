@@ -54,6 +54,7 @@ _LEVEL_END = 1 << 16
 _RULES = "rules"  # the setting with which a replica keeps out programs that know nothing of levels
 _APPLIED = "members_applied"
 _SHORT_BYTES = HEADER_BYTES + 32  # a CHALLENGE or a PROOF
+_TLS_ALERT, _TLS_HANDSHAKE = b"\x15\x03", b"\x16\x03"  # how such records begin
 _NAMES = {CHALLENGE: "CHALLENGE", PROOF: "PROOF", HELLO: "HELLO"}
 CALLER_PROOF, CALLED_HELLO, CALLER_HELLO = b"\1", b"\2", b"\3"  # the purpose of an HMAC
 
@@ -190,6 +191,8 @@ class Handshake:
         """Return the probable reason why the other side closed the connection at this point."""
         if not self._calls:
             return "the connection was closed in the handshake"
+        if self.pending.startswith(_TLS_ALERT):
+            return "it demands TLS, and this replica has no [cell] tls_dir"
         if self._expected[:1] == [CHALLENGE]:
             return "it closed the connection without an answer: it is busy, or an older version of this program"
         return "it does not accept this replica's proof (it is of another cell, or has another secret file)"
@@ -198,6 +201,8 @@ class Handshake:
         # Checks the header of a frame before any more of it is read, and returns the frame's length.
         _, magic, version, kind, _, _, length = _START.unpack_from(self.pending)
         expected = self._expected[0]
+        if magic != FRAME_MAGIC and self.pending.startswith(_TLS_HANDSHAKE):
+            raise Refused("it uses TLS, and this replica has no [cell] tls_dir")
         if magic != FRAME_MAGIC:
             raise Refused("it does not speak the protocol of replicas")
         if version != VERSION:

@@ -111,6 +111,9 @@ class CellConfig:
     is_managed: bool = False  # the replicas are those of the log: there may be learners, and gaps between the ids
     password_file: Path | None = None  # absolute
     password: bytes | None = field(default=None, repr=False)  # of the default user: from that file, or the environment
+    tls_dir: Path | None = None  # absolute
+    tls_optional: bool = False
+    tls_auth_clients: bool = False
 
     def __post_init__(self) -> None:
         if isinstance(self.reads, Limits):  # the first release takes `limits` and `lease` in these two positions
@@ -242,7 +245,21 @@ def config_of(
         password_file=None if password_file is None else parse_path(
             password_file, "file", "[cell] requirepass_file", base),
         password=password,
+        tls_dir=parse_tls(cell, base),
+        tls_optional=cell.tls_optional,
+        tls_auth_clients=cell.tls_auth_clients,
     )
+
+
+def parse_tls(cell: _Cell, base: Path) -> Path | None:
+    """Return the directory of the certificates. Raises ConfigError for settings that would only seem to protect."""
+    if cell.tls_auth_clients and cell.tls_optional:
+        raise ConfigError("[cell] tls_auth_clients: with tls_optional, clients could do without a certificate")
+    if cell.tls_dir is not None:
+        return parse_path(cell.tls_dir, "directory", "[cell] tls_dir", base)
+    if cell.tls_auth_clients or cell.tls_optional:
+        raise ConfigError(f"[cell] {'tls_optional' if cell.tls_optional else 'tls_auth_clients'}: it needs tls_dir")
+    return None
 
 
 def parse_cell_id(value: int | str) -> int:

@@ -17,6 +17,7 @@ from msgspec.structs import FieldInfo
 
 from ..text import did_you_mean, parse_addresses, quoted
 from ..text.passwords import PASSWORD, REQUIREPASS, USER, password_of
+from ..text.tls import CA_FILE, CERT_FILE, KEY_FILE
 from ..text.toml import value_of_text
 from .access.secret import secret_of
 from .config import DIGITS, CellConfig, ConfigError, config_of, parse_path, read_tables
@@ -33,7 +34,7 @@ VALUES_OF_FILES = {"secret": SECRET, "requirepass_file": REQUIREPASS}  # these s
 OF_ANY_REPLICA = ("FASTPAXOS_CORE", "FASTPAXOS_LOG_LEVEL")
 OF_ONE_REPLICA = (
     CONFIG, NAME, "FASTPAXOS_NEW", "FASTPAXOS_RESTART", "FASTPAXOS_LOG_FORMAT", "FASTPAXOS_JOIN", "FASTPAXOS_ADDRESS")
-OF_TOOLS = (USER, PASSWORD, f"{PASSWORD}_FILE")
+OF_TOOLS = (USER, PASSWORD, f"{PASSWORD}_FILE", CA_FILE, CERT_FILE, KEY_FILE)
 # What Kubernetes and Docker's links define for a service or container whose name begins with "fastpaxos".
 LINKS = re.compile(r"_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT(_\d+_(TCP|UDP|SCTP)(_\w+)?)?)\Z|\AFASTPAXOS_(\w+_)?ENV_")
 
@@ -144,6 +145,9 @@ def settings_of(tables: dict[str, Any], path: Path | None, name: str, environ: M
     """Return the configuration in these tables, which come from that file, under the variables. Raises ConfigError."""
     overlay = _Overlay(tables, name, variables(environ))
     secret, password = overlay.take_secret(environ), overlay.take_password(environ)
+    empty = [name for name in KNOWN if name.endswith("TLS_DIR") and name in environ]
+    if empty and isinstance(table := tables.get("cell"), dict) and "tls_dir" not in table:
+        raise ConfigError(f"{empty[0]} is empty: give it a value, or unset it to run without TLS")
     try:
         cell = config_of(tables, path or NO_FILE, secret, password)
     except ConfigError as error:
@@ -198,10 +202,10 @@ class _Overlay:
 
     def _put(self, setting: Setting, variable: str) -> None:
         text, key, rows = self._given[variable], setting.key, self._rows()
-        if key in ("data", "secret", "requirepass_file"):
+        if key in ("data", "secret", "requirepass_file", "tls_dir"):
             if key == "secret" and re.fullmatch(DIGITS, text) and not os.path.lexists(text):
                 raise ConfigError(f"{variable} names a file, and does not hold the secret: {SECRET} does")
-            what = "directory" if key == "data" else "file"
+            what = "directory" if key in ("data", "tls_dir") else "file"
             text = str(parse_path(text, what, variable, Path("/" if text[0] == "/" else os.getcwd())))
             text = text.replace("$", "$$")  # it is expanded already
         try:

@@ -1,7 +1,9 @@
 """A replica that joins a cell: its first look at a peer, and the lines about its progress."""
 
 import socket
+import ssl
 import time
+from contextlib import ExitStack
 from secrets import token_bytes
 
 import structlog
@@ -9,21 +11,36 @@ import structlog
 from .._api import Status
 from ..peers.handshake import NONCE_BYTES, Handshake, Hello, Refused
 from ..text import Address
+from ..text.tls import tls_reason
 from .config import CellConfig, ReplicaConfig
 from .links import HANDSHAKE_S
+from .tls.certificates import Certificates
 
 log = structlog.get_logger()
 
 PROGRESS_S = 2.0  # between two lines about a learner that catches up
 
 
-def hello_of(peer: Address, key: bytes) -> Hello:
+def hello_of(peer: Address, key: bytes, certificates: Certificates | None = None) -> Hello:
     """Return what the replica at this peer address says of itself, and say nothing in return. This blocks.
 
     Raises OSError, and Refused if it is no replica of the cell with this key.
     """
+    if certificates is not None:
+        try:
+            return _hello_of(peer, key, certificates.contexts.calling)
+        except (ssl.SSLError, ConnectionResetError) as error:
+            if not certificates.is_optional:
+                raise Refused(f"TLS: {tls_reason(error)}") from None
+    return _hello_of(peer, key, None)
+
+
+def _hello_of(peer: Address, key: bytes, context: ssl.SSLContext | None) -> Hello:
     handshake = Handshake(key, Hello(0, 0, "", 0, {}), token_bytes(NONCE_BYTES), calls=True)
-    with socket.create_connection(peer, HANDSHAKE_S) as sock:
+    with ExitStack() as stack:
+        sock = stack.enter_context(socket.create_connection(peer, HANDSHAKE_S))
+        if context is not None:
+            sock = stack.enter_context(context.wrap_socket(sock))
         said = handshake.begin()
         while handshake.peer is None:
             sock.sendall(said)

@@ -28,6 +28,9 @@ from ..peers.notes import Forgotten
 from ..text import InputError, parse_address
 from .resolver import Resolver
 from .sockets import Binding, Endpoint, Listener, address_text, error_text, tune
+from .tls.certificates import Certificates
+from .tls.peers import PeerHandshakes, check_name
+from .tls.stream import Stream, TlsError, Unanswered
 
 log = structlog.get_logger()
 
@@ -64,18 +67,20 @@ class Links:
     def __init__(
         self, loop: asyncio.AbstractEventLoop, greeter: Greeter, own: int,
         addresses: list[tuple[str, int]], counter: int,
-        meet: Callable[[int, int, bool], None], adopt: Callable[[socket.socket, int, int], None],
+        meet: Callable[[int, int, bool], None], adopt: Callable[..., None],
         forgotten: Callable[[str], None], *, listen: Binding | None = None, roster: Roster | None = None,
-        drop: Callable[[int, int], None] = lambda peer, channel: None,
+        drop: Callable[[int, int], None] = lambda peer, channel: None, certificates: Certificates | None = None,
     ) -> None:
         """Bind `listen`, or else the peer address. Raises OSError.
 
         `addresses` has the index id - 1. Dialled connections are numbered from `counter` + 1. `meet` is called before
         `adopt` of channel 0, with the arguments of the replica's `meet_peer`. `forgotten` is called if a peer knows
         that this replica's disk has lost something, and says what. With a roster, its addresses replace the given ones,
-        and `drop` closes a connection that the edge owns.
+        and `drop` closes a connection that the edge owns. `adopt` gets the socket, the peer, the channel, and with TLS
+        the session.
         """
         self._loop = loop
+        self._tls = certificates and PeerHandshakes(certificates)
         self._greeter = greeter
         self._own = own
         self._roster = roster
@@ -178,7 +183,7 @@ class Links:
             began = self._loop.time()
             place = self._address_of(peer)
             try:
-                sock, hello = await self._dial(peer, channel)
+                stream, hello = await self._dial(peer, channel)
             except Inquiry:
                 pass  # one of the two is no member any more, and the roster follows
             except OSError as error:
@@ -191,12 +196,15 @@ class Links:
             else:
                 self._connected(peer, channel, hello.name)
                 event = self._lost[peer, channel] = asyncio.Event()
-                self._adopt(sock, peer, channel)
+                self._hand_on(stream, peer, channel)
                 await event.wait()
             if self._loop.time() - began > STEADY_S:
                 delay = REDIAL_MIN_S
             await asyncio.sleep(delay * (0.5 + random() / 2))
             delay = min(delay * 2, REDIAL_MAX_S)
+
+    def _hand_on(self, stream: Stream, peer: int, channel: int) -> None:
+        self._adopt(stream.sock, peer, channel, *filter(None, [stream.session]))
 
     async def _inquire(self, peer: int) -> None:
         # Calls a lower id for as long as it does not call.
@@ -221,7 +229,7 @@ class Links:
                 if self._roster is not None and self._roster.is_managed:  # else that replica's log says why
                     self._warn_once(self._address_of(peer), _reason(error))
 
-    async def _dial(self, peer: int, channel: int) -> tuple[socket.socket, Hello]:
+    async def _dial(self, peer: int, channel: int) -> tuple[Stream, Hello]:
         # Calls one address of the peer after the other.
         resolver = self._resolvers[self._addresses[peer]]
         reasons = {}
@@ -240,23 +248,38 @@ class Links:
             raise OSError(alike.pop())
         raise OSError("; ".join(f"at {host}: {reason}" for host, reason in sorted(reasons.items())))
 
-    async def _call(self, peer: int, channel: int, endpoint: Endpoint) -> tuple[socket.socket, Hello]:
+    async def _call(self, peer: int, channel: int, endpoint: Endpoint) -> tuple[Stream, Hello]:
+        try:
+            return await self._call_with(self._tls, peer, channel, endpoint)
+        except Unanswered:
+            if self._tls is None or not self._tls.is_optional:
+                raise
+        return await self._call_with(None, peer, channel, endpoint)
+
+    async def _call_with(
+        self, tls: PeerHandshakes | None, peer: int, channel: int, endpoint: Endpoint
+    ) -> tuple[Stream, Hello]:
         (family, address), place = endpoint, self._address_of(peer)
         sock = socket.socket(family, socket.SOCK_STREAM)
+        stream = Stream(self._loop, sock)
         try:
             _tune_peer(sock)
             await self._loop.sock_connect(sock, address)
+            if tls is not None:
+                await tls.call(stream)
             self._counter += 1
             handshake = self._greeter.call(peer, channel, self._counter, token_bytes(NONCE_BYTES))
-            await self._loop.sock_sendall(sock, handshake.begin())
-            hello = await self._handshake(sock, handshake, place)
+            await stream.sendall(handshake.begin())
+            hello = await self._handshake(stream, handshake, place)
             self._greeter.accept(hello, peer, place)
             if channel == 0:
                 self._meet(peer, hello.disk_id, hello.begun)
-        except BaseException:
+        except BaseException as error:
+            if type(error) is TlsError:
+                self._greeter.refusals.add("", 0, place, str(error))
             sock.close()
             raise
-        return sock, hello
+        return stream, hello
 
     def _on_socket(self, sock: socket.socket, address: tuple) -> None:
         if len(self._greetings) >= GREETINGS_MAX:
@@ -279,11 +302,18 @@ class Links:
         oldest.task.cancel()
 
     async def _greet(self, sock: socket.socket, greeting: Greeting) -> None:
+        stream = Stream(self._loop, sock)
         try:
             async with asyncio.timeout(HANDSHAKE_S):
                 _tune_peer(sock)
-                hello = await self._handshake(sock, greeting.handshake, greeting.host)
+                if self._tls is not None:
+                    await self._tls.answer(stream)
+                hello = await self._handshake(stream, greeting.handshake, greeting.host)
             self._greeter.accept(hello, address=greeting.host)
+        except TlsError as error:
+            self._greeter.refusals.add("", 0, greeting.host, str(error))
+            self._warn_once(greeting.host, str(error))
+            return
         except (OSError, Inquiry):
             return
         except Refused as error:
@@ -296,7 +326,7 @@ class Links:
         self._connected(hello.replica, hello.channel, hello.name)
         if hello.channel == 0:
             self._meet(hello.replica, hello.disk_id, hello.begun)
-        self._adopt(sock, hello.replica, hello.channel)
+        self._hand_on(stream, hello.replica, hello.channel)
 
     def _greeted(self, greeting: Greeting) -> None:
         # Runs after `_greet`, also if that was cancelled before it began.
@@ -305,10 +335,10 @@ class Links:
         if greeting.sock is not None:
             greeting.sock.close()
 
-    async def _handshake(self, sock: socket.socket, handshake: Handshake, place: str) -> Hello:
+    async def _handshake(self, stream: Stream, handshake: Handshake, place: str) -> Hello:
         while handshake.wanted:
             try:
-                data = await self._loop.sock_recv(sock, handshake.wanted)
+                data = await stream.recv(handshake.wanted)
             except ConnectionError:  # the peer closed the connection with unread data
                 data = b""
             if not data:
@@ -321,8 +351,9 @@ class Links:
                 self._greeter.refusals.add("", 0, place, str(error))
                 raise
             if said:
-                await self._loop.sock_sendall(sock, said)
+                await stream.sendall(said)
         assert handshake.peer is not None
+        check_name(stream.session, handshake.peer.name)
         return handshake.peer
 
     def _warn_once(self, place: str, reason: str) -> None:

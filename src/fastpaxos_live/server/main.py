@@ -7,6 +7,8 @@ import signal
 import sys
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextvars import copy_context
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -49,10 +51,13 @@ from .memory import give_back, settle
 from .monitors import FullMemory, SlowDisk
 from .restart import STOPS, Restart
 from .runtime import AsyncioRuntime
-from .signals import Stopped, StopRequest, survive_signals
+from .signals import Stopped, StopRequest, on_hangup, survive_signals
 from .site import site_of
-from .sockets import Listener, address_text, raise_file_limit
+from .sockets import Binding, Listener, address_text, raise_file_limit
 from .systemd import Notifier
+from .tls.certificates import DAY_S, Certificates, certificates_of
+from .tls.clients import HANDSHAKES_MAX, ClientHandshakes
+from .tls.session import Session
 
 log = structlog.get_logger()
 
@@ -130,6 +135,8 @@ async def serve(
     cell = at_start(config, name, known)
     me, limits = cell.replica(name), config.limits
     secret = cell_secret(config, new=new)
+    if (certificates := certificates_of(cell, name)) is not None:
+        _keep_fresh(certificates)
     _name_in_log(cell)
     try:  # first, or another machine's --name would claim this one's data directory
         listening = Listening(cell, me, config.replica(name), stop.check)
@@ -149,7 +156,7 @@ async def serve(
         restart.has_opened = True
     code = 0
     try:
-        await Process(config, me, secret, runtime, host, stop, core, listening).run(stop)
+        await Process(config, me, secret, runtime, host, stop, core, listening, certificates).run(stop)
         log.info("stopped")
     except Fatal as error:
         code = error.exit_code
@@ -167,6 +174,18 @@ async def serve(
     drain_stderr()
     # At once: a normal exit would wait for a thread that hangs on a broken disk, as in the sync of a snapshot.
     os._exit(code)
+
+
+def _keep_fresh(certificates: Certificates) -> None:
+    # Reloads after SIGHUP, in one thread so that the last reading wins, and repeats the warnings daily.
+    loop, thread, variables = asyncio.get_running_loop(), ThreadPoolExecutor(1, "tls-files"), copy_context()
+
+    def warn() -> None:
+        certificates.warn()
+        loop.call_later(DAY_S, warn)
+
+    on_hangup(loop, lambda: thread.submit(variables.run, certificates.reload))
+    warn()
 
 
 def _name_in_log(cell: CellConfig) -> None:
@@ -194,12 +213,14 @@ class Process:
 
     def __init__(
         self, config: CellConfig, me: ReplicaConfig, secret: bytes | None, runtime: AsyncioRuntime, host: Host,
-        stop: StopRequest, core: str, listening: Listening,
+        stop: StopRequest, core: str, listening: Listening, certificates: Certificates | None = None,
     ) -> None:
         """Recover the replica, and bind the addresses for clients and peers. Raises as `serve` does."""
         self.loop = asyncio.get_running_loop()
         self.me = me
         self._listening = listening
+        self._certificates = certificates
+        self._handshakes = certificates and ClientHandshakes(self.loop, certificates, self._on_client)
         self.runtime = runtime
         self.host = host
         self.lease_us = config.lease.replica_ms * 1000
@@ -208,7 +229,7 @@ class Process:
         self.notifier.status("loading its data")
         self._drain: Drain | None = None  # once it stops
         storage, replica, found, *_ = self._recover(config, secret, stop, core)
-        self.clients_max = raise_file_limit(config.limits.clients_max)
+        self.clients_max = raise_file_limit(config.limits.clients_max, HANDSHAKES_MAX if certificates else 0)
         config = replace(config, limits=structs.replace(config.limits, clients_max=self.clients_max))
         self.commands = Commands(replica, config, me.name, lambda: self.edge.touch(), self.loop.call_later)
         self.commands.context.host = host.context
@@ -217,7 +238,7 @@ class Process:
         self.commands.context.user_changes = UserChanges(gate, Loopback(self._on_own), self.loop.call_later)
         self.admin = Admin(
             replica, config, me.name, lambda: self.edge.profile(), host.data_dir.directory, self.readiness,
-            listening.bindings["admin"], gate)
+            listening.bindings["admin"], gate, certificates)
         self.monitors = (
             RowLog(self.loop, replica), SlowDisk(self.loop, replica, config.lease.replica_ms),
             FullMemory(self.loop, replica))
@@ -227,15 +248,17 @@ class Process:
         self.changes = Changes(replica, self.readiness, me.id)
         self._config, self._replica = config, replica
         self.commands.context.roster = host.roster
+        self.commands.context.certificates = certificates
         host.roster.subscribe(self._follow)
         host.following.watch_own(self._on_own_seat)
         self._follow()
         log_differences(config, self.commands.context.cell)
         try:
-            self.listener = Listener(self.loop, listening.bindings["client"], self._on_client)
+            self.listener = self._listen(listening.bindings["client"])
             self.links = Links(
                 self.loop, greeter, me.id, [], host.first_call, replica.meet_peer, self._on_peer, host.on_state_lost,
-                listen=listening.bindings["peer"], roster=host.roster, drop=lambda *link: self.edge.drop_peer(*link))
+                listen=listening.bindings["peer"], roster=host.roster, drop=lambda *link: self.edge.drop_peer(*link),
+                certificates=certificates)
         except OSError as error:
             raise ServeError(error.strerror or str(error)) from None
 
@@ -249,6 +272,11 @@ class Process:
         )
         self.edge = load_edge(core)(
             self.loop, replica, len(config.replicas), me.id, storage, found.position, config.fsync, hooks)
+
+    def _listen(self, binding: Binding) -> Listener:
+        if self._handshakes is None:
+            return Listener(self.loop, binding, self._on_client)
+        return Listener(self.loop, binding, self._handshakes.add, has_room=self._handshakes.has_room)
 
     def _follow(self) -> None:
         # Tells all that shows the members to clients.
@@ -274,7 +302,7 @@ class Process:
             stop.check()
             self.notifier.progress()
 
-        with answering_probes(self._listening.bindings["admin"]._replace(role="")):
+        with answering_probes(self._listening.bindings["admin"]._replace(role=""), certificates=self._certificates):
             try:
                 return self.host.recover(
                     make_replica, partial(load_snapshot, step=on_chunk), beat_us=config.lease.beat_ms * 1000,
@@ -340,6 +368,8 @@ class Process:
         self._drain = Drain(self.host.context, self.lease_us)
         self.listener.accept_waiting()
         self.listener.close()
+        if self._handshakes is not None:
+            self._handshakes.close()
         await self.links.close()
         await self.runtime.complete(self._drain.run)
         if self.host.verdict is None or self.host.verdict.expected:
@@ -361,13 +391,13 @@ class Process:
         for monitor in self.monitors:
             monitor.stop()
 
-    def _on_client(self, sock: Any, address: tuple) -> None:
+    def _on_client(self, sock: Any, address: tuple, session: Session | None = None) -> None:
         if self.edge.clients < self.clients_max:
-            self.edge.adopt_client(sock, address_text(address))
+            self.edge.adopt_client(sock, address_text(address), session)
             return
         self.commands.context.counters.rejected += 1
         try:
-            sock.send(CLIENTS_FULL)
+            sock.send(CLIENTS_FULL if session is None else session.encrypt(CLIENTS_FULL))
         except OSError:
             pass  # the client is gone already
         sock.close()
@@ -378,8 +408,8 @@ class Process:
         self.edge.adopt_client(sock, str(self.me.client))
         self.commands.own_newest(login)
 
-    def _on_peer(self, sock: Any, peer: int, channel: int) -> None:
-        self.edge.adopt_peer(sock, peer, channel)
+    def _on_peer(self, sock: Any, peer: int, channel: int, session: Session | None = None) -> None:
+        self.edge.adopt_peer(sock, peer, channel, session)
 
     def _address(self, conn: int) -> str:
         client = self.commands.context.clients.get(conn)

@@ -118,6 +118,13 @@ class _Cell(Struct, frozen=True):
     requirepass_file: Annotated[str | None, Meta(
         description="The file with the [password](security.md) of the default user, the same on every machine. Without "
         "it, whoever reaches the client or admin port can read and write everything.")] = None
+    tls_dir: Annotated[str | None, Meta(
+        description="The directory with the certificates for [TLS](tls.md), which all three ports then demand.")] = None
+    tls_optional: Annotated[bool, Meta(
+        description="Also accept connections without TLS, and dial peers that have none, while a running cell "
+        "[turns it on](tls.md#turning-it-on-in-a-running-cell).")] = False
+    tls_auth_clients: Annotated[bool, Meta(
+        description="Demand a certificate of the CA at the client and admin ports, too.")] = False
     insecure: Annotated[bool, Meta(
         description="Allow listening beyond loopback although the cell lacks a password or a secret.")] = False
     bootstrap: Annotated[Literal["majority", "all"], Meta(

@@ -63,6 +63,12 @@ def survive_signals() -> None:
         signal.siginterrupt(number, False)  # system calls resume: the log writer takes any error of a sync as fatal
 
 
+def on_hangup(loop: asyncio.AbstractEventLoop, then: Callable[[], object]) -> None:
+    """Call `then` in the loop after each SIGHUP."""
+    signal.signal(signal.SIGHUP, lambda *_: loop.call_soon_threadsafe(then))
+    signal.siginterrupt(signal.SIGHUP, False)
+
+
 def _on_signal(number: int, frame: object) -> None:
     # A handler may interrupt a write to the log, so the line waits for the loop.
     with suppress(RuntimeError):  # no loop runs

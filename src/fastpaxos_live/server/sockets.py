@@ -20,6 +20,7 @@ ACCEPTS_MAX = 64  # connections accepted in one go, so that a flood can't starve
 BACKLOG = 1024
 FILES_RESERVED = 128  # descriptors kept for peers, the log and administration
 PAUSE_S = 0.5  # how long to accept nothing after the process or the machine has run out of resources
+ROOM_S = 0.01  # between two looks for room
 KEEPALIVE_S = 300  # silence after which the kernel probes whether the other side still exists
 # A name may have addresses of other machines, or of a family that this one lacks, as `localhost` without IPv6. A
 # link-local one from /etc/hosts or a name server has no zone, and is invalid.
@@ -82,16 +83,16 @@ def tune(sock: socket.socket, keepalive_s: int = KEEPALIVE_S) -> None:
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, max(1, keepalive_s // 3))
 
 
-def raise_file_limit(clients_max: int) -> int:
-    """Raise the limit of open files for `clients_max` clients; return the number for which it suffices."""
+def raise_file_limit(clients_max: int, others: int = 0) -> int:
+    """Raise the limit of open files for that many clients and others; return for how many clients it suffices."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = clients_max + FILES_RESERVED
+    wanted = clients_max + others + FILES_RESERVED
     if soft != resource.RLIM_INFINITY and soft < wanted:
         soft = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
         resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
     if soft == resource.RLIM_INFINITY or soft >= wanted:
         return clients_max
-    allowed = max(1, soft - FILES_RESERVED)
+    allowed = max(1, soft - others - FILES_RESERVED)
     log.warning("clients_max lowered: the process may not open more files", clients_max=allowed)
     return allowed
 
@@ -102,12 +103,14 @@ class Listener:
     def __init__(
         self, loop: asyncio.AbstractEventLoop, address: tuple[str, int] | Binding,
         on_socket: Callable[[socket.socket, tuple], None], accepts_max: int = ACCEPTS_MAX,
+        has_room: Callable[[], bool] = lambda: True,
     ) -> None:
         """Listen on a binding, or on each address of a host that this machine has.
 
-        Raises OSError, whose text names the address.
+        Connections wait in the kernel's queue unless `has_room`. Raises OSError, whose text names the address.
         """
         self._loop = loop
+        self._has_room = has_room
         self._accepts_max = accepts_max
         self._on_socket = on_socket
         self._retry: asyncio.TimerHandle | None = None
@@ -133,6 +136,10 @@ class Listener:
 
     def _accept(self, listening: socket.socket) -> None:
         for _ in range(self._accepts_max):
+            if not self._has_room():
+                self._stop()
+                self._retry = self._loop.call_later(ROOM_S, self.start)
+                return
             try:
                 sock, address = listening.accept()
             except (BlockingIOError, ConnectionAbortedError):

@@ -53,6 +53,11 @@ def is_url(text: str) -> bool:
     return _SCHEME.match(text) is not None
 
 
+def names_tls(text: str) -> bool:
+    """Return whether any address in a text is a URL with TLS."""
+    return re.search("(rediss|valkeys|https)://", text, re.IGNORECASE) is not None
+
+
 def parse_address(text: str) -> Address:
     """Parse the address of one replica, in any form of `parse_addresses`. Raises InputError."""
     first, *others = parse_addresses(text)
@@ -61,15 +66,16 @@ def parse_address(text: str) -> Address:
     return first
 
 
-def parse_addresses(text: str) -> list[Address]:
+def parse_addresses(text: str, *, tls: bool = False) -> list[Address]:
     """Parse the addresses of replicas: "host:port", "[v6]:port" or "redis://host:port", or several with commas.
 
-    An IPv6 address may lack its brackets, as in MOVED. Raises InputError.
+    An IPv6 address may lack its brackets, as in MOVED. `tls`: the caller uses TLS, so rediss:// is right, too.
+    Raises InputError.
     """
     try:
         if "@" in text:
             raise _Invalid("expected host:port, without a user or a password")
-        return [_replica(part) for part in _parts(text, in_url=is_url(text))]
+        return [_replica(part, tls) for part in _parts(text, in_url=is_url(text))]
     except _Invalid as reason:
         raise _refusal(text, str(reason)) from None
 
@@ -98,12 +104,12 @@ def _parts(text: str, in_url: bool) -> list[str]:
     return [f"redis://{part}" if in_url and not is_url(part) else part for part in parts]
 
 
-def _replica(text: str) -> Address:
+def _replica(text: str, tls: bool) -> Address:
     if not is_url(text):
         return _host_and_port(text)
     scheme, rest = _scheme(text)
-    if scheme != "redis":
-        raise _Invalid(f"replicas support only redis://, not {scheme}://")
+    if scheme != "redis" and not (tls and scheme == "rediss"):
+        raise _Invalid(f"expected host:port or redis://host:port, not {scheme}://")
     url = _url(scheme, rest, -1)
     if url.database or url.options or url.user or url.password:
         raise _Invalid("expected host:port, without a database or options")

@@ -13,6 +13,7 @@ import socket
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from http import HTTPStatus
 from typing import Any, NamedTuple
 from urllib.parse import unquote, urlsplit
@@ -32,7 +33,9 @@ from ..listening import binding
 from ..logging import lines_dropped
 from ..readiness import Readiness
 from ..sockets import Binding, Listener, is_ip_address
-from .rights import CHALLENGE, refusal
+from ..tls.certificates import Certificates
+from ..tls.stream import Stream
+from .rights import CHALLENGE, PUBLIC, refusal
 
 log = structlog.get_logger()
 
@@ -71,16 +74,20 @@ class Request(NamedTuple):
     authorization: bytes | None = None  # that header
 
 
-async def read_request(loop: asyncio.AbstractEventLoop, sock: socket.socket) -> Request:
+async def read_request(loop: asyncio.AbstractEventLoop, sock: socket.socket | Stream) -> Request:
     """Read up to the end of the headers. Raises BadRequest, OSError."""
-    head = b""
+    stream, head = _stream(loop, sock), b""
     while not _END.search(head, 0, HEAD_BYTES_MAX):
         if len(head) > HEAD_BYTES_MAX:
             raise BadRequest(431, f"the request is longer than {HEAD_BYTES_MAX} bytes")
-        if not (part := await loop.sock_recv(sock, HEAD_BYTES_MAX)):
+        if not (part := await stream.recv(HEAD_BYTES_MAX)):
             break
         head += part
     return parse_request(head)
+
+
+def _stream(loop: asyncio.AbstractEventLoop, sock: socket.socket | Stream) -> Stream:
+    return sock if isinstance(sock, Stream) else Stream(loop, sock)
 
 
 def parse_request(head: bytes) -> Request:
@@ -104,25 +111,26 @@ def parse_request(head: bytes) -> Request:
     raise BadRequest(400, "not a valid HTTP/1.1 request")
 
 
-async def send_snapshot(loop: asyncio.AbstractEventLoop, sock: socket.socket, directory: Directory) -> None:
+async def send_snapshot(loop: asyncio.AbstractEventLoop, sock: socket.socket | Stream, directory: Directory) -> None:
     """Send the whole reply. This keeps the disk busy at most half of the time. Raises OSError, TimeoutError.
 
     The file may be removed meanwhile: it lasts as long as it is open.
     """
+    stream = _stream(loop, sock)
     opened = await asyncio.to_thread(_open_newest, directory)
     if opened is None:
-        await loop.sock_sendall(sock, NONE)
+        await stream.sendall(NONE)
         return
     file, size = opened
     try:
         head = f"HTTP/1.1 200 OK\r\nContent-Type: application/octet-stream\r\nContent-Length: {size}\r\n"
-        await loop.sock_sendall(sock, f"{head}Connection: close\r\n\r\n".encode())
+        await stream.sendall(f"{head}Connection: close\r\n\r\n".encode())
         for offset in range(0, size, PART_BYTES):
             began = time.monotonic()
             part = await asyncio.to_thread(file.pread, PART_BYTES, offset)
             took = time.monotonic() - began
             async with asyncio.timeout(PART_S):
-                await loop.sock_sendall(sock, part)
+                await stream.sendall(part)
             await asyncio.sleep(took)
     finally:
         await asyncio.to_thread(file.close)
@@ -138,7 +146,12 @@ def _open_newest(directory: Directory) -> tuple[File, int] | None:
 class HttpServer(ABC):
     """The connections of an admin port. A subclass has the answers."""
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, address: tuple[str, int] | Binding) -> None:
+    def __init__(
+        self, loop: asyncio.AbstractEventLoop, address: tuple[str, int] | Binding,
+        certificates: Certificates | None = None,
+    ) -> None:
+        self._certificates = certificates
+        self._thread = ThreadPoolExecutor(1, "tls-admin")  # starts with the first handshake
         self._loop = loop
         self._address = address
         self._listener: Listener | None = None
@@ -167,29 +180,40 @@ class HttpServer(ABC):
             oldest = min(self._tasks, key=lambda task: self._tasks[task] in self._downloads)
             del self._tasks[oldest]
             oldest.cancel()
-        task = self._loop.create_task(self._serve(sock))
+        stream = Stream(self._loop, sock)
+        task = self._loop.create_task(self._serve(stream))
         self._tasks[task] = sock
-        task.add_done_callback(lambda done: self._forget(done, sock))
+        task.add_done_callback(lambda done: self._forget(done, stream))
 
-    def _forget(self, task: asyncio.Task[None], sock: socket.socket) -> None:
+    def _forget(self, task: asyncio.Task[None], stream: Stream) -> None:
         self._tasks.pop(task, None)
-        self._downloads.discard(sock)
-        sock.close()
+        self._downloads.discard(stream.sock)
+        stream.close()
 
-    async def _serve(self, sock: socket.socket) -> None:
+    async def _serve(self, stream: Stream) -> None:
         try:
             async with asyncio.timeout(REQUEST_S):
                 try:
-                    reply = self._reply(await read_request(self._loop, sock))
+                    reply = self._reply(await self._request(stream))
                 except BadRequest as error:
                     reply = response((error.status, f"{error}\n"))
                 if isinstance(reply, bytes):
-                    await self._loop.sock_sendall(sock, reply)
+                    await stream.sendall(reply)
                     return
-            self._downloads.add(sock)
-            await send_snapshot(self._loop, sock, reply)
+            self._downloads.add(stream.sock)
+            await send_snapshot(self._loop, stream, reply)
         except (OSError, TimeoutError):
             pass  # the client is gone, or sent nothing in time
+
+    async def _request(self, stream: Stream) -> Request:
+        # Health checks need no TLS: they have no password, and many probes can't show a certificate.
+        tls = self._certificates
+        if tls is not None and await stream.begins_with_tls():
+            await stream.secure(tls.contexts.clients, self._thread)
+        request = await read_request(self._loop, stream)
+        if tls is not None and stream.session is None and not tls.is_optional and request.path not in PUBLIC:
+            raise BadRequest(403, "this needs TLS: use https://")
+        return request
 
     @abstractmethod
     def _reply(self, request: Request) -> bytes | Directory:
@@ -202,7 +226,7 @@ class Admin(HttpServer):
     def __init__(
         self, replica: ReplicaDriver, cell: CellConfig, name: str, counters: Callable[[], dict[str, Any]],
         directory: Directory, readiness: Readiness | None = None, listen: Binding | None = None,
-        gate: Gate | None = None,
+        gate: Gate | None = None, certificates: Certificates | None = None,
     ) -> None:
         self.gate = gate or Gate(replica, cell.password)
         self.replica = replica
@@ -210,7 +234,7 @@ class Admin(HttpServer):
         self.directory = directory
         self.cell = cell
         self.me = cell.replica(name)
-        super().__init__(asyncio.get_running_loop(), listen or binding(cell, self.me, "admin"))
+        super().__init__(asyncio.get_running_loop(), listen or binding(cell, self.me, "admin"), certificates)
         self.readiness = readiness or Readiness(replica, cell)
         self._routes: dict[str, Callable[[], Answer]] = {
             "/status": lambda: (200, json.dumps(self.status())),

@@ -11,14 +11,18 @@ from threading import Thread
 
 from ..edge.interface import EdgeFailed
 from ..sockets import Binding
+from ..tls.certificates import Certificates
 from .http import ALIVE, LIVE, HttpServer, Request, response
 
 
 class Starting(HttpServer):
     """Says that the process is alive, and that all else is unavailable."""
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, address: tuple[str, int] | Binding, reason: str) -> None:
-        super().__init__(loop, address)
+    def __init__(
+        self, loop: asyncio.AbstractEventLoop, address: tuple[str, int] | Binding, reason: str,
+        certificates: Certificates | None = None,
+    ) -> None:
+        super().__init__(loop, address, certificates)
         self._reason = reason
 
     def _reply(self, request: Request) -> bytes:
@@ -27,13 +31,15 @@ class Starting(HttpServer):
 
 
 @contextmanager
-def answering_probes(address: tuple[str, int] | Binding, reason: str = "starting") -> Iterator[None]:
+def answering_probes(
+    address: tuple[str, int] | Binding, reason: str = "starting", certificates: Certificates | None = None
+) -> Iterator[None]:
     """Answer at this address in a thread, and free it afterwards.
 
     If the address can't be used or no thread can be started, do nothing: `Admin.start` reports what still matters.
     """
     loop, done = asyncio.SelectorEventLoop(), asyncio.Event()
-    server = Starting(loop, address, reason)
+    server = Starting(loop, address, reason, certificates)
 
     async def serve() -> None:
         with suppress(EdgeFailed):

@@ -22,6 +22,7 @@ from ..access.gate import Gate
 from ..config import CellConfig
 from ..logging import RateLimit
 from ..readiness import Readiness
+from ..tls.certificates import Certificates
 from .reply import LATER, CommandError, encode, encode_error
 from .settings import Settings
 
@@ -162,6 +163,7 @@ class Context:
         self.touch = touch
         self.cell = cell  # replaced, like `me`, when the members change
         self.roster: Roster | None = None  # the process sets it
+        self.certificates: Certificates | None = None  # with TLS
         self.me = cell.replica(name)
         self.settings = Settings(cell, self.me, replica)
         assert cell.password_file is None or cell.password, "a replica must have read its password"

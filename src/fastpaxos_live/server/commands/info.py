@@ -93,6 +93,7 @@ class View:
     levels: Levels = FIRST_LEVELS
     failover: tuple[str, str] = ("no-failover", "")  # its state, and why the last one failed
     assess: Callable[[], Assessment] | None = None  # that of the host
+    certificate_days: int | None = None
 
     @cached_property
     def assessment(self) -> Assessment:
@@ -250,6 +251,10 @@ server_section = Section(
     Field("process_id", lambda _: os.getpid(), AS_IN_REDIS),
     Field("run_id", lambda v: v.counters.run_id, AS_IN_REDIS),
     Field("tcp_port", lambda v: v.me.client.port, AS_IN_REDIS),
+    Field("tls", lambda v: "off" if v.cell.tls_dir is None else "optional" if v.cell.tls_optional else "required",
+          "Whether connections use [TLS](tls.md): `off`, `optional` or `required`."),
+    Field("tls_certificate_days_left", lambda v: v.certificate_days,
+          "Whole days until this replica's certificate or its CA expires; only with TLS."),
     Field("server_time_usec", lambda _: time.time_ns() // 1000, AS_IN_REDIS),
     Field("uptime_in_seconds", lambda v: v.uptime_s, AS_IN_REDIS),
     Field("uptime_in_days", lambda v: v.uptime_s // 86400, AS_IN_REDIS),

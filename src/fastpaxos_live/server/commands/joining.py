@@ -18,6 +18,8 @@ def fpl_member_cell(context: Context, client: Client, args: Args) -> object:
         shared["secret"] = str(cell.secret)  # most machines have it in the same place
     if cell.password_file is not None:
         shared["requirepass_file"] = str(cell.password_file)
+    if cell.tls_dir is not None:
+        shared.update(tls_dir=str(cell.tls_dir), tls_optional=cell.tls_optional, tls_auth_clients=cell.tls_auth_clients)
     return json.dumps({
         "settings": {
             "cell": shared, "limits": msgspec.to_builtins(cell.limits), "lease": msgspec.to_builtins(cell.lease)},

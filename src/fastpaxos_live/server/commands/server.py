@@ -52,6 +52,7 @@ def info(context: Context, client: Client, args: Args) -> object:
             status, counts, replica.drops(), context.cell, context.me, context.counters, context.saving,
             replica.checks(), replica.memory(), reason, replica.levels(),
             failover=(context.failover.state(), context.failover.error), assess=context.readiness.assess,
+            certificate_days=context.certificates.days_left if context.certificates else None,
         )  # fmt: skip
         return Verbatim(info_text(view, sections))
 

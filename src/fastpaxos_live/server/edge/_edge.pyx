@@ -14,14 +14,18 @@ import os
 import time
 from heapq import heappop, heappush
 
+from cpython.ref cimport Py_DECREF, Py_INCREF
+from libc.errno cimport ENOMEM, EPIPE, EPROTO
 from libc.stdint cimport uint8_t, uint32_t, uint64_t
-from libc.stdlib cimport calloc, free, realloc
+from libc.stdlib cimport calloc, free, malloc, realloc
 from libc.string cimport memcpy, memmove, memset
 
 from ..._core cimport *
 from ...disk.segments import encode_header, reserve_bytes
 from ...disk.storage import StorageError, log_damaged
 from ..files import allocates_safely
+from ..tls import native
+from ..tls.session import UNASKED_BYTES_MAX
 from .interface import GONE_S, LINGER_S, EdgeFailed, MetaWriter, limit_unsent, report
 
 include "../../generated/limits.pxi"
@@ -66,7 +70,9 @@ cdef extern from *:
         int size = 0;
         return ioctl(file, SIOCOUTQ, &size) ? 0 : size;
     }
+    static void set_errno(int error) { errno = error; }
     """
+    void set_errno(int) nogil
     uint64_t edge_boot_us() nogil
     uint64_t edge_wall_ms() nogil
     int edge_add(int, int, uint64_t, uint32_t) nogil
@@ -84,6 +90,8 @@ cdef extern from *:
     ssize_t send(int, const void *, size_t, int) nogil
     uint32_t EPOLLIN, EPOLLOUT, EPOLLRDHUP, EPOLLHUP, EPOLLERR
     int EPOLL_CLOEXEC, MSG_DONTWAIT, MSG_MORE, MSG_NOSIGNAL
+
+include "tls.pxi"
 
 cdef enum:
     EVENTS_MAX = 256           # from the kernel in one round
@@ -126,6 +134,7 @@ cdef class Edge:
     cdef int shortage
     cdef epoll_event events[EVENTS_MAX]
     cdef Profile profiled
+    cdef char records[TLS_BUFFER_BYTES]  # on their way to or from any socket
 
     def __cinit__(self):
         cdef int peer, channel
@@ -201,7 +210,7 @@ cdef class Edge:
         self.writer.headroom = size
         pthread_mutex_unlock(&self.writer.lock)
 
-    def adopt_client(self, sock, address):
+    def adopt_client(self, sock, address, session=None):
         cdef uint32_t conn
         cdef Socket *client
         if self._free:
@@ -211,8 +220,9 @@ cdef class Edge:
             self._grow_table(conn)
             self.conns_used += 1
         client = &self.conns[conn]
-        client.file = sock.detach()
-        client.readable = client.hung_up = client.watched = client.blocked = client.lingering = 0
+        client.file = -1
+        sock_open(client, sock, session)
+        client.watched = client.lingering = 0
         client.generation += 1
         self.clients += 1
         replica_client_open(self.state, conn)
@@ -224,15 +234,14 @@ cdef class Edge:
             edge_close_client(self, conn)
             self._report_closed()
 
-    def adopt_peer(self, sock, uint32_t peer, uint32_t channel):
+    def adopt_peer(self, sock, uint32_t peer, uint32_t channel, session=None):
         cdef Socket *link = &self.links[peer][channel]
         if link.file >= 0:
             replica_peer_close(self.state, peer, channel)
-            close(link.file)
+            close(sock_release(link))
         limit_unsent(sock, channel)
         self.peers = max(self.peers, <int>peer)   # a turn looks no further than the highest id that has connected
-        link.file = sock.detach()
-        link.readable = link.hung_up = link.blocked = 0
+        sock_open(link, sock, session)
         replica_peer_open(self.state, peer, channel)
         if edge_add(
             self.epoll, link.file, <uint64_t>TAG_PEER << 32 | peer * CHANNELS + channel,
@@ -324,12 +333,10 @@ cdef class Edge:
         cdef int peer, channel
         files = []
         for conn in range(self.conns_used):
-            files.append(self.conns[conn].file)
-            self.conns[conn].file = -1
+            files.append(sock_release(&self.conns[conn]))
         for peer in range(PEERS):
             for channel in range(CHANNELS):
-                files.append(self.links[peer][channel].file)
-                self.links[peer][channel].file = -1
+                files.append(sock_release(&self.links[peer][channel]))
         return [file for file in files if file >= 0]
 
     cdef void _close_sockets(self) noexcept:
@@ -337,13 +344,11 @@ cdef class Edge:
         cdef int peer, channel
         for conn in range(self.conns_used):
             if self.conns[conn].file >= 0:
-                close(self.conns[conn].file)
-                self.conns[conn].file = -1
+                close(sock_release(&self.conns[conn]))
         for peer in range(PEERS):
             for channel in range(CHANNELS):
                 if self.links[peer][channel].file >= 0:
-                    close(self.links[peer][channel].file)
-                    self.links[peer][channel].file = -1
+                    close(sock_release(&self.links[peer][channel]))
 
     cdef str _reason(self, int error):
         return f"{(<bytes>self.writer.failed).decode()} failed: {os.strerror(error)}"
@@ -643,7 +648,7 @@ cdef inline void edge_note(Socket *s, uint32_t events) noexcept nogil:
     if events & (EPOLLRDHUP | EPOLLHUP | EPOLLERR):
         s.hung_up = 1
     if events & EPOLLOUT:
-        s.blocked = 0
+        sock_writable(s)
 
 
 cdef bint edge_read_peers(Edge self) noexcept nogil:
@@ -667,7 +672,7 @@ cdef void edge_read_peer(Edge self, uint32_t peer, uint32_t channel) noexcept no
         space = log_space(self.log, peer, channel, RECV_BYTES, &room)
         room = min(room, <size_t>RECV_BYTES)
         profile_part_begins(&self.profiled)
-        size = recv(link.file, space, room, MSG_DONTWAIT)
+        size = sock_recv(link, space, room, self.records, TLS_BUFFER_BYTES)
         profile_part_ends(&self.profiled, PART_RECV)
         self.profiled.recv_calls += 1
         if size > 0:
@@ -678,11 +683,12 @@ cdef void edge_read_peer(Edge self, uint32_t peer, uint32_t channel) noexcept no
             if not log_fed(self.log, peer, channel, size):
                 edge_close_peer(self, peer, channel, True)
                 return
-            if <size_t>size < room:
+            if <size_t>size < room and not link.unread:
                 link.readable = link.hung_up
                 break
         elif size < 0 and errno == EAGAIN:
-            link.readable = 0
+            link.readable = link.unread or link.hung_up
+            break
         elif size == 0 or errno != EINTR:
             edge_close_peer(self, peer, channel, False)
             return
@@ -720,7 +726,7 @@ cdef void edge_send_peer(Edge self, uint32_t peer, uint32_t channel) noexcept no
     cdef int more
     while size:
         more = MSG_MORE if size < log_output_bytes(self.log, peer, channel) else 0   # or a header alone wakes the peer
-        sent = send(link.file, data, size, MSG_DONTWAIT | MSG_NOSIGNAL | more)
+        sent = sock_send(link, data, size, more, self.records)
         self.profiled.send_calls += 1
         if sent >= 0:
             self.profiled.send_bytes += sent
@@ -736,8 +742,7 @@ cdef void edge_send_peer(Edge self, uint32_t peer, uint32_t channel) noexcept no
 
 cdef void edge_close_peer(Edge self, uint32_t peer, uint32_t channel, bint refused) noexcept nogil:
     replica_peer_close(self.state, peer, channel)
-    close(self.links[peer][channel].file)
-    self.links[peer][channel].file = -1
+    close(sock_release(&self.links[peer][channel]))
     with gil:
         self._lost.append((peer, channel, refused))
 

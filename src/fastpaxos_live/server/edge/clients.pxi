@@ -13,9 +13,12 @@ cdef enum:  # the queues
     TO_SEND
     QUEUES
 
+cdef struct Tls
+
 cdef struct Socket:
     int file                # -1: none
     uint8_t readable        # there may be bytes to read
+    uint8_t unread          # with TLS: a short read has left some of them
     uint8_t hung_up         # the other side sends no more: read up to the end
     uint8_t watched         # hung up, and a Python timer runs
     uint8_t blocked         # the kernel's buffer is full: wait for EPOLLOUT
@@ -25,6 +28,7 @@ cdef struct Socket:
     uint32_t next[QUEUES]   # the next one in that queue
     uint32_t generation     # distinguishes successive connections with this number
     uint64_t sent           # bytes so far
+    Tls *tls                # NULL: a plain connection
 
 cdef struct Queue:
     uint32_t head  # `NOBODY`: the queue is empty

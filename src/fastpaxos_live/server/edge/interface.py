@@ -12,6 +12,7 @@ from ..._api import MemoryFault, ReplicaDriver, SnapshotFrame
 from ...disk.files import EXHAUSTED
 from ...host.exits import Fatal
 from ...spec.limits import BULK_WAITING_BYTES
+from ..tls.session import Session
 
 # The module that drives each core. The plain edge can drive both, but that has no advantage.
 EDGES = {"cython": "._edge", "python": ".plain"}
@@ -64,10 +65,10 @@ class Edge(Protocol):
     def keep_free(self, size: int) -> None:
         """Count the disk as full if the next log file would leave less than `size` bytes free."""
 
-    def adopt_client(self, sock: socket, address: str) -> None:
-        """Serve this connection; the edge owns the socket from now on."""
+    def adopt_client(self, sock: socket, address: str, session: Session | None = None) -> None:
+        """Serve this connection; the edge owns the socket, and its TLS session, from now on."""
 
-    def adopt_peer(self, sock: socket, peer: int, channel: int) -> None:
+    def adopt_peer(self, sock: socket, peer: int, channel: int, session: Session | None = None) -> None:
         """Serve a peer after the handshake; close an older connection of the same channel without notice."""
 
     def drop_peer(self, peer: int, channel: int) -> None:

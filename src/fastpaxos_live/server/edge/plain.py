@@ -28,6 +28,7 @@ from ..config import FsyncPolicy
 from ..files import allocates_safely
 from ..linger import CLOSE_S, POLL_S
 from ..sockets import error_text
+from ..tls.session import Session
 from . import interface
 from .interface import GONE_S, LINGER_S, RETRY_S, EdgeFailed, Hooks, boot_us, limit_unsent, report, wall_ms
 
@@ -82,16 +83,16 @@ class Edge:
     def keep_free(self, size: int) -> None:
         self._storage.headroom = size
 
-    def adopt_client(self, sock: socket, address: str) -> None:
+    def adopt_client(self, sock: socket, address: str, session: Session | None = None) -> None:
         conn = heappop(self._free) if self._free else self.clients
         self.clients += 1
         client = self._connections[conn] = Client(self, conn)
         self.touch()
         self.replica.open_client(conn)
         self.hooks.on_open(conn, address)
-        self._connect(client, sock)
+        self._connect(client, sock, session)
 
-    def adopt_peer(self, sock: socket, peer: int, channel: int) -> None:
+    def adopt_peer(self, sock: socket, peer: int, channel: int, session: Session | None = None) -> None:
         old = self._links.pop((peer, channel), None)
         self.touch()
         if old is not None:
@@ -100,7 +101,7 @@ class Edge:
         link = self._links[peer, channel] = Peer(self, peer, channel)
         self.replica.open_peer(peer, channel)
         limit_unsent(sock, channel)
-        self._connect(link, sock)
+        self._connect(link, sock, session)
 
     def drop_peer(self, peer: int, channel: int) -> None:
         if (link := self._links.get((peer, channel))) is not None:
@@ -177,7 +178,9 @@ class Edge:
             self.replica.close_peer(link.peer, link.channel)
             self.hooks.on_peer_lost(link.peer, link.channel, link.refused)
 
-    def _connect(self, protocol: "Connection", sock: socket) -> None:
+    def _connect(self, protocol: "Connection", sock: socket, session: Session | None) -> None:
+        protocol.session = session
+
         async def connect() -> None:
             try:
                 await self.loop.connect_accepted_socket(lambda: protocol, sock)
@@ -248,12 +251,48 @@ class Connection(asyncio.Protocol, ABC):
         self.edge = edge
         self.task: asyncio.Task[None] | None = None
         self.transport: Any = None
+        self.session: Session | None = None
+        self.is_fresh = True  # the session may have data that came with the end of the handshake
         self.blocked = True
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = transport
         self.transport.set_write_buffer_limits(high=self.limit)
         self.resume_writing()
+        if self.session is not None:
+            self.edge.loop.call_soon(self.data_received, b"")
+
+    @guarded
+    def data_received(self, data: bytes) -> None:
+        if self.session is None:
+            self.take(data)
+            return
+        parts, part, self.is_fresh = [], None, False
+        try:
+            self.session.feed(data)
+            while not self.transport.is_closing() and (part := self.session.read()):
+                parts.append(part)
+        except OSError:
+            self.transport.abort()
+            return
+        if parts:
+            self.take(b"".join(parts))
+        if part is not None and not self.eof_received():
+            self.transport.abort()
+
+    @abstractmethod
+    def take(self, data: bytes) -> None:
+        """Feed received data to the replica."""
+
+    def write(self, data: bytes) -> int:
+        """Send data, and return its size on the wire."""
+        try:
+            data = data if self.session is None else self.session.encrypt(data)
+        except OSError:
+            self.transport.abort()
+            return 0
+        self.transport.write(data)
+        return len(data)
 
     def pause_writing(self) -> None:
         self.blocked = True
@@ -295,8 +334,7 @@ class Client(Connection):
         self.file = transport.get_extra_info("socket").fileno()
         super().connection_made(transport)
 
-    @guarded
-    def data_received(self, data: bytes) -> None:
+    def take(self, data: bytes) -> None:
         if not self.edge.halted and not self.closing:
             self.edge.touch()
             self.edge.replica.feed_client(self.conn, data)
@@ -304,6 +342,8 @@ class Client(Connection):
 
     @guarded
     def eof_received(self) -> bool:
+        if self.session is not None and self.is_fresh:
+            self.data_received(b"")
         if not self.edge.halted and not self.closing:
             self.edge.touch()
             self.edge.replica.end_client(self.conn)
@@ -350,8 +390,7 @@ class Client(Connection):
         # Even a full transport takes the last output, whose time limit starts now. All other output is taken in parts,
         # since the replica counts only the bytes that it still has.
         while (ends or not self.blocked) and (data := replica.drain_client(self.conn, CLIENT_BUFFER_BYTES)):
-            self.transport.write(data)
-            self._written += len(data)
+            self._written += self.write(data)
         if ends:
             self._close()
         else:
@@ -360,6 +399,8 @@ class Client(Connection):
     def _close(self) -> None:
         self.closing = True
         self.edge.watch.add(self)
+        if self.session is not None and not self.transport.is_closing():
+            self.transport.write(self.session.goodbye())
         self.transport.close()
         if self.transport.get_write_buffer_size():
             self.edge.loop.call_later(LINGER_S, self.transport.abort)
@@ -421,8 +462,7 @@ class Peer(Connection):
         self.limit = PEER_BUFFER_BYTES[channel]
         self.refused = False
 
-    @guarded
-    def data_received(self, data: bytes) -> None:
+    def take(self, data: bytes) -> None:
         if self.edge.halted or self.edge._links.get((self.peer, self.channel)) is not self:
             return
         self.edge.touch()
@@ -441,7 +481,7 @@ class Peer(Connection):
 
     def drain(self) -> None:
         if not self.blocked and (data := self.edge.replica.drain_peer(self.peer, self.channel)):
-            self.transport.write(data)
+            self.write(data)
 
 
 class Disk:

@@ -53,7 +53,7 @@ cdef void edge_read_client(Edge self, uint32_t conn) noexcept nogil:
         space = replica_client_space(self.state, conn, &room)
         room = min(room, <size_t>RECV_BYTES)
         profile_part_begins(&self.profiled)
-        size = recv(client.file, space, room, MSG_DONTWAIT)
+        size = sock_recv(client, space, room, self.records, TLS_CLIENT_RECV_BYTES)
         profile_part_ends(&self.profiled, PART_RECV)
         self.profiled.recv_calls += 1
         if size > 0:
@@ -64,12 +64,13 @@ cdef void edge_read_client(Edge self, uint32_t conn) noexcept nogil:
             if <size_t>size < room:
                 # The kernel has no more bytes, and will report new ones. Or only the end is left: that is for the next
                 # round, after the requests before it are answered.
-                client.readable = client.hung_up
+                client.readable = client.hung_up | client.unread
                 break
         elif size == 0:
             replica_client_end(self.state, conn)
         elif errno == EAGAIN:
-            client.readable = 0
+            client.readable = client.hung_up | client.unread
+            break
         elif errno != EINTR:
             edge_close_client(self, conn)
             return
@@ -106,11 +107,10 @@ cdef size_t edge_send_client(Edge self, uint32_t conn) noexcept nogil:
         size = replica_client_output(self.state, conn, &data)
         if not size:
             break
-        sent = send(client.file, data, min(size, <size_t>CLIENT_SEND_BYTES), MSG_DONTWAIT | MSG_NOSIGNAL | more)
+        sent = sock_send(client, data, min(size, <size_t>CLIENT_SEND_BYTES), more, self.records)
         self.profiled.send_calls += 1
         if sent >= 0:
             self.profiled.send_bytes += sent
-            client.sent += sent
             client.pipelined = 0
             total += sent
             replica_client_sent(self.state, conn, sent)
@@ -133,7 +133,6 @@ cdef size_t edge_send_client(Edge self, uint32_t conn) noexcept nogil:
 
 cdef void edge_close_client(Edge self, uint32_t conn) noexcept nogil:
     replica_client_close(self.state, conn)
-    close(self.conns[conn].file)
-    self.conns[conn].file = -1
+    close(sock_release(&self.conns[conn]))
     with gil:
         self._gone.append(conn)

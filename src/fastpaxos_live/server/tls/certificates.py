@@ -1,0 +1,136 @@
+"""A replica's certificate, key and CA: read and tried out at the start, and again after SIGHUP."""
+
+import os
+import ssl
+import time
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import structlog
+
+from ...text import InputError
+from ...text.tls import CA, REPLICA_URI, no_passphrase, replica_files, tls_reason
+from ..access.secret import read_private
+from ..config import CellConfig
+from .session import Session
+
+log = structlog.get_logger()
+
+SETTING = "[cell] tls_dir"
+DAY_S = 86_400
+WARNING_DAYS = 30
+FLIGHTS_MAX = 4  # of each side in a handshake
+
+
+class Contexts(NamedTuple):
+    """What one reading of the files gives."""
+
+    clients: ssl.SSLContext  # also of the admin port
+    called: ssl.SSLContext  # by a peer
+    calling: ssl.SSLContext
+    expires_at: float  # the certificate, or its CA if that is earlier; in seconds since 1970
+
+
+class Certificates:
+    """The contexts for new connections. Those that are open keep theirs."""
+
+    def __init__(self, cell: CellConfig, name: str) -> None:
+        """Read the files. Raises InputError."""
+        assert cell.tls_dir is not None
+        self.is_optional = cell.tls_optional
+        self._directory, self._name, self._auth_clients = cell.tls_dir, name, cell.tls_auth_clients
+        self._host = cell.replica(name).client.host
+        self.contexts = self._read()
+
+    @property
+    def days_left(self) -> int:
+        """Whole days until the certificate or its CA expires; negative afterwards."""
+        return int((self.contexts.expires_at - time.time()) // DAY_S)
+
+    def reload(self) -> None:
+        """Read the files again, and log the outcome. This blocks."""
+        try:
+            self.contexts = self._read()
+        except InputError as error:
+            log.error("certificates not reloaded, the old ones stay", reason=str(error))
+        else:
+            log.info("certificates reloaded", days_left=self.days_left)
+
+    def warn(self) -> None:
+        """Log what an operator should not leave as it is."""
+        if self.is_optional:
+            log.warning("[cell] tls_optional is set: clients and peers may still connect without TLS")
+        if self.days_left < WARNING_DAYS:
+            log.warning("the certificate or its CA expires: renew it, and send SIGHUP", days_left=self.days_left)
+
+    def _read(self) -> Contexts:
+        # A handshake with itself finds all that a peer would object to.
+        certificate, key = replica_files(self._directory, self._name)
+        if not os.path.exists(certificate) and os.access(self._directory, os.X_OK):
+            raise InputError(f"{SETTING}: {certificate} is missing: `fastpaxos-live cert` issues it")
+        read_private(key, SETTING, "key", 0)
+        clients = self._context(ssl.PROTOCOL_TLS_SERVER, certificate, key, verifies=self._auth_clients)
+        called = self._context(ssl.PROTOCOL_TLS_SERVER, certificate, key)
+        calling = self._context(ssl.PROTOCOL_TLS_CLIENT, certificate, key)
+        try:
+            session = _meet(calling, called)
+        except ssl.SSLError as error:
+            raise InputError(f"{SETTING}: {certificate} with {CA}: {tls_reason(error)}") from None
+        if self._name not in replica_names(session):
+            raise InputError(
+                f"{SETTING}: {certificate} is not for {self._name}: it has no name {REPLICA_URI}{self._name}")
+        calling.check_hostname = True
+        try:
+            _meet(calling, called, self._host)
+        except (ssl.SSLError, ValueError):
+            log.warning("the certificate lacks the host to which clients connect", host=self._host)
+        calling.check_hostname = False  # a peer is known by its name, wherever it is
+        own: Any = session.state.getpeercert()
+        authorities: Any = calling.get_ca_certs()
+        issuers = [_end_of(each) for each in authorities if each["subject"] == own["issuer"]]
+        return Contexts(clients, called, calling, min(_end_of(own), max(issuers, default=_end_of(own))))
+
+    def _context(self, side: Any, certificate: Path, key: Path, verifies: bool = True) -> ssl.SSLContext:
+        context = ssl.SSLContext(side)
+        context.minimum_version = ssl.TLSVersion.TLSv1_2
+        context.options |= ssl.OP_NO_RENEGOTIATION | ssl.OP_NO_TICKET
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_REQUIRED if verifies else ssl.CERT_NONE
+        if side == ssl.PROTOCOL_TLS_SERVER:
+            context.num_tickets = 0
+        files: object = self._directory / CA
+        try:
+            context.load_verify_locations(self._directory / CA)
+            files = f"{certificate} with {key.name}"
+            context.load_cert_chain(certificate, key, no_passphrase)
+        except OSError as error:
+            raise InputError(f"{SETTING}: {files}: {tls_reason(error)}") from None
+        return context
+
+
+def certificates_of(cell: CellConfig, name: str) -> Certificates | None:
+    """Return a replica's certificates, or None if the cell has no TLS. Raises InputError."""
+    return None if cell.tls_dir is None else Certificates(cell, name)
+
+
+def replica_names(session: Session) -> list[str]:
+    """Return the replicas that the other side's verified certificate names; none for that of a client."""
+    names: Any = ()
+    with suppress(ValueError):  # Python can't decode the certificate
+        names = (session.state.getpeercert() or {}).get("subjectAltName", ())
+    return [uri.removeprefix(REPLICA_URI) for kind, uri in names if kind == "URI" and uri.startswith(REPLICA_URI)]
+
+
+def _end_of(certificate: dict[str, Any]) -> float:
+    return ssl.cert_time_to_seconds(certificate["notAfter"])
+
+
+def _meet(calling: ssl.SSLContext, called: ssl.SSLContext, host: str | None = None) -> Session:
+    # Returns the caller's side of a handshake in memory.
+    caller, answerer = Session(calling, host), Session(called)
+    for _ in range(FLIGHTS_MAX):
+        for one, other in ((caller, answerer), (answerer, caller)):
+            one.shake()
+            other.feed(one.drain())
+    return caller
