@@ -352,8 +352,9 @@ RENAMED: dict[str, dict[str, object]] = {
     "server.command_table": {"NO_KEYS": (0, 0, 0), "ONE_KEY": (1, 1, 1), "ALL_KEYS": (1, -1, 1), "PAIRS": (1, -1, 2)},
     "server.commands": {
         "glob": "_former:glob", "lookup": "_former:lookup", "key_specification": "_former:key_specification",
+        "check_user": "_former:check_user",
     },
-    "server.commands.connection": {"unwanted": "clients_to_kill"},
+    "server.commands.connection": {"unwanted": "clients_to_kill", "check_user": "_former:check_user"},
     "server.commands.context": {
         "LOOK_S": "POLL_S", "LOOKS_MAX": "POLLS_MAX", "Context.tell_core": "update_core",
         "Context.cluster": "_former:cluster",

@@ -30,6 +30,8 @@ from .reference.commands.request import READ, REPLY, WRITE, Encoded, Refused, Re
 from .reference.store.store import Store
 from .server.commands import cluster as clusters
 from .server.commands import info, introspection
+from .server.commands.access import WRONG_PASSWORD
+from .server.commands.reply import CommandError
 from .server.config import CellConfig
 from .server.files import truncate_unused
 from .spec import commands, errors
@@ -114,6 +116,12 @@ def _context(directory: Directory) -> Context:
 
 
 # --- the server's commands
+
+def check_user(user: bytes) -> None:
+    """Accept only the user "default". Raises CommandError."""
+    if user != b"default":
+        raise CommandError(WRONG_PASSWORD)
+
 
 STATUSES = {code: HTTPStatus(code).phrase for code in (200, 400, 404, 405, 431, 500, 503)}
 cluster = property(lambda context: clusters.Cluster(context.cell, context.me))
