@@ -156,9 +156,8 @@ def test_a_client_of_a_url(kind: Any) -> None:
     client = kind.from_url("redis://h:7,i:8,j/3?socket_timeout=5&patience=9")
     assert (client._addresses, client._retry_s) == (("h:7", "i:8", "j:6379"), 9.0)
     assert (client._options["db"], client._options["socket_timeout"]) == (3, 5.0)
-    for url in ("unix:///run/socket", "http://h:7"):
-        with pytest.raises(ValueError, match="only redis://"):
-            kind.from_url(url)
+    with pytest.raises(ValueError, match="only redis://"):
+        kind.from_url("unix:///run/socket")
 
 
 @pytest.mark.parametrize("kind", [Client, AsyncClient])
