@@ -55,7 +55,7 @@ class Trust:
             return own if certificate is None else cls(own.ca, certificate, key)
         if ca is None and certificate is not None:
             raise InputError(f"{CERT_FILE} is set, and {CA_FILE} is not")
-        return ca and cls(ca, certificate, key)
+        return cls(ca, certificate, key) if ca else None
 
     @classmethod
     def of_replica(cls, directory: Path, name: str) -> "Trust":

@@ -293,7 +293,7 @@ class Supervisor:
         self.is_new = is_new  # then it is ready only with the highest level, which its first master proposes
         password = read_password(cell)
         login = Login(password=password) if password or is_new else Login.of_environment()
-        trust = cell.tls_dir and Trust.of_replica(cell.tls_dir, cell.replicas[0].name)
+        trust = Trust.of_replica(cell.tls_dir, cell.replicas[0].name) if cell.tls_dir else None
         self.asker = Asker(ASK_TIMEOUT_S, replace(login, trust=trust))
         self.children = [Child(cell.path, replica.name, directory, core) for replica in cell.replicas]
         self.follow()

@@ -80,7 +80,7 @@ class Links:
         the session.
         """
         self._loop = loop
-        self._tls = certificates and PeerHandshakes(certificates)
+        self._tls = PeerHandshakes(certificates) if certificates else None
         self._greeter = greeter
         self._own = own
         self._roster = roster

@@ -220,7 +220,7 @@ class Process:
         self.me = me
         self._listening = listening
         self._certificates = certificates
-        self._handshakes = certificates and ClientHandshakes(self.loop, certificates, self._on_client)
+        self._handshakes = ClientHandshakes(self.loop, certificates, self._on_client) if certificates else None
         self.runtime = runtime
         self.host = host
         self.lease_us = config.lease.replica_ms * 1000
