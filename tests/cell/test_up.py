@@ -107,6 +107,7 @@ def test_up_serves_stops_and_continues(start: Any, core: str, how: signal.Signal
     port = ports_of_up()
     up = start(port, "--core", core)
     assert up.wait_ready() == f"ready: {HOST}:{port},{HOST}:{port + 1},{HOST}:{port + 2}"
+    assert {f"page: http://{HOST}:{port + 2000 + offset}/\n" for offset in range(3)} & {*up.lines}
     for offset in range(3):
         with connect(port + offset) as client:
             assert client.set(f"key{offset}", offset)

@@ -17,6 +17,7 @@ from tests.kit import ROOT
 from fastpaxos_live.check.scopes import SCOPES
 from fastpaxos_live.cli.application import application
 from fastpaxos_live.server import config
+from fastpaxos_live.server.admin.metrics import HISTOGRAMS, STAGES, UP
 from fastpaxos_live.server.commands.info import SECTIONS
 from fastpaxos_live.sim.runs.plans import PLANS
 from fastpaxos_live.smc.compile import compile_files
@@ -102,15 +103,24 @@ def settings() -> str:
 
 
 def info() -> str:
-    """Return the fields of INFO; those of a section with the same description share a row."""
+    """Return the fields of INFO; those of a section with the same description and metrics share a row."""
     rows = []
     for title, section in SECTIONS.items():
-        names: dict[str, list[str]] = {}
+        names: dict[tuple[str, str], list[str]] = {}
         for field in section.fields:
             former = f" (also `{field.alias}`)" if field.alias else ""
-            names.setdefault(field.description, []).append(f"`{field.name}`{former}")
-        rows += [("" if at else title, ", ".join(names[text]), text) for at, text in enumerate(names)]
-    return table(("section", "field", "meaning"), rows)
+            exported = [field.metric, *(f"{each.name}{{{','.join(each.labels)}}}" for each in field.series)]
+            texts = field.description, ", ".join(f"`{name}`" for name in exported if name)
+            names.setdefault(texts, []).append(f"`{field.name}`{former}")
+        rows += [("" if at else title, ", ".join(names[texts]), *texts) for at, texts in enumerate(names)]
+    return table(("section", "field", "meaning", "[metric](monitoring.md#metrics)"), rows)
+
+
+def metrics() -> str:
+    """Return the metrics that are not in INFO."""
+    rows = [(f"`{each.name}`", "histogram", each.description) for each in HISTOGRAMS]
+    rows += [(f"`{name}`", kind, text) for (name, text), kind in ((STAGES, "counter"), (UP, "gauge"))]
+    return table(("metric", "type", "meaning"), rows)
 
 
 def drops() -> str:
@@ -165,7 +175,7 @@ def plans() -> str:
 
 MAKERS: dict[str, Callable[..., str]] = {
     make.__name__: make
-    for make in (commands, cli, settings, info, drops, levels, frames, layouts, connection, scopes, plans)
+    for make in (commands, cli, settings, info, metrics, drops, levels, frames, layouts, connection, scopes, plans)
 }
 
 

@@ -297,6 +297,9 @@ STATUS: Status = {
     "state_sum": 99,
     "operations": 5,
     "reads": 6,
+    "follower_reads": 0,
+    "sub_lease_us_left": 0,
+    "holders": [],
     "clients": 1,
     "log_position": 4096,
     "log_begins": 12,
@@ -365,6 +368,7 @@ def test_info_of_the_master() -> None:
     assert (fields["lease_held"], fields["lease_ms_left"]) == ("1", "400")
     assert fields["slave0"] == "ip=127.0.0.1,port=7003,state=online,offset=4,lag=1"
     assert fields["connected_slaves"] == "1" and "slave1" not in fields, "a silent follower is omitted"
+    assert fields["follower_lag"] == "r2=2,r3=0"
     assert fields["db0"] == "keys=3,expires=1,avg_ttl=0"
     assert (fields["keyspace_hits"], fields["instantaneous_ops_per_sec"]) == ("3", "4")
     assert fields["errorstat_ERR"] == "count=2"

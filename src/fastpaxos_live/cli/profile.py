@@ -17,6 +17,7 @@ import typer
 from rich.table import Table
 
 from ..server.admin.profile import difference
+from ..server.edge.stages import DOES
 from ..text import Address, escape, parse_address
 from .choices import seconds_option
 from .errors import CommandFailed
@@ -24,20 +25,6 @@ from .query import Asker, fetch, members_of
 from .status import DEFAULT, report
 from .terminal import output
 
-DOES = {  # what the loop does in each stage of a round, and in the parts of stages
-    "idle": "waits for events",
-    "sort": "takes events; applies what the disk has just made durable",
-    "peers": "reads from replicas, applies chosen writes",
-    "clients": "reads and parses requests, executes reads",
-    "calls": "answers commands in Python, such as INFO",
-    "turn": "runs timers, closes and proposes a batch",
-    "disk": "hands log records to the writer thread",
-    "send_peers": "sends to replicas",
-    "send_clients": "sends replies",
-    "outside": "runs or waits in Python: snapshots, admin port",
-    "recv": "of that: receiving from sockets",
-    "apply": "of that: changing the store",
-}
 MEASURES = {  # histograms of the edge, with labels for people
     "durable_us": "disk wait, us: write submitted -> durable",
     "chosen_us": "commit wait, us: batch proposed -> on a majority",

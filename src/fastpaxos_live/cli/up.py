@@ -344,6 +344,8 @@ class Supervisor:
                 self.print_changes(result)
         self.ready = True
         clients = ",".join(str(replica.client) for replica in self.cell.replicas)
+        shown = next((each for each in self.cell.replicas if each.name == result["master"]), self.cell.replicas[0])
+        self.print_line(f"page: {scheme}://{shown.admin}/")
         self.print_line(f"ready: {clients}")
         with self.screen() as screen:
             while not self.signals.wait(self.pause(REFRESH_S)):

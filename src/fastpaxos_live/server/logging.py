@@ -22,6 +22,7 @@ from typing import Any
 import structlog
 
 from .._api import COMPLAINTS, ReplicaDriver
+from .events import keep_event
 from .json_lines import JsonLines, json_line, stderr_as_json, timestamp
 
 log = structlog.get_logger()
@@ -179,6 +180,7 @@ def configure_logging(level: str = "info", log_format: str = "text", names: Sequ
             structlog.processors.TimeStamper(fmt="iso"),
             structlog.processors.format_exc_info,
             with_names,
+            keep_event,
             render,
         ],
         logger_factory=structlog.stdlib.LoggerFactory(),

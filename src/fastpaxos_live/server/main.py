@@ -38,6 +38,7 @@ from .admin.http import Admin
 from .admin.starting import answering_probes
 from .changes import Changes
 from .commands.dispatch import Commands
+from .commands.info import view_of
 from .config import CellConfig, ReplicaConfig, cell_terms, replica_config
 from .edge.interface import Hooks, load_edge
 from .environment import misspelled_variables
@@ -238,7 +239,7 @@ class Process:
         self.commands.context.user_changes = UserChanges(gate, Loopback(self._on_own), self.loop.call_later)
         self.admin = Admin(
             replica, config, me.name, lambda: self.edge.profile(), host.data_dir.directory, self.readiness,
-            listening.bindings["admin"], gate, certificates)
+            listening.bindings["admin"], gate, certificates, partial(view_of, self.commands.context))
         self.monitors = (
             RowLog(self.loop, replica), SlowDisk(self.loop, replica, config.lease.replica_ms),
             FullMemory(self.loop, replica))

@@ -82,6 +82,7 @@ def test_the_wheel_has_no_code_of_tests(built: Path) -> None:
     assert sorted(name for name in names if re.search(r"\.(pyx|pxd|pxi|c|h)$", name)) == C_FILES
     assert sum(name.endswith(".so") for name in names) == 5  # core, edge, model check, and two of the benchmarks
     assert {"fastpaxos_live/py.typed", "fastpaxos_live/reference/replica/state.py"} <= set(names)
+    assert {f"fastpaxos_live/server/admin/page.{suffix}" for suffix in ("html", "css", "js")} <= set(names)
 
 
 def test_what_a_registry_shows(built: Path) -> None:

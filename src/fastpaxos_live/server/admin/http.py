@@ -1,4 +1,4 @@
-"""Admin HTTP of one replica: /status and /profile for tools, /livez, /readyz and /healthz for probes, and /snapshot.
+"""Admin HTTP of one replica: the page, /metrics, /status and /profile for tools, the health checks, and /snapshot.
 
 A connection carries one request, which must arrive within REQUEST_S. At most CONNECTIONS_MAX connections are open at a
 time; one more closes the oldest, downloads last. So a client that opens connections and sends nothing can't block
@@ -12,7 +12,7 @@ import re
 import socket
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from http import HTTPStatus
 from typing import Any, NamedTuple
@@ -26,7 +26,7 @@ from ..._api import ReplicaDriver
 from ...disk.files import Directory, File
 from ...disk.snapshots import snapshot_name, snapshots
 from ..access.gate import Gate
-from ..commands.info import ALIASES, STANDINGS, assessment_of, state_checksum
+from ..commands.info import ALIASES, STANDINGS, View, assessment_of, state_checksum
 from ..config import CellConfig
 from ..edge.interface import EdgeFailed
 from ..listening import binding
@@ -35,6 +35,7 @@ from ..readiness import Readiness
 from ..sockets import Binding, Listener, is_ip_address
 from ..tls.certificates import Certificates
 from ..tls.stream import Stream
+from . import metrics, page
 from .rights import CHALLENGE, PUBLIC, refusal
 
 log = structlog.get_logger()
@@ -51,10 +52,16 @@ CONNECTIONS_MAX = 32
 REQUEST_S = 5.0  # from the connection to the end of the reply
 DOWNLOAD = "/snapshot"
 LIVE = "/livez"
+METRICS = "/metrics"
+PAGE = "/page"
+PATHS = "/page, /page.json, /metrics, /status, /profile, /livez, /readyz, /healthz and /snapshot"
+# Browsers list this type when they open an address. Some libraries accept text/html by default, also in health checks.
+OF_BROWSERS = b"application/xhtml+xml"
 METHODS = ("GET", "HEAD", "OPTIONS")  # HAProxy checks with OPTIONS, so that has the status of GET
 
 Answer = tuple[int, str]  # status and text; JSON if it begins with a brace
 ALIVE: Answer = 200, "ok\n"  # always: a replica ends by itself whenever a restart helps, and a hung one can't answer
+FAILED: Answer = 500, "internal error\n"
 
 
 class BadRequest(Exception):
@@ -69,7 +76,7 @@ class Request(NamedTuple):
     """The parts of a request that its answer depends on."""
 
     method: str
-    path: str  # decoded, without the query
+    path: str  # decoded, without the query; a browser's `/` is PAGE
     authorities: list[str]  # "host:port" or "host", from the Host header and from an absolute target
     authorization: bytes | None = None  # that header
 
@@ -104,7 +111,10 @@ def parse_request(head: bytes) -> Request:
             if not path.startswith("/"):
                 url = urlsplit(path)
                 path, authorities = url.path or "/", [*authorities, url.netloc]
-            authorization = dict(event.headers).get(b"authorization")
+            headers = dict(event.headers)
+            if path == "/" and OF_BROWSERS in headers.get(b"accept", b""):
+                path = PAGE
+            authorization = headers.get(b"authorization")
             return Request(event.method.decode(), unquote(path), [each for each in authorities if each], authorization)
     except (h11.RemoteProtocolError, ValueError):
         pass
@@ -197,6 +207,8 @@ class HttpServer(ABC):
                     reply = self._reply(await self._request(stream))
                 except BadRequest as error:
                     reply = response((error.status, f"{error}\n"))
+                if isinstance(reply, Awaitable):
+                    reply = await reply
                 if isinstance(reply, bytes):
                     await stream.sendall(reply)
                     return
@@ -216,7 +228,7 @@ class HttpServer(ABC):
         return request
 
     @abstractmethod
-    def _reply(self, request: Request) -> bytes | Directory:
+    def _reply(self, request: Request) -> bytes | Awaitable[bytes] | Directory:
         """Return the whole response, or the directory whose snapshot the client gets."""
 
 
@@ -226,8 +238,10 @@ class Admin(HttpServer):
     def __init__(
         self, replica: ReplicaDriver, cell: CellConfig, name: str, counters: Callable[[], dict[str, Any]],
         directory: Directory, readiness: Readiness | None = None, listen: Binding | None = None,
-        gate: Gate | None = None, certificates: Certificates | None = None,
+        gate: Gate | None = None, certificates: Certificates | None = None, view: Callable[[], View] | None = None,
     ) -> None:
+        """Without `view`, which takes the readings for INFO, there are no metrics and no page."""
+        self._view = view
         self.gate = gate or Gate(replica, cell.password)
         self.replica = replica
         self.counters = counters
@@ -244,14 +258,20 @@ class Admin(HttpServer):
             "/healthz": self.health,
             "/": self.health,  # load balancers ask for it by default
         }
+        if view is not None:
+            self._routes["/page.json"] = lambda: (200, page.readings(view(), self.status(), self.profile()))
         self._began = time.monotonic()
 
-    def _reply(self, request: Request) -> bytes | Directory:
+    def _reply(self, request: Request) -> bytes | Awaitable[bytes] | Directory:
         allowed = ("GET",) if request.path == DOWNLOAD else METHODS
         if request.method not in allowed:
             answer = 405, f"expected {' or '.join(allowed)}\n"
         elif refused := refusal(self.gate, request.path, request.authorization):
             answer = refused
+        elif request.path == METRICS and self._view is not None:
+            return self._metrics(self._view, with_body=request.method != "HEAD")
+        elif request.path == PAGE and self._view is not None:
+            return response((200, page.HTML), allowed, request.method != "HEAD", "text/html", page.HEADERS)
         elif request.path != DOWNLOAD:
             answer = self._answer(request.path)
         elif all(map(self._is_own, request.authorities)):
@@ -272,12 +292,20 @@ class Admin(HttpServer):
     def _answer(self, path: str) -> Answer:
         route = self._routes.get(path)
         if route is None:
-            return 404, "not found; the paths are /status, /profile, /livez, /readyz, /healthz and /snapshot\n"
+            return 404, f"not found; the paths are {PATHS}\n"
         try:
             return route()
         except Exception:  # only this request fails
             log.exception("an admin request failed")
-            return 500, "internal error\n"
+            return FAILED
+
+    async def _metrics(self, view: Callable[[], View], *, with_body: bool) -> bytes:
+        try:
+            text = await metrics.scrape(view, self.counters)
+        except Exception:  # only this request fails
+            log.exception("an admin request failed")
+            return response(FAILED, with_body=with_body)
+        return response((200, text), with_body=with_body, kind=metrics.CONTENT_TYPE)
 
     def profile(self) -> dict[str, Any]:
         """Return the edge's counters, the time at which they were read, and the number of operations until then."""
@@ -345,13 +373,16 @@ class Admin(HttpServer):
         return fields | {name: fields[alias] for name, alias in ALIASES.items() if alias in fields}
 
 
-def response(answer: Answer, allowed: tuple[str, ...] = METHODS, with_body: bool = True) -> bytes:
+def response(
+    answer: Answer, allowed: tuple[str, ...] = METHODS, with_body: bool = True, kind: str = "",
+    headers: Sequence[str] = (),
+) -> bytes:
     status, text = answer
     body = text.encode("utf-8", "surrogateescape")
-    kind = "application/json" if text.startswith("{") else "text/plain"
+    kind = kind or ("application/json" if text.startswith("{") else "text/plain")
     lines = (
         f"HTTP/1.1 {status} {HTTPStatus(status).phrase}", f"Content-Type: {kind}; charset=utf-8",
         f"Content-Length: {len(body)}", f"Allow: {', '.join(allowed)}", *[CHALLENGE] * (status == 401),
-        "Connection: close", "\r\n",
+        *headers, "Connection: close", "\r\n",
     )  # fmt: skip
     return "\r\n".join(lines).encode() + (body if with_body else b"")

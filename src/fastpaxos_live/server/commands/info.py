@@ -1,6 +1,7 @@
 """INFO: one replica and its cell, in Redis's form.
 
-SECTIONS defines each field, with its value and its description. The reply and docs/info.md are both made from it.
+SECTIONS defines each field, with its value, its description and its metrics. The reply, /metrics and docs/info.md are
+all made from it. A metric that redis_exporter has too bears its name, and the others begin with `fastpaxos_`.
 """
 
 import os
@@ -9,7 +10,7 @@ import resource
 import sys
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache, cached_property
 from hashlib import sha256
@@ -25,7 +26,7 @@ from ...spec.formats import LEARNER, RETURNING, VOTER
 from ..config import CellConfig, ReplicaConfig
 from ..logging import lines_dropped
 from .cluster import shard_id
-from .context import Counters
+from .context import Context, Counters
 
 VERSION_OF_REDIS = "7.2.5"  # the version whose commands and texts this program follows
 UNKNOWN = "unknown"  # for fields that this replica can't know
@@ -116,7 +117,27 @@ class View:
         return self.cell.by_id(self.status["master"])
 
 
+def view_of(context: Context) -> View:
+    """Take the readings of a replica."""
+    replica = context.replica
+    status, counts = replica.status(), context.counters.since(replica.counts())
+    return View(
+        status, counts, replica.drops(), context.cell, context.me, context.counters, context.saving,
+        replica.checks(), replica.memory(), context.readiness.why_not(status), replica.levels(),
+        failover=(context.failover.state(), context.failover.error), assess=context.readiness.assess,
+        certificate_days=context.certificates.days_left if context.certificates else None,
+    )  # fmt: skip
+
+
 Fields = dict[str, object]
+
+
+class Series(NamedTuple):
+    """A metric with labels, for a field that is not a single number."""
+
+    name: str
+    labels: tuple[str, ...]
+    values: Callable[[View], Mapping[tuple[str, ...], float]]  # by the values of the labels
 
 
 class Field(NamedTuple):
@@ -127,6 +148,11 @@ class Field(NamedTuple):
     description: str
     alias: str = ""  # the name in an earlier release, which INFO shows as well
     is_of_follower: bool = False  # the master omits it
+    metric: str = ""  # its name in /metrics, where times are seconds; that of a counter ends with `_total`
+    series: tuple[Series, ...] = ()
+
+    def value_in(self, view: View) -> object:
+        return None if self.is_of_follower and view.is_master else self.value(view)
 
 
 class Section:
@@ -138,7 +164,7 @@ class Section:
     def __call__(self, view: View) -> Fields:
         values: Fields = {}
         for field in self.fields:
-            value = None if field.is_of_follower and view.is_master else field.value(view)
+            value = field.value_in(view)
             if isinstance(value, dict):
                 values |= value
             elif value is not None:
@@ -159,12 +185,14 @@ def _of_follower(*fields: Field) -> list[Field]:
     return [field._replace(is_of_follower=True) for field in fields]
 
 
-def _size(name: str, value: Callable[[View], int], description: str) -> tuple[Field, Field]:
-    return Field(name, value, description), Field(f"{name}_human", lambda v: human(value(v)), description)
+def _size(name: str, value: Callable[[View], int], description: str, metric: str = "") -> tuple[Field, Field]:
+    exact = Field(name, value, description, metric=metric)
+    return exact, Field(f"{name}_human", lambda v: human(value(v)), description)
 
 
 def _cpu(name: str, who: int, attribute: str) -> Field:
-    return Field(name, lambda _: f"{getattr(resource.getrusage(who), attribute):.6f}", AS_IN_REDIS)
+    metric = f"redis_{name.removeprefix('used_')}_seconds_total"
+    return Field(name, lambda _: f"{getattr(resource.getrusage(who), attribute):.6f}", AS_IN_REDIS, metric=metric)
 
 
 def human(size: int) -> str:
@@ -191,7 +219,30 @@ def _slaves(view: View) -> Fields:
     return fields
 
 
+def follower_lag(view: View) -> dict[str, int]:
+    """Return by name how many chosen entries the disks of the master's followers lack; nothing at a follower."""
+    committed, followers = view.status["instance_committed"], view.status["followers"] if view.is_master else {}
+    return {
+        other.name: max(0, committed - followers[other.id][0]) for other in view.cell.replicas if other.id in followers}
+
+
+def _by(label: str, name: str, values: Callable[[View], Mapping[str, float]]) -> Series:
+    return Series(name, (label,), lambda v: {(key,): value for key, value in values(v).items()})
+
+
+def _by_command(name: str, column: int) -> Series:
+    return _by("cmd", name, lambda v: {command: row[column] for command, row in _calls(v).items()})
+
+
+def _by_database(name: str, column: int) -> Series:
+    return _by("db", name, lambda v: {f"db{number}": row[column] for number, row in v.status["databases"].items()})
+
+
 def _commandstats(view: View) -> Fields:
+    return {f"cmdstat_{name}": _commandstat(*row) for name, row in _calls(view).items()}
+
+
+def _calls(view: View) -> dict[str, list[int]]:
     # The duration of single commands isn't measured. The core counts all requests that Python answers as well, but not
     # by their subcommands. DEBUG is answered by both.
     counts, python = view.counts, view.counters
@@ -201,7 +252,7 @@ def _commandstats(view: View) -> Fields:
     lines |= dict.fromkeys(answered, (python.calls, python.rejected_calls, python.failed_calls))
     if "debug" in lines:
         lines["debug"] = counts["calls"], counts["rejected"], python.failed_calls + Counter(counts["failed"])
-    return {f"cmdstat_{name}": _commandstat(*(count.get(name, 0) for count in lines[name])) for name in sorted(lines)}
+    return {name: [count.get(name, 0) for count in lines[name]] for name in sorted(lines)}
 
 
 def _commandstat(calls: int, rejected: int, failed: int) -> str:
@@ -231,6 +282,15 @@ def _causes(view: View) -> Fields:
     }
 
 
+def _count_causes(view: View) -> Counter[tuple[str, ...]]:
+    return Counter((cause.kind, cause.severity, " ".join(cause.replicas)) for cause in view.assessment.causes)
+
+
+def _instance(view: View) -> dict[tuple[str, ...], float]:
+    role = "master" if view.is_master else "slave"
+    return {(role, VERSION_OF_REDIS, "cluster", str(view.me.client.port), view.counters.run_id): 1}
+
+
 def _known(number: int | None) -> object:
     return UNKNOWN if number is None else number
 
@@ -241,11 +301,14 @@ def _names(view: View, ids: list[int]) -> str:
 
 server_section = Section(
     "Server",
-    Field("redis_version", lambda _: VERSION_OF_REDIS, "The version of Redis whose commands and replies are followed."),
+    Field("redis_version", lambda _: VERSION_OF_REDIS, "The version of Redis whose commands and replies are followed.",
+          series=(Series("redis_instance_info", ("role", "redis_version", "redis_mode", "tcp_port", "run_id"),
+                         _instance),)),
     Field("redis_build_id", lambda _: __version__, "This program's version."),
     Field("redis_mode", lambda _: "cluster", "Always `cluster`: a cell looks like a Redis Cluster of one shard."),
     Field("fastpaxos_version", lambda _: __version__, "This program's version."),
-    Field("level_supported", lambda v: v.levels.supported, "The highest level that this program supports."),
+    Field("level_supported", lambda v: v.levels.supported, "The highest level that this program supports.",
+          metric="fastpaxos_level_supported"),
     Field("os", lambda _: f"{platform.system()} {platform.release()} {platform.machine()}", AS_IN_REDIS),
     Field("arch_bits", lambda _: 64 if sys.maxsize > 1 << 32 else 32, AS_IN_REDIS),
     Field("process_id", lambda _: os.getpid(), AS_IN_REDIS),
@@ -254,84 +317,112 @@ server_section = Section(
     Field("tls", lambda v: "off" if v.cell.tls_dir is None else "optional" if v.cell.tls_optional else "required",
           "Whether connections use [TLS](tls.md): `off`, `optional` or `required`."),
     Field("tls_certificate_days_left", lambda v: v.certificate_days,
-          "Whole days until this replica's certificate or its CA expires; only with TLS."),
+          "Whole days until this replica's certificate or its CA expires; only with TLS.",
+          metric="fastpaxos_tls_certificate_left_seconds"),
     Field("server_time_usec", lambda _: time.time_ns() // 1000, AS_IN_REDIS),
-    Field("uptime_in_seconds", lambda v: v.uptime_s, AS_IN_REDIS),
+    Field("uptime_in_seconds", lambda v: v.uptime_s, AS_IN_REDIS, metric="redis_uptime_in_seconds"),
     Field("uptime_in_days", lambda v: v.uptime_s // 86400, AS_IN_REDIS),
     Field("config_file", lambda v: v.cell.path, AS_IN_REDIS),
-    Field("log_lines_dropped", lambda _: lines_dropped(), "Log lines dropped because stderr was blocked."),
-)
+    Field("log_lines_dropped", lambda _: lines_dropped(), "Log lines dropped because stderr was blocked.",
+          metric="fastpaxos_log_lines_dropped_total"),
+)  # fmt: skip
 clients_section = Section(
     "Clients",
-    Field("connected_clients", lambda v: v.status["clients"], "Clients connected here, even if they are forwarded."),
-    Field("maxclients", lambda v: v.cell.limits.clients_max, "`[limits] clients_max`."),
+    Field("connected_clients", lambda v: v.status["clients"], "Clients connected here, even if they are forwarded.",
+          metric="redis_connected_clients"),
+    Field("maxclients", lambda v: v.cell.limits.clients_max, "`[limits] clients_max`.", metric="redis_max_clients"),
     *_constants(blocked_clients=0, tracking_clients=0, clients_in_timeout_table=0),
-)
+)  # fmt: skip
 memory_section = Section(
     "Memory",
     *_size("used_memory", lambda v: v.memory["used"],
-           "Memory for data, log and clients. The program itself needs about 40 MB more."),
-    *_size("used_memory_rss", lambda v: v.resident, "Resident memory of the process."),
+           "Memory for data, log and clients. The program itself needs about 40 MB more.",
+           metric="redis_memory_used_bytes"),
+    *_size("used_memory_rss", lambda v: v.resident, "Resident memory of the process.",
+           metric="redis_memory_used_rss_bytes"),
     Field("used_memory_rss_peak", lambda v: max(v.resident, resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024),
           "The highest `used_memory_rss` since the start."),
-    *_size("used_memory_peak", lambda v: v.memory["peak"], "The highest `used_memory` since the start."),
+    *_size("used_memory_peak", lambda v: v.memory["peak"], "The highest `used_memory` since the start.",
+           metric="redis_memory_used_peak_bytes"),
     Field("used_memory_peak_perc", lambda v: f"{v.memory['used'] / v.memory['peak']:.2%}", AS_IN_REDIS),
-    Field("used_memory_overhead", lambda v: v.memory["used"] - v.memory["entries"], AS_IN_REDIS),
-    Field("used_memory_dataset", lambda v: v.memory["entries"], "Memory for keys, values and sessions."),
+    Field("used_memory_overhead", lambda v: v.memory["used"] - v.memory["entries"], AS_IN_REDIS,
+          metric="redis_memory_used_overhead_bytes"),
+    Field("used_memory_dataset", lambda v: v.memory["entries"], "Memory for keys, values and sessions.",
+          metric="redis_memory_used_dataset_bytes"),
     Field("used_memory_dataset_perc", lambda v: f"{v.memory['entries'] / v.memory['used']:.2%}", AS_IN_REDIS),
-    *_size("total_system_memory", lambda _: os.sysconf("SC_PHYS_PAGES") * resource.getpagesize(), AS_IN_REDIS),
+    *_size("total_system_memory", lambda _: os.sysconf("SC_PHYS_PAGES") * resource.getpagesize(), AS_IN_REDIS,
+           metric="redis_total_system_memory_bytes"),
     *_size("maxmemory", lambda v: v.memory["limit"],
-           "The limit for `used_memory` minus `mem_not_counted_for_evict`; 0: none."),
+           "The limit for `used_memory` minus `mem_not_counted_for_evict`; 0: none.", metric="redis_memory_max_bytes"),
     Field("maxmemory_policy", lambda _: "noeviction", "Always `noeviction`."),
-    Field("maxmemory_refused", lambda v: v.memory["refused"], "Requests refused for lack of memory since the start."),
-    Field("mem_not_counted_for_evict", lambda v: v.memory["log"] + v.memory["clients"], "Memory for log and clients."),
-    Field("mem_clients_normal", lambda v: v.memory["clients"], "Memory for clients."),
+    Field("maxmemory_refused", lambda v: v.memory["refused"], "Requests refused for lack of memory since the start.",
+          metric="fastpaxos_memory_refusals_total"),
+    Field("mem_not_counted_for_evict", lambda v: v.memory["log"] + v.memory["clients"], "Memory for log and clients.",
+          metric="redis_mem_not_counted_for_eviction_bytes"),
+    Field("mem_clients_normal", lambda v: v.memory["clients"], "Memory for clients.",
+          metric="redis_mem_clients_normal"),
     Field("mem_fragmentation_ratio", lambda v: f"{v.resident / v.memory['used']:.2f}",
-          "`used_memory_rss` divided by `used_memory`. With little data it is high, because of the program itself."),
+          "`used_memory_rss` divided by `used_memory`. With little data it is high, because of the program itself.",
+          metric="redis_mem_fragmentation_ratio"),
     Field("mem_fragmentation_bytes", lambda v: v.resident - v.memory["used"], AS_IN_REDIS),
 )  # fmt: skip
 persistence_section = Section(
     "Persistence",
     *_constants(loading=0, async_loading=0),  # a replica listens only after it has replayed its log
     Field("rdb_changes_since_last_save", lambda v: v.counts["changes"] - v.saving.covers,
-          "Changes of the data since this replica's last snapshot began."),
-    Field("rdb_bgsave_in_progress", lambda v: int(v.saving.busy), "1 while this replica takes a snapshot."),
-    Field("rdb_last_save_time", lambda v: v.saving.last, AS_IN_REDIS),
-    Field("rdb_last_bgsave_status", lambda v: "err" if v.saving.failed else "ok", AS_IN_REDIS),
-    Field("rdb_last_bgsave_time_sec", lambda v: v.saving.seconds, AS_IN_REDIS),
-    Field("rdb_current_bgsave_time_sec", lambda v: v.saving.elapsed(), AS_IN_REDIS),
-    Field("rdb_saves", lambda v: v.saving.taken, AS_IN_REDIS),
+          "Changes of the data since this replica's last snapshot began.", metric="redis_rdb_changes_since_last_save"),
+    Field("rdb_bgsave_in_progress", lambda v: int(v.saving.busy), "1 while this replica takes a snapshot.",
+          metric="redis_rdb_bgsave_in_progress"),
+    Field("rdb_last_save_time", lambda v: v.saving.last, AS_IN_REDIS, metric="redis_rdb_last_save_timestamp_seconds"),
+    Field("rdb_last_bgsave_status", lambda v: "err" if v.saving.failed else "ok", AS_IN_REDIS,
+          metric="redis_rdb_last_bgsave_status"),
+    Field("rdb_last_bgsave_time_sec", lambda v: v.saving.seconds, AS_IN_REDIS,
+          metric="redis_rdb_last_bgsave_duration_sec"),
+    Field("rdb_current_bgsave_time_sec", lambda v: v.saving.elapsed(), AS_IN_REDIS,
+          metric="redis_rdb_current_bgsave_duration_sec"),
+    Field("rdb_saves", lambda v: v.saving.taken, AS_IN_REDIS, metric="redis_rdb_saves_total"),
     # Clients would parse a text with commas and equals signs as a list of fields.
     Field("snapshot_error", lambda v: v.saving.error.replace(",", ";").replace("=", " "),
           "Why the last snapshot failed; empty if it succeeded."),
-    Field("snapshot_instance", lambda v: v.saving.instance, "The last instance in the newest snapshot; 0: none."),
+    Field("snapshot_instance", lambda v: v.saving.instance, "The last instance in the newest snapshot; 0: none.",
+          metric="fastpaxos_snapshot_instance"),
     Field("snapshot_cow_percent", lambda v: v.status["snapshot_kept_percent"],
           "Copy-on-write memory of the snapshot in progress, in percent of its budget.", "snapshot_kept_percent"),
     *_constants(aof_enabled=1),
     Field("aof_rewrite_in_progress", lambda v: int(v.saving.busy), "1 while this replica takes a snapshot."),
     *_constants(aof_rewrite_scheduled=0, aof_last_rewrite_time_sec=-1, aof_current_rewrite_time_sec=-1,
                 aof_last_bgrewrite_status="ok"),
-    Field("aof_last_write_status", lambda v: "err" if v.status["disk_full"] else "ok", "`err` while `disk_full` is 1."),
-    Field("log_position", lambda v: v.status["log_position"], "Bytes written to the log since it was created."),
+    Field("aof_last_write_status", lambda v: "err" if v.status["disk_full"] else "ok", "`err` while `disk_full` is 1.",
+          metric="redis_aof_last_write_status"),
+    Field("log_position", lambda v: v.status["log_position"], "Bytes written to the log since it was created.",
+          metric="fastpaxos_log_written_bytes_total"),
     Field("instance_compacted", lambda v: v.status["log_begins"],
           "The log is compacted up to this instance: those entries are only in snapshots.", "log_begins"),
     Field("disk_full", lambda v: int(v.status["disk_full"]),
-          "1 while the next log file can't be created: writes are refused, or soon will be."),
+          "1 while the next log file can't be created: writes are refused, or soon will be.",
+          metric="fastpaxos_disk_full"),
 )  # fmt: skip
 stats_section = Section(
     "Stats",
-    Field("total_connections_received", lambda v: v.counters.connections - v.counters.base_connections, AS_IN_REDIS),
-    Field("total_commands_processed", lambda v: v.counts["requests"], "Requests of clients connected here."),
+    Field("total_connections_received", lambda v: v.counters.connections - v.counters.base_connections, AS_IN_REDIS,
+          metric="redis_connections_received_total"),
+    Field("total_commands_processed", lambda v: v.counts["requests"], "Requests of clients connected here.",
+          metric="redis_commands_processed_total"),
     Field("instantaneous_ops_per_sec", lambda v: v.counts["requests_per_s"], "Such requests in the last full second."),
-    Field("total_net_input_bytes", lambda v: v.counts["bytes_in"], "Bytes from clients connected here."),
-    Field("total_net_output_bytes", lambda v: v.counts["bytes_out"], "Bytes to clients connected here."),
+    Field("total_net_input_bytes", lambda v: v.counts["bytes_in"], "Bytes from clients connected here.",
+          metric="redis_net_input_bytes_total"),
+    Field("total_net_output_bytes", lambda v: v.counts["bytes_out"], "Bytes to clients connected here.",
+          metric="redis_net_output_bytes_total"),
     Field("total_forks", lambda v: v.saving.begun, "Snapshots begun since the start; Redis forks for each."),
-    Field("rejected_connections", lambda v: v.counters.rejected, AS_IN_REDIS),
+    Field("rejected_connections", lambda v: v.counters.rejected, AS_IN_REDIS,
+          metric="redis_rejected_connections_total"),
     *_constants(sync_full=0, sync_partial_ok=0, sync_partial_err=0),
-    Field("expired_keys", lambda v: v.counts["expired"], AS_IN_REDIS),
+    Field("expired_keys", lambda v: v.counts["expired"], AS_IN_REDIS, metric="redis_expired_keys_total"),
     *_constants(expired_stale_perc="0.00", expired_time_cap_reached_count=0, evicted_keys=0),
-    Field("keyspace_hits", lambda v: v.counts["hits"], "As in Redis; forwarded requests count at the master."),
-    Field("keyspace_misses", lambda v: v.counts["misses"], "As in Redis; forwarded requests count at the master."),
+    Field("keyspace_hits", lambda v: v.counts["hits"], "As in Redis; forwarded requests count at the master.",
+          metric="redis_keyspace_hits_total"),
+    Field("keyspace_misses", lambda v: v.counts["misses"], "As in Redis; forwarded requests count at the master.",
+          metric="redis_keyspace_misses_total"),
     *_constants(pubsub_channels=0, pubsub_patterns=0, latest_fork_usec=0, migrate_cached_sockets=0,
                 slave_expires_tracked_keys=0, active_defrag_hits=0, active_defrag_misses=0, active_defrag_key_hits=0,
                 active_defrag_key_misses=0, unexpected_error_replies=0),
@@ -344,7 +435,8 @@ replication_section = Section(
     *_of_follower(
         Field("master_host", lambda v: v.master and v.master.client.host, "The master's host, if one is known."),
         Field("master_port", lambda v: v.master and v.master.client.port, "The master's port, if one is known."),
-        Field("master_link_status", lambda v: "up" if v.master else "down", "`up` while a master is known."),
+        Field("master_link_status", lambda v: "up" if v.master else "down", "`up` while a master is known.",
+              metric="redis_master_link_up"),
         Field("master_last_io_seconds_ago", lambda v: 0 if v.master else -1,
               "0 while this replica grants the master a lease, else -1."),
         *_constants(master_sync_in_progress=0),
@@ -352,7 +444,8 @@ replication_section = Section(
         Field("slave_repl_offset", lambda v: v.status["instance_applied"], "The same as `instance_applied`."),
         *_constants(slave_priority=100, slave_read_only=1, replica_announced=1),
     ),
-    Field("connected_slaves", lambda v: len(_followers(v)), "Followers that answered the master within one lease."),
+    Field("connected_slaves", lambda v: len(_followers(v)), "Followers that answered the master within one lease.",
+          metric="redis_connected_slaves"),
     Field("slaveN", _slaves,
           "One of these. `offset`: its disk has all instances up to this one. `lag`: seconds since it answered."),
     Field("master_failover_state", lambda v: v.failover[0],
@@ -360,11 +453,13 @@ replication_section = Section(
     Field("failover_error", lambda v: v.failover[1].replace(",", ""), "Why the last FAILOVER failed, or nothing."),
     Field("master_replid", lambda v: shard_id(v.cell), "The id of the cell's only shard."),
     *_constants(master_replid2="0" * 40),
-    Field("master_repl_offset", lambda v: v.status["instance_applied"], "The same as `instance_applied`."),
+    Field("master_repl_offset", lambda v: v.status["instance_applied"], "The same as `instance_applied`.",
+          metric="redis_master_repl_offset"),
     *_constants(second_repl_offset=-1, repl_backlog_active=0, repl_backlog_size=0, repl_backlog_first_byte_offset=0,
                 repl_backlog_histlen=0),
     Field("frames_dropped", lambda v: ",".join(f"{reason}={count}" for reason, count in v.drops.items()),
-          "Frames from or to peers that this replica has dropped since the start, by reason."),
+          "Frames from or to peers that this replica has dropped since the start, by reason.",
+          series=(_by("reason", "fastpaxos_frames_dropped_total", lambda v: v.drops),)),
 )  # fmt: skip
 cpu_section = Section(
     "CPU",
@@ -378,99 +473,130 @@ commandstats_section = Section(
     "Commandstats",
     Field("cmdstat_X", _commandstats,
           "`calls` by clients connected here, also within MULTI; `rejected_calls` with a wrong number of arguments; "
-          "`failed_calls`, counted where the reply is made; `usec` is always 0. Plain INFO omits this section."),
+          "`failed_calls`, counted where the reply is made; `usec` is always 0. Plain INFO omits this section.",
+          series=(_by_command("redis_commands_total", 0), _by_command("redis_commands_rejected_calls_total", 1),
+                  _by_command("redis_commands_failed_calls_total", 2))),
 )  # fmt: skip
 errorstats_section = Section(
     "Errorstats",
     Field("errorstat_X",
           lambda v: {f"errorstat_{code}": f"count={n}" for code, n in sorted(v.counts["errors"].items()) if n},
-          "Error replies with this code, also within the replies to EXEC and FPL.MULTIOP."),
+          "Error replies with this code, also within the replies to EXEC and FPL.MULTIOP.",
+          series=(_by("err", "redis_errors_total", lambda v: v.counts["errors"]),)),
 )  # fmt: skip
 cluster_section = Section("Cluster", *_constants(cluster_enabled=1))
 keyspace_section = Section(
-    "Keyspace", Field("dbN", _keyspace, "The keys of each database that is not empty, and those with an expiry time.")
-)
+    "Keyspace",
+    Field("dbN", _keyspace, "The keys of each database that is not empty, and those with an expiry time.",
+          series=(_by_database("redis_db_keys", 0), _by_database("redis_db_keys_expiring", 1))),
+)  # fmt: skip
 cell_section = Section(
     "Cell",
     Field("cell", lambda v: v.cell.name, "The cell's name."),
     Field("cell_id", lambda v: f"{v.cell.id:#018x}", "The cell's id."),
     Field("master", lambda v: v.master.name if v.master else "", "The master's name; empty while none is known."),
-    Field("level", lambda v: v.levels.current, "The cell's level, at the last instance that this replica has applied."),
+    Field("level", lambda v: v.levels.current, "The cell's level, at the last instance that this replica has applied.",
+          metric="fastpaxos_level"),
     Field("level_needed", lambda v: v.levels.needed,
           "The level that a program needs for this replica's directory: above `level` while that rises."),
-    Field("members", lambda v: len(v.cell.replicas), "The number of replicas, learners included."),
-    Field("quorum", lambda v: v.status["quorum"], "The number of replicas in a majority."),
+    Field("members", lambda v: len(v.cell.replicas), "The number of replicas, learners included.",
+          metric="fastpaxos_members"),
+    Field("quorum", lambda v: v.status["quorum"], "The number of replicas in a majority.", metric="fastpaxos_quorum"),
     Field("fsync", lambda v: v.cell.fsync, "The fsync policy."),
     Field("fsync_may_lose", lambda v: MAY_LOSE[v.cell.fsync.kind],
           "The acknowledged writes that may be lost under this policy.", "fsync_gives_up"),
     Field("failures_configured", lambda v: v.assessment.configured,
-          "How many replicas may fail if all are healthy."),
+          "How many replicas may fail if all are healthy.", metric="fastpaxos_failures_configured"),
     Field("failures_tolerated", lambda v: _known(v.assessment.tolerated),
           "How many more replicas [may fail right now](health.md#failures-tolerated). `unknown` at a follower that "
-          "lacks its master's facts, as always at level 1."),
+          "lacks its master's facts, as always at level 1.", metric="fastpaxos_failures_tolerated"),
     Field("host_failures_tolerated", lambda v: _known(v.assessment.hosts_tolerated),
-          "The same for whole machines. `unknown` while the host of a voter is."),
+          "The same for whole machines. `unknown` while the host of a voter is.",
+          metric="fastpaxos_host_failures_tolerated"),
     Field("causes", lambda v: len(v.assessment.causes), "The number of the following fields."),
     Field("causeN", _causes,
           "A [cause](health.md#causes) for concern: `kind`, `severity`, `replicas` (with spaces between them), `text` "
-          "and `remedy`."),
+          "and `remedy`.", series=(Series("fastpaxos_causes", ("kind", "severity", "replicas"), _count_causes),)),
     Field("active_replicas", lambda v: _names(v, v.status["heard"]) if v.is_master else UNKNOWN,
           "The master, and the followers that answered it within one lease. `unknown` except at the master.", "heard"),
     Field("lagging", lambda v: _names(v, v.status["lagging"]) if v.is_master else UNKNOWN,
           "Active followers that lack entries committed more than two seconds and eight leases ago; they do not count "
           "in `failures_tolerated`. `unknown` except at the master."),
+    Field("follower_lag", lambda v: ",".join(f"{name}={lag}" for name, lag in follower_lag(v).items()) or None,
+          "At the master, by name: the chosen entries that a follower has not reported as durable.",
+          series=(_by("follower", "fastpaxos_follower_lag_instances", follower_lag),)),
     Field("memberN", _members,
           "The name and addresses of each replica, and its `standing`: `voter`, `learner`, or `returning` after a "
           "recovery. N counts from 1, and is not the id."),
 )  # fmt: skip
 replica_section = Section(
     "Replica",
-    Field("replica", lambda v: v.me.name, "This replica's name."),
+    Field("replica", lambda v: v.me.name, "This replica's name.",
+          series=(Series("fastpaxos_replica_info", ("cell", "replica", "version"),
+                         lambda v: {(v.cell.name, v.me.name, __version__): 1}),)),
     Field("replica_role", lambda v: v.status["role"], "`master`, `candidate` or `replica`."),
-    Field("serving", lambda v: int(v.status["serving"]), "1 at the master once it has applied its epoch's entry."),
-    Field("ready", lambda v: int(not v.not_ready_reason), "1 while the cell can count on this replica, as `/readyz`."),
+    Field("serving", lambda v: int(v.status["serving"]), "1 at the master once it has applied its epoch's entry.",
+          metric="fastpaxos_serving"),
+    Field("ready", lambda v: int(not v.not_ready_reason), "1 while the cell can count on this replica, as `/readyz`.",
+          metric="fastpaxos_ready"),
     Field("not_ready_reason", lambda v: v.not_ready_reason, "Why `ready` is 0; else empty."),
     Field("connected_replicas", lambda v: _names(v, v.status["linked"]),
           "This replica, and those to which it has both connections. They may not answer."),
     Field("voting", lambda v: int(v.status["voting"]),
-          "0 for one lease after a start (the longest one that it may have granted), else 1."),
+          "0 for one lease after a start (the longest one that it may have granted), else 1.",
+          metric="fastpaxos_voting"),
     Field("incarnation", lambda v: v.status["incarnation"],
           "1, plus one for each rebuild or late first start. 0: the replica is rebuilding, and does not vote yet."),
-    Field("epoch", lambda v: v.status["epoch"], "The database's epoch, which grows with each change of master."),
+    Field("epoch", lambda v: v.status["epoch"], "The database's epoch, which grows with each change of master.",
+          metric="fastpaxos_epoch"),
     Field("sequence_number", lambda v: v.status["sequence_number"], "The number at which it leads or follows."),
     Field("promised", lambda v: v.status["promised"], "The highest sequence number that it has promised."),
     Field("instance_committed", lambda v: v.status["instance_committed"],
-          "The commit index: all instances up to this one are known to be chosen."),
-    Field("instance_applied", lambda v: v.status["instance_applied"], "The last instance applied to the database."),
-    Field("lease_held", lambda v: int(v.status["lease_us_left"] > 0), "1 while it holds the master lease."),
-    Field("lease_ms_left", lambda v: v.status["lease_us_left"] // 1000, "The time left of that lease."),
+          "The commit index: all instances up to this one are known to be chosen.",
+          metric="fastpaxos_instance_committed"),
+    Field("instance_applied", lambda v: v.status["instance_applied"], "The last instance applied to the database.",
+          metric="fastpaxos_instance_applied"),
+    Field("instances_behind", lambda v: v.status["instances_behind"],
+          "Chosen entries that it lacks, by the master's last heartbeat.", metric="fastpaxos_instances_behind"),
+    Field("lease_held", lambda v: int(v.status["lease_us_left"] > 0), "1 while it holds the master lease.",
+          metric="fastpaxos_lease_held"),
+    Field("lease_ms_left", lambda v: v.status["lease_us_left"] // 1000, "The time left of that lease.",
+          metric="fastpaxos_lease_left_seconds"),
     Field("sub_lease_held", lambda v: int(v.status["sub_lease_us_left"] > 0),
-          "1 while this follower holds a sub-lease, and so answers reads itself."),
-    Field("sub_lease_reads", lambda v: v.status["follower_reads"], "Reads that it answered so, since the start."),
-    Field("sub_leases_lent", lambda v: len(v.status["holders"]), "Followers that this master's writes wait for."),
-    Field("elections_won", lambda v: v.status["elections"], "How often this process has become master."),
+          "1 while this follower holds a sub-lease, and so answers reads itself.", metric="fastpaxos_sub_lease_held"),
+    Field("sub_lease_reads", lambda v: v.status["follower_reads"], "Reads that it answered so, since the start.",
+          metric="fastpaxos_sub_lease_reads_total"),
+    Field("sub_leases_lent", lambda v: len(v.status["holders"]), "Followers that this master's writes wait for.",
+          metric="fastpaxos_sub_leases_lent"),
+    Field("elections_won", lambda v: v.status["elections"], "How often this process has become master.",
+          metric="fastpaxos_elections_won_total"),
     Field("clock_skew_ms", lambda v: v.status["clock_refused_ms"],
           "How far a voter's clock was ahead when this process last became master, if too far to be trusted; else 0. "
-          "Then one replica's clock is wrong.", "clock_refused_ms"),
+          "Then one replica's clock is wrong.", "clock_refused_ms", metric="fastpaxos_clock_skew_seconds"),
     Field("disk_stalled_ms", lambda v: v.status["disk_stalled_ms"],
           "The age of a disk write that has hung for more than a second and four leases; else 0. The replica then "
-          "neither votes nor runs for election, and a master resigns if the others have a majority."),
+          "neither votes nor runs for election, and a master resigns if the others have a majority.",
+          metric="fastpaxos_disk_stalled_seconds"),
     Field("disk_sync_us", lambda v: v.status["disk_sync_us"],
           "The smoothed time until a write is durable. Above a sixth of `[lease] replica_ms`, elections may fail."),
-    Field("operations_applied", lambda v: v.status["operations"], "Logged operations applied since the start."),
-    Field("reads_answered", lambda v: v.status["reads"], "Reads answered since the start."),
-    Field("sessions", lambda v: v.status["sessions"], "Open client sessions (`FPL.SESSION`)."),
+    Field("operations_applied", lambda v: v.status["operations"], "Logged operations applied since the start.",
+          metric="fastpaxos_operations_applied_total"),
+    Field("reads_answered", lambda v: v.status["reads"], "Reads answered since the start.",
+          metric="fastpaxos_reads_answered_total"),
+    Field("sessions", lambda v: v.status["sessions"], "Open client sessions (`FPL.SESSION`).",
+          metric="fastpaxos_sessions"),
     Field("state_checksum", lambda v: state_checksum(v.status),
           "A checksum of the whole state; equal on all replicas at the same instance.", "state_sum"),
     Field("states_compared", lambda v: v.checks["compared"],
           "Heartbeats since the start whose state checksum matched this replica's."),
     Field("state_diverged_instance", lambda v: v.checks["doubted"],
           "A peer's state differs after this instance, and no majority has settled which is right; else 0.",
-          "state_doubted"),
-    Field("memory_sweeps", lambda v: v.checks["sweeps"], "Full passes of the memory scrubber since the start."),
+          "state_doubted", metric="fastpaxos_state_diverged_instance"),
+    Field("memory_sweeps", lambda v: v.checks["sweeps"], "Full passes of the memory scrubber since the start.",
+          metric="fastpaxos_memory_sweeps_total"),
     Field("memory_entries_checked", lambda v: v.checks["entries"], "Entries that the scrubber has checked."),
     Field("memory_faults", lambda v: v.counters.memory_faults,
-          "Memory faults found by earlier processes of this replica, up to 8."),
+          "Memory faults found by earlier processes of this replica, up to 8.", metric="fastpaxos_memory_faults"),
     Field("time_ms", lambda v: v.status["time_ms"], "The log time in Unix milliseconds; it decides when keys expire."),
 )  # fmt: skip
 

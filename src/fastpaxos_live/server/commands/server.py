@@ -5,7 +5,7 @@ from time import time_ns
 from .arguments import BAD_INTEGER, SYNTAX, matcher, parse_integer, text
 from .cluster import Cluster
 from .context import Args, Client, Context
-from .info import View, info_text
+from .info import info_text, view_of
 from .reply import LATER, OK, CommandError, Simple, Verbatim
 
 PATTERNS_MAX = 16  # in one request
@@ -43,20 +43,7 @@ def config_rewrite(context: Context, client: Client, args: Args) -> object:
 
 def info(context: Context, client: Client, args: Args) -> object:
     sections = [text(section.lower()) for section in args[1:]]
-
-    def made() -> object:
-        replica = context.replica
-        status, counts = replica.status(), context.counters.since(replica.counts())
-        reason = context.readiness.why_not(status)
-        view = View(
-            status, counts, replica.drops(), context.cell, context.me, context.counters, context.saving,
-            replica.checks(), replica.memory(), reason, replica.levels(),
-            failover=(context.failover.state(), context.failover.error), assess=context.readiness.assess,
-            certificate_days=context.certificates.days_left if context.certificates else None,
-        )  # fmt: skip
-        return Verbatim(info_text(view, sections))
-
-    return context.current(client, made)
+    return context.current(client, lambda: Verbatim(info_text(view_of(context), sections)))
 
 
 def time(context: Context, client: Client, args: Args) -> object:

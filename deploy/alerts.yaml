@@ -1,0 +1,105 @@
+# Alert rules for Prometheus (docs/monitoring.md). A job is a cell, and its name begins with `fastpaxos`.
+groups:
+  - name: fastpaxos-cell
+    rules:
+      - alert: FastpaxosNoMaster
+        # Also if no replica answers at all. A master that hears no majority keeps its role, and can't serve.
+        expr: count by (job) (up{job=~"fastpaxos.*"})
+          unless on (job) (fastpaxos_serving == 1 unless on (job, instance) fastpaxos_causes{kind="no_majority"})
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has no master with a majority, as far as Prometheus sees"
+          description: "Without one the cell serves neither reads nor writes. Run `fastpaxos-live doctor`."
+      - alert: FastpaxosToleranceReduced
+        expr: min by (job) (fastpaxos_failures_tolerated) < max by (job) (fastpaxos_failures_configured)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} tolerates only {{ $value }} more failures"
+          description: "The cell is masking a fault. `fastpaxos-live doctor` and each replica's page name it."
+      - alert: FastpaxosConcern
+        expr: max by (job, kind, replicas) (fastpaxos_causes{severity="warning"}) > 0
+        for: 30m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.kind }} {{ $labels.replicas }}"
+          description: "`fastpaxos-live doctor` has the remedy."
+      - alert: FastpaxosFrequentElections
+        # A rolling restart may move the master once for each replica.
+        expr: sum by (job) (increase(fastpaxos_elections_won_total[15m])) > max by (job) (fastpaxos_members) + 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} keeps changing its master"
+          description: "Look for slow disks, lost packets or starved processes, or raise [lease] replica_ms."
+      - alert: FastpaxosSlowCommits
+        expr: histogram_quantile(0.99, sum by (job, le) (rate(fastpaxos_commit_duration_seconds_bucket[5m]))) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "1 % of the commits of {{ $labels.job }} take more than {{ $value | humanizeDuration }}"
+          description: "A commit waits for the disks and the links of a majority."
+
+  - name: fastpaxos-replica
+    rules:
+      - alert: FastpaxosReplicaDown
+        expr: up{job=~"fastpaxos.*"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} can't be scraped"
+          description: "It is down, out of reach or still loading its data, or it refuses the user of Prometheus."
+      - alert: FastpaxosReplicaNotReady
+        expr: fastpaxos_ready == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cell can't count on {{ $labels.instance }}"
+          description: "Its /readyz has the reason."
+      - alert: FastpaxosDiskFull
+        expr: fastpaxos_disk_full == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full"
+          description: "Free space or enlarge the volume: see docs/operations.md#the-disk-is-full."
+      - alert: FastpaxosSlowDisk
+        expr: histogram_quantile(0.99, rate(fastpaxos_sync_duration_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "1 % of the syncs of {{ $labels.instance }} take more than {{ $value | humanizeDuration }}"
+          description: "Relieve or replace the disk. Elections need several syncs within a lease."
+      - alert: FastpaxosMemoryNearlyFull
+        expr: (redis_memory_used_bytes{job=~"fastpaxos.*"} - redis_mem_not_counted_for_eviction_bytes)
+          / (redis_memory_max_bytes > 0) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory for data"
+          description: "Nothing is evicted, so writes will be refused: see docs/operations.md#the-memory-is-full."
+      - alert: FastpaxosSnapshotFails
+        expr: redis_rdb_last_bgsave_status{job=~"fastpaxos.*"} == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last snapshot of {{ $labels.instance }} failed"
+          description: "The log grows until one succeeds. INFO's snapshot_error has the reason."
+      - alert: FastpaxosStateDiverged
+        expr: fastpaxos_state_diverged_instance > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The state of {{ $labels.instance }} differs from a peer's"
+          description: "Bring back all replicas, so that a majority decides: see docs/operations.md#state-divergence."
+      - alert: FastpaxosMemoryFault
+        expr: delta(fastpaxos_memory_faults[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found damage in its memory"
+          description: "Test that machine's RAM: see docs/operations.md#a-memory-fault."
+      - alert: FastpaxosCertificateExpires
+        expr: fastpaxos_tls_certificate_left_seconds / 86400 < 30
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} or its CA expires in {{ $value }} days"
+          description: "Then neither clients nor peers can connect: see docs/tls.md#renewing."

@@ -1,0 +1,16 @@
+# Prometheus for one cell (docs/monitoring.md). Give each cell a job of its own, whose name begins with `fastpaxos`.
+global:
+  scrape_interval: 15s
+  evaluation_interval: 15s
+rule_files:
+  - alerts.yaml
+scrape_configs:
+  - job_name: fastpaxos
+    static_configs:
+      - targets: ["db1:9001", "db2:9001", "db3:9001"]
+    basic_auth:
+      username: prometheus
+      password_file: fastpaxos-password
+    # With TLS:
+    # scheme: https
+    # tls_config: {ca_file: ca.crt}

@@ -1,0 +1,16 @@
+"""The stages of the compiled edge's loop (profile.pxi), in words for people."""
+
+DOES = {  # what the loop does in each stage of a round, and in the parts of stages
+    "idle": "waits for events",
+    "sort": "takes events; applies what the disk has just made durable",
+    "peers": "reads from replicas, applies chosen writes",
+    "clients": "reads and parses requests, executes reads",
+    "calls": "answers commands in Python, such as INFO",
+    "turn": "runs timers, closes and proposes a batch",
+    "disk": "hands log records to the writer thread",
+    "send_peers": "sends to replicas",
+    "send_clients": "sends replies",
+    "outside": "runs or waits in Python: snapshots, admin port",
+    "recv": "of that: receiving from sockets",
+    "apply": "of that: changing the store",
+}

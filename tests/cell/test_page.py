@@ -1,0 +1,107 @@
+"""The page of the admin port in headless Chromium, on cells of processes. Screenshots stay in each test's directory."""
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from tests.kit.browser import Browser, chromium
+
+from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, wait_until
+
+pytestmark = pytest.mark.long
+
+PASSWORD = "page-Passw0rd"
+MARKUP = "<b id=markup>bold & <i>italic"
+
+
+@pytest.fixture(scope="module")
+def browser(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Browser]:
+    with chromium(tmp_path_factory.mktemp("profile")) as browser:
+        yield browser
+
+
+def wait_for(browser: Browser, selector: str, pattern: str) -> None:
+    try:
+        wait_until(lambda: any(re.search(pattern, text) for text in browser.texts(selector)), f"{selector}: {pattern}")
+    except BaseException:
+        print(browser.texts("body"), browser.errors())
+        raise
+
+
+def check_layouts(browser: Browser, directory: Path, name: str) -> None:
+    backgrounds = set()
+    for width, scheme in ((380, "light"), (380, "dark"), (1200, "dark"), (1200, "light")):
+        browser.emulate(width, scheme)
+        browser.screenshot(directory / f"{name}-{width}-{scheme}.png")
+        assert browser.run("return document.documentElement.scrollWidth") <= width
+        backgrounds.add(browser.run("return getComputedStyle(document.body).backgroundColor"))
+    assert len(backgrounds) == 2
+
+
+def test_the_page_follows_a_cell_through_its_failures(browser: Browser, tmp_path: Path) -> None:
+    with Cell(tmp_path, lease=LONG_LEASE, password="top-Passw0rd") as cell:
+        master = cell.master()
+        first, second = (i for i in cell.ids if i != master)
+        client = cell.client(master)
+        client.execute_command("ACL", "SETUSER", "viewer", "on", f">{PASSWORD}", "+info")
+        browser.open(f"http://viewer:{PASSWORD}@{HOST}:{cell.admin_ports[master]}/")
+        wait_for(browser, "#detail", f"r{master} is the master, and 1 replica may fail")
+        wait_for(browser, "#replicas li", f"r{master} here master up")
+        wait_for(browser, "#replicas li", f"r{first} follower up · no lag")
+        wait_for(browser, "#events li", f"master elected master=r{master}")
+        assert "viewer" not in browser.texts("body")[0]
+
+        def shows_load() -> bool:
+            client.pipeline(transaction=False).set("k", "v").get("k").execute()
+            return all(re.search(r" [\d.]*[1-9][\d.]*K?( .?s)?$", text) for text in browser.texts(".legend li"))
+
+        wait_until(shows_load, "throughput and latency")
+        assert browser.run("return document.querySelectorAll('.curve').length") >= 5
+        wait_for(browser, "#stages li", r"^clients \d+\.\d% reads and parses")
+
+        cell.kill(first)
+        client.set("k", "w")
+        wait_for(browser, "#headline", "Serving, with less tolerance")
+        wait_for(browser, "#causes li", f"problem r{first} has been missing since .* start r{first}")
+        wait_for(browser, "#replicas li", rf"r{first} follower missing · \d+ entr(y|ies) behind")
+        check_layouts(browser, tmp_path, "degraded")
+
+        cell.kill(second)
+        wait_for(browser, "#headline", "No majority")
+        browser.screenshot(tmp_path / "no-majority.png")
+
+        cell.pause(master)
+        wait_for(browser, "#verdict", f"r{master} does not answer .* Other replicas: ?r{first} ?r{second}")
+        browser.screenshot(tmp_path / "gone.png")
+        cell.kill(master)
+        cell.start()
+        wait_for(browser, "#detail", "1 replica may fail")
+        assert not browser.run("return document.body.classList.contains('stale')")
+
+        cell.client(cell.master()).execute_command("ACL", "SETUSER", "viewer", "-info")
+        wait_for(browser, "#verdict", r"refuses this user It says: this needs the right \+info")
+        loaded = browser.run("return performance.getEntriesByType('resource').map((each) => each.name)")
+        assert set(loaded) == {f"http://{HOST}:{cell.admin_ports[master]}/page.json"}
+        assert browser.errors() == []
+
+
+def test_a_follower_with_the_python_core_and_texts_that_look_like_markup(browser: Browser, tmp_path: Path) -> None:
+    with Cell(tmp_path, core="python", lease=LONG_LEASE) as cell:
+        follower = next(i for i in cell.ids if i != cell.master())
+        browser.open(f"http://{HOST}:{cell.admin_ports[follower]}/")
+        wait_for(browser, "#replicas li", f"r{follower} here follower up · no lag")
+        wait_for(browser, "#stages-note", "only the compiled core")
+        wait_for(browser, "#throughput li", "reads here 0")
+        browser.screenshot(tmp_path / "follower.png")
+        # The configuration refuses such names, but reasons and causes may quote anything.
+        shown = browser.run(
+            """const [reading, text] = [structuredClone(last), arguments[0]];
+            reading.status.cell = reading.status.members[0].name = text;
+            reading.status.causes = [{kind: text, severity: "problem", replicas: [text], text, remedy: `\\`${text}`}];
+            reading.events = [{time_ms: 0, level: "info", event: text, fields: {reason: text}}];
+            reading.profile.time_ns += 1e9;
+            show(reading);
+            return [document.body.innerText.split(text).length - 1, document.querySelector("#markup")];""", MARKUP)
+        assert shown == [7, None]
+        assert browser.errors() == []
