@@ -121,7 +121,7 @@ def test_a_clock_was_once_as_wrong_as_it_ever_was() -> None:
 def test_replicas_have_settings_of_their_own() -> None:
     world = calm_world(lease_percent=(50, 100, 200), windows=(1, 2, 16), redirects=(0, 1, 2))
     for node in world.nodes[1:]:
-        node.data_dir = node._open_data_dir(node.disk)
+        node.data_dir = node._open_data_dir(node.disk, world.plan.replicas)
     configs = [node._config(1) for node in world.nodes[1:]]
     assert [config["lease_us"] for config in configs] == [60_000, 120_000, 240_000]
     assert [config["lease_master_us"] for config in configs] == [50_000, 100_000, 200_000]

@@ -197,14 +197,13 @@ class Node:
     # --- life cycle
     def format(self) -> None:
         """Make its directory that of a new replica."""
-        self._open_data_dir(self.disk, new=True).close()
+        self._open_data_dir(self.disk, self.world.plan.replicas, new=True).close()
 
-    def _open_data_dir(self, disk: Disk, *, new: bool = False) -> DataDir:
+    def _open_data_dir(self, disk: Disk, replicas: int, *, new: bool = False) -> DataDir:
         world = self.world
         plan = world.plan
         return open_data_dir(
-            disk, self.identity, new=new, replicas=plan.replicas if new else len(self.host.roster.peers) + 1,
-            fsync=plan.fsync,
+            disk, self.identity, new=new, replicas=replicas, fsync=plan.fsync,
             disk_id=world.cell_id ^ self.id ^ self.boots << 8, segment_bytes=plan.segment_bytes,
         )  # fmt: skip
 
@@ -578,7 +577,8 @@ class Node:
             return Replay(world.new_replica(config), entries.extend)
 
         try:
-            started = start_up(self._open_data_dir(disk), self.boot_id(), make, load=load_snapshot)
+            data_dir = self._open_data_dir(disk, len(self.host.roster.peers) + 1)
+            started = start_up(data_dir, self.boot_id(), make, load=load_snapshot)
         except REFUSALS as error:
             raise Violation(f"the disk of replica {self.id} can't be used any more: {error}") from None
         position = started.found.position
