@@ -84,8 +84,8 @@ MUTANTS = (
     ),
     SpecMutant(
         "one acknowledgement commits", "reign",
-        "if r.durable() > r.commit():\n"
-        "            send(me, Commit(r.durable()))",
+        "if r.ready() > r.commit():\n"
+        "            send(me, Commit(r.ready()))",
         "send(me, Commit(m.instance))",
     ),
     SpecMutant(

@@ -84,7 +84,8 @@ def test_each_address_is_tried_and_a_new_one_is_found(monkeypatch: pytest.Monkey
         await until(lambda: lines)
         names.hosts["two"] = ["127.0.0.3", OTHER]
         await until(lambda: first.count(2, 0) and first.count(2, 1))
-        assert [place[0] for _, place in await first.links._resolvers[1].endpoints()] == [OTHER, "127.0.0.3"]
+        found = await first.links._resolvers[first.links._addresses[2]].endpoints()
+        assert [place[0] for _, place in found] == [OTHER, "127.0.0.3"]
         await close(first, second)
 
     with capture_logs() as lines:
