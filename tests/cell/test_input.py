@@ -22,7 +22,8 @@ from fastpaxos_live.text import InputError, parse_duration
 # The arguments of each command that takes a cell's address, with None in its place.
 ASKING = {
     "status": [None], "snapshot": [None], "backup": [None, "copy"], "export": [None], "import": ["keys", None],
-    "profile": [None, "--seconds", "100ms"], "upgrade": ["status", None],
+    "profile": [None, "--seconds", "100ms"], "upgrade": ["status", None], "doctor": [None],
+    "member": ["list", None],
 }  # fmt: skip
 
 
@@ -36,7 +37,7 @@ def running(tmp_path_factory):
 def test_no_command_with_an_address_is_forgotten():
     commands = application([]).registered_commands
     found = {each.name for each in commands if "address" in inspect.signature(each.callback).parameters}
-    assert found | {"export"} == ASKING.keys()
+    assert found | {"export"} == ASKING.keys() | {"serve"}  # which has a test of its own
 
 
 @pytest.mark.sample(2)
@@ -53,6 +54,23 @@ def test_lists_and_urls(running, command, capsys, tmp_path, monkeypatch):
         given(f"redis://{HOST}:{held.getsockname()[1]}, {HOST}:{running.ports[1]}/0")
     said = given(f"valkey://:hu?sh@{HOST}:{running.ports[1]}", code=1 if command == "export" else 2)
     assert "without a user or a password" in said and "hu?" not in said
+
+
+def test_lists_and_urls_of_a_replica_that_joins(running, capsys, tmp_path):
+    """It takes the name of a member, so it reaches the cell, and is refused without a change."""
+
+    def given(address, code, own=f"{HOST}:1"):
+        words = ["--name", "r1", "--data", tmp_path / "data", "--join", address, "--address", own]
+        return asked(capsys, "serve", *words, code=code)
+
+    with socket.socket() as held:
+        held.bind((HOST, 0))
+        said = given(f"redis://{HOST}:{held.getsockname()[1]}, {HOST}:{running.ports[1]}/0", 1)
+    assert f"r1 is a member already, at {HOST}:{running.ports[1]}" in said
+    said = given(f"valkey://:hu?sh@{HOST}:{running.ports[1]}", 2)
+    assert "without a user or a password" in said and "hu?" not in said
+    said = given(f"{HOST}:{running.ports[1]}", 2, own=f"valkey://:hu?sh@{HOST}:1")
+    assert "--address" in said and "hu?" not in said
 
 
 def test_commands_that_rewrite_a_configuration_read_it_as_serve_does(running, capsys, tmp_path):
