@@ -3,6 +3,8 @@
 import fcntl
 import os
 import re
+import subprocess
+import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -86,3 +88,27 @@ def test_lines_that_fail_are_counted(monkeypatch: pytest.MonkeyPatch) -> None:
     os.dup2(writer, descriptor)  # there is space again
     queue.write(b"four\n")
     assert os.read(reader, 100) == b"dropped 3\nfour\n"
+
+
+FAILING = """
+import logging, sys, structlog
+from fastpaxos_live.server.logging import configure_logging
+configure_logging(log_format=sys.argv[1])
+def check(password):
+    raise ValueError("no good")
+try:
+    check(sys.argv[2])
+except ValueError as error:
+    structlog.get_logger().exception("ours")
+    structlog.get_logger().error("of a callback", exc_info=error)
+    logging.exception("of a library")
+    raise
+"""
+
+
+@pytest.mark.parametrize("log_format", ["text", "json"])
+def test_a_traceback_shows_no_variables(log_format: str) -> None:
+    """They may hold a password, and structlog's default renderer prints them."""
+    ended = subprocess.run([sys.executable, "-c", FAILING, log_format, "hush"], capture_output=True, text=True)
+    said = ended.stdout + ended.stderr
+    assert said.count("ValueError: no good") == 4 and "hush" not in said
