@@ -53,11 +53,12 @@ def test_leaving_out_a_fault_leaves_the_choices_of_the_others() -> None:
     left_out = all_faults.happened[0].name
     world = replace(case, without=(left_out,)).world()
     world.run()
-    times = {fault.name: fault.time for fault in all_faults.happened}
-    assert left_out not in [fault.name for fault in world.happened]
-    shared = [fault for fault in world.happened if fault.name in times]
-    assert len(shared) >= len(times) // 2
-    assert all(fault.time == times[fault.name] for fault in shared)
+    # When each fault began: its later steps depend on what the cell does.
+    before, after = ({fault.name: fault.time for fault in reversed(one.happened)} for one in (all_faults, world))
+    assert left_out not in after
+    shared = before.keys() & after.keys()
+    assert len(shared) >= len(before) // 2
+    assert all(before[name] == after[name] for name in shared)
 
 
 @pytest.mark.parametrize("seed", range(0, 5))

@@ -40,6 +40,7 @@ def campaign_json(campaign: Campaign, coverage: bool) -> dict[str, Any]:
         "seeds": campaign.seeds,
         "violations": len(campaign.violations),
         "operations": campaign.operations,
+        "follower_reads": campaign.follower_reads,
         "virtual_seconds": round(campaign.virtual_seconds, 3),
         "cpu_seconds": round(campaign.cpu_seconds, 3),
         "virtual_per_cpu_second": round(campaign.virtual_per_cpu_second, 1),

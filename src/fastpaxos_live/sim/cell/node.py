@@ -674,8 +674,7 @@ class Node:
         if self.replica is not None:
             self._show_rows()
             self.world.outcome.rows.update(self.replica.rows())
-            if reads := self.replica.status()["follower_reads"]:
-                self.world.outcome.faults["follower_read"] += reads
+            self.world.outcome.follower_reads += self.replica.status()["follower_reads"]
 
     def _show_rows(self) -> None:
         if self.world.trace.with_rows:

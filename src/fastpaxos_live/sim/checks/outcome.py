@@ -34,3 +34,4 @@ class Outcome:
     replies: Counter[str] = field(default_factory=Counter)  # errors and time-outs
     rows: Counter[str] = field(default_factory=Counter)  # of the replicas' machines: how often each was taken
     changes: Counter[str] = field(default_factory=Counter)  # of members that were chosen, by kind
+    follower_reads: int = 0  # reads that were answered under a sub-lease

@@ -14,7 +14,7 @@ from .workers import spread
 
 # Events that are counted as they happen, besides the faults that have their own schedule.
 COUNTED = (
-    "loss", "repeat", "corrupt", "read_fails", "tail_torn", "start_fails", "follower_read",
+    "loss", "repeat", "corrupt", "read_fails", "tail_torn", "start_fails",
     *(f"{permanent.PERMANENT}_{kind}" for kind in permanent.KINDS),
 )  # fmt: skip
 
@@ -51,11 +51,13 @@ class Campaign:
     rows: Counter[str] = field(default_factory=Counter)
     _hash: xxh64 = field(default_factory=xxh64)
     changes: Counter[str] = field(default_factory=Counter)
+    follower_reads: int = 0
 
     def add(self, outcome: Outcome) -> None:
         """Add one run."""
         self.seeds += 1
         self.operations += outcome.operations
+        self.follower_reads += outcome.follower_reads
         self.virtual_seconds += outcome.virtual_seconds
         self.active_seconds += outcome.active_seconds
         self.cpu_seconds += outcome.cpu_seconds
