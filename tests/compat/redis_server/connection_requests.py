@@ -73,7 +73,8 @@ CLUSTER += ["readonly", "readwrite", "cluster", "hello", "reset", "select", "com
 NO_PLAIN = {"readonly", "readwrite", "cluster", "quit"}  # other than on a standalone server
 # A witness of 7.0 has no such command, or has it with another arity or other flags.
 LATER_OTHERWISE = {"command|getkeys", "command|getkeysandflags", "wait"}
-OF_7_2 = {"client|setinfo", "client|no-touch", "cluster|myshardid"} | LATER_OTHERWISE | NOT_REDIS
+OWN = NOT_REDIS | {sub.name for name in NOT_REDIS for sub in COMMANDS[name].subcommands}
+OF_7_2 = {"client|setinfo", "client|no-touch", "cluster|myshardid"} | LATER_OTHERWISE | OWN
 ONLY_7_2 = OF_7_2 - LATER_OTHERWISE
 OTHERS = [  # commands that don't exist; all leave a witness unchanged
     b"LLEN nosuch", b"MEMORY DOCTOR", b"SLOWLOG LEN", b"LATENCY LATEST",
@@ -143,6 +144,8 @@ class AnyCommand:
             return self._cased([*head, random.choice([b"nosuch", b"", b"no\r\nsuch", b"s" * 200, b"\xff"]), b"x"])
         if name == "config|set" and random.random() < 0.5:
             count = 2 * random.randrange(1, 3)
+        elif name == "failover":  # without arguments it would move the master, and the witness has no replica
+            count = random.randrange(1, 4)
         else:
             count = random.choice([0, 0, 1, 1, 1, 2, 2, 3, 4])
         if not words:
