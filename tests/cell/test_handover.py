@@ -92,6 +92,9 @@ def test_no_client_notices_failover(tmp_path: Path, core: str) -> None:
                 wait_until(lambda to=to: cell.info(to)["serving"], "the successor")
                 wait()
                 master = to
+        for i in cell.ids:
+            said = cell.log(i).read_text()
+            assert "master stepped down" in said and "master lost" not in said
 
 
 @pytest.mark.long

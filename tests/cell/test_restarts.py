@@ -198,24 +198,29 @@ def test_systemd_hears_of_a_replica_whose_peers_are_down(tmp_path: Path) -> None
 
 
 @pytest.mark.long
-def test_each_change_has_one_line_at_each_replica(tmp_path: Path) -> None:
+@pytest.mark.parametrize("end", ["master stepped down", "master lost"])
+def test_each_change_has_one_line_at_each_replica(tmp_path: Path, end: str) -> None:
     def changes(i: int) -> list[tuple[str, str]]:
-        found = lines(cell.log(i), "master elected", "master lost", "master back", "peer lost", "peer back")
+        masters = "master elected", "master lost", "master stepped down", "master back"
+        found = lines(cell.log(i), *masters, "peer lost", "peer back")
         return [(line["event"], line.get("peer") or line["master"]) for line in found]
 
     with Cell(tmp_path, env=JSON, lease=LONG_LEASE) as cell:
         old = cell.master()
         wait_until(lambda: all(changes(i) and lines(cell.log(i), "level raised") for i in cell.ids), "the first lines")
-        assert cell.stop(old) == 0
+        if end == "master lost":
+            cell.kill(old)
+        else:
+            assert cell.stop(old) == 0
         new = cell.master()
         wait_until(lambda: all(len(changes(i)) == 4 for i in cell.running()), "the new master's lines")
         cell.start(old)
         wait_until(lambda: [len(changes(i)) for i in cell.ids] == [2 if i == old else 5 for i in cell.ids], "the rest")
         assert changes(old) == [("master elected", f"r{old}"), ("master elected", f"r{new}")]
         for i in set(cell.ids) - {old}:
-            first, *lost, elected, back = changes(i)
-            assert (first, elected, back) == (*changes(old), ("peer back", f"r{old}"))
-            assert sorted(lost) == [("master lost", f"r{old}"), ("peer lost", f"r{old}")]
+            said, (first, elected) = changes(i), changes(old)
+            said.pop(said.index(("peer lost", f"r{old}"), 1, 3 if end == "master lost" else 4))  # a hand-over is first
+            assert said == [first, (end, f"r{old}"), elected, ("peer back", f"r{old}")]
         assert [len(lines(cell.log(i), "level raised")) for i in cell.ids] == [1, 1, 1]
 
 

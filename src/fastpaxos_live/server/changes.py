@@ -22,6 +22,7 @@ class Changes:
         self._master = 0
         self._reign = 0, 0  # the last master, and the last epoch seen under it
         self._is_returning = False  # that master was seen again at the last poll
+        self._releases_before = 0  # that master's reign
         self._level = replica.levels().current
         self._learner = LearnerLog()
         self.summary = "starting"  # one line, for a service manager
@@ -51,7 +52,10 @@ class Changes:
     def _poll_master(self, status: Status) -> None:
         master, epoch = status["master"], status["epoch"]
         if self._master not in (0, master):
-            log.warning("master lost", master=self._master)
+            if self._releases() > self._releases_before:
+                log.info("master stepped down", master=self._master)
+            else:
+                log.warning("master lost", master=self._master)
             self._master = 0
         was_returning, self._is_returning = self._is_returning, False
         if master and not self._master:
@@ -62,8 +66,14 @@ class Changes:
             log.info("master back" if (master, epoch) == self._reign else "master elected", master=master)
         elif master == self._own and epoch != self._reign[1]:  # lost and elected again between two polls
             log.info("master elected", master=master)
+        if master and (not self._master or epoch != self._reign[1]):
+            self._releases_before = self._releases()
         if master:
             self._master, self._reign = master, (master, epoch)
+
+    def _releases(self) -> int:
+        # Returns how often a master has told this replica that it hands over.
+        return self._replica.rows()["acceptor.release"]
 
     def _summary(self, status: Status) -> str:
         cell, master = self._readiness.cell, status["master"]
