@@ -84,9 +84,8 @@ MUTANTS = (
     ),
     SpecMutant(
         "one acknowledgement commits", "reign",
-        "if r.ready() > r.commit():\n"
-        "            send(me, Commit(r.ready()))",
-        "send(me, Commit(m.instance))",
+        "r.hear(m)\n        r.commit_ready(m)",
+        "r.hear(m)\n        send(me, Commit(m.instance))",
     ),
     SpecMutant(
         "the lease counts from the receipt", "reign",
