@@ -39,7 +39,8 @@ WIDE: dict[str, tuple[int, ...]] = {
     "Span": tuple(range(len(UNIT.spans))),
     "Replicas": (0, 6, 14),
 }
-FEW = {"sent": (3,), "accepted": (6, 9), "promised": (6, 13)}  # for these fields
+FEW = {"sent": (3,), "accepted": (6, 9), "promised": (6, 13), "lease": (3, 6)}  # for these fields
+FEW_OF = {"Lend": {"sent": (6,), "lease": (0, 3)}}  # a sub-lease is asked for after Enable; an announcement has none
 
 Event = dict[str, int]  # a message, with all fields
 Log = list[tuple[int, int]]  # number and time of instances 1, 2, ...
@@ -203,7 +204,7 @@ def domains(name: str, values: dict[str, Any]) -> dict[str, tuple[int, ...]]:
     fields = UNIT.messages[name].fields
     found = {"sender": narrow["Replica"], "now": narrow["Time"]}
     found |= {field: narrow[type.name] for field, type in fields.items()}
-    return found | {field: some for field, some in FEW.items() if field in fields}
+    return found | {field: some for field, some in FEW.items() if field in fields} | FEW_OF.get(name, {})
 
 
 def events(name: str, values: dict[str, Any]) -> Iterator[Event]:
@@ -213,8 +214,8 @@ def events(name: str, values: dict[str, Any]) -> Iterator[Event]:
         yield NOTHING | {"type": made.MESSAGES.index(name)} | dict(zip(fields, some, strict=True))
 
 
-def random_event(random: Random, values: dict[str, Any]) -> Event:
-    name = random.choice(kinds())
+def random_event(random: Random, values: dict[str, Any], wanted: list[str]) -> Event:
+    name = random.choice(wanted if random.random() < 0.2 else kinds())
     fields = {field: random.choice(some) for field, some in domains(name, values).items()}
     return NOTHING | {"type": made.MESSAGES.index(name)} | fields
 
@@ -279,13 +280,14 @@ def check_sequence(values: dict[str, int], log: Log, some: list[Event | int]) ->
 LOG: Log = [(5, 1), (6, 2)]
 WALKS_MAX = 8000
 WALK = 20
+NEWEST = 15  # the rows that were found last are the likeliest to lead to the missing ones
 
 
-def walk(side: Reference, random: Random) -> Iterator[tuple[dict[str, Any], Event, str]]:
+def walk(side: Reference, random: Random, wanted: list[str]) -> Iterator[tuple[dict[str, Any], Event, str]]:
     """Feed random events, and the messages that the machines send themselves; yield each (state before, event, row)."""
     own: list[Event] = []
     for _ in range(WALK):
-        event = own.pop() if own and random.random() < 0.7 else random_event(random, side.values())
+        event = own.pop() if own and random.random() < 0.7 else random_event(random, side.values(), wanted)
         for machine in takers(event):
             before = side.values()
             row, _, actions = side.step(machine, event)
@@ -300,20 +302,29 @@ def fullness(values: dict[str, Any]) -> int:
                for v in values.values())
 
 
+def situation(values: dict[str, Any]) -> tuple[int, ...]:
+    """Return the states of the machines, and what else decides which rows can follow."""
+    is_drained = values["reign.proposed"] == values["acceptor.chosen"]
+    more = values["lessor.holders"] > 0, is_drained, values["coordinator.votes"]
+    return *(values[f"{key}.state"] for key in KEYS), *more
+
+
 @cache
 def reached() -> list[tuple[dict[str, Any], Event]]:
     """Return reachable states, each with an event that a row takes there: for each row, an early and a full state."""
     random = Random(1)
-    found: dict[str, dict[tuple[int, ...], dict[str, Any]]] = {}  # after each row, by the states of the machines
+    found: dict[str, dict[tuple[int, ...], dict[str, Any]]] = {}  # after each row, by situation
     early: dict[str, tuple[dict[str, Any], Event]] = {}
     full: dict[str, tuple[dict[str, Any], Event]] = {}
     for _ in range(WALKS_MAX):
         side = Reference(STANDARD, LOG)
         if found and random.random() < 0.8:  # also start from states that are hard to reach
-            side.load(random.choice([*random.choice([*found.values()]).values()]))
-        for state, event, row in walk(side, random):
+            rows = [*found.values()][-NEWEST if random.random() < 0.5 else 0 :]
+            side.load(random.choice([*random.choice(rows).values()]))
+        wanted = [name for one, row in UNIT.rows() if f"{one.key}.{row.name}" not in early for name in row.events]
+        for state, event, row in walk(side, random, wanted):
             after = side.values()
-            found.setdefault(row, {}).setdefault(tuple(after[f"{key}.state"] for key in KEYS), after)
+            found.setdefault(row, {}).setdefault(situation(after), after)
             early.setdefault(row, (state, event))
             if row not in full or fullness(state) > fullness(full[row][0]):
                 full[row] = state, event
@@ -343,7 +354,7 @@ def test_every_event_in_states_for_every_row() -> None:
                 if pair.same(event) != start:
                     assert row is not None
                     pair.load(start)
-    assert steps < 250_000  # more would take too long
+    assert steps < 600_000  # more would take too long
     assert set(made.ROWS) <= taken
 
 
