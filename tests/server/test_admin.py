@@ -208,7 +208,7 @@ def test_health_checks_as_they_are_sent(data: bytes) -> None:
 )
 def test_the_data_is_only_sent_under_a_name_of_the_replica(target: str, host: str, status: int) -> None:
     async def test(served: Served) -> None:
-        served.disk.create(snapshot_name(7)).pwrite(b"all keys", 0)
+        served.disk.create(snapshot_name(4)).pwrite(b"all keys", 0)
         reply = await served.send(f"GET {target} HTTP/1.1\r\nHost: {host}\r\n\r\n".encode())
         assert (int(reply.split()[1]), b"all keys" in reply) == (status, status == 200)
 
@@ -218,7 +218,7 @@ def test_the_data_is_only_sent_under_a_name_of_the_replica(target: str, host: st
 def test_idle_connections_end_no_download() -> None:
     async def test(served: Served) -> None:
         size = 16 << 20  # more than the kernel buffers
-        served.disk.create(snapshot_name(7)).pwrite(bytes(size), 0)
+        served.disk.create(snapshot_name(4)).pwrite(bytes(size), 0)
         async with AsyncExitStack() as stack:
             reader, writer = await asyncio.open_connection(HOST, served.port)
             stack.callback(writer.close)
@@ -286,11 +286,11 @@ def test_a_snapshot_is_sent_as_it_is() -> None:
     async def test(served: Served) -> None:
         assert (await served.send(b"GET /snapshot HTTP/1.1\r\n\r\n")).startswith(b"HTTP/1.1 404 ")
         content = bytes(range(256)) * 3000
-        for instance in (7, 9):
+        for instance in (2, 4):
             served.disk.create(snapshot_name(instance)).pwrite(content[instance:], 0)
         reply = await served.send(b"GET /snapshot HTTP/1.1\r\n\r\n")
         head, _, body = reply.partition(b"\r\n\r\n")
         assert b"Content-Length: %d" % len(body) in head
-        assert body == content[9:]
+        assert body == content[4:]
 
     run(test)

@@ -81,6 +81,13 @@ class Request(NamedTuple):
     authorization: bytes | None = None  # that header
 
 
+class Download(NamedTuple):
+    """The newest snapshot of a directory, up to an instance."""
+
+    directory: Directory
+    instance_max: int  # that of the users which allowed it: a snapshot from a peer is ahead of them until the restart
+
+
 async def read_request(loop: asyncio.AbstractEventLoop, sock: socket.socket | Stream) -> Request:
     """Read up to the end of the headers. Raises BadRequest, OSError."""
     stream, head = _stream(loop, sock), b""
@@ -121,13 +128,13 @@ def parse_request(head: bytes) -> Request:
     raise BadRequest(400, "not a valid HTTP/1.1 request")
 
 
-async def send_snapshot(loop: asyncio.AbstractEventLoop, sock: socket.socket | Stream, directory: Directory) -> None:
+async def send_snapshot(loop: asyncio.AbstractEventLoop, sock: socket.socket | Stream, download: Download) -> None:
     """Send the whole reply. This keeps the disk busy at most half of the time. Raises OSError, TimeoutError.
 
     The file may be removed meanwhile: it lasts as long as it is open.
     """
     stream = _stream(loop, sock)
-    opened = await asyncio.to_thread(_open_newest, directory)
+    opened = await asyncio.to_thread(_open_newest, *download)
     if opened is None:
         await stream.sendall(NONE)
         return
@@ -146,10 +153,11 @@ async def send_snapshot(loop: asyncio.AbstractEventLoop, sock: socket.socket | S
         await asyncio.to_thread(file.close)
 
 
-def _open_newest(directory: Directory) -> tuple[File, int] | None:
+def _open_newest(directory: Directory, instance_max: int) -> tuple[File, int] | None:
     for instance in snapshots(directory):
-        name = snapshot_name(instance)
-        return directory.open(name), directory.size(name)
+        if instance <= instance_max:
+            name = snapshot_name(instance)
+            return directory.open(name), directory.size(name)
     return None
 
 
@@ -228,8 +236,8 @@ class HttpServer(ABC):
         return request
 
     @abstractmethod
-    def _reply(self, request: Request) -> bytes | Awaitable[bytes] | Directory:
-        """Return the whole response, or the directory whose snapshot the client gets."""
+    def _reply(self, request: Request) -> bytes | Awaitable[bytes] | Download:
+        """Return the whole response, or the snapshot that the client gets."""
 
 
 class Admin(HttpServer):
@@ -262,7 +270,7 @@ class Admin(HttpServer):
             self._routes["/page.json"] = lambda: (200, page.readings(view(), self.status(), self.profile()))
         self._began = time.monotonic()
 
-    def _reply(self, request: Request) -> bytes | Awaitable[bytes] | Directory:
+    def _reply(self, request: Request) -> bytes | Awaitable[bytes] | Download:
         allowed = ("GET",) if request.path == DOWNLOAD else METHODS
         if request.method not in allowed:
             answer = 405, f"expected {' or '.join(allowed)}\n"
@@ -275,7 +283,7 @@ class Admin(HttpServer):
         elif request.path != DOWNLOAD:
             answer = self._answer(request.path)
         elif all(map(self._is_own, request.authorities)):
-            return self.directory
+            return Download(self.directory, self.replica.status()["instance_applied"])
         else:
             answer = 403, f"the Host header names another host: use http://{self.me.admin}, or an IP address\n"
         return response(answer, allowed, with_body=request.method != "HEAD")

@@ -16,13 +16,20 @@ def refusal(gate: Gate, path: str, authorization: bytes | None) -> tuple[int, st
     """Return status and text if a request with this header may not have the path."""
     if path in PUBLIC:
         return None
-    login = spec.LOGIN_ANONYMOUS if authorization is None else _login(gate, authorization)
-    grant = None if login is None else gate.users().grant_of(login)
-    if grant is None:
+    # A header that logs nobody in counts as none: proxies pass their own on, and a cell without a password ignores it.
+    login = None if authorization is None else _login(gate, authorization)
+    grant = gate.users().grant_of(login or spec.LOGIN_ANONYMOUS)
+    if grant is not None and (lacking := _lacking(grant, path)) is None:
+        return None
+    if grant is None or login is None:  # only 401 makes a browser ask
         return 401, "this needs a user and its password\n"
+    return 403, f"this needs {lacking}\n"
+
+
+def _lacking(grant: Grant, path: str) -> str | None:
     if path == "/snapshot":
-        return None if _may_copy(grant) else (403, "this needs the rights %R~* +dump +acl|list\n")
-    return None if denial_of(grant, [Demand(COMMANDS["info"])]) is None else (403, "this needs the right +info\n")
+        return None if _may_copy(grant) else "the rights %R~* +dump +acl|list"
+    return None if denial_of(grant, [Demand(COMMANDS["info"])]) is None else "the right +info"
 
 
 def _login(gate: Gate, authorization: bytes) -> int | None:
