@@ -20,7 +20,7 @@ is not about data, such as `time`, `wait` or `info`.
 
 There is no SELECT, since requests use many connections: the option `db` chooses the database. Without the options
 `username` and `password`, the variables of `fastpaxos_live.login` apply. TLS is on with a rediss:// address, with
-`ssl=True` or `ssl_ca_certs`, or with those variables.
+`ssl=True`, an option that gives a CA or a certificate, or those variables.
 """
 
 import asyncio
@@ -65,6 +65,8 @@ FRESH_S = SESSION_MS / 2000  # a session that was not used for longer may expire
 UNREACHED_S = 10.0  # after a failed attempt at the master, other replicas forward requests to it for that long
 LISTED_S = 1.0  # after this time the members are listed again; a new one takes longer to start and catch up
 NODE = re.compile(r"\b([0-9a-f]{40}) (\S+)@")  # in CLUSTER NODES: a replica's id, and its address for clients
+TLS_AUTHORITIES = ("ssl_ca_certs", "ssl_ca_data", "ssl_ca_path")
+TLS_FILES = (*TLS_AUTHORITIES, "ssl_certfile", "ssl_keyfile")  # each of these options turns TLS on
 CODES: dict[type, str] = {MovedError: "MOVED", ClusterDownError: "CLUSTERDOWN", TryAgainError: "TRYAGAIN"}
 NOT_DONE = {*CODES.values()}  # another replica, or this one later, can execute the request
 # First words of errors that say nothing about earlier attempts: no session, or a lower limit than elsewhere, ...
@@ -386,12 +388,13 @@ def no_watch(*_: Any, **__: Any) -> Any:
 
 def with_tls(addresses: tuple[str, ...], options: dict[str, Any]) -> dict[str, Any]:
     """Return the options with TLS, if the addresses, the options or the environment ask for it. Raises ValueError."""
-    is_asked = any(map(names_tls, addresses)) or any(options.get(name) for name in ("ssl", "ssl_ca_certs"))
+    options = {name: value for name, value in options.items() if value is not None or name not in TLS_FILES}
+    is_asked = any(map(names_tls, addresses)) or any(options.get(name) for name in ("ssl", *TLS_FILES))
     if "ssl" in options and not options["ssl"]:
         if any(map(names_tls, addresses)):
             raise InputError("rediss:// contradicts ssl=False")
         return options
-    trust = None if any(name.startswith("ssl_ca_") for name in options) else Trust.of_environment()
+    trust = None if any(map(options.get, TLS_AUTHORITIES)) else Trust.of_environment()
     if trust is None and not is_asked:
         return options
     checks = options.get("ssl_cert_reqs", "required") not in ("none", 0, None)  # redis-py 5 accepts any host name
