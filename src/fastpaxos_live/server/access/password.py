@@ -15,6 +15,7 @@ from .secret import read_private
 log = structlog.get_logger()
 
 SETTING = "[cell] requirepass_file"
+USUAL_NAME = "password"  # of that file, as `init` writes it
 
 
 def read_password(cell: CellConfig) -> bytes | None:
@@ -24,12 +25,22 @@ def read_password(cell: CellConfig) -> bytes | None:
 
 def password_at(path: Path) -> bytes:
     """Return the password in a replica's file. Raises ConfigError."""
-    data = read_private(path, SETTING, "password", 4 * PASSWORD_BYTES_MAX)
+    try:
+        data = read_private(path, SETTING, "password", 4 * PASSWORD_BYTES_MAX)
+    except InputError as error:
+        raise InputError(str(error).replace(str(path), str(_shown(path)))) from None
     try:
         text = "".join(Stream(io.BytesIO(data), str(path)).pieces())
     except InputError:
         raise InputError(f"{SETTING}: {path} is not text") from None
     return password_of(text, f"{SETTING}: {path}")
+
+
+def _shown(path: Path) -> Path:
+    # The password itself may have been given in the place of its file. Then it is the part that does not exist.
+    if os.path.lexists(path) or path.name == USUAL_NAME:
+        return path
+    return next(filter(os.path.lexists, path.parents), Path()) / "***"
 
 
 def with_password(cell: CellConfig) -> CellConfig:
