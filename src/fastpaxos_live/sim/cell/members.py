@@ -169,7 +169,8 @@ class Members:
         for id, seat in seats.items():
             node = self._world.place(id)
             if not node.is_installed or node.name != seat.name:
-                self._install(seat)
+                if self.known is not None:  # else the cell can't tell it the members yet
+                    self._install(seat)
             elif host_of(node.machine.seat) != host_of(seat):
                 self.move(node, seat)
             elif node.replica is None and node.machine.was_removed:  # it was added again, and has its old disk

@@ -271,7 +271,8 @@ class Node:
         if machine.must_join or (machine.has_joined or is_lost) and not self._has_members():
             seat = known.named(self.name)
             self._told = known if seat is not None and seat.id == self.id else None
-            return self._told is not None or machine.must_join
+            is_founder = self.replica_id <= world.plan.replicas and self.name == founder_seat(self.replica_id).name
+            return self._told is not None or machine.must_join and (is_founder or self._has_members())
         return True
 
     def _has_members(self) -> bool:

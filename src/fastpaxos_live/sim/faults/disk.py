@@ -9,6 +9,7 @@ from errno import EIO, ENOSPC
 from functools import partial
 from typing import TYPE_CHECKING
 
+from ...disk.datadir import read_meta
 from ...disk.segments import SEGMENT_HEADER_BYTES, file_name, file_number, pieces
 from ...disk.snapshots import snapshot_name, snapshots
 from ...spec.formats import HEADER_BYTES
@@ -71,11 +72,24 @@ def _without_pending_error(ctx: FaultContext) -> "Node | None":
 
 # --- power
 def _cut_power(ctx: FaultContext, node: "Node") -> None:
+    was_running = node.replica is not None and not node.halted
     node.power_off()
-    if ctx.world.plan.fsync != "always" and node.boots and not node.damage:
+    is_exposed = ctx.world.plan.fsync != "always" and node.boots and not node.damage
+    if is_exposed and (was_running or not _has_stopped_cleanly(node)):
         node.damage = ctx.name  # it may have forgotten something, and knows it by the kernel's boot id ...
         node.sure = node.starts > 0  # ... if its disk has one
     ctx.restart_later(node)
+
+
+def _has_stopped_cleanly(node: "Node") -> bool:
+    # Then all was synced, and the replica must come back with it. Only the disk can say: a process may have died just
+    # after it recorded its stop, or its start.
+    if not node.starts:
+        return False
+    trouble, node.disk.trouble = node.disk.trouble, None  # that is meant for the next process
+    is_clean = read_meta(node.disk).clean
+    node.disk.trouble = trouble
+    return is_clean
 
 
 def power(ctx: FaultContext) -> str | None:
@@ -199,7 +213,7 @@ def rot_snapshot(ctx: FaultContext) -> str | None:
     known = snapshots(node.disk)
     if not known:
         return None
-    if node.data_dir.meta.begins.instance:
+    if _may_rely_on(node, known):
         if not may_be_damaged(ctx, node):
             return None
         node.damage, node.sure = ctx.name, False
@@ -213,6 +227,15 @@ def rot_snapshot(ctx: FaultContext) -> str | None:
         return f"replica {node.id}, {name} ends at byte {at}"
     file.flip(at, 1 << ctx.random.randrange(8))
     return f"replica {node.id}, byte {at} of {name}"
+
+
+def _may_rely_on(node: "Node", known: Collection[int]) -> bool:
+    # Returns whether the log is compacted up to one of these snapshots, or may be before they are read again. That
+    # follows as soon as there are enough of them; where space is short, one is enough.
+    plan = node.world.plan
+    if node.data_dir.meta.begins.instance or len(known) >= plan.snapshots_kept or plan.disk_bytes:
+        return True
+    return node.replica is not None and (node.saving.busy or node.host.transfers.is_disk_full)
 
 
 def lost_file(ctx: FaultContext) -> str | None:

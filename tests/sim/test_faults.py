@@ -1,0 +1,84 @@
+"""The simulator knows which faults cost a replica its data, and starts only replicas that an operator could start."""
+
+from typing import Any
+
+import pytest
+
+from fastpaxos_live.codec.frames import Member, members_encode
+from fastpaxos_live.disk.snapshots import snapshots
+from fastpaxos_live.peers.seats import Membership
+from fastpaxos_live.sim.cell.machine import Machine, founder_seat, seat_at
+from fastpaxos_live.sim.cell.node import Node
+from fastpaxos_live.sim.faults.context import FaultContext
+from fastpaxos_live.sim.faults.disk import power, rot_snapshot
+from fastpaxos_live.sim.runs.case import Case
+from fastpaxos_live.sim.runs.simulation import Simulation
+from fastpaxos_live.spec.formats import LEARNER
+
+FOUNDERS = tuple(map(founder_seat, (1, 2, 3)))
+NEWCOMER = seat_at(4, "n", 10)._replace(standing=LEARNER)
+
+
+class Aimed(FaultContext):
+    """A fault that hits replica 2."""
+
+    def target(self) -> Node:
+        return self.world.nodes[2]
+
+
+def calm_cell(**settings: Any) -> Simulation:
+    world = Case(0, plan="snapshots", seconds=1.0, only=(), settings=tuple(settings.items())).world()
+    assert world.plan.replicas == len(FOUNDERS)
+    return world
+
+
+@pytest.mark.parametrize("is_stopped", [True, False])
+def test_a_power_cut_without_fsync_costs_nothing_after_a_clean_stop(is_stopped: bool) -> None:
+    world = calm_cell(fsync="never")
+    node = world.nodes[2]
+
+    def cut() -> None:
+        assert power(Aimed(world, "power#0"))
+
+    world.at(world.heal_at * 3 // 4, (lambda: node.stop(cut)) if is_stopped else cut)
+    outcome = world.run()
+    assert (outcome.violation, node.kernel) == (None, 1)
+    assert outcome.faults["renewed_power"] == (not is_stopped)
+
+
+def test_snapshots_that_rot_just_before_the_first_compaction_count_as_damage() -> None:
+    world = calm_cell(snapshot_us=200_000, snapshots_kept=2)
+    node, hits = world.nodes[2], []
+
+    def rot() -> None:
+        if len(snapshots(node.disk)) < 2:
+            world.after(10, rot)
+            return
+        assert not node.data_dir.meta.begins.instance
+        hits.extend(filter(None, (rot_snapshot(Aimed(world, f"rot_snapshot#{number}")) for number in range(8))))
+        assert node.damage
+
+    world.at(200_000, rot)
+    assert (world.run().violation, len(hits)) == (None, 1)
+
+
+def test_a_machine_is_installed_only_when_some_replica_knows_its_member() -> None:
+    world, seats = calm_cell(), (*FOUNDERS, NEWCOMER)
+    members = [Member(seat.id, seat.standing, 1, 0, seat.text()) for seat in seats]
+    world.members.choose(members_encode(1, 0, members, 2, managed=True))
+    world.members.set_up()
+    assert not world.place(4).is_installed
+    world.members.hear(Membership(1, 1, seats, 3))
+    world.members.set_up()
+    assert world.place(4).is_installed
+
+
+def test_a_blank_machine_does_not_start_while_the_cell_has_no_seat_for_it() -> None:
+    world = calm_cell()
+    world.members.hear(Membership(1, 1, FOUNDERS, 3))
+    node = world.replace(4, Machine(NEWCOMER, has_joined=True, must_join=True))
+    node.start()
+    assert node.replica is None
+    world.members.hear(Membership(1, 2, (*FOUNDERS, NEWCOMER), 3))
+    node.start()
+    assert node.replica is not None
