@@ -341,8 +341,9 @@ class Snapshots:
         #
         # A replica whose disk is full lags, so it can't be compared, and only this snapshot lets it catch up.
         deadline = self._context.now() + self._limits.confirm_s
-        # A sole member, as after a recovery, has no peer to wait for.
-        while self._replica.status()["quorum"] > 1 and (checks := self._replica.checks())["same_us"] <= since_us:
+        while (checks := self._replica.checks())["same_us"] <= since_us:
+            if self._replica.status()["quorum"] == 1 and not checks["doubted"]:
+                return  # a sole voter, as after a recovery, has no peer to wait for
             if self._saving.cancelled:
                 raise GivenUp(CANCELLED)
             if self._context.now() >= deadline:

@@ -142,7 +142,8 @@ cdef uint32_t compare_same(const Comparing *c, uint32_t hash) noexcept nogil:
 cdef void compare_count(ReplicaState *replica, uint32_t peer, uint32_t hash) noexcept nogil:
     # Note the state of a replica (0: a non-voting one), and decide if a majority has the same.
     cdef Comparing *c = &replica.comparing
-    cdef uint32_t majority = log_quorum(&replica.log), i
+    cdef uint32_t majority = <uint32_t>u64_max(2, log_quorum(&replica.log))  # a sole voter may be the wrong one itself
+    cdef uint32_t i
     if log_is_voter(&replica.log, peer):
         c.hashes[peer] = hash
     if compare_same(c, c.own) >= majority:

@@ -120,7 +120,7 @@ class Comparing:
         if self.log.is_voter(peer):
             self.hashes[peer] = hash
         replicas = Counter(self.hashes.values())
-        majority = self.log.status().quorum
+        majority = max(2, self.log.status().quorum)  # a sole voter may be the wrong one itself
         if replicas[self.own] >= majority:
             self.diverged = 0
         elif max(replicas.values(), default=0) >= majority:
