@@ -128,7 +128,7 @@ class Host:
             runtime, self.limits, replica, data_dir, started.storage, roster.peers, touch, self.fail)
         context.roster = roster
         self.following = Following(context, roster, self._founders, self._kept)
-        self.notes = load_notes(context)
+        self.notes = load_notes(context, was_used=found.position > 0)
         self.first_call = (data_dir.meta.boots + 1) << COUNTER_SHIFT  # above all calls of earlier runs
         self.catch_up = CatchUpThrottle(self.limits, beat_us / 1e6)
         self.transfers = Transfers(context)

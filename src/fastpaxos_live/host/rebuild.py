@@ -11,7 +11,7 @@ from .exits import reason_of
 REBUILDS = "this replica rebuilds from its peers, and does not vote until it has caught up"
 
 
-def load_notes(context: Context) -> Notes:
+def load_notes(context: Context, *, was_used: bool = False) -> Notes:
     """Return the notes with which a process begins, after the replay of its log."""
     data_dir, replica = context.data_dir, context.replica
     known = data_dir.notes()
@@ -19,7 +19,7 @@ def load_notes(context: Context) -> Notes:
         context.log.warning("the notes about the peers' disks are damaged, and were discarded")
     notes = tuple((peer, Note(*note)) for peer, note in (known or {}).items())
     past = Past(data_dir.meta.generation, data_dir.runs(replica.highest()), context.runtime.random_id(), notes)
-    return Notes(data_dir.meta.disk_id, past, replica, data_dir.adopt)
+    return Notes(data_dir.meta.disk_id, past, replica, data_dir.adopt, was_used=was_used)
 
 
 async def keep_notes(context: Context, notes: Notes) -> None:

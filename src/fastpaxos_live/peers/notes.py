@@ -114,15 +114,20 @@ def what_is_lost(note: Note | None, disk_id: int, lives: Lives, process: int, hi
 class Notes:
     """The notes of one replica, and the state of its own disk."""
 
-    def __init__(self, disk_id: int, past: Past, log: Knows, adopt: Callable[[int], None]) -> None:
-        """Begin the last process run of `past`, with the notes of earlier ones. `adopt` makes a generation durable."""
+    def __init__(
+        self, disk_id: int, past: Past, log: Knows, adopt: Callable[[int], None], *, was_used: bool = False
+    ) -> None:
+        """Begin the last process run of `past`, with the notes of earlier ones. `adopt` makes a generation durable.
+
+        `was_used`: an earlier run wrote to the log, if only a promise.
+        """
         self.disk_id = disk_id
         self._generation = past.generation
         self._lives = past.lives
         self._process = past.process
         self._known = dict(past.notes)
         self._generations: dict[int, int] = {}  # of the peers that voted when they last connected
-        self._has_met = False  # this process has accepted a peer
+        self._has_met = was_used  # it has accepted a peer: in this process, or in an earlier one that left a record
         self.log = log
         self._adopt = adopt
 
@@ -172,6 +177,7 @@ class Notes:
         """Adopt a peer's later generation if this disk was formatted for a new cell, and has nothing to give up.
 
         Only the first peer decides: the entries of one that is connected already would arrive in the wrong generation.
+        And a disk with a promise is not blank: it would keep its vote, which belongs to the abandoned generation.
         """
         if self._generation == FIRST_GENERATION < past.generation and not (self.begun() or self._has_met):
             self._enter(past.generation)
