@@ -9,7 +9,9 @@ from collections.abc import Collection, Hashable
 from itertools import combinations
 from typing import TYPE_CHECKING
 
+from ...codec.frames import members_decode
 from ...reference.log.disk import STALL_LEASES, STALL_US_MIN
+from ...spec.formats import RETURNING
 from ...spec.levels import LEVEL_FACTS
 from ..cell.runtime import FACTS_AGE_LEASES
 from .invariants import Violation
@@ -47,11 +49,12 @@ class ToleranceCheck:
     def _look(self) -> None:
         world = self._world
         self.start()
-        voters = [world.nodes[id] for id in world.members.voters if id < len(world.nodes)]
+        voters, ids = [world.nodes[id] for id in world.members.voters if id < len(world.nodes)], self._admitted()
         troubles = [(node.id, trouble) for node in voters for trouble in self._troubles(node)]
         links = [(pair, world.network.unblocks[pair]) for pair in world.network.blocked]
         # While a clock stands still, facts don't age.
-        era = world.members.changes, sum(node.wall_behind_ms + world.now * bool(node.clock_stopped) for node in voters)
+        stood = sum(node.wall_behind_ms + world.now * bool(node.clock_stopped) for node in voters)
+        era = world.members.changes, ids, stood
         since = self._since = {state: self._since.get(state, world.now) for state in (era, *troubles, *links)}
         long_ago = world.now - self._true_us(int(2 * FACTS_AGE_LEASES * world.plan.lease_us))
         if since[era] > long_ago or len(voters) < 3:
@@ -60,7 +63,17 @@ class ToleranceCheck:
         broken = {id: what[0] for id, what in troubles if since[id, what] <= (noticed if HANGS in what else long_ago)}
         cut = {frozenset(link[0]) for link in links if since[link] <= long_ago}
         if broken or cut:
-            self._compare(voters, broken, cut, long_ago)
+            self._compare(voters, ids, broken, cut, long_ago)
+
+    def _admitted(self) -> tuple[int, ...]:
+        # Returns the voters that make the majority. After `recover`, one that is not admitted yet is not among them.
+        world = self._world
+        running = [node for node in world.nodes[1:] if node.replica is not None]
+        if not world.check.chosen.is_blind or not running:
+            return tuple(world.members.voters)
+        newest = max(running, key=lambda node: (node.data_dir.meta.generation, node.replica.members_instance()))
+        returning = {member.replica for member in members_decode(newest.replica.members()) if member.out == RETURNING}
+        return tuple(id for id in world.members.voters if id not in returning)
 
     def _true_us(self, us: int) -> int:
         return us * PPM // (PPM - self._world.drift_ppm_max)
@@ -77,14 +90,16 @@ class ToleranceCheck:
         )
         return [(what, node.boots, witness) for applies, what, witness in states if applies]
 
-    def _compare(self, voters: list["Node"], broken: dict[int, str], cut: set[frozenset[int]], long_ago: int) -> None:
-        ids = self._world.members.voters
+    def _compare(
+        self, voters: list["Node"], ids: Collection[int], broken: dict[int, str], cut: set[frozenset[int]],
+        long_ago: int,
+    ) -> None:
         most = search(ids, [id for id in ids if id not in broken], cut)
         for node in voters:
             if not self._answers(node) or not node.program.has_had(LEVEL_FACTS, long_ago):
                 continue
             said = node.host.health.assessment().tolerated or 0
-            if said > most and node.host.roster.voters == ids:
+            if said > most and node.host.roster.voters == self._world.members.voters:
                 facts = [*(f"{id} {what}" for id, what in broken.items()), *(f"{sorted(pair)} is cut" for pair in cut)]
                 raise Violation(
                     f"replica {node.id} says that the cell tolerates {said} failures, not {most}: {', '.join(facts)}")
