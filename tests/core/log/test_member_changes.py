@@ -212,6 +212,24 @@ def test_a_voter_that_missed_a_change_learns_it_from_one_that_has_left(core: str
     assert cell.ask(cell.master(2, 3), b"SET k v") == OK
 
 
+def test_new_voters_that_follow_a_removed_master_learn_the_change_from_one_that_asks_them(cell: Changing) -> None:
+    cell.add_learners(4, 5, 6)
+    before = len([*cell.accepted_members(2)])
+    assert cell.begin({2: REMOVED, 3: REMOVED, 4: VOTER, 5: VOTER, 6: VOTER}) == 0
+    cell.until(lambda: len([*cell.accepted_members(2)]) > before)
+    cell.stop(6)
+    cell.cut = {(1, other) for other in cell.others(1)}
+    cell.until(lambda: cell.standings(1)[2] == REMOVED)
+    cell.isolate(1)
+    cell.run(8 * LEASE_US)
+    assert [cell.standings(me)[2] for me in (1, 2, 3, 4, 5)] == [REMOVED] + [VOTER] * 4
+    cell.cut = {(1, 2), (1, 3), (2, 1), (3, 1)}  # a process drops the replicas that its own log has removed
+    cell.until(lambda: cell.standings(4)[2] == cell.standings(5)[2] == REMOVED)
+    cell.isolate(2)
+    cell.isolate(3)
+    assert cell.ask(cell.master(1, 4, 5), b"SET k v") == OK
+
+
 def test_stale_voters_that_were_a_majority_never_serve(cell: Changing) -> None:
     cell.add_learners(4, 5)
     cell.isolate(2)

@@ -147,6 +147,7 @@ cdef bint arrival_on_frame(Log *log, uint32_t peer, const Head *h, const char *d
         arrival_on_message(log, peer, h, data)
     elif h.type == FETCH:
         catchup_on_fetch(log, peer, h)
+        catchup_note_asked(log, peer, h)
     elif h.type == FETCHED:
         catchup_on_fetched(log, peer, h)
     elif h.type == PAUSE:

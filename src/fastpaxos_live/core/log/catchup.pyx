@@ -51,12 +51,28 @@ cdef void catchup_poll(Log *log) noexcept nogil:
     # votes of those that have left.
     cdef Machines *s = &log.machines
     cdef uint64_t due = s.acceptor.until
+    if not catchup_may_miss_change(log):
+        return
     if s.acceptor.state != ACCEPTOR_NONVOTING:
-        if log.levels.current < LEVEL_MEMBERS or s.reign.state != REIGN_IDLE or s.coordinator.state != COORDINATOR_IDLE:
-            return
         due = u64_max(due, s.acceptor.silent_until) + s.give_up
     if log.now >= u64_max(due, log.catchup.at + 2 * log.settings.beat_us):
         catchup_fetch(log, log.me % log.replicas + 1)
+
+
+cdef void catchup_note_asked(Log *log, uint32_t peer, const Head *h) noexcept nogil:
+    # Ask a peer whose FETCH shows that it is ahead. This replica may hear a master that missed a change, too. That one
+    # never gets further, and `catchup_poll` is never due.
+    debug_expect(h.type == FETCH, b"only a FETCH begins after its sender's commit index")
+    if h.instance > log.machines.acceptor.chosen + 1 and catchup_may_miss_change(log):
+        catchup_ask(log, peer, True)
+
+
+cdef inline bint catchup_may_miss_change(Log *log) noexcept nogil:
+    cdef Machines *s = &log.machines
+    if s.acceptor.state == ACCEPTOR_NONVOTING:
+        return True
+    return (
+        log.levels.current >= LEVEL_MEMBERS and s.reign.state == REIGN_IDLE and s.coordinator.state == COORDINATOR_IDLE)
 
 
 cdef uint32_t catchup_sources(Log *log) noexcept nogil:
@@ -78,7 +94,12 @@ cdef bint catchup_may_fetch(Log *log) noexcept nogil:
     return log.now >= log.catchup.at + FULL_BEATS * log.settings.beat_us
 
 
-cdef void catchup_fetch(Log *log, uint32_t peer) noexcept nogil:
+cdef inline void catchup_fetch(Log *log, uint32_t peer) noexcept nogil:
+    catchup_ask(log, peer, False)
+
+
+cdef void catchup_ask(Log *log, uint32_t peer, bint is_ahead) noexcept nogil:
+    # If earlier FETCHes have failed, ask another peer, unless this one has just shown that it is ahead.
     cdef Head h
     cdef uint32_t rank, sources = catchup_sources(log)
     if peer == log.me or not sources:
@@ -92,7 +113,7 @@ cdef void catchup_fetch(Log *log, uint32_t peer) noexcept nogil:
         log.catchup.skip += 1
     elif log.now >= log.catchup.at + (2 * log.settings.beat_us << DOUBLINGS):
         log.catchup.backoff = 0
-    rank = (replicas_count(sources & (1 << peer) - 1) + log.catchup.skip) % replicas_count(sources)
+    rank = (replicas_count(sources & (1 << peer) - 1) + (0 if is_ahead else log.catchup.skip)) % replicas_count(sources)
     peer = 1
     while replicas_count(sources & (2 << peer) - 1) <= rank:
         peer += 1

@@ -151,6 +151,7 @@ class Arrival:
             self._on_message(frame, data)
         elif type == F.FETCH:
             self.server.on_fetch(id, frame)
+            self.catchup.note_asked(id, frame)
         elif type == F.FETCHED:
             self.catchup.on_fetched(id, frame)
         elif type == F.PAUSE:

@@ -74,15 +74,28 @@ class CatchUp:
         An entry may name its disk by now, and without its vote there may be no master. And a voter that missed a
         change waits in vain for the votes of those that have left.
         """
-        a, s, m = self.acceptor, self.settings, self.entries.machines
-        if a.state == M.ACCEPTOR_NONVOTING:
-            due = a.until
-        elif self.members.levels.current >= LEVEL_MEMBERS and not (m.reign.state or m.coordinator.state):
-            due = max(a.until, a.silent_until) + m.give_up
-        else:
+        a, s = self.acceptor, self.settings
+        if not self._may_miss_change():
             return
+        due = a.until
+        if a.state != M.ACCEPTOR_NONVOTING:
+            due = max(due, a.silent_until) + self.entries.machines.give_up
         if self.clock.now >= max(due, self.at + 2 * s.beat_us):
             self.fetch(s.replica % len(self.members.ids) + 1)
+
+    def note_asked(self, id: int, frame: Frame) -> None:
+        """Ask a peer whose FETCH shows that it is ahead.
+
+        This replica may hear a master that missed a change, too. That one never gets further, and `poll` is never due.
+        """
+        if frame.instance > self.acceptor.chosen + 1 and self._may_miss_change():
+            self.fetch(id, is_ahead=True)
+
+    def _may_miss_change(self) -> bool:
+        m = self.entries.machines
+        if self.acceptor.state == M.ACCEPTOR_NONVOTING:
+            return True
+        return self.members.levels.current >= LEVEL_MEMBERS and not (m.reign.state or m.coordinator.state)
 
     def _sources(self) -> list[int]:
         return [id for id in self.members.ids if self.members.is_reached(id, 1)]
@@ -96,8 +109,11 @@ class CatchUp:
         drops = self.disk.out_of_space or self.disk.backlog() > 2 * DISK_BYTES_HIGH
         return not drops or now >= self.at + FULL_BEATS * beat_us
 
-    def fetch(self, peer: int) -> None:
-        """Ask this peer for the entries after the commit index, or another one if earlier FETCHes have failed."""
+    def fetch(self, peer: int, is_ahead: bool = False) -> None:
+        """Ask this peer for the entries after the commit index.
+
+        If earlier FETCHes have failed, ask another one, unless this one has just shown that it is ahead.
+        """
         sources, now = self._sources(), self.clock.now
         if peer == self.settings.replica or not sources:
             return
@@ -110,7 +126,7 @@ class CatchUp:
             self.skip += 1
         elif now >= self.at + (2 * self.settings.beat_us << DOUBLINGS):
             self.backoff = 0
-        rank = (sum(id < peer for id in sources) + self.skip) % len(sources)
+        rank = (sum(id < peer for id in sources) + (0 if is_ahead else self.skip)) % len(sources)
         self.peer, self.at, self.first = sources[rank], now, self.acceptor.chosen + 1
         hash = HASH_KNOWN | self.entries.hash & LOW_HALF if self.entries.applied + 1 == self.first else 0
         self.peers[self.peer].links[1].send(self.members.frame(FETCH, instance=self.first, extra=hash))
