@@ -31,16 +31,16 @@ def seats_of(members: str) -> tuple[Seat, ...]:
 class Side:
     """A replica whose file lists `configured`, and whose log has `members` since `instance`."""
 
-    def __init__(self, folder, id, name, configured, members="", instance=5, disk_id=0):
+    def __init__(self, folder, id, name, configured, members="", instance=5, disk_id=0, level=2):
         self.id, self.calls, seats = id, 0, seats_of(configured)
         identity, disk_id = Identity(CELL_ID, "cell", id, name), disk_id or id
         self.data_dir = open_data_dir(
             OsDirectory(folder), identity, new=True, replicas=len(seats), fsync="never", disk_id=disk_id)
-        self.replica = _core.Replica(config(id, disk_id=disk_id, level_stored=2, replicas=max(id, len(seats))))
+        self.replica = _core.Replica(config(id, disk_id=disk_id, level_stored=level, replicas=max(id, len(seats))))
         records = [
             Member(s.id, s.standing, 1, disk_id if s.id == id else s.disk_id, s.text())
             for s in seats_of(members or configured)]
-        self.replica.begin_log(0, instance, 1, members_encode(CELL_ID, 0, records, 2, managed=bool(members)))
+        self.replica.begin_log(0, instance, 1, members_encode(CELL_ID, 0, records, level, managed=bool(members)))
         self.replica.start(1, 1)
         self.roster = Roster(self.replica, self.data_dir, seats, None, lambda: 7.0)
         notes = Notes(disk_id, Past(1, ((1, 0),), 7), self.replica, lambda generation: None)
@@ -115,6 +115,13 @@ def test_a_voter_drops_a_removed_one_that_lags_while_another_peer_has_the_entry(
         connect(3, 1)
         stale.roster.poll()
         assert stale.roster.keeps(1, "a") == is_kept
+
+
+def test_a_removed_replica_that_missed_the_rise_of_the_level_inquires_once_it_is_told(side):
+    removed, voter = side(2, "b", "a b c", level=1), side(3, "c", "a b c", "a -b c", 50)
+    assert not removed.greeter.inquires()
+    meet(removed, voter)
+    assert not removed.roster.is_dismissed and removed.greeter.inquires()
 
 
 def test_older_members_never_replace_newer_ones(side):

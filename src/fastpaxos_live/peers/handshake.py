@@ -343,7 +343,10 @@ class Greeter:
 
     def inquires(self) -> bool:
         """Return whether the members may have changed without this replica, so that it should call lower ids."""
-        return self._notes is not None and (self._levels().needed >= LEVEL_MEMBERS or not self._notes.begun())
+        if self._notes is None:
+            return False
+        # A removed replica may never get the entry that raises the level, and must still hear from a majority.
+        return self._levels().needed >= LEVEL_MEMBERS or not self._notes.begun() or self._known() is not None
 
     def _known(self) -> Membership | None:
         if self._roster is None:
