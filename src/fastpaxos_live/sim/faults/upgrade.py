@@ -25,7 +25,14 @@ def _replace_program(ctx: FaultContext, node: "Node", release: int) -> None:
     if ctx.random.random() < 0.3:
         node.crash()
     pause_us = ctx.leases(0.01, 0.5)
-    node.stop(lambda: world.after(pause_us if world.faulty else 1000, node.start))
+    node.stop(lambda: world.after(pause_us if world.faulty else 1000, _start, node))
+
+
+def _start(node: "Node") -> None:
+    # A process that drains beyond the end of the faults may still found the cell, at its own level.
+    if not node.world.faulty and node.world.levels.allowed > node.program.installed:
+        node.program.install(LEVEL_MAX)
+    node.start()
 
 
 def _upgrade(ctx: FaultContext, node: "Node") -> None:
