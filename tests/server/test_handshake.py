@@ -157,7 +157,7 @@ def test_truncated_at_any_byte_it_waits() -> None:
     ("garbage", "text"),
     [
         (b"GET / HTTP/1.1\r\n".ljust(HEADER_BYTES), "does not speak the protocol"),
-        (b"\x16\x03\x01" + bytes(61), "does not speak the protocol"),
+        (b"\x16\x03\x01" + bytes(61), "it uses TLS"),
         (bytes(HEADER_BYTES), "does not speak the protocol"),
         (b"\xff" * HEADER_BYTES, "does not speak the protocol"),
         (frame_encode(CELL, HEARTBEAT, 1, 1), "something other than a CHALLENGE"),

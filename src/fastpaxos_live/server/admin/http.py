@@ -128,13 +128,15 @@ def parse_request(head: bytes) -> Request:
     raise BadRequest(400, "not a valid HTTP/1.1 request")
 
 
-async def send_snapshot(loop: asyncio.AbstractEventLoop, sock: socket.socket | Stream, download: Download) -> None:
+async def send_snapshot(
+    loop: asyncio.AbstractEventLoop, sock: socket.socket | Stream, directory: Directory, instance_max: int = 1 << 64
+) -> None:
     """Send the whole reply. This keeps the disk busy at most half of the time. Raises OSError, TimeoutError.
 
     The file may be removed meanwhile: it lasts as long as it is open.
     """
     stream = _stream(loop, sock)
-    opened = await asyncio.to_thread(_open_newest, *download)
+    opened = await asyncio.to_thread(_open_newest, directory, instance_max)
     if opened is None:
         await stream.sendall(NONE)
         return
@@ -221,7 +223,7 @@ class HttpServer(ABC):
                     await stream.sendall(reply)
                     return
             self._downloads.add(stream.sock)
-            await send_snapshot(self._loop, stream, reply)
+            await send_snapshot(self._loop, stream, *reply)
         except (OSError, TimeoutError):
             pass  # the client is gone, or sent nothing in time
 
