@@ -58,10 +58,10 @@ def test_an_interrupt_ends_an_exploration(arguments: list[str]) -> None:
         (SMALL, 100_438), (scope("two in flight, marks"), 368_535),
         (scope("one to three"), 209_461), (scope("lease and a removal"), 1713),
         pytest.param(scope("add or remove"), 243_258, marks=pytest.mark.long),
-        pytest.param(scope("a lost promise"), 201_332, marks=pytest.mark.long),
+        pytest.param(scope("a lost promise"), 826_538, marks=pytest.mark.long),
         pytest.param(scope("boost"), 541_234, marks=pytest.mark.long),
         pytest.param(scope("a snapshot"), 3_261_808, marks=pytest.mark.long),
-        pytest.param(scope("held reads"), 808_904, marks=pytest.mark.long),
+        pytest.param(scope("held reads"), 811_507, marks=pytest.mark.long),
     ],
     ids=lambda value: value.name if isinstance(value, Scope) else "",
 )  # fmt: skip
