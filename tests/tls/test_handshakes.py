@@ -128,7 +128,7 @@ def test_silent_connections_are_bounded_and_keep_nobody_out(tmp_path: Path, monk
 
 
 def test_the_compiled_edge_gets_the_session_itself(tmp_path: Path) -> None:
-    if not native.functions():
+    if not native.functions():  # the edge then uses the fallback that holds the GIL, and has no pointer to test
         pytest.skip("this Python does not show its OpenSSL")
     directory_of(tmp_path)
     own: Any = certificates(tmp_path, "r1")
