@@ -1,0 +1,79 @@
+"""What an interpreter gets from the master, and what it gives back. Neither side does I/O or reads a clock."""
+
+from collections.abc import Mapping
+from typing import NamedTuple, Protocol
+
+
+class View(Protocol):
+    """The databases and the stored scripts as one request sees them. It is valid only during `Engine.run`.
+
+    Changes are private until the cell has chosen them, and the reply leaves only then.
+    """
+
+    @property
+    def resp(self) -> int:
+        """The protocol of the client, 2 or 3."""
+
+    @property
+    def time_ms(self) -> int:
+        """The log time at which the request takes effect."""
+
+    @property
+    def is_memory_full(self) -> bool:
+        """Whether the store is above its memory limit."""
+
+    def begin(self, read_only: bool, may_exceed_memory: bool) -> None:
+        """Begin a script, in the client's database. Without this, `call` may not be used.
+
+        While the memory is full, a write that needs memory is refused unless `may_exceed_memory`, or the script has
+        written before.
+        """
+
+    def call(self, args: list[bytes], resp: int) -> bytes | None:
+        """Execute a command of at least one word, and return its reply in that protocol. Raises nothing.
+
+        Refusals are error replies in the words of Redis 7.0: for an unknown command, a wrong number of arguments, a
+        command that scripts or the user may not use, a write of a read-only script, and full memory.
+
+        None: the request has exceeded its budget. The script must end, and nothing that it returns counts.
+        """
+
+    def denial(self, args: list[bytes]) -> bytes:
+        """Return the error that `call` would give if the command is unknown, malformed or denied, else nothing."""
+
+    def script(self, sha: bytes) -> bytes | None:
+        """Return the source of a stored script, by its SHA-1 in lower-case hexadecimal digits."""
+
+    def store_script(self, sha: bytes, source: bytes, is_loaded: bool) -> bytes:
+        """Store a script, unless it is stored. Return an error reply if there is no room, else nothing.
+
+        `is_loaded`: by SCRIPT LOAD, so it stays. Otherwise it may give way to later ones, and there is no error.
+        """
+
+    def flush_scripts(self) -> None:
+        """Remove all scripts, but no libraries."""
+
+    def libraries(self) -> Mapping[bytes, bytes]:
+        """Return the code of each library by its name. While they are unchanged, this is usually the same object."""
+
+    def store_libraries(self, libraries: Mapping[bytes, bytes]) -> bytes:
+        """Replace all libraries. Return an error reply if there is no room, else nothing."""
+
+
+class Outcome(NamedTuple):
+    """The end of a request."""
+
+    reply: bytes  # in the client's protocol
+    stands: bool = True  # False: it has exceeded a limit, so its changes are dropped, and `reply` says so
+    cost: int = 0  # about the nanoseconds of the interpreter, counted and not measured: for the budget of the batch
+
+
+class Engine(Protocol):
+    """An interpreter. It may cache what it has compiled, but only the view says which scripts and libraries exist."""
+
+    def run(self, args: list[bytes], view: View) -> Outcome:
+        """Execute a request, whose name comes first, as the client wrote it. Only its arity was checked.
+
+        The requests are EVAL, EVALSHA, FCALL and their _RO forms; SCRIPT LOAD, EXISTS and FLUSH; and FUNCTION LOAD,
+        DELETE, FLUSH, LIST, DUMP, RESTORE and STATS.
+        """
