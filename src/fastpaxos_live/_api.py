@@ -15,6 +15,7 @@ COMPLAINTS = (
 )
 UNTAKEN, CROWDED, HTTP, TLS = range(len(COMPLAINTS))
 FORWARDED = 0xFFFFFFFF  # in place of a connection's id, if the connection is another replica's
+TAPPED = 0xFFFFFFFE  # the same, in a `Call` without arguments: see `ReplicaTools`
 
 
 class Config(TypedDict, total=False):
@@ -267,6 +268,30 @@ class Complaint(NamedTuple):
 class Call(NamedTuple):
     conn: int
     arguments: list[bytes]
+
+
+class Tapped(NamedTuple):
+    """A request that has just been answered, admitted, forwarded or queued after MULTI."""
+
+    conn: int
+    peer: int  # the replica that has the connection, if it is another one; else 0
+    database: int  # of the connection, after the request
+    in_multi: bool  # after the request
+    error: bytes  # the beginning of its reply, if that is an error and known already
+    arguments: list[bytes]  # only EXEC for a packed transaction
+
+
+class Timed(NamedTuple):
+    """A request of this replica's clients whose reply is ready."""
+
+    conn: int
+    command: str  # "" if it is unknown
+    calls: int  # of that command since the start, this one included; 0: it is no sample, but was heavy and slow
+    took_us: int  # from the clock before it was parsed to that after its reply was made, without a pause
+    error: bytes  # as in `Tapped`
+    arguments: list[bytes]  # if it was slow: the first TIMED_ARGUMENTS_MAX, each cut at TIMED_BYTES_MAX; ...
+    sizes: list[int]  # ... their whole sizes, ...
+    argument_count: int  # ... and the number of all
 
 
 class Denial(NamedTuple):
@@ -645,7 +670,42 @@ class LogMember(LogInterface, Protocol):
         """Return the instance up to which everything is known to be chosen."""
 
 
-class ReplicaDriver(LogInterface, Protocol):
+class ReplicaTools(Protocol):
+    """The tap of requests, their times, and CLIENT PAUSE. All are off until the driver turns them on.
+
+    The tap omits unknown commands, and those of `drain_calls`. When that returns TAPPED, the driver must call both
+    drains here, and answer nothing.
+    """
+
+    def tap_all(self, on: bool) -> None:
+        """Show all requests, also those that other replicas forward."""
+
+    def tap_client(self, conn: int, on: bool) -> None:
+        """Show the requests of this connection."""
+
+    def drain_tap(self) -> list[Tapped]:
+        """Return the requests shown since the last call, in order. None is dropped: each counts as work of its turn."""
+
+    def time_requests(self, period_us: int, slow_us: int) -> None:
+        """Time the next request of each command, again in each period, and all heavy ones. 0: none; 1: all.
+
+        A request is slow from `slow_us` on.
+        """
+
+    def drain_timed(self) -> list[Timed]:
+        """Return the timed requests that have their replies by now. Call it before a connection's id is reused."""
+
+    def pause_clients(self, mode: int) -> None:
+        """Postpone requests: PAUSE_NONE, PAUSE_WRITE or PAUSE_ALL (spec/limits.py). A turn must follow.
+
+        Forwarded ones are postponed only while this replica is the master, and does not hand over.
+        """
+
+    def postponed(self) -> list[int]:
+        """Return the connections that wait for the end of the pause."""
+
+
+class ReplicaDriver(LogInterface, ReplicaTools, Protocol):
     """A replica, which a driver feeds and drains.
 
     Connection ids are small integers that the driver assigns, and may reuse after `close_client`. The replica manages

@@ -146,3 +146,15 @@ TIDIED_SLOTS = 2048  # slots moved, and slots freed, in each turn: a fraction of
 REMOVED_KEYS = 1024  # expired keys removed with each log entry: about a millisecond
 REMOVED_KEYS_EACH = 2  # the same with each write: it adds at most one deadline, so expired keys never accumulate
 REMOVED_BYTES = 16 << 20  # bytes of these keys and their values, in one step
+
+# Operators' tools: see _api.ReplicaTools.
+WORK_TAP = 2 << 10  # for each request that the driver is shown, and ...
+WORK_TAP_BYTE = 4  # ... for each of its bytes
+WORK_HEAVY = 64 << 10  # a request with this much work is always timed
+TAPPED_ERROR_BYTES = 32  # of an error reply: enough to tell a refusal from a failure
+TIMED_MAX = 4096  # requests that are timed at once
+TIMED_ARGUMENTS_MAX = 32  # what Redis's slow log keeps of a request, ...
+TIMED_BYTES_MAX = 128  # ... and of an argument
+PAUSE_NONE = 0  # the modes of CLIENT PAUSE, the strictest last
+PAUSE_WRITE = 1
+PAUSE_ALL = 2

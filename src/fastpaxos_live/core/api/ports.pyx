@@ -58,6 +58,7 @@ cdef void replica_client_close(ReplicaState *replica, uint32_t conn) noexcept no
     cdef Client *c = replica.clients.items[conn]
     expect(c != NULL and replica.clients_count > 0, b"only an open connection can be closed")
     stream_hang_up(replica, c)
+    tap_mark(&replica.tap, c, False)
     replica_forget(replica, c)
     clients_set(&replica.clients, conn, NULL)
     replica.clients_count -= 1
@@ -128,7 +129,7 @@ cdef void replica_client_sent(ReplicaState *replica, uint32_t conn, size_t size)
 
 
 cdef bint replica_has_calls(ReplicaState *replica) noexcept nogil:
-    return buf_size(&replica.calls) > 0
+    return buf_size(&replica.calls) > 0 or tap_has_news(&replica.tap)
 
 
 cdef bint replica_answer_next(ReplicaState *replica, Answer *answer) noexcept nogil:

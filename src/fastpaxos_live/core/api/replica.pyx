@@ -116,6 +116,8 @@ cdef class Replica(LogInterface):
         cdef Client *c
         cdef const char *data
         cdef uint32_t i
+        if tap_has_news(&self.state.tap):
+            return [new_record(_api.Call, (_api.TAPPED, []))]
         calls = []
         while not calls and self.state.call_work < self.state.settings.work_max:
             c = client_pop(&self.state.calls)
@@ -211,7 +213,34 @@ cdef class Replica(LogInterface):
 
     def refuse_requests(self):
         self.state.stopping = True
+        postpone_pause(&self.state, PAUSE_NONE)
         log_retire(&self.state.log)
+
+    def tap_all(self, bint on):
+        self.state.tap.shows_all = on
+        tap_arm(&self.state.tap)
+
+    def tap_client(self, uint32_t conn, bint on):
+        tap_mark(&self.state.tap, self.client(conn), on)
+
+    def drain_tap(self) -> list:
+        return tap_drain_shown(&self.state.tap.shown)
+
+    def time_requests(self, uint64_t period_us, uint64_t slow_us):
+        self.state.tap.period_us = period_us
+        self.state.tap.slow_us = slow_us
+        tap_begin_period(&self.state)
+
+    def drain_timed(self) -> list:
+        tap_settle(&self.state)
+        return tap_drain_timed(&self.state.tap.timed)
+
+    def pause_clients(self, uint8_t mode):
+        postpone_pause(&self.state, mode)
+
+    def postponed(self) -> list:
+        cdef Clients *clients = &self.state.clients
+        return [id for id in range(clients.capacity) if client_is_postponed(clients.items[id])]
 
     def backlog(self):
         cdef Backlog backlog = replica_backlog(&self.state)

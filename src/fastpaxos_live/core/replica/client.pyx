@@ -119,6 +119,9 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint64_t waiting_since  # since when it waits for admission; 0: it does not
     uint64_t reply_bound    # the size of its reply for which the batch had no space; 0: there was no such refusal
     uint64_t timed_out_at   # when a request had waited too long; 0 if one was admitted since
+    uint64_t stuck_at       # when it first had to wait for anything, or a pause ended; outdated unless it has waited
+    bint is_postponed       # it waits for the end of CLIENT PAUSE
+    bint is_tapped          # the driver is shown all requests of the connection
     # Its reads at a follower (follower_reads.pyx).
     uint64_t read_index     # they wait until this instance is applied
     uint64_t indexed_at     # when that was taken; 0: there is none, or the master may have shown this client more

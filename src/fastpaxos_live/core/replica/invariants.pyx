@@ -77,7 +77,7 @@ cdef void check_client(Client *c) noexcept nogil:
     expect(c.sending != SENDING_HELD or c.listed & IN_HELD, b"a client with held replies must be in `held`")
     expect(at != CONNECTION_DELAYED or c.lists & IN_READY, b"a delayed client must be in `ready`")
     expect(not c.stream.unsent or c.lists & IN_BLOCKED or closing, b"unsent requests must be in `blocked`")
-    expect(at != CONNECTION_WAITING or c.listed & (IN_READY | IN_WAITING) or not connection_quiet(c),
+    expect(at != CONNECTION_WAITING or c.listed & (IN_READY | IN_WAITING) or c.is_postponed or not connection_quiet(c),
            b"a waiting client must be queued, or have outstanding requests")
     expect(at != CONNECTION_FULL or c.lists & IN_READY or client_unread_bytes(c) > 0,
            b"a full connection must have unread replies")

@@ -8,7 +8,8 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
     # Execute a client's requests until all are done, one has to wait, or it is the turn of others.
     cdef DbPrefetch ahead
     cdef size_t replied
-    cdef bint fresh
+    cdef uint64_t work
+    cdef bint fresh, is_postponed
     ahead.next = NULL
     ahead.slots = ahead.entries = 0
     if not connection_hears(c):
@@ -29,15 +30,18 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
         fresh = c.kind == RESP_NOTHING
         if fresh and not replica_parse(replica, c):
             break
-        if db_unlikely(c.is_unchecked):
-            access_check_again(replica, c)
+        is_postponed = db_unlikely(c.is_unchecked | replica.postponing.mode) and replica_look_again(replica, c)
         replied = buf_size(&c.output)
-        if not replica_execute(replica, c):
+        if is_postponed or not replica_execute(replica, c):
+            if fresh:
+                c.stuck_at = replica.now
             if fresh or c.kind == RESP_READ or c.kind == RESP_DEPART:   # it was parsed, or its keys were looked up
                 replica_charge_request(replica, c, 0)
             connection_stuck(c)
             break
-        replica_charge_request(replica, c, buf_size(&c.output) - replied + replica_scanned_bytes(replica, c))
+        work = replica_charge_request(replica, c, buf_size(&c.output) - replied + replica_scanned_bytes(replica, c))
+        if tap_wants(&replica.tap, c, work):
+            tap_take(replica, c, work, replied, fresh)
         c.kind = RESP_NOTHING
         c.waiting_since = c.reply_bound = 0
         if c.connection != CONNECTION_CALLING:
@@ -51,6 +55,13 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
     client_account(replica, c)
 
 
+cdef bint replica_look_again(ReplicaState *replica, Client *c) noexcept nogil:
+    # Check the request against new users, and against a pause. Return whether it has to wait.
+    if c.is_unchecked:
+        access_check_again(replica, c)
+    return replica.postponing.mode and postpone_takes(replica, c)
+
+
 cdef inline uint64_t replica_scanned_bytes(ReplicaState *replica, Client *c) noexcept nogil:
     # Return the work for values that a read did not reply with.
     if (c.kind != RESP_READ and c.kind != RESP_DEPART) or not db_takes_long(c.data.data):
@@ -58,11 +69,12 @@ cdef inline uint64_t replica_scanned_bytes(ReplicaState *replica, Client *c) noe
     return db_reply_bound(&replica.dbs, c.data.data, &NO_GROWTHS)
 
 
-cdef inline void replica_charge_request(ReplicaState *replica, Client *c, size_t replied) noexcept nogil:
+cdef inline uint64_t replica_charge_request(ReplicaState *replica, Client *c, size_t replied) noexcept nogil:
     cdef uint64_t work = WORK_REQUEST + <uint64_t>WORK_ARGUMENT * c.parser.argc + replied
     work += u64_max(c.consume, buf_size(&c.data) if c.kind == RESP_WRITE else 0)   # RESTORE may unpack more than came
     replica_charge(replica, work)
     replica.heaviest = u64_max(replica.heaviest, work)
+    return work
 
 
 cdef inline void replica_end_input(ReplicaState *replica, Client *c) noexcept nogil:

@@ -80,6 +80,7 @@ cdef struct ReplicaState:
     uint64_t idle_at                       # when to check that next
     bint stopping                          # requests about data are refused
     Access access                          # the users of the connections
+    Postponing postponing                  # CLIENT PAUSE
     # Forwarding.
     Buf blocked                            # clients whose requests or reports found the channel full
     uint32_t leader                        # the replica followed last, possibly this one
@@ -89,6 +90,7 @@ cdef struct ReplicaState:
     Assembly assemblies[REPLICAS_MAX + 1]  # by origin
     # Statistics.
     Counts counts                          # for INFO
+    Tap tap                                # for MONITOR, SLOWLOG and the like
     uint64_t operations                    # applied
     uint64_t reads                         # answered
     uint64_t follower_reads                # of these, under a sub-lease
@@ -119,6 +121,7 @@ cdef void replica_init(ReplicaState *replica) noexcept nogil:
     log_init(&replica.log, &replica.settings.log, &host)
     db_init(&replica.dbs, replica.settings.hash_seed)
     access_init(&replica.access)
+    tap_arm(&replica.tap)
     replica.open = batch_new()
 
 
@@ -135,6 +138,7 @@ cdef void replica_free(ReplicaState *replica) noexcept nogil:
     list_drop(&replica.calls)
     buf_free(&replica.complaints)
     access_free(&replica.access)
+    tap_free(&replica.tap)
     batch_free(replica.open)
     db_growth_free(&replica.timed_out)
     for i in range(SLOTS):
@@ -163,6 +167,8 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     replica_end_idle(replica)
     access_end_strangers(replica)
     count_rate(&replica.counts, replica.now)
+    tap_settle(replica)
+    postpone_turn(replica)
     replica_track_master(replica)
     replica_schedule(replica)
     log_end_turn(&replica.log)
@@ -179,7 +185,7 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
 
 cdef uint64_t replica_wakeup(ReplicaState *replica) noexcept nogil:
     cdef uint64_t at
-    if buf_size(&replica.ready):
+    if buf_size(&replica.ready) or tap_is_due(replica):
         return replica.now
     at = u64_min(log_wakeup(&replica.log), replica.timeouts_at)
     if buf_size(&replica.forwarded_touched) or buf_size(&replica.blocked) or db_untidy(&replica.dbs):

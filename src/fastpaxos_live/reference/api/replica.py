@@ -7,6 +7,7 @@ from ...spec.limits import (
     INLINE_BYTES_MAX,
     INSTANCE_MAX,
     OUTAGE_BYTES_MAX,
+    PAUSE_NONE,
     REPLICAS_MAX,
     SESSIONS_AT,
     STALLED_BYTES_MAX,
@@ -17,9 +18,10 @@ from ..replica.state import ReplicaState
 from ..replica.stopping import backlog
 from ..store.scrub import flip, flip_fact
 from .log import LogInterface
+from .tools import ReplicaTools
 
 
-class Replica(LogInterface, ReplicaState):
+class Replica(LogInterface, ReplicaTools):
     """One replica of a cell; the reference implementation of `_api.Replica`."""
 
     def feed_log(self, data: bytes | memoryview) -> int:
@@ -168,6 +170,7 @@ class Replica(LogInterface, ReplicaState):
 
     def refuse_requests(self) -> None:
         self.requests.is_stopping = True
+        self.pause_clients(PAUSE_NONE)
         self.log.retire()
 
     def backlog(self) -> _api.Backlog:

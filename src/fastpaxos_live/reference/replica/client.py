@@ -149,6 +149,9 @@ class Client:
     waiting_since: int = 0  # since when it waits for admission; 0: it does not
     reply_bound: int = 0  # the size of its reply for which the batch had no space; 0: there was no such refusal
     timed_out_at: int = 0  # when a request had waited too long; 0 if one was admitted since
+    stuck_at: int = 0  # when it first had to wait for anything, or a pause ended; outdated unless it has waited
+    is_postponed: bool = False  # it waits for the end of CLIENT PAUSE
+    is_tapped: bool = False  # the driver is shown all requests of the connection
     # Its reads at a follower (follower_reads.py).
     read_index: int = 0  # they wait until this instance is applied
     indexed_at: int = 0  # when that was taken; 0: there is none, or the master may have shown this client more

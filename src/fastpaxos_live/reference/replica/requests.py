@@ -6,7 +6,7 @@ outstanding ones, which runs when that batch is applied.
 
 from collections import deque
 
-from ..._api import HTTP, TLS, Call
+from ..._api import HTTP, TAPPED, TLS, Call
 from ...codec.ops import op_code, op_level
 from ...codec.reply import OK
 from ...spec.errors import ERR_EXEC_LEVEL, ERR_LEVEL
@@ -36,9 +36,11 @@ from .admission import LEVEL_AWAITED, LEVEL_LACKING, Admission
 from .client import Client, Clients, Scheduler, has_arity, is_exec, is_reset
 from .follower_reads import FollowerReads
 from .forward import Forwarding
+from .postpone import Postponing
 from .reads import Reads
 from .replies import Replies
 from .stopping import stopping_error
+from .tap import Tap
 from .transaction import Transactions
 
 ERR_NOT_HERE = b"-ERR this command is not forwarded\r\n"
@@ -50,11 +52,12 @@ class Requests:
     def __init__(
         self, log: PaxosLog, dbs: Databases, clients: Clients, scheduler: Scheduler, replies: Replies,
         forwarding: Forwarding, admission: Admission, reads: Reads, follower_reads: FollowerReads,
-        transactions: Transactions, access: Access,
+        transactions: Transactions, access: Access, tap: Tap, postponing: Postponing,
     ) -> None:
         self.log, self.dbs, self.clients, self.scheduler, self.replies = log, dbs, clients, scheduler, replies
         self.forwarding, self.admission, self.reads, self.transactions = forwarding, admission, reads, transactions
         self.follower_reads, self.access = follower_reads, access
+        self.tap, self.postponing = tap, postponing
         self.calls: deque[Client] = deque()  # the driver answers their requests
         self.call_work = 0  # for these requests, since the last turn
         self.is_stopping = False  # requests about data are refused
@@ -81,13 +84,16 @@ class Requests:
             if client.is_unchecked:
                 self.access.check_again(client)
             replied = len(client.output)
-            if not self._execute(client):
+            if self.postponing.mode and self.postponing.takes(client) or not self._execute(client):
+                if fresh:
+                    client.stuck_at = self.tap.clock.now
                 if fresh or client.kind in (READ, DEPART):  # parsing it, or looking up its keys, was work, too
                     self._charge(client, 0)
                 machine.connection_stuck(client)
                 break
             scans = client.kind in (READ, DEPART) and takes_long(client.data)  # values that are not in its reply
-            self._charge(client, len(client.output) - replied + (reply_bound(self.dbs, client.data) if scans else 0))
+            handled = len(client.output) - replied + (reply_bound(self.dbs, client.data) if scans else 0)
+            self.tap.take(client, self._charge(client, handled), replied, fresh)
             client.kind = NOTHING
             client.waiting_since = client.reply_bound = 0
             if machine.connection_begun(client):
@@ -95,11 +101,12 @@ class Requests:
         self.forwarding.flush(client)
         self.clients.account(client)
 
-    def _charge(self, client: Client, replied: int) -> None:
+    def _charge(self, client: Client, replied: int) -> int:
         size = max(client.consumed, len(client.data) if client.kind == WRITE else 0)  # RESTORE may unpack to more
         work = WORK_REQUEST + WORK_ARGUMENT * len(client.parser.args) + size + replied
         self.scheduler.charge(work)
         self.scheduler.heaviest = max(self.scheduler.heaviest, work)
+        return work
 
     def _parse(self, client: Client) -> bool:
         parser = client.parser
@@ -236,6 +243,8 @@ class Requests:
         return True
 
     def drain_calls(self) -> list[Call]:
+        if self.tap.shown or self.tap.timed:
+            return [Call(TAPPED, [])]
         while self.calls and self.call_work < self.scheduler.work_max:
             client = self.calls.popleft()
             if client.connection == machine.CONNECTION_CALLING:

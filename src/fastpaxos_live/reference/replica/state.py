@@ -23,9 +23,11 @@ from .counts import Counts
 from .follower_reads import FollowerReads
 from .forward import Forwarding
 from .pause import Pause
+from .postpone import Postponing
 from .reads import Reads
 from .replies import MASTER_CHANGED, Replies
 from .requests import Requests
+from .tap import Tap
 from .transaction import Transactions
 
 APPLIED_MAX = 4096
@@ -54,9 +56,11 @@ class ReplicaState:
         transactions = Transactions(clock, log, dbs, scheduler, replies, batches, forwarding, admission)
         self.access = Access(config, clock, log, dbs, clients, scheduler, self.limits)
         self.follower_reads = FollowerReads(config, clock, log, dbs, scheduler, replies, admission)
+        self.tap = Tap(clock, log, clients, scheduler, batches)
+        self.postponing = Postponing(config, clock, log, clients, scheduler, forwarding)
         self.requests = Requests(
             log, dbs, clients, scheduler, replies, forwarding, admission, self.reads, self.follower_reads, transactions,
-            self.access)
+            self.access, self.tap, self.postponing)
         # Callbacks of the log that concern a single part; the others are methods.
         self.gap_value, self.epoch_value = batches.gap_value, batches.epoch_value
         self.show_state, self.hear_state = self.comparing.heartbeat_hash, self.comparing.on_heartbeat
@@ -91,6 +95,8 @@ class ReplicaState:
         self.limits.end_idle()
         self.access.end_strangers()
         self.counters.update_rate(self.times.now)
+        self.tap.settle()
+        self.postponing.turn()
         self._track_master()
         self._schedule()
         self.log.end_turn()
@@ -105,7 +111,7 @@ class ReplicaState:
 
     def wakeup(self) -> int:
         now = self.times.now
-        if self.scheduler.ready:
+        if self.scheduler.ready or self.tap.is_due():
             return now
         at = min(self.log.wakeup(), self.timeouts_at)
         if self.clients.forwarded_touched or self.forwarding.blocked or self.dbs.is_untidy():

@@ -1,0 +1,40 @@
+# The records of the tap as Python has them; `_api.ReplicaTools` documents the methods that return them.
+
+cdef list tap_arguments(const TapRecord *r, list whole_sizes):
+    cdef const char *at = <const char *>(r + 1)
+    cdef uint32_t sizes[2]
+    arguments = []
+    for _ in range(r.kept):
+        memcpy(sizes, at, sizeof(sizes))
+        at += sizeof(sizes)
+        arguments.append(at[:sizes[1]])
+        if whole_sizes is not None:
+            whole_sizes.append(sizes[0])
+        at += sizes[1]
+    return arguments
+
+
+cdef list tap_drain_shown(Buf *records):
+    cdef TapRecord *r
+    shown = []
+    while buf_size(records):
+        r = tap_record_at(records, 0)
+        shown.append(new_record(_api.Tapped, (
+            r.conn, r.peer, r.database, bool(r.in_multi), r.error[:r.error_size], tap_arguments(r, None))))
+        buf_take(records, r.size)
+    buf_rest(records, IDLE_BYTES)
+    return shown
+
+
+cdef list tap_drain_timed(Buf *records):
+    cdef TapRecord *r
+    timed = []
+    while buf_size(records):
+        r = tap_record_at(records, 0)
+        sizes = []
+        timed.append(new_record(_api.Timed, (
+            r.conn, resp_command_name(r.command), r.calls, r.time_us, r.error[:r.error_size], tap_arguments(r, sizes),
+            sizes, r.argc)))
+        buf_take(records, r.size)
+    buf_rest(records, IDLE_BYTES)
+    return timed

@@ -1,0 +1,74 @@
+# CLIENT PAUSE: requests wait before they are executed. The log, the leases and requests under way go on.
+#
+# The master also postpones what other replicas forward, and keeps their streams from timing out. It lets these requests
+# go when it hands over, since the hand-over waits for them, and the next master would execute them anyway.
+
+cdef struct Postponing:
+    uint8_t mode            # PAUSE_NONE and so on
+    bint has_forwarded      # it may have postponed requests of other replicas
+    uint64_t keep_alive_at  # when their origins hear of them next
+
+
+cdef void postpone_pause(ReplicaState *replica, uint8_t mode) noexcept nogil:
+    replica.postponing.mode = mode
+    postpone_resume(replica, &replica.clients)
+    postpone_resume_forwarded(replica)
+
+
+cdef bint postpone_takes(ReplicaState *replica, Client *c) noexcept nogil:
+    # Whether the client's request has to wait for the end of the pause.
+    c.is_postponed = False
+    if (not postpone_takes_forwarded(replica)) if c.peer else c.packs:
+        return False
+    if c.kind == RESP_DEPART and c.transaction != TRANSACTION_OUTSIDE:
+        return False   # it is under way
+    if replica.postponing.mode == PAUSE_ALL:
+        c.is_postponed = not client_is_malformed(c)
+    else:
+        c.is_postponed = (
+            (c.kind == RESP_WRITE or c.kind == RESP_DEPART or c.kind == RESP_NEWER)
+            and resp_plain_kind(db_op_code(c.data.data)) != RESP_READ)
+    if c.is_postponed and c.peer:
+        replica.postponing.has_forwarded = True
+    return c.is_postponed
+
+
+cdef void postpone_turn(ReplicaState *replica) noexcept nogil:
+    cdef uint32_t peer, id
+    if not replica.postponing.has_forwarded:
+        return
+    if not postpone_takes_forwarded(replica):
+        postpone_resume_forwarded(replica)
+    elif replica.now >= replica.postponing.keep_alive_at:
+        replica.postponing.keep_alive_at = replica.now + replica.settings.write_timeout_us // 4
+        for peer in range(1, REPLICAS_MAX + 1):
+            for id in range(replica.forwarded[peer].capacity):
+                if client_is_postponed(replica.forwarded[peer].items[id]):
+                    stream_keep_alive(replica, replica.forwarded[peer].items[id])
+
+
+cdef inline bint postpone_takes_forwarded(ReplicaState *replica) noexcept nogil:
+    return replica_serving(replica) and not log_is_paused(&replica.log)
+
+
+cdef inline bint client_is_postponed(Client *c) noexcept nogil:
+    return c != NULL and c.is_postponed and connection_hears(c)
+
+
+cdef void postpone_resume_forwarded(ReplicaState *replica) noexcept nogil:
+    cdef uint32_t peer
+    replica.postponing.has_forwarded = False
+    for peer in range(1, REPLICAS_MAX + 1):
+        postpone_resume(replica, &replica.forwarded[peer])
+
+
+cdef void postpone_resume(ReplicaState *replica, Clients *clients) noexcept nogil:
+    cdef uint32_t id
+    cdef Client *c
+    for id in range(clients.capacity):
+        c = clients.items[id]
+        if client_is_postponed(c):
+            c.is_postponed = False
+            c.stuck_at = replica.now
+            c.waiting_since = 0
+            replica_queue(replica, c)

@@ -1,0 +1,74 @@
+"""CLIENT PAUSE: requests wait before they are executed. The log, the leases and requests under way go on.
+
+The master also postpones what other replicas forward, and keeps their streams from timing out. It lets these requests
+go when it hands over, since the hand-over waits for them, and the next master would execute them anyway.
+"""
+
+from ...codec.ops import is_read, op_code
+from ...spec.limits import PAUSE_ALL, PAUSE_NONE
+from ..commands.request import DEPART, NEWER, WRITE
+from ..log.paxos import PaxosLog
+from . import connection as machine
+from .client import Client, Clients, Scheduler, is_malformed
+from .clock import Clock
+from .forward import Forwarding
+
+
+class Postponing:
+    """The pause of one replica's clients."""
+
+    def __init__(
+        self, config: dict, clock: Clock, log: PaxosLog, clients: Clients, scheduler: Scheduler, forwarding: Forwarding
+    ) -> None:
+        self.clock, self.log, self.clients, self.scheduler, self.forwarding = clock, log, clients, scheduler, forwarding
+        self.keep_alive_us = config["write_timeout_us"] // 4
+        self.mode = PAUSE_NONE
+        self.has_forwarded = False  # it may have postponed requests of other replicas
+        self.keep_alive_at = 0
+
+    def pause(self, mode: int) -> None:
+        self.mode = mode
+        self._resume([self.clients.local, *self.clients.forwarded])
+
+    def takes(self, client: Client) -> bool:
+        """Return whether the client's request has to wait for the end of the pause."""
+        client.is_postponed = False
+        if not self._takes_forwarded() if client.peer else client.packs:
+            return False
+        if client.kind == DEPART and client.transaction != machine.TRANSACTION_OUTSIDE:
+            return False  # it is under way
+        if self.mode == PAUSE_ALL:
+            client.is_postponed = not is_malformed(client)
+        else:
+            client.is_postponed = client.kind in (WRITE, DEPART, NEWER) and not is_read(op_code(client.data, 0))
+        self.has_forwarded |= client.is_postponed and client.peer > 0
+        return client.is_postponed
+
+    def turn(self) -> None:
+        if not self.has_forwarded:
+            return
+        if not self._takes_forwarded():
+            self._resume(self.clients.forwarded)
+        elif self.clock.now >= self.keep_alive_at:
+            self.keep_alive_at = self.clock.now + self.keep_alive_us
+            for client in _postponed(self.clients.forwarded):
+                self.forwarding.keep_alive(client)
+
+    def _takes_forwarded(self) -> bool:
+        return self.log.serving() and not self.log.is_paused()
+
+    def _resume(self, tables: list[dict[int, Client]]) -> None:
+        self.has_forwarded = False
+        for client in _postponed(tables):
+            client.is_postponed = False
+            client.stuck_at = self.clock.now
+            client.waiting_since = 0
+            self.scheduler.queue(client)
+
+    def postponed(self) -> list[int]:
+        return [client.id for client in _postponed([self.clients.local])]
+
+
+def _postponed(tables: list[dict[int, Client]]) -> list[Client]:
+    every = (table[id] for table in tables for id in sorted(table))
+    return [client for client in every if client.is_postponed and machine.connection_hears(client)]

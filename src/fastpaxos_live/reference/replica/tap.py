@@ -1,0 +1,112 @@
+"""The tap: it shows requests to the driver, and times some of them (`_api.ReplicaTools`).
+
+No clock is read for a timed request: it takes its times from the clocks that the driver feeds anyway.
+"""
+
+from dataclasses import dataclass
+
+from ..._api import Tapped, Timed
+from ...spec.limits import (
+    TAPPED_ERROR_BYTES,
+    TIMED_ARGUMENTS_MAX,
+    TIMED_BYTES_MAX,
+    TIMED_MAX,
+    WORK_HEAVY,
+    WORK_TAP,
+    WORK_TAP_BYTE,
+)
+from ..commands.request import CALL, REPLY, UNWATCH
+from ..log.paxos import PaxosLog
+from . import connection as machine
+from .batch import Batches
+from .client import Client, Clients, Scheduler
+from .clock import Clock
+
+
+@dataclass(slots=True)
+class Timing:
+    """A timed request that waits for its reply."""
+
+    request: Timed
+    begun_us: int
+    instance: int  # it has its reply when this one is applied; 0: it is in no batch
+    stream: int  # otherwise when this stream has ...
+    number: int  # ... that many replies
+
+
+class Tap:
+    """The tap of one replica."""
+
+    def __init__(self, clock: Clock, log: PaxosLog, clients: Clients, scheduler: Scheduler, batches: Batches) -> None:
+        self.clock, self.log, self.clients, self.scheduler, self.batches = clock, log, clients, scheduler, batches
+        self.shows_all = False
+        self.shown: list[Tapped] = []
+        self.period_us = self.slow_us = 0
+        self.sample_at = 0  # when the next period begins
+        self.sampled: set[str] = set()  # the commands that have had their sample in this one
+        self.timing: list[Timing] = []
+        self.timed: list[Timed] = []
+
+    def time_requests(self, period_us: int, slow_us: int) -> None:
+        self.period_us, self.slow_us, self.sample_at = period_us, slow_us, self.clock.now + period_us
+        self.sampled.clear()
+
+    def take(self, client: Client, work: int, replied: int, fresh: bool) -> None:
+        """Look at a request that has just been executed; `replied` is the size of the client's output before."""
+        if client.kind == CALL or not client.command:
+            return
+        if self.shows_all or client.is_tapped:
+            in_multi = machine.transaction_queues(client)
+            arguments = [b"EXEC"] if client.packs and client.command == "exec" else list(client.parser.args)
+            self.shown.append(
+                Tapped(client.id, client.peer, client.database, in_multi, _error(client, replied), arguments))
+            self.scheduler.charge(WORK_TAP + WORK_TAP_BYTE * sum(map(len, arguments)))
+        if not self.period_us or client.packs or len(self.timing) >= TIMED_MAX:
+            return
+        is_sample = self.period_us == 1 or client.command not in self.sampled
+        if is_sample or work >= WORK_HEAVY:
+            self.sampled.add(client.command)
+            self._time(client, is_sample, _error(client, replied), self.clock.now if fresh else client.stuck_at)
+
+    def _time(self, client: Client, is_sample: bool, error: bytes, begun_us: int) -> None:
+        args, stream = client.parser.args, client.stream
+        first = args[:TIMED_ARGUMENTS_MAX]
+        calls = max(client.counts.calls.get(client.command, 0), 1) if is_sample else 0
+        request = Timed(
+            client.id, client.command, calls, 0, error, [arg[:TIMED_BYTES_MAX] for arg in first],
+            [len(arg) for arg in first], len(args))
+        instance = self.log.proposed() + (client.batch is self.batches.open) if client.pending else 0
+        number = stream.answered + stream.unanswered + stream.unsent
+        self.timing.append(Timing(request, begun_us, instance, stream.id, number))
+        self.scheduler.charge(WORK_TAP)
+
+    def _is_answered(self, timing: Timing) -> bool:
+        client = self.clients.local.get(timing.request.conn)
+        if client is None or machine.connection_quiet(client):
+            return True
+        if timing.instance:
+            return self.log.applied() >= timing.instance
+        return client.stream.id != timing.stream or client.stream.answered >= timing.number
+
+    def is_due(self) -> bool:
+        """Return whether a timed request has its reply, so that the clock must be read soon."""
+        return any(map(self._is_answered, self.timing))
+
+    def settle(self) -> None:
+        """Give their times to the requests that have their replies, and begin a new period if that is due."""
+        now, timing, self.timing = self.clock.now, self.timing, []
+        for one in timing:
+            took_us = now - one.begun_us
+            if not self._is_answered(one):
+                self.timing.append(one)
+            elif took_us >= self.slow_us:
+                self.timed.append(one.request._replace(took_us=took_us))
+            elif one.request.calls:
+                self.timed.append(one.request._replace(took_us=took_us, arguments=[], sizes=[]))
+        if self.period_us and now >= self.sample_at:
+            self.time_requests(self.period_us, self.slow_us)
+
+
+def _error(client: Client, replied: int) -> bytes:
+    reply = client.data if client.kind in (REPLY, UNWATCH) else client.output[replied : replied + TAPPED_ERROR_BYTES]
+    return bytes(reply[:TAPPED_ERROR_BYTES]) if reply[:1] == b"-" else b""
