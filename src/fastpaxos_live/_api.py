@@ -51,6 +51,7 @@ class Config(TypedDict, total=False):
     client_bytes_max: int  # requests buffered for a client that does not read its replies (absent: CLIENT_BYTES_MAX)
     clients_bytes_max: int  # requests and replies buffered here for all clients together (absent: no limit)
     memory_bytes_max: int  # memory for the store (absent or 0: no limit)
+    feed_bytes: int  # memory for the latest changes of keys (absent: FEED_BYTES)
     work_max: int  # work for clients' requests in the feeds of a turn, and again in `turn` (absent: WORK_MAX)
     apply_work_max: int  # `apply_work` in a turn after which peers' entries wait (absent: APPLY_WORK_MAX)
     replay_work_max: int  # `apply_work` after which `feed_log` returns, though more groups follow (absent or 0: never)
@@ -292,6 +293,28 @@ class Timed(NamedTuple):
     arguments: list[bytes]  # if it was slow: the first TIMED_ARGUMENTS_MAX, each cut at TIMED_BYTES_MAX; ...
     sizes: list[int]  # ... their whole sizes, ...
     argument_count: int  # ... and the number of all
+
+
+class Change(NamedTuple):
+    """What a log entry did to a key."""
+
+    instance: int
+    number: int  # among the changes of that entry, from 1; they are counted only while the cell keeps a history
+    event: int  # see spec/events.py
+    database: int
+    key: bytes
+    version: int  # afterwards; 0: the key is gone
+
+
+class ChangesQuery(NamedTuple):
+    """The arguments of FPL.CHANGES; the first three are its cursor."""
+
+    history: int
+    instance: int
+    number: int
+    pattern: bytes | None  # of at most PATTERN_BYTES_MAX bytes
+    most: int  # changes in the reply
+    block_us: int  # how long to wait for the first one
 
 
 class Denial(NamedTuple):
@@ -770,6 +793,12 @@ class ReplicaDriver(LogInterface, ReplicaTools, Protocol):
         `packs`: it is the driver's own, and may send packed transactions as peers do.
         """
 
+    def watch_changes(self, conn: int, query: ChangesQuery) -> None:
+        """Take a call of FPL.CHANGES from `drain_calls`. The replica answers it in a later turn."""
+
+    def listen_to_changes(self, is_heard: bool) -> None:
+        """Begin or end to report the changes of keys at this replica, whether or not the cell keeps a history."""
+
     def users(self) -> bytes:
         """Return the table of users in force; nothing if the log has had none."""
 
@@ -857,6 +886,9 @@ class ReplicaTesting(Protocol):
 
     def get(self, key: bytes, database: int = 0) -> bytes | None:
         """Return the stored value, without regard to lease, order or checksum."""
+
+    def drain_changes(self, most: int) -> list[Change]:
+        """Return up to `most` changes since `listen_to_changes`, each once. EVENT_LOST stands for dropped ones."""
 
     def applied(self) -> list[tuple[int, int]]:
         """Return instance and checksum of the log entries applied since the last call, at most the last 4096."""

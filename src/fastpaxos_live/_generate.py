@@ -13,7 +13,7 @@ from .smc.emit_python import emit_python
 from .smc.emit_steps import emit_steps
 from .smc.ir import SpecError, Unit
 from .smc.tables import Table, emit_tables
-from .spec import CONNECTION, SPECS, TABLES, errors, operations
+from .spec import CONNECTION, SPECS, TABLES, errors, events, operations
 from .spec.commands import COMMANDS, HINTS
 from .spec.drops import DROPS
 from .spec.limits import UNCOUNTED
@@ -72,6 +72,21 @@ def _strings(texts: dict[str, str]) -> list[str]:
     return ["cdef extern from *:", '    r"""', *macros, '    """', *(f"    const char *{name}" for name in texts)]
 
 
+def _event_tables() -> str:
+    names = [operations.NAMES.get(opcode, "") for opcode in range(256)]
+    arrays = [
+        ("char *", "EVENT_NAMES", list(map(json.dumps, events.NAMES))),
+        ("char ", "EVENT_CLASSES", [ord(letter or "\0") for letter in events.CLASSES]),
+        ("uint8_t ", "EVENT_OF_WRITTEN", [events.WRITTEN.get(name, events.EVENT_SET) for name in names]),
+        ("uint8_t ", "EVENT_OF_TAKEN", [events.TAKEN.get(name, 0) for name in names]),
+    ]
+    lines = ["# Made by the build from spec/events.py.", "cdef extern from *:", '    """', "    #include <stdint.h>"]
+    for kind, name, items in arrays:
+        lines.append(f"    static const {kind}{name}[] __attribute__((unused)) = {{{', '.join(map(str, items))}}};")
+    lines += ['    """', *(f"    const {kind}{name}[{len(items)}]" for kind, name, items in arrays)]
+    return "\n".join(lines) + "\n"
+
+
 def _drop_names() -> str:
     return f"# Made by the build from spec/drops.py.\nDROP_NAMES = {tuple(DROPS)}\n"
 
@@ -100,6 +115,7 @@ def generate(mutants: bool = True) -> None:
         ("messages.pxi", _messages(unit, tables[0])),
         ("commands.pxi", _commands()),
         ("errors.pxi", _errors()),
+        ("event_tables.pxi", _event_tables()),
         ("drop_names.pxi", _drop_names()),
         *((f"{table.file.stem}.pxi", emit_tables(table)) for table in tables),
     )

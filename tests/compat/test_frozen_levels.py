@@ -58,6 +58,7 @@ CASES = [
     "SETRANGE k 131071 x; 4096 * SETRANGE k 5 x; 4097 * SETRANGE k 6 x",
     "SETRANGE k 1048575 x; 32705 * SETBIT k 5 1; 32706 * SETBIT k 6 1",
     "4 * KEYS x; 5 * KEYS x; 64 * SCAN 0 MATCH x TYPE list; 65 * SCAN 0 MATCH x TYPE list",
+    "FPL.CURSOR; SET k v; FPL.CURSOR; FPL.STOPCHANGES; FPL.STOPCHANGES; FPL.CURSOR",
     "DELIFEQ s hell; DELIFEQ s hello; DELIFEQ k v; DELIFEQ t later",
 ]  # fmt: skip
 

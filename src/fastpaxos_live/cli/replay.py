@@ -180,7 +180,7 @@ def name_of(database: int, key: bytes) -> dict[str, object]:
     if database == SESSIONS_AT:
         return {"session": key.decode(errors="backslashreplace")}
     if database == USERS_AT:
-        return {"users": True}
+        return {key.decode(errors="backslashreplace"): True}  # "users", or the "history" of changes
     return {name: value for name, value in fields_of(Entry(key, b"", 0, database)).items() if name != "value"}
 
 

@@ -488,6 +488,7 @@ def replica_config(
         client_bytes_max=cell.limits.client_bytes_max,
         clients_bytes_max=cell.limits.clients_bytes_max or memory_bytes() // SHARE,
         memory_bytes_max=cell.limits.memory_bytes_max or data_bytes(cell, name, memory_bytes()),
+        feed_bytes=cell.limits.feed_bytes,
         wait_master_us=cell.limits.wait_master_ms * 1000,
         write_timeout_us=cell.limits.write_timeout_ms * 1000,
         redirect=REDIRECTS[cell.redirect],

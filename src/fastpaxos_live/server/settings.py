@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 
 from msgspec import Meta, Struct, field
 
-from ..spec.limits import BATCH_BYTES, CLIENT_BYTES_MAX, SPAN_US_MAX, VALUE_BYTES_MAX, WINDOW_MAX
+from ..spec.limits import BATCH_BYTES, CLIENT_BYTES_MAX, FEED_BYTES, SPAN_US_MAX, VALUE_BYTES_MAX, WINDOW_MAX
 
 LEASE_MS_MAX = SPAN_US_MAX // 1000
 ROLES = ("client", "peer", "admin")  # of the three addresses of a replica
@@ -42,6 +42,9 @@ class Limits(Struct, frozen=True):
         0, 1 << 50, "Memory for data; beyond that the master refuses writes that need more. 0: three quarters of the "
         "replica's share of the machine or container, less on a small one. It may differ between machines; "
         "`CONFIG SET maxmemory` changes it until the process ends.")] = 0
+    feed_bytes: Annotated[int, _within(
+        1 << 16, 1 << 40, "Memory for the latest [changes](watch.md), once a client has asked for them. A change takes "
+        "32 bytes and its key.")] = FEED_BYTES
     window: Annotated[int, _within(
         0, WINDOW_MAX, "Batches in flight. 0: one, or up to 16 a round trip if that is longer than a sync.")] = 0
     batch_bytes: Annotated[int, _within(

@@ -454,6 +454,16 @@ GROUPS["transactions"] = [
         "watch", "key...", f"{CONNECTION} allow_busy", "2.2.0", "Makes EXEC fail if one of the keys has changed.",
         Core("watch"), "O(A)", key_flags="RO"),
     Command(
+        "fpl.changes", "cursor [MATCH pattern] [BLOCK milliseconds:integer] [COUNT count:integer]",
+        "readonly blocking noscript no_multi", "0.2.0", "Returns the changes of keys after a cursor, in order.",
+        acl="@keyspace", tips=VARYING),
+    Command(
+        "fpl.cursor", "", "noscript fast", "0.2.0", "Returns a cursor for FPL.CHANGES that stands for this moment.",
+        Core("keys", OP_CURSOR), "O(1)", acl="@keyspace @read"),
+    Command(
+        "fpl.stopchanges", "", "admin noscript", "0.2.0", "Makes the replicas keep no changes until the next FPL.CURSOR.",
+        Core("keys", OP_STOPCHANGES), "O(1)", acl=""),
+    Command(
         "fpl.epoch", "", READ, "0.1.0", "Returns the epoch of the master.", Core("keys", OP_EPOCH), "O(1)",
         acl="@keyspace"),
     Command(

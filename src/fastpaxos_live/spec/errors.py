@@ -21,6 +21,16 @@ ERR_OPERATION = b"-ERR unknown operation\r\n"
 ERR_NO_TEXT = b"-ERR Not an sds encoded string.\r\n"
 ERR_PATTERN = b"-ERR a pattern has at most %d bytes\r\n" % PATTERN_BYTES_MAX
 ERR_WORK = b"-ERR this pattern takes too long: shorten the part between its stars\r\n"
+ERR_TRIMMED = (
+    b"-TRIMMED this replica no longer has all changes after the cursor: try another one, or take a new cursor and "
+    b"read the keys again\r\n"
+)
+ERR_NO_HISTORY = (
+    b"-NOHISTORY the cursor is of another cell, or from before a restore, a recovery or FPL.STOPCHANGES: take a new "
+    b"cursor and read the keys again\r\n"
+)
+ERR_BEHIND = b"-TRYAGAIN this replica has not reached the cursor yet\r\n"
+ERR_NO_WATCHING = b"-NOPERM this user has no permissions to run the 'fpl.changes' command\r\n"
 ERR_KEYS = b"-ERR too many keys for KEYS, use SCAN\r\n"
 ERR_RANDOM = b"-ERR too few keys are left for RANDOMKEY, use SCAN\r\n"
 ERR_BUSY = b"-BUSYKEY Target key name already exists.\r\n"

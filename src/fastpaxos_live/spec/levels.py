@@ -32,6 +32,8 @@ LEVEL_HANDOVER = 2
 """a master hands over: it has its followers pause, and releases their grants"""
 LEVEL_WATCHES = 2
 """a new epoch does not count as a change of all watched keys"""
+LEVEL_CHANGES_KEPT = 2
+"""the state says whether the replicas keep a history of changes, for FPL.CHANGES"""
 LEVEL_USERS = 2
 """the state has users, and forwarded requests name their login"""
 LEVEL_XXH3 = 2

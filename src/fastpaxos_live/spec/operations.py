@@ -103,6 +103,10 @@ OP_DBSIZE = _row(7, READS, NO_ITEMS, ON_ALL_KEYS)
 OP_FLUSH = _row(27, WRITES, NO_ITEMS, EMPTIES)
 OP_SWAPDB = _row(35, WRITES, NO_ITEMS, TO_DATABASE, LENGTHENS, EMPTIES, check="swapdb")
 
+# feed
+OP_CURSOR = _row(60, WRITES, NO_ITEMS, level=2)
+OP_STOPCHANGES = _row(61, WRITES, NO_ITEMS, level=2)
+
 # scan: the item of SCAN and KEYS has a pattern in place of a key
 OP_SCAN = _row(64, READS, KEYLESS, ON_ALL_KEYS, TAKES_LONG, DUE_TAKES_LONG, VARYING, bound="listing", handled="listing")
 OP_KEYS = _row(65, READS, KEYLESS, ON_ALL_KEYS, TAKES_LONG, VARYING, bound="listing", handled="listing")

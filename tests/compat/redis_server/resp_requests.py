@@ -18,7 +18,7 @@ OPTIONS = [
     b"BAD", b"bad\r\noption\n",
 ]
 # Commands that no Redis has, so there is nothing to compare.
-NOT_REDIS = {"delifeq", "fpl.epoch", "fpl.member", "fpl.multiop", "fpl.session", "fpl.upgrade", "fpl.version"}
+NOT_REDIS = {"delifeq", *(name for name in COMMANDS if name.startswith("fpl."))}
 TRANSACTIONS = {"discard", "exec", "multi", "unwatch", "watch"}
 # All commands that read or write data, and the others that the core answers, whatever came before.
 NAMES = [name.upper().encode() for name, row in COMMANDS.items() if row.core and name not in {"reset", *TRANSACTIONS}]

@@ -25,6 +25,7 @@ cdef class Replica(LogInterface):
             self.set_address(id, address)
         self.state.access.users.configured = config.get("login", LOGIN_ANONYMOUS)
         replica_init(&self.state)
+        self.state.dbs.shared.feed.bytes_max = config.get("feed_bytes", FEED_BYTES)
         texts_from_config(self.log, config)
 
     def __dealloc__(self):
@@ -133,20 +134,7 @@ cdef class Replica(LogInterface):
         return calls
 
     def answer(self, uint32_t conn, bytes reply, bint close=False, bint refused=False):
-        cdef Client *c = self.client(conn)
-        self.state.call_work += len(reply)
-        if c.transaction == TRANSACTION_OUTSIDE:
-            client_write(c, <const char *>reply, len(reply))
-        else:
-            transaction_answered(c, reply, len(reply), refused)
-        buf_take(&c.input, c.consume)
-        c.consume = 0
-        if connection_answered(c):
-            replica_omit(&self.state, c)
-        if close:
-            connection_finish(c)
-        client_touch(&self.state, c)
-        replica_queue(&self.state, c)
+        replica_answer_call(&self.state, self.client(conn), reply, len(reply), close, refused)
 
     def set_client(self, uint32_t conn, int resp, bint redirect, bint readonly=False):
         cdef Client *c = self.client(conn)
@@ -158,6 +146,29 @@ cdef class Replica(LogInterface):
         cdef Client *c = self.client(conn)
         c.packs = packs
         access_log_in(&self.state, c, login, STRANGER_US)
+
+    def watch_changes(self, uint32_t conn, query):
+        cdef bytes pattern = query.pattern
+        cdef Watcher *w = watchers_add(&self.state, self.client(conn))
+        w.history, w.position.instance, w.position.number = query.history, query.instance, query.number
+        w.most, w.block_us = query.most, query.block_us
+        if pattern is not None:
+            w.pattern_size = len(pattern)
+            w.has_pattern = glob_read(&w.glob, pattern, w.pattern_size)
+
+    def listen_to_changes(self, bint is_heard):
+        feed_listen(&self.state.dbs.shared.feed, is_heard)
+
+    def drain_changes(self, size_t most) -> list:
+        cdef const Change *c
+        changes = []
+        while <size_t>len(changes) < most:
+            c = feed_next_unheard(&self.state.dbs.shared.feed)
+            if c == NULL:
+                break
+            key = change_key(c)[:c.key_size]
+            changes.append(_api.Change(c.after.instance, c.after.number, c.event, c.database, key, c.version))
+        return changes
 
     def users(self) -> bytes:
         cdef const Buf *table = &self.state.access.users.table
@@ -382,6 +393,7 @@ cdef class Replica(LogInterface):
 
     def load_snapshot(self, uint64_t instance, uint64_t time_ms, uint64_t epoch, uint64_t opened):
         self.state.loaded = instance
+        feed_begin_entry(&self.state.dbs.shared.feed, instance)
         self.state.time_ms = self.state.dbs.shared.time_ms = time_ms
         self.state.dbs.shared.epoch = epoch
         self.state.opened = opened

@@ -73,6 +73,7 @@ cdef inline void db_run_hashed(
     if not READS[opcode]:
         all.used |= <uint32_t>1 << db_op_database(op)
         all.shared.stamp += 1
+        all.shared.feed.write = op
         db_step(call.store)
         db_note_work(all, op)
     if db_run_of[opcode] == NULL:

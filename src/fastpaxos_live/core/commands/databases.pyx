@@ -62,5 +62,5 @@ cdef void db_run_flush(DbCall *call) noexcept nogil:
     if call.flags & FLUSH_ALL:
         db_clear_all(call.all)
     else:
-        db_clear(call.store)
+        db_flush(call.store)
     reply_text(call.out, REPLY_OK)

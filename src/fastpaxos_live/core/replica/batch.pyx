@@ -200,6 +200,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
     if v.kind == EPOCH:
         replica.dbs.shared.least_ms = replica.time_ms + SHOWN_AHEAD_MS
     replica.time_ms = u64_max(replica.time_ms, v.time_ms)
+    feed_begin_entry(&replica.dbs.shared.feed, instance)
     replica.counts.expired += db_expire(&replica.dbs, replica.time_ms)
     if b != NULL:
         if b.instance == instance:

@@ -131,6 +131,8 @@ cdef void replica_check(ReplicaState *replica) noexcept nogil:
     check_list(&replica.local_touched, IN_TOUCHED)
     check_list(&replica.forwarded_touched, IN_TOUCHED)
     check_list(&replica.calls, IN_CALLS)
+    for i in range(watchers_count(&replica.watchers)):
+        watchers_at(&replica.watchers, i).client.places += 1
     check_batch(replica.open)
     for i in range(SLOTS):
         if replica.in_flight[i] != NULL:

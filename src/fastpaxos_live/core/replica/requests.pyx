@@ -259,3 +259,22 @@ cdef bint transaction_exec_with_select(ReplicaState *replica, Client *c) noexcep
     if what & DO_SELECT:
         c.database = c.queue.next
     return sent and what != 0
+
+
+cdef void replica_answer_call(
+    ReplicaState *replica, Client *c, const char *reply, size_t size, bint close, bint refused
+) noexcept nogil:
+    # See `_api.ReplicaDriver.answer`.
+    replica.call_work += size
+    if c.transaction == TRANSACTION_OUTSIDE:
+        client_write(c, reply, size)
+    else:
+        transaction_answered(c, reply, size, refused)
+    buf_take(&c.input, c.consume)
+    c.consume = 0
+    if connection_answered(c):
+        replica_omit(replica, c)
+    if close:
+        connection_finish(c)
+    client_touch(replica, c)
+    replica_queue(replica, c)

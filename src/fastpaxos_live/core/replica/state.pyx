@@ -81,6 +81,7 @@ cdef struct ReplicaState:
     bint stopping                          # requests about data are refused
     Access access                          # the users of the connections
     Postponing postponing                  # CLIENT PAUSE
+    Watchers watchers                      # calls of FPL.CHANGES
     # Forwarding.
     Buf blocked                            # clients whose requests or reports found the channel full
     uint32_t leader                        # the replica followed last, possibly this one
@@ -137,6 +138,7 @@ cdef void replica_free(ReplicaState *replica) noexcept nogil:
     list_drop(&replica.blocked)
     list_drop(&replica.calls)
     buf_free(&replica.complaints)
+    watchers_free(&replica.watchers)
     access_free(&replica.access)
     tap_free(&replica.tap)
     batch_free(replica.open)
@@ -170,6 +172,7 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     tap_settle(replica)
     postpone_turn(replica)
     replica_track_master(replica)
+    watchers_serve(replica)
     replica_schedule(replica)
     log_end_turn(&replica.log)
     replica_evict(replica)
@@ -187,7 +190,7 @@ cdef uint64_t replica_wakeup(ReplicaState *replica) noexcept nogil:
     cdef uint64_t at
     if buf_size(&replica.ready) or tap_is_due(replica):
         return replica.now
-    at = u64_min(log_wakeup(&replica.log), replica.timeouts_at)
+    at = u64_min(u64_min(log_wakeup(&replica.log), replica.timeouts_at), watchers_wakeup(replica))
     if buf_size(&replica.forwarded_touched) or buf_size(&replica.blocked) or db_untidy(&replica.dbs):
         at = u64_min(at, replica.now + RETRY_US)
     if replica.seal_at:
@@ -208,6 +211,7 @@ cdef inline bint replica_serving(ReplicaState *replica) noexcept nogil:
 cdef inline uint64_t replica_memory_used(const ReplicaState *replica) noexcept nogil:
     cdef uint64_t bytes = replica.dbs.shared.memory + log_memory(&replica.log) + replica.clients_bytes
     cdef uint32_t peer
+    bytes += replica.dbs.shared.feed.memory
     for peer in range(1, REPLICAS_MAX + 1):
         bytes += buf_size(&replica.assemblies[peer].data)
     return bytes

@@ -2,6 +2,7 @@
 include "block.pyx"
 include "entry.pyx"
 include "created.pyx"
+include "feed.pyx"
 include "store.pyx"
 include "table.pyx"
 include "expiry.pyx"

@@ -13,6 +13,7 @@ cdef void db_init(Databases *all, uint64_t seed) noexcept nogil:
     memset(all, 0, sizeof(Databases))
     all.used = all.level = 1
     all.shared.uncounted = <uint64_t>-1
+    all.shared.feed.bytes_max = FEED_BYTES
     for i in range(STORES_MAX):
         all.stores[i].shared = &all.shared
         all.stores[i].seed = seed
@@ -35,6 +36,7 @@ cdef void db_free(Databases *all) noexcept nogil:
     db_free_edits(&all.shared)
     db_free_fault(&all.shared)
     created_free(&all.shared.created)
+    feed_free(&all.shared.feed)
     buf_free(&all.shared.failures)
     all.shared.blocks.untrimmed = 0
     db_give_back(&all.shared)
@@ -57,11 +59,37 @@ cdef void db_leap(Databases *all, uint64_t epoch) noexcept nogil:
     if db_stamp(&all.shared):
         all.shared.stamp += STAMPS_LOST + epoch - all.shared.epoch
     all.shared.epoch = epoch
+    db_end_history(all)   # its cursors may stand for changes that are lost
+
+
+cdef void db_end_history(Databases *all) noexcept nogil:
+    # Keep no changes for FPL.CHANGES any more, and make all its cursors invalid.
+    if all.shared.feed.history:
+        feed_keep(&all.shared.feed, 0)
+        db_delete(all.of[USERS_AT], HISTORY_KEY, strlen(HISTORY_KEY))
+
+
+cdef void db_resume_history(Databases *all) noexcept nogil:
+    # Run this after a snapshot has brought entries of USERS_AT.
+    cdef Entry *entry = db_entry(all.of[USERS_AT], HISTORY_KEY, strlen(HISTORY_KEY))
+    cdef uint64_t history = 0
+    if entry != NULL and entry.value_size:
+        memcpy(&history, db_value(entry), u64_min(entry.value_size, sizeof(history)))
+        feed_resume(&all.shared.feed, history)
+
+
+cdef void db_flush(Store *s) noexcept nogil:
+    # Remove the keys of one database.
+    if s.shared.feed.is_on:
+        feed_add(&s.shared.feed, EVENT_FLUSHDB, s.number, b"", 0, 0)
+    db_clear(s)
 
 
 cdef void db_clear_all(Databases *all) noexcept nogil:
     # Remove the keys of all databases, but no sessions or users.
     cdef uint32_t left = all.used & ((<uint32_t>1 << DATABASES_MAX) - 1)
+    if all.shared.feed.is_on:
+        feed_add(&all.shared.feed, EVENT_FLUSHALL, 0, b"", 0, 0)
     while left:
         db_clear(db_next(all, &left))
 
@@ -75,6 +103,9 @@ cdef void db_swap(Databases *all, uint32_t one, uint32_t other) noexcept nogil:
     if one != other:
         all.of[one].number, s.number = one, other
         all.shared.created.swapped[one] = all.shared.created.swapped[other] = db_stamp(&all.shared)
+        if all.shared.feed.is_on:
+            feed_add(&all.shared.feed, EVENT_SWAPDB, one, b"", 0, 0)
+            feed_add(&all.shared.feed, EVENT_SWAPDB, other, b"", 0, 0)
 
 
 cdef bint db_untidy(Databases *all) noexcept nogil:

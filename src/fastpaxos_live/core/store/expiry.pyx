@@ -370,6 +370,8 @@ cdef void db_remove_expired(Store *s, Removal *left) noexcept nogil:
             return
         entry = slot_entry(slot[0])
         size = db_key_size(entry) + entry.value_size
+        if s.shared.feed.is_on:
+            db_report_replaced(s, entry)
         db_remove(s, slot, item.hash)
         left.keys -= 1
         left.bytes -= <int64_t>size

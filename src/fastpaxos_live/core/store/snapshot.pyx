@@ -582,4 +582,6 @@ cdef bint db_load_chunk(
     all.shared.stamp = 0   # these keys are not created now
     sound = db_load(all.of[database], version, data, size, count)
     all.shared.stamp = stamp
+    if sound and database == USERS_AT:
+        db_resume_history(all)
     return sound

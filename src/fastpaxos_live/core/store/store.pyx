@@ -12,6 +12,7 @@
 # 6. `memory` is the sum of entry_memory over all entries, and what the tables and the deadlines take.
 # 7. db_keep, db_keep_head or db_hand_over runs before an entry changes or goes. The entry then gets `stamp`, which
 #    differs for each write: so a snapshot knows entries that have changed since it began.
+# 8. While `feed.is_on`, each function here that changes a key reports that to the feed.
 #
 # The entry points, by file:
 #
@@ -73,6 +74,7 @@ cdef struct Shared:
     uint64_t kept_bytes  # of entries that the snapshot keeps, with SNAPSHOT_KEPT_ENTRY for each, and of cleared stores
     uint64_t kept_max    # its budget for them
     Created created      # when keys were created
+    Feed feed            # the latest changes
     Garbage *garbage     # cleared tables; NULL: none
     Blocks blocks        # memory to be returned
     Edits edits          # of long values
@@ -127,6 +129,7 @@ cdef struct Opened:
     Edit *edit             # if that is long
     uint64_t hash          # of its key
     uint32_t value_before  # bytes of the value before
+    bint is_new            # the key did not exist
     bint kept              # the snapshot in progress has got a copy
 
 
@@ -189,6 +192,19 @@ cdef inline uint64_t db_size(Store *s) noexcept nogil:
     return s.size - db_expired_count(s, s.shared.time_ms)
 
 
+# Reports to the feed, while it is on.
+cdef bint db_report_replaced(Store *s, const Entry *entry) noexcept nogil:
+    # Run this before a write takes the place of an entry, or of NULL. Return whether the key is new.
+    if entry != NULL and db_hidden(s, entry):
+        feed_add(&s.shared.feed, EVENT_EXPIRED, s.number, db_key(entry), db_key_size(entry), 0)
+        return True
+    return entry == NULL
+
+
+cdef void db_report_written(Store *s, const char *key, size_t size, bint is_new) noexcept nogil:
+    feed_written(&s.shared.feed, s.number, key, size, u64_max(db_stamp(s.shared), 1), is_new)
+
+
 # Writes.
 cdef inline void db_put(
     Store *s, const char *key, size_t key_size, const char *value, size_t value_size, uint64_t deadline, int form
@@ -236,6 +252,8 @@ cdef Entry *db_put_hashed(
     # The same, if the hash is known. Return the entry. If `value` is NULL, the caller writes it, and runs db_seal_put.
     cdef Slot *slot = db_slot_of(s, key, key_size, hash)
     cdef Entry *entry = slot_entry(slot[0])
+    if db_unlikely(s.shared.feed.is_on):
+        db_report_written(s, key, key_size, db_report_replaced(s, entry))
     if entry != NULL and value != NULL and not deadline:
         if db_overwrite(s, entry, key_size, hash, value, value_size, form):
             return entry
@@ -300,6 +318,10 @@ cdef void db_set_deadline(Store *s, const Item *item, uint64_t deadline) noexcep
     cdef Entry *entry = slot_entry(slot[0])
     cdef uint64_t before = db_deadline_of(entry)
     db_verify_deadline(s, entry, hash)
+    if s.shared.feed.is_on:
+        feed_add(
+            &s.shared.feed, EVENT_EXPIRE if deadline else EVENT_PERSIST, s.number, item.key, item.key_size,
+            u64_max(db_stamp(s.shared), 1))
     db_keep_head(s, entry, hash)
     s.state_sum -= db_sum(entry)
     entry = db_resize(s, slot, entry.value_size, deadline)
@@ -315,8 +337,11 @@ cdef void db_open(Store *s, const Item *item, size_t size, Opened *opened) noexc
     cdef Slot *slot = db_slot_of(s, item.key, item.key_size, hash)
     cdef Entry *entry = slot_entry(slot[0])
     cdef Edit *edit
-    if entry == NULL or db_hides(s, entry, hash):
-        entry = db_put_hashed(s, item.key, item.key_size, hash, b"", 0, 0, FORM_RAW)
+    opened.is_new = entry == NULL or db_hides(s, entry, hash)
+    if opened.is_new:
+        if s.shared.feed.is_on:
+            db_report_replaced(s, entry)
+        entry = db_put_at(s, slot, item.key, item.key_size, hash, b"", 0, 0, FORM_RAW)
         slot = db_slot_of(s, item.key, item.key_size, hash)
     edit = db_checked_edit(s, entry, hash)
     if u64_max(size, entry.value_size) <= EDITED_BYTES:
@@ -349,6 +374,8 @@ cdef void db_close(Store *s, const Opened *opened, bint counts) noexcept nogil:
     cdef Entry *entry = opened.entry
     cdef bint changed = counts or entry.value_size != opened.value_before
     cdef size_t first
+    if s.shared.feed.is_on and (changed or opened.is_new):
+        db_report_written(s, db_key(entry), db_key_size(entry), opened.is_new)
     if changed:
         entry_change(entry, s.shared.stamp, FORM_RAW)
     elif opened.kept:
@@ -397,6 +424,8 @@ cdef void db_relink(Store *s, const Item *item, Store *target, const Item *to) n
     if edit == NULL and to_hash != hash:   # the hash of the key is the seed of the digest
         edit = db_begin_edit(s, entry, hash)
     empty = db_put_hashed(target, to.key, to.key_size, to_hash, b"", 0, db_deadline_of(entry), form)
+    if s.shared.feed.is_on:
+        feed_deleted(&s.shared.feed, s.number, item.key, item.key_size)
     db_unlink(s, db_slot_of(s, item.key, item.key_size, hash), hash)
     db_account(s, 0, entry_memory(entry))
     db_after_removal(s)
@@ -423,5 +452,7 @@ cdef bint db_delete(Store *s, const char *key, size_t size) noexcept nogil:
     if not slot[0] or db_hides(s, slot_entry(slot[0]), hash):
         return False
     db_verify_short(s, slot_entry(slot[0]), hash)
+    if s.shared.feed.is_on:
+        feed_deleted(&s.shared.feed, s.number, key, size)
     db_remove(s, slot, hash)
     return True

@@ -1,5 +1,6 @@
 """The interface of the reference core for a driver; `_api.Replica` documents every public method."""
 
+from itertools import islice
 from typing import Any
 
 from ... import _api
@@ -126,6 +127,15 @@ class Replica(LogInterface, ReplicaTools):
         client.packs = packs
         self.access.log_in(client, login)
 
+    def watch_changes(self, conn: int, query: _api.ChangesQuery) -> None:
+        self.watchers.add(self.clients.local[conn], query)
+
+    def listen_to_changes(self, is_heard: bool) -> None:
+        self.dbs.shared.feed.listen(is_heard)
+
+    def drain_changes(self, most: int) -> list[_api.Change]:
+        return list(islice(iter(self.dbs.shared.feed.next_unheard, None), most))
+
     def users(self) -> bytes:
         return self.access.users.table
 
@@ -234,6 +244,7 @@ class Replica(LogInterface, ReplicaTools):
 
     def load_snapshot(self, instance: int, time_ms: int, epoch: int, opened: int) -> None:
         self.loaded = instance
+        self.dbs.shared.feed.begin_entry(instance)
         self.times.time_ms = self.dbs.shared.time_ms = time_ms
         self.dbs.shared.epoch, self.batches.opened = epoch, opened
 

@@ -89,6 +89,7 @@ def _execute(all: Databases, data: bytes | memoryview, at: int, time_ms: int, re
     call = Call(_ENGINE, all, op_database(data, at), op, time_ms, resp, asked)
     if not is_read(op.opcode):
         all.shared.stamp += all.shared.stamp > 0
+        all.shared.feed.write = op, call.store.number
         call.store.step()
     if all.applies:
         note_work(all, bytes(data[at : at + op_size(data, at)]))

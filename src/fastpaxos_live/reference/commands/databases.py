@@ -63,5 +63,5 @@ def run_flush(call: Call) -> bytes:
     if call.flags & FLUSH_ALL:
         call.all.clear()
     else:
-        call.store.clear()
+        call.all.flush(call.store)
     return OK

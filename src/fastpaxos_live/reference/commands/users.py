@@ -1,4 +1,4 @@
-"""The table of users (spec/rights.py) is the only entry of a database that no client can select.
+"""The table of users (spec/rights.py) is an entry of a database that no client can select.
 
 So snapshots, checksums and the scrubber work as for keys. No request encodes OP_USERS: the driver makes it.
 """

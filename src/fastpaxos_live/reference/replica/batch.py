@@ -102,6 +102,7 @@ class Batches:
         if header.kind == EPOCH:
             dbs.shared.least_ms = clock.time_ms + SHOWN_AHEAD_MS
         clock.time_ms = max(clock.time_ms, header.time_ms)
+        dbs.shared.feed.begin_entry(instance)
         self.counts.expired += dbs.expire(clock.time_ms)
         batch = self.in_flight.pop(instance, None)
         if header.kind == EPOCH:

@@ -9,7 +9,7 @@ from collections import deque
 from ...codec.frames import Frame, value_header, value_level
 from ...spec.formats import COMPARE, STREAM_WATCHES
 from ...spec.levels import LEVEL_MAX
-from ...spec.limits import WORK_MAX
+from ...spec.limits import FEED_BYTES, WORK_MAX
 from ..commands.apply import operations_level, value_is_sound
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -29,6 +29,7 @@ from .replies import MASTER_CHANGED, Replies
 from .requests import Requests
 from .tap import Tap
 from .transaction import Transactions
+from .watchers import Watchers
 
 APPLIED_MAX = 4096
 RETRY_US = 1000  # before another try after a full channel
@@ -61,6 +62,8 @@ class ReplicaState:
         self.requests = Requests(
             log, dbs, clients, scheduler, replies, forwarding, admission, self.reads, self.follower_reads, transactions,
             self.access, self.tap, self.postponing)
+        dbs.shared.feed.bytes_max = config.get("feed_bytes", FEED_BYTES)
+        self.watchers = Watchers(clock, log, dbs, admission, self.requests)
         # Callbacks of the log that concern a single part; the others are methods.
         self.gap_value, self.epoch_value = batches.gap_value, batches.epoch_value
         self.show_state, self.hear_state = self.comparing.heartbeat_hash, self.comparing.on_heartbeat
@@ -98,6 +101,7 @@ class ReplicaState:
         self.tap.settle()
         self.postponing.turn()
         self._track_master()
+        self.watchers.serve()
         self._schedule()
         self.log.end_turn()
         self.limits.evict()
@@ -113,7 +117,7 @@ class ReplicaState:
         now = self.times.now
         if self.scheduler.ready or self.tap.is_due():
             return now
-        at = min(self.log.wakeup(), self.timeouts_at)
+        at = min(self.log.wakeup(), self.timeouts_at, self.watchers.wakeup())
         if self.clients.forwarded_touched or self.forwarding.blocked or self.dbs.is_untidy():
             at = min(at, now + RETRY_US)
         if self.batches.seal_at:
@@ -127,7 +131,8 @@ class ReplicaState:
         return max(now, at)
 
     def memory_used(self) -> int:
-        return self.dbs.shared.memory + self.log.memory() + self.clients.bytes + self.forwarding.memory()
+        data = self.dbs.shared.memory + self.dbs.shared.feed.memory
+        return data + self.log.memory() + self.clients.bytes + self.forwarding.memory()
 
     def _time_out(self) -> None:
         if self.times.now >= self.timeouts_at:

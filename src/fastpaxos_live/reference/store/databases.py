@@ -9,6 +9,7 @@ from collections import deque
 from xxhash import xxh64_intdigest
 
 from ...codec.chunks import state_decode, state_encode
+from ...spec.events import EVENT_FLUSHALL, EVENT_FLUSHDB, EVENT_SWAPDB
 from ...spec.formats import SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_GIVEN_UP, STATE_BYTES
 from ...spec.limits import (
     CHANGED_KEYS,
@@ -20,7 +21,9 @@ from ...spec.limits import (
     STAMPS_LOST,
     STORES_MAX,
     TIDIED_SLOTS,
+    USERS_AT,
 )
+from .feed import HISTORY_KEY
 from .snapshot import Snapshot, Step
 from .store import Store
 from .table import Shared
@@ -121,13 +124,28 @@ class Databases:
         if epoch > self.shared.epoch:
             self.shared.stamp += (STAMPS_LOST + epoch - self.shared.epoch) * (self.shared.stamp > 0)
             self.shared.epoch = epoch
+            self.end_history()  # its cursors may stand for changes that are lost
+
+    def end_history(self) -> None:
+        """Keep no changes for FPL.CHANGES any more, and make all its cursors invalid."""
+        if self.shared.feed.history:
+            self.shared.feed.keep(0)
+            self.of(USERS_AT).delete(HISTORY_KEY)
 
     def having(self, key: bytes) -> set[int]:
         """Return the databases that have this key."""
         return {number for number, store in self._used() if number < DATABASES_MAX and store.peek(key) is not None}
 
+    def flush(self, store: Store) -> None:
+        """Remove the keys of one database."""
+        if self.shared.feed.is_on:
+            self.shared.feed.add(EVENT_FLUSHDB, store.number)
+        store.clear()
+
     def clear(self) -> None:
         """Remove the keys of all databases, but no sessions or users."""
+        if self.shared.feed.is_on:
+            self.shared.feed.add(EVENT_FLUSHALL, 0)
         for number, store in self._used():
             if number < DATABASES_MAX:
                 store.clear()
@@ -135,7 +153,9 @@ class Databases:
     def swap(self, one: int, other: int) -> None:
         """Swap two databases."""
         self._stores[one], self._stores[other] = self.of(other), self.of(one)
-        for number in {one, other} if one != other else ():
+        for number in (one, other) if one != other else ():
+            if self.shared.feed.is_on:
+                self.shared.feed.add(EVENT_SWAPDB, number)
             self._stores[number].number = number
             self.shared.created.swap(number, self.shared.stamp)
 
@@ -196,6 +216,8 @@ class Databases:
                 self._load_state(chunk)
             elif section == SECTION_ENTRIES and database < STORES_MAX:
                 self.of(database).load(chunk, count, version)
+                if database == USERS_AT and (history := self.of(USERS_AT).get(HISTORY_KEY)):
+                    self.shared.feed.resume(int.from_bytes(history[:8], "little"))
             else:
                 return False
         except ValueError:

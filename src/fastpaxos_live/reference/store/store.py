@@ -32,6 +32,7 @@ from typing import NamedTuple
 from xxhash import xxh64_intdigest
 
 from ...codec.chunks import entries_of
+from ...spec.events import EVENT_EXPIRE, EVENT_EXPIRED, EVENT_PERSIST
 from ...spec.formats import FAULT_DEADLINE, FAULT_SUM, FAULT_VALUE
 from ...spec.limits import (
     CHECKED_BYTES,
@@ -181,6 +182,8 @@ class Store(Tables):
         if version is None and self.peek(key) is None:
             self._shared.created.create(key, self.number, self._shared.stamp)
         old = self._entries.get(key)
+        if self._shared.feed.is_on:
+            self._report_put(key)
         if old is None:
             self.longest = max(self.longest, len(key))
             self._insert()
@@ -191,10 +194,19 @@ class Store(Tables):
             self._remove(key, old)
         self._add(key, sealed(value, digest, deadline_ms, form, self._shared.stamp if version is None else version))
 
+    def _report_put(self, key: bytes) -> None:
+        feed, is_new = self._shared.feed, self.peek(key) is None
+        if is_new and key in self._entries:
+            feed.add(EVENT_EXPIRED, self.number, key)
+        feed.written(self.number, key, max(self._shared.stamp, 1), is_new=is_new)
+
     def set_deadline(self, key: bytes, deadline_ms: int) -> None:
         """Change the deadline of an existing key; 0 removes the deadline."""
         old = self._entries[key]
         self._verify_deadline(key, old)
+        if self._shared.feed.is_on:
+            event = EVENT_EXPIRE if deadline_ms else EVENT_PERSIST
+            self._shared.feed.add(event, self.number, key, max(self._shared.stamp, 1))
         self._remove(key, old, value_stays=True)
         self._add(key, sealed(old.value, entry_digest(old), deadline_ms, old.form, self._shared.stamp))
 
@@ -203,6 +215,8 @@ class Store(Tables):
         entry = self._find(key)
         if entry is None:
             return False
+        if self._shared.feed.is_on:
+            self._shared.feed.deleted(self.number, key)
         self._drop(key, entry)
         return True
 
@@ -329,6 +343,8 @@ class Store(Tables):
             if entry is None or entry.deadline != first.deadline:
                 self._shared.blame(FAULT_DEADLINE, self)
                 break
+            if self._shared.feed.is_on:
+                self._shared.feed.add(EVENT_EXPIRED, self.number, key)
             self._drop(key, entry)
             size = len(key) + len(entry.value)
             keys -= 1

@@ -18,6 +18,7 @@ from ...spec.limits import (
 )
 from .created import Created
 from .entry import Fault
+from .feed import Feed
 from .snapshot import Snapshot
 
 _EMPTY_BYTES = SLOT_BYTES * SLOTS_OF_STORE_MIN  # of a store without keys
@@ -39,6 +40,7 @@ class Shared:
         self.least_ms = 0  # no reply of this epoch shows an earlier time: earlier masters may have shown this one
         self.stamp = 0  # writes since versions are counted, 0: they are not counted yet
         self.created = Created()
+        self.feed = Feed()
         self.memory = STORES_MAX * _EMPTY_BYTES  # bytes that all stores need
         self.garbage = 0  # slots of cleared tables
         self.added = 0  # new keys so far

@@ -16,7 +16,20 @@ from ..._api import ReplicaDriver
 from ...codec.reply import unknown
 from ...spec.commands import COMMANDS, HINTS, Command
 from ..config import CellConfig
-from . import cluster, connection, debug, failover, introspection, joining, members, scripting, server, upgrade, users
+from . import (
+    cluster,
+    connection,
+    debug,
+    failover,
+    feed,
+    introspection,
+    joining,
+    members,
+    scripting,
+    server,
+    upgrade,
+    users,
+)
 from .access import collect_denials, refusal
 from .arguments import c_text, text
 from .context import Args, Client, Context, Later
@@ -32,7 +45,8 @@ Handler = Callable[[Context, Client, Args], object]
 HANDLERS: dict[str, Handler] = {
     name: one
     for group in (
-        connection, introspection, server, debug, scripting, cluster, upgrade, failover, members, joining, users)
+        connection, introspection, server, debug, scripting, cluster, upgrade, failover, members, joining, users,
+        feed)
     for name, one in vars(group).items()
     if isinstance(one, FunctionType) and one.__module__ == group.__name__
 }

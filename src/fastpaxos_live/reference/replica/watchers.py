@@ -1,0 +1,170 @@
+"""FPL.CHANGES: calls that read the feed, and wait for it (docs/internals/feed.md).
+
+The driver parses a call, and the core answers it. Watchers take turns within a budget of their own, so neither many of
+them nor a long search holds up the replica.
+"""
+
+from collections import deque
+from dataclasses import dataclass
+
+from ..._api import Change, ChangesQuery
+from ...codec.glob import Glob, pattern_work
+from ...codec.reply import array, bulk, integer, line, null
+from ...codec.users import Check, Demand
+from ...spec import events
+from ...spec.commands import COMMANDS
+from ...spec.errors import ERR_BEHIND, ERR_LEVEL, ERR_NO_AUTH, ERR_NO_HISTORY, ERR_NO_WATCHING, ERR_TRIMMED, ERR_WORK
+from ...spec.levels import LEVEL_CHANGES_KEPT
+from ...spec.limits import INSTANCE_MAX, PATTERN_WORK_MAX, WATCHERS_US, WORK_CHANGE
+from ...spec.rights import DENIED_COST, DENIED_KEY, KEY_READ
+from ..commands.feed import reply_cursor
+from ..log.paxos import PaxosLog
+from ..store.databases import Databases
+from ..store.feed import Position, Reader
+from . import connection as machine
+from .admission import ERR_COST, ERR_NO_MASTER, Admission
+from .client import Client
+from .clock import Clock
+from .requests import Requests
+from .stopping import ERR_STOPPING
+
+
+@dataclass(slots=True)
+class Watcher:
+    """One call."""
+
+    client: Client
+    query: ChangesQuery
+    glob: Glob | None
+    position: Position  # no change before it is left to show
+    began_at: int
+    reader: Reader | None = None  # at that position; None: this replica has not reached it yet
+
+
+class _Refused(Exception):
+    """The call ends with this error."""
+
+
+class Watchers:
+    """The calls of FPL.CHANGES that one replica has not answered yet."""
+
+    def __init__(self, clock: Clock, log: PaxosLog, dbs: Databases, admission: Admission, requests: Requests) -> None:
+        self.clock, self.log, self.admission, self.requests = clock, log, admission, requests
+        self.shared, self.feed = dbs.shared, dbs.shared.feed
+        self.wait_us, self.work_max = admission.config["wait_master_us"], requests.scheduler.work_max
+        self.waiting: deque[Watcher] = deque()
+        self._seen = 0  # the last instance when they were last visited
+        self._due_at = 0  # when to visit them although nothing was applied
+        self._work = 0  # in this turn
+
+    def add(self, client: Client, query: ChangesQuery) -> None:
+        glob = None if query.pattern is None else Glob(query.pattern)
+        self.waiting.append(Watcher(client, query, glob, (query.instance, query.number), self.clock.now))
+        self._due_at = 0
+
+    def wakeup(self) -> int:
+        """Return when `serve` has something to do."""
+        if not self.waiting:
+            return INSTANCE_MAX
+        return 0 if self._seen != self.feed.instance or self.requests.is_stopping else self._due_at
+
+    def serve(self) -> None:
+        """Visit each watcher, as far as the budget allows."""
+        if self.clock.now < self.wakeup():
+            return
+        self._seen, self._due_at, self._work = self.feed.instance, self.clock.now + WATCHERS_US, 0
+        for _ in range(len(self.waiting)):
+            if self._work >= self.work_max:
+                self._due_at = 0
+                return
+            watcher = self.waiting.popleft()
+            if watcher.client.connection != machine.CONNECTION_CALLING:
+                continue
+            try:
+                reply = self._visit(watcher)
+            except _Refused as error:
+                reply = error.args[0]
+            if reply:
+                self.requests.answer(watcher.client, reply, close=False, refused=False)
+            else:
+                self.waiting.append(watcher)
+
+    def _visit(self, watcher: Watcher) -> bytes:
+        # Returns the reply, or nothing if the call goes on.
+        feed, history = self.feed, watcher.query.history
+        is_behind = feed.end() < watcher.position
+        if self.requests.is_stopping:
+            return ERR_STOPPING
+        # A history that is yet to begin here can't be older than the log time.
+        if history != feed.history and (not is_behind or history < self.shared.time_ms):
+            return ERR_NO_HISTORY if self.log.level() >= LEVEL_CHANGES_KEPT else ERR_LEVEL
+        if is_behind:
+            return b"" if self._waits(watcher, self.wait_us) else ERR_BEHIND
+        if watcher.position < feed.floor:
+            return ERR_TRIMMED
+        found = self._search(watcher)
+        if not found:
+            if watcher.position < feed.end():
+                self._due_at = 0
+                return b""
+            if self.admission.masterless and self.clock.now - self.admission.masterless > self.wait_us:
+                return ERR_NO_MASTER  # the others may go on without this replica
+            if self._waits(watcher, watcher.query.block_us):
+                return b""
+        return array([reply_cursor(history, watcher.position), array(found)])
+
+    def _waits(self, watcher: Watcher, us: int) -> bool:
+        # Returns whether the call may still wait. The end of the input may mean that the client is gone.
+        ends_at = watcher.began_at + us
+        if self.clock.now >= ends_at or watcher.client.receiving == machine.RECEIVING_ENDED:
+            return False
+        self._due_at = min(self._due_at, ends_at)
+        return True
+
+    def _search(self, watcher: Watcher) -> list[bytes]:
+        # Advances the position, and returns the changes to show on the way.
+        found: list[bytes] = []
+        most = self._work + self.work_max // 4
+        watcher.reader = watcher.reader or self.feed.seek(watcher.position)
+        while len(found) < watcher.query.most and self._work <= most:
+            change = self.feed.next(watcher.reader)
+            if change is None:
+                watcher.position = self.feed.end()
+                break
+            watcher.position = change.instance, change.number
+            self._work += WORK_CHANGE
+            if self._is_wanted(watcher, change) and self._may_read(watcher.client, change):
+                key = bulk(change.key) if change.event < events.EVENT_FLUSHDB else null(watcher.client.resp)
+                found.append(array([
+                    line(events.NAMES[change.event].encode()), key, integer(change.version),
+                    reply_cursor(watcher.query.history, watcher.position)]))
+                self._work += len(found[-1])
+        return found
+
+    def _is_wanted(self, watcher: Watcher, change: Change) -> bool:
+        if change.event == events.EVENT_FLUSHALL:
+            return True
+        if change.database != watcher.client.database or change.event == events.EVENT_NEW:
+            return False
+        if watcher.glob is None or change.event >= events.EVENT_FLUSHDB:
+            return True
+        allowed = watcher.glob.work = pattern_work(len(watcher.query.pattern or b""), len(change.key))
+        matches = watcher.glob.matches(change.key)
+        self._work += allowed - max(watcher.glob.work, 0)
+        if watcher.glob.work < 0:
+            raise _Refused(ERR_WORK)
+        return matches
+
+    def _may_read(self, client: Client, change: Change) -> bool:
+        # The rights are the present ones: they may have changed while the call waited.
+        if not client.is_guarded:
+            return True
+        if client.grant is None:
+            raise _Refused(ERR_NO_AUTH)
+        check = Check(client.grant)
+        keys = [(change.key, KEY_READ)] if change.event < events.EVENT_FLUSHDB else []
+        reason = check.denial(Demand(COMMANDS["fpl.changes"], None, keys))
+        self._work += PATTERN_WORK_MAX - max(check.work, 0)
+        if reason and reason != DENIED_KEY:
+            raise _Refused(ERR_COST if reason == DENIED_COST else ERR_NO_WATCHING)
+        return not reason

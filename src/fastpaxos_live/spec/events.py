@@ -1,0 +1,50 @@
+"""What a replica reports when it applies a log entry: the events of Redis 7.0's keyspace notifications.
+
+The store reports each change itself, and the operation only gives it its name, so no command can forget to. A cursor
+counts events, so all replicas must report the same ones: they change only with a level.
+"""
+
+NAMES: list[str] = []  # by event
+CLASSES: list[str] = []  # by event: its letter in `notify-keyspace-events`; "": Redis has no such notification
+
+
+def _event(name: str, letter: str) -> int:
+    NAMES.append(name)
+    CLASSES.append(letter)
+    return len(NAMES) - 1
+
+
+EVENT_SET = _event("set", "$")
+EVENT_SETRANGE = _event("setrange", "$")
+EVENT_APPEND = _event("append", "$")
+EVENT_SETBIT = _event("setbit", "$")
+EVENT_INCRBY = _event("incrby", "$")
+EVENT_INCRBYFLOAT = _event("incrbyfloat", "$")
+EVENT_RESTORE = _event("restore", "g")
+EVENT_COPY_TO = _event("copy_to", "g")
+EVENT_RENAME_TO = _event("rename_to", "g")
+EVENT_MOVE_TO = _event("move_to", "g")
+EVENT_EXPIRE = _event("expire", "g")
+EVENT_PERSIST = _event("persist", "g")
+EVENT_NEW = _event("new", "n")  # comes before the event that says how the key was made
+# After these the key is gone.
+EVENT_DEL = _event("del", "g")
+EVENT_RENAME_FROM = _event("rename_from", "g")
+EVENT_MOVE_FROM = _event("move_from", "g")
+EVENT_EXPIRED = _event("expired", "x")  # when the key is removed or replaced; it is hidden from its deadline on
+# These have no key: any key of the database may have changed, ...
+EVENT_FLUSHDB = _event("flushdb", "")
+EVENT_SWAPDB = _event("swapdb", "")  # one for each of the two
+# ... or of any database.
+EVENT_FLUSHALL = _event("flushall", "")
+EVENT_LOST = _event("lost", "")  # stands for events that a listener took too late
+
+WRITTEN = {
+    "setrange": EVENT_SETRANGE, "append": EVENT_APPEND, "bitfield": EVENT_SETBIT, "incrby": EVENT_INCRBY,
+    "incrbyfloat": EVENT_INCRBYFLOAT, "restore": EVENT_RESTORE, "copy": EVENT_COPY_TO, "rename": EVENT_RENAME_TO,
+    "move": EVENT_MOVE_TO,
+}  # fmt: skip
+"""By the name of an operation: the event of a key that gets a value. For all others it is EVENT_SET."""
+
+TAKEN = {"rename": EVENT_RENAME_FROM, "move": EVENT_MOVE_FROM}
+"""Likewise: the event of the first key, if the operation takes its value away. For all others it is EVENT_DEL."""
