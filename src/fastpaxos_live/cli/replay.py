@@ -14,7 +14,7 @@ from .._select import load_core
 from ..disk.datadir import read_meta
 from ..disk.snapshots import Entry, entries_in
 from ..disk.tools.replay import Moment, PointInTime, TooEarly, differences, entries, replay_until, write_snapshot
-from ..spec.limits import DATABASES_MAX, INSTANCE_MAX, SESSIONS_AT, USERS_AT
+from ..spec.limits import DATABASES_MAX, INSTANCE_MAX, SCRIPTS_AT, SESSIONS_AT, USERS_AT
 from ..text import InputError, escape, parse_duration
 from .entries import Format, fields_of, json_line, lines_of
 from .errors import CommandFailed
@@ -181,6 +181,8 @@ def name_of(database: int, key: bytes) -> dict[str, object]:
         return {"session": key.decode(errors="backslashreplace")}
     if database == USERS_AT:
         return {key.decode(errors="backslashreplace"): True}  # "users", or the "history" of changes
+    if database == SCRIPTS_AT:
+        return {"scripts": key.decode(errors="backslashreplace")}
     return {name: value for name, value in fields_of(Entry(key, b"", 0, database)).items() if name != "value"}
 
 

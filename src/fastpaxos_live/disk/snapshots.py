@@ -87,7 +87,7 @@ class Entry(NamedTuple):
     key: bytes
     value: bytes
     deadline: int = 0  # ms since 1970, 0: none
-    database: int = 0  # SESSIONS_AT: it is a session; USERS_AT: the table of users
+    database: int = 0  # SESSIONS_AT: it is a session; USERS_AT: the table of users; SCRIPTS_AT: of scripts
     version: int = 0  # the write that changed it last, 0: unknown, or an early one
 
 

@@ -77,3 +77,49 @@ class Engine(Protocol):
         The requests are EVAL, EVALSHA, FCALL and their _RO forms; SCRIPT LOAD, EXISTS and FLUSH; and FUNCTION LOAD,
         DELETE, FLUSH, LIST, DUMP, RESTORE and STATS.
         """
+
+
+class Workspace(Protocol):
+    """What a core offers to the runner during one request. A method that returns None has exceeded the budget."""
+
+    resp: int
+    time_ms: int
+    database: int  # in which the next script begins
+    is_memory_full: bool
+    is_exceeded: bool
+
+    def begin(self, read_only: bool, may_exceed_memory: bool) -> None:
+        """See `View`."""
+
+    def call(self, args: list[bytes], resp: int) -> bytes | None:
+        """See `View`."""
+
+    def denial(self, args: list[bytes]) -> bytes:
+        """See `View`."""
+
+    def charge(self, cost: int) -> bool:
+        """Add to the cost of the request; return whether it is still within its budget."""
+
+    def rewind(self) -> None:
+        """Undo the writes of the request, and give it a new budget."""
+
+    def execute(self, operation: bytes, resp: int) -> bytes | None:
+        """Execute an operation without parts. A write enters the batch."""
+
+    def record(self, write: bytes) -> bytes:
+        """Do the same for the record of a session, whatever is left of the budget."""
+
+    def stored(self, database: int, key: bytes) -> bytes | None:
+        """Return a value of any database, or None if there is none."""
+
+    def on_copies(self, operation: bytes, resp: int) -> bytes | None:
+        """Execute a read on the keys that the batch has named, as they are now."""
+
+    def on_store(self, read: bytes, resp: int) -> bytes | None:
+        """Execute a read on the real databases, which lack the writes of the batch."""
+
+    def origin(self, database: int) -> int:
+        """Return the real database with the keys that the batch has not named; -1: it has flushed them."""
+
+    def seen(self, database: int) -> set[bytes]:
+        """Return the keys that the batch has named."""

@@ -90,7 +90,7 @@ class Command(NamedTuple):
         """Return the ACL categories that Redis gives to this command."""
         flags = self.flags.split()
         named = ["@" + flag for flag in ("write", "admin", "blocking") if flag in flags]
-        if "readonly" in flags:
+        if "readonly" in flags and self.group != "scripting":
             named.append("@read")
         named.append("@fast" if "fast" in flags else "@slow")
         if "admin" in flags:
@@ -427,15 +427,68 @@ GROUPS["server"] = [
         tips=VARYING),
 ]
 
+RUNS = "noscript stale skip_monitor no_mandatory_keys movablekeys"
+CALLED = "numkeys:integer [key...] [arg...]"
+EVAL, EVAL_RO = Core("eval", OP_SCRIPT), Core("eval", OP_SCRIPT, SCRIPT_READS)
+SCRIPT, FUNCTION = Core("script", OP_SCRIPT), Core("function", OP_SCRIPT)
+ITS_COMMANDS = "that of its commands"
+FIRST_ONLY = "request_policy:all_shards response_policy:one_succeeded"
+EVERYWHERE = "request_policy:all_nodes response_policy:all_succeeded"
 GROUPS["scripting"] = [
+    Command(
+        "eval", f"script {CALLED}", RUNS, "2.6.0", "Runs a Lua script atomically, and stores it.", EVAL, ITS_COMMANDS,
+        key_flags="RW access update"),
+    Command(
+        "evalsha", f"sha1 {CALLED}", RUNS, "2.6.0", "Runs a stored script.", EVAL, ITS_COMMANDS,
+        key_flags="RW access update"),
+    Command(
+        "eval_ro", f"script {CALLED}", f"readonly {RUNS}", "7.0.0", "Runs a Lua script that may not write.", EVAL_RO,
+        ITS_COMMANDS, key_flags="RO access"),
+    Command(
+        "evalsha_ro", f"sha1 {CALLED}", f"readonly {RUNS}", "7.0.0", "Runs a stored script that may not write.",
+        EVAL_RO, ITS_COMMANDS, key_flags="RO access"),
+    Command(
+        "fcall", f"function {CALLED}", RUNS, "7.0.0", "Runs a function of a library atomically.", EVAL, ITS_COMMANDS,
+        key_flags="RW access update"),
+    Command(
+        "fcall_ro", f"function {CALLED}", f"readonly {RUNS}", "7.0.0", "Runs a function that may not write.", EVAL_RO,
+        ITS_COMMANDS, key_flags="RO access"),
     container(
-        "function", "7.0.0", "There are no functions.",
-        Command("dump", "", "noscript", "7.0.0", "Returns the payload for no functions."),
-        Command("flush", "[async=ASYNC|SYNC]", "write noscript", "7.0.0", "Has no effect.", tips=ALL),
+        "function", "7.0.0", "Stores libraries of functions in the cell.",
+        Command("dump", "", "noscript", "7.0.0", "Returns all libraries as a payload for RESTORE.", FUNCTION, "O(V)"),
         Command(
-            "list", "[LIBRARYNAME library-name-pattern] [WITHCODE]", "noscript", "7.0.0", "Returns nothing.",
-            tips=UNORDERED),
-        acl="", help_since="7.0.0"),
+            "delete", "library-name", "write noscript", "7.0.0", "Removes a library.", FUNCTION, "O(V)", tips=ALL),
+        Command(
+            "flush", "[async=ASYNC|SYNC]", "write noscript", "7.0.0", "Removes all libraries.", FUNCTION, "O(1)",
+            tips=ALL),
+        Command("kill", "", "noscript allow_busy", "7.0.0", "Fails: a function ends by its budget.", tips=FIRST_ONLY),
+        Command(
+            "list", "[LIBRARYNAME library-name-pattern] [WITHCODE]", "noscript", "7.0.0", "Describes the libraries.",
+            FUNCTION, "O(V)", tips=UNORDERED),
+        Command(
+            "load", "[REPLACE] function-code", "write denyoom noscript", "7.0.0", "Stores a library.", FUNCTION, "O(V)",
+            tips=ALL),
+        Command(
+            "restore", "serialized-value [policy=FLUSH|APPEND|REPLACE]", "write denyoom noscript", "7.0.0",
+            "Stores the libraries of a payload from DUMP.", FUNCTION, "O(V)", tips=ALL),
+        Command(
+            "stats", "", "noscript allow_busy", "7.0.0", "Counts libraries and functions.", FUNCTION, "O(V)",
+            tips=f"{VARYING} request_policy:all_shards response_policy:special"),
+        acl="", help_since="7.0.0", core=FUNCTION),
+    container(
+        "script", "2.6.0", "Stores scripts in the cell.",
+        Command("debug", "<mode=YES|SYNC|NO>", "noscript", "3.2.0", "Accepts only NO: there is no debugger."),
+        Command(
+            "exists", "sha1...", "noscript", "2.6.0", "Returns whether scripts are stored.", SCRIPT, "O(A)",
+            tips="request_policy:all_shards response_policy:agg_logical_and"),
+        Command(
+            "flush", "[async=ASYNC|SYNC]", "noscript", "2.6.0", "Removes all scripts.", SCRIPT, "O(1)",
+            tips=EVERYWHERE),
+        Command("kill", "", "noscript allow_busy", "2.6.0", "Fails: a script ends by its budget.", tips=FIRST_ONLY),
+        Command(
+            "load", "script", "noscript stale", "2.6.0", "Stores a script, and returns its SHA-1.", SCRIPT, "O(V)",
+            tips=EVERYWHERE),
+        acl="", core=SCRIPT),
 ]
 
 # Redis does not have those that begin with FPL.; their `since` is the version of this program.
@@ -537,10 +590,10 @@ GROUPS["cluster"] = [
 
 
 def _complete(command: Command, group: str, container: str = "") -> Command:
-    words = 2 if container else 1
+    words, counted = 2 if container else 1, "movablekeys" in command.flags  # an argument counts its keys
     return command._replace(
         name=f"{container}|{command.name}" if container else command.name, group=group,
-        arity=arity_of(command.syntax, words), keys=keys_of(command.syntax, words),
+        arity=arity_of(command.syntax, words), keys=(0, 0, 0) if counted else keys_of(command.syntax, words),
         subcommands=tuple(_complete(sub, group, command.name) for sub in command.subcommands),
     )  # fmt: skip
 
@@ -559,7 +612,6 @@ HINTS = {
     "LPUSH RPUSH LPOP RPOP LRANGE SADD SPOP HSET ZADD ZPOPMIN XADD": (
         "values are strings: encode other types in them; redis-benchmark needs -t set,get,incr,mset"
     ),
-    "EVAL EVALSHA SCRIPT FCALL": "there are no scripts: SET with NX, XX or GET, GETDEL and INCR are atomic",
     "SUBSCRIBE PSUBSCRIBE SSUBSCRIBE PUBLISH SPUBLISH": "there is no pub/sub: poll the value of a key instead",
     "MONITOR SLOWLOG LATENCY": "requests are not recorded: use INFO, and fastpaxos-live profile",
 }

@@ -57,6 +57,19 @@ ERR_LEVEL = (
     b"raise it with `fastpaxos-live upgrade finish`\r\n"
 )
 ERR_EXEC_LEVEL = b"-EXECABORT Transaction discarded because of: " + ERR_LEVEL[1:]
+ERR_SCRIPT_BUDGET = (
+    b"-ERR nothing was done: the commands of the script exceed its budget of about %d ms, divide it into smaller "
+    b"requests\r\n" % (SCRIPT_COST_MAX // 1_000_000)
+)
+ERR_SCRIPT_UNKNOWN = b"-ERR Unknown Redis command called from script\r\n"
+ERR_SCRIPT_ARITY = b"-ERR Wrong number of args calling Redis command from script\r\n"
+ERR_SCRIPT_BARRED = b"-ERR This Redis command is not allowed from script\r\n"
+ERR_SCRIPT_WRITE = b"-ERR Write commands are not allowed from read-only scripts.\r\n"
+ERR_SCRIPT_ARGUMENT = b"-ERR an argument of a command of the script is longer than value_bytes_max\r\n"
+ERR_SCRIPT_COMMAND = b"-ERR The user executing the script can't run this command or subcommand\r\n"
+ERR_SCRIPT_KEY = (
+    b"-ERR The user executing the script can't access at least one of the keys mentioned in the command arguments\r\n"
+)
 ERR_NO_AUTH = b"-NOAUTH Authentication required.\r\n"
 ERR_KEY_DENIED = b"-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
 ERR_USERS_UNKNOWN = b"-TRYAGAIN this replica does not know the users yet, nothing was done\r\n"

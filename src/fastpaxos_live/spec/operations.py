@@ -21,6 +21,7 @@ ON_RANGE = set()  # reads only the range of the value that its item names
 MULTIOPS = set()  # a list of tests, and two lists of operations
 SESSIONS = set()  # opens or closes a session, or wraps one write, which may be a MultiOp
 TESTS = set()
+SCRIPTS = set()  # the master runs it, with all that contains it, and logs its writes instead
 
 # The reply, and the time that the operation takes.
 GIVES_VALUE = set()  # the reply is as long as the stored value, as is that of SET with FLAG_GET
@@ -136,6 +137,11 @@ OP_SESSION_CLOSE = _row(52, WRITES, KEYLESS, SESSIONS)
 # users: the item has their table (rights.py), and `arg` is the revision that it replaces
 OP_USERS = _row(53, WRITES, KEYLESS, level=2)
 
+# scripts: the keys of OP_SCRIPT are the words of its request. OP_REPLY gives a session the reply that it must keep
+OP_SCRIPT = _row(54, WRITES, KEYLESS, SEVERAL_ITEMS, SCRIPTS, level=2)
+OP_CATALOG = _row(55, WRITES, KEYLESS, NEEDS_MEMORY, level=2, check="catalog")
+OP_REPLY = _row(56, WRITES, KEYLESS, GIVES_VALUE, level=2, run="literal", bound="literal")
+
 # connection
 OP_LITERAL = _row(74, READS, KEYLESS, bound="literal")
 
@@ -194,6 +200,14 @@ OBJECT_LENGTHS = 6  # DEBUG SDSLEN
 
 SESSION_RESP3 = 1  # SESSION: the reply is one of RESP3, not of RESP2
 MULTIOP_PLAIN = 1  # MULTIOP: reply as EXEC does: only what the operations reply, or null if a test failed
+CATALOG_PUT = 0
+CATALOG_DELETE = 1
+CATALOG_CLEAR = 2
+SCRIPT_DUMP = 1  # SCRIPT: FUNCTION DUMP, ...
+SCRIPT_FLUSH = 2  # ... FLUSH ...
+SCRIPT_LIST = 3  # ... and LIST, which level 1 has, too
+SCRIPT_CHANGES = 4  # it changes libraries, so its user needs the category "write"
+SCRIPT_READS = 8  # it is one of the _RO forms
 
 # The flags of TEST: the results that pass when the value of a key is compared with that of the item, or ...
 TEST_LESS = 1
@@ -261,5 +275,9 @@ COST_STEP = 100  # for each step of BITFIELD
 COST_LCS_BYTE = 10  # for each byte of the values of LCS, ...
 COST_LCS_PAIRS = 16  # ... and one for that many pairs of their bytes
 COST_PATTERN_BYTE = 64  # for each byte of a pattern
+COST_SCRIPT = 10_000  # for each script, at the master, ...
+COST_CALL = 2000  # ... and each of its commands
+SCRIPT_COST_MAX = 100_000_000  # of the commands of a request with scripts; by COST_BYTE they fit PARTS_BYTES_MAX
+SCRIPTS_COST_MAX = 10_000_000  # above this a batch takes no more scripts
 COST_FREE_KEYS = 32 << 10  # no cost is computed for a command with at most that many keys, ...
 COST_FREE_BYTES = 256  # ... or for a MultiOp of at most that many bytes: the other limits keep it low

@@ -15,6 +15,8 @@ CATEGORIES = (
 )  # fmt: skip
 """Those of Redis. A table has their positions as bits, so a new one comes last."""
 
+CATEGORY_WRITE = 1 << CATEGORIES.index("write")
+
 LOGIN_UNNAMED = 0  # of a connection at a replica that does not know of level 2 yet
 LOGIN_ANONYMOUS = 1  # of a connection without AUTH, and of the default user while it has `nopass`
 LOGIN_BITS = 62  # as many as a frame has for it

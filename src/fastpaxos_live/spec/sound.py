@@ -99,7 +99,7 @@ def _core(command: Command) -> Iterator[str]:
         yield f"has a name of more than {NAME_BYTES_MAX} bytes"
     if not 0 <= flags < 256:
         yield "has flags that do not fit into a byte"
-    if not opcode and encoder not in GENERIC:
+    if opcode in operations.SCRIPTS or not opcode and encoder not in GENERIC:  # its script decides what it does
         return
     if opcode not in operations.NAMES:
         yield f"has no opcode for {encoder}"

@@ -152,6 +152,21 @@ cdef bint access_check_request(ReplicaState *replica, Client *c) noexcept nogil:
     return False
 
 
+cdef const char *access_check_call(ReplicaState *replica, Client *c, const RespRequest *q, bint notes) noexcept nogil:
+    # Return the error if the user may not give this command to a script, else NULL. `notes`: for ACL LOG.
+    cdef Denial denial
+    cdef int reason
+    expect(c.grant != NULL, b"a script must have a user")
+    replica.access.demand.work = PATTERN_WORK_MAX
+    reason = access_request(&replica.access, c.grant, q, 0, q.argc, False)
+    access_charge(replica)
+    if not reason or reason == DENIED_COST:
+        return ERR_COST if reason else NULL
+    if notes:
+        access_note(replica, c, reason, False, &denial)
+    return REPLY_ERR_SCRIPT_KEY if reason == DENIED_KEY else REPLY_ERR_SCRIPT_COMMAND
+
+
 cdef inline void access_charge(ReplicaState *replica) noexcept nogil:
     replica_charge(replica, <uint64_t>(PATTERN_WORK_MAX - replica.access.demand.work))
     buf_trim(&replica.access.demand.keys, IDLE_BYTES)
@@ -197,6 +212,8 @@ cdef int access_request(
     row = resp_row(&name)
     expect(row.arity != 0, b"a request that was encoded must have only known commands")
     rights = access_demand(access, row, resp_text(q, second), resp_size(q, second) if second > first else 0)
+    if row.encode == resp_function and resp_changes_libraries(resp_text(q, second), resp_size(q, second)):
+        access.demand.categories |= CATEGORY_WRITE
     uses = access_varying(row, q, first, end) if rights.uses[0] & KEY_VARIES else rights.uses[0]
     at = first + <uint32_t>rights.first
     last = first + <uint32_t>rights.last if rights.last > 0 else end - <uint32_t>-rights.last
@@ -290,6 +307,13 @@ cdef bint access_demand_part(Access *access, const char *part, uint16_t command)
     if not command:
         access_demand(access, resp_named(b"DEBUG"), b"", 0)
         return opcode != OP_LITERAL
+    if opcode == OP_SCRIPT:
+        at = db_item(at, &item)
+        if db_op_count(part) > 1:
+            db_item(at, &item)
+        access_demand(access, &resp_commands[command - 1], item.key, item.key_size)
+        access.demand.categories |= CATEGORY_WRITE if db_op_flags(part) & SCRIPT_CHANGES else 0
+        return True
     rights = access_demand(access, &resp_commands[command - 1], NULL, 0)
     uses = rights.uses[0]
     if uses & KEY_VARIES:

@@ -4,8 +4,8 @@
 #  2. admit_queued, after MULTI: the memory is full. transaction.pyx has the rules of MULTI itself.
 #  3. admit_level, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
 #     Then replica_route, at a replica that is not the master: redirect it, forward it, or wait for a master.
-#  4. admit_write, at the master: the disk is full; the memory is full; it is too costly; the batch or the replies of
-#     the batch are full, so it waits, up to write_timeout.
+#  4. admit_write, at the master: the disk is full; the memory is full; it has a script, or scripts wait
+#     (scripts.pyx); it is too costly; the batch or the replies of the batch are full, so it waits, up to write_timeout.
 #  5. admit_read, admit_deferred_read: it is too costly; the replies of the batch are full.
 #
 # Unless noted, a function returns False if the request has to wait and be retried.
@@ -136,6 +136,8 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
         return replica_refuse(replica, c, ERR_DISK_FULL)
     if replica_lacks_memory(replica, c):
         return replica_refuse_memory(replica, c)
+    if db_unlikely(c.is_script | (replica.scripts.waiting.end != 0)) and scripts_concern(replica, c):
+        return scripts_admit(replica, c) if c.is_script else scripts_hold_back(replica, c)
     full = buf_size(&b.body) - VALUE_BYTES >= replica.settings.batch_bytes
     full = full or log_is_late(&replica.log) or replica_may_exceed_memory(replica)
     if c.reply_bound and (full or batch_lacks_space(b, c.reply_bound, c.waiting_since)):
@@ -294,17 +296,24 @@ cdef bint replica_refuse(ReplicaState *replica, Client *c, const char *error) no
 
 
 cdef bint replica_wait(ReplicaState *replica, Client *c) noexcept nogil:
-    # Retry the request in the next turn, or refuse it after write_timeout, whatever the disk or a majority does. After
-    # such a timeout the client's next requests fail at once, until any request is admitted again.
+    # Retry the request in the next turn, or refuse it after write_timeout, whatever the disk or a majority does.
+    if replica_is_overdue(replica, c):
+        return replica_refuse(replica, c, ERR_NOT_DONE[TIMED_OUT])
+    client_push(&replica.waiting, c)
+    return False
+
+
+cdef bint replica_is_overdue(ReplicaState *replica, Client *c) noexcept nogil:
+    # Note that a request waits, and return whether it has done so for too long. After such a timeout the client's next
+    # requests fail at once, until any request is admitted again.
     debug_expect(replica.now >= c.waiting_since, b"a wait can't begin in the future")
     if c.waiting_since and replica.now - c.waiting_since > replica.settings.write_timeout_us:
         c.timed_out_at = replica.now
     if c.timed_out_at and replica.admitted_at <= c.timed_out_at:
-        return replica_refuse(replica, c, ERR_NOT_DONE[TIMED_OUT])
+        return True
     c.timed_out_at = 0
     if not c.waiting_since:
         c.waiting_since = replica.now
-    client_push(&replica.waiting, c)
     return False
 
 

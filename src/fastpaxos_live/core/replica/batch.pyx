@@ -284,6 +284,8 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
                 count_failures(&replica.counts, &replica.dbs.shared.failures, b.extra.data + hook.offset, hook.size)
         elif hook.kind == LITERAL_HOOK:
             client_write(c, b.extra.data + hook.offset, hook.size)
+        elif hook.kind == SCRIPT_HOOK:
+            at = scripts_apply(replica, hook, b.extra.data + hook.offset, &ahead, value, at)
         elif hook.kind == LATE_READ_HOOK and not replica_serving(replica):
             client_write_text(c, ERR_NOT_DONE[MASTER_CHANGED])   # another master may have newer values
         else:   # the same may hold for a late read, if the lease has ended
@@ -390,4 +392,5 @@ cdef void replica_time_out(ReplicaState *replica) noexcept nogil:
         replica_account_flights(replica)
     if buf_size(&replica.open.hooks) and replica.now - replica.open.opened_us > limit:
         replica_fail_open(replica, TIMED_OUT)
+    scripts_release(replica)
     replica_time_out_streams(replica, limit + limit // 8)   # later than the master, whose answer is more precise

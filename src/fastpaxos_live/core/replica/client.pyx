@@ -6,6 +6,7 @@ cdef enum HookKind:
     READ_HOOK
     LATE_READ_HOOK  # came after its batch was sealed
     LITERAL_HOOK
+    SCRIPT_HOOK     # its data has the length of the script's writes, in four bytes, and its reply
 
 cdef enum Listed:   # bits of Client.lists
     IN_READY = 1
@@ -122,6 +123,10 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint64_t stuck_at       # when it first had to wait for anything, or a pause ended; outdated unless it has waited
     bint is_postponed       # it waits for the end of CLIENT PAUSE
     bint is_tapped          # the driver is shown all requests of the connection
+    # Its scripts (scripts.pyx).
+    uint8_t is_script       # the request that is being executed has one
+    uint8_t awaits_script   # it is in Scripts.waiting, ...
+    uint8_t is_held_back    # ... or in Scripts.held_back
     # Its reads at a follower (follower_reads.pyx).
     uint64_t read_index     # they wait until this instance is applied
     uint64_t indexed_at     # when that was taken; 0: there is none, or the master may have shown this client more

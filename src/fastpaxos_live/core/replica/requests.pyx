@@ -152,6 +152,8 @@ cdef inline void replica_mark_newer(ReplicaState *replica, Client *c) noexcept n
     cdef uint32_t level = log_level(&replica.log)
     if level < LEVEL_MAX and c.kind <= RESP_WRITE and db_op_level(c.data.data) > level:
         c.kind = RESP_NEWER
+    elif c.kind == RESP_WRITE and db_op_has(c.data.data, SCRIPTS):
+        c.kind = RESP_NEWER
 
 
 cdef inline bint client_is_invalid(const Client *c) noexcept nogil:
@@ -223,23 +225,28 @@ cdef bint replica_execute_newer(ReplicaState *replica, Client *c) noexcept nogil
     # Each try decides again, since the master may change meanwhile. A level that is reached stays.
     cdef uint32_t level = db_op_level(c.data.data)
     cdef int plain = resp_plain_kind(db_op_code(c.data.data))
-    cdef LevelVerdict verdict
-    cdef bint done
+    cdef LevelVerdict verdict = LEVEL_PASSED_ON
+    cdef bint done, is_script = db_op_has(c.data.data, SCRIPTS)
+    cdef size_t size = 0
+    cdef const char *former = db_former_reply(c.data.data, &size)
     debug_expect(level > 1, b"only an operation of a later level is newer")
-    if level <= log_level(&replica.log):
+    if level > log_level(&replica.log):
+        verdict = admit_level(replica, c, level)
+    elif not is_script:
         c.kind = plain
         return replica_execute(replica, c)
-    verdict = admit_level(replica, c, level)
     if verdict == LEVEL_AWAITED:
         return replica_wait(replica, c)
+    if verdict == LEVEL_LACKING and size:
+        return replica_reply(replica, c, former, size)
     if verdict == LEVEL_LACKING:
         done = replica_refuse(replica, c, REPLY_ERR_EXEC_LEVEL if client_is_exec(c) else REPLY_ERR_LEVEL)
         if done and client_is_exec(c):
             transaction_unwatch(replica, c)
         return done
-    c.kind = plain
+    c.kind, c.is_script = plain, is_script
     done = replica_execute(replica, c)
-    c.kind = RESP_NEWER
+    c.kind, c.is_script = RESP_NEWER, False
     return done
 
 

@@ -82,6 +82,7 @@ cdef struct ReplicaState:
     Access access                          # the users of the connections
     Postponing postponing                  # CLIENT PAUSE
     Watchers watchers                      # calls of FPL.CHANGES
+    Scripts scripts                        # the clients that wait for a batch of scripts
     # Forwarding.
     Buf blocked                            # clients whose requests or reports found the channel full
     uint32_t leader                        # the replica followed last, possibly this one
@@ -141,6 +142,7 @@ cdef void replica_free(ReplicaState *replica) noexcept nogil:
     watchers_free(&replica.watchers)
     access_free(&replica.access)
     tap_free(&replica.tap)
+    scripts_free(&replica.scripts)
     batch_free(replica.open)
     db_growth_free(&replica.timed_out)
     for i in range(SLOTS):
@@ -269,6 +271,8 @@ cdef void replica_schedule(ReplicaState *replica) noexcept nogil:
                 replica.ahead -= 1
             replica_run(replica, c)
             client_unref(c)
+        if db_unlikely(replica.scripts.waiting.end != 0) and not scripts_fill(replica):
+            return
         if not replica_seal(replica) or not buf_size(&replica.waiting) or replica_is_busy(replica):
             return
         replica_retry_waiting(replica)

@@ -3,9 +3,26 @@
 from typing import Any
 
 from ...spec.operations import FUNCTIONS
-from . import bits, connection, databases, debug, dump, feed, keys, multiop, request, scan, sessions, strings, users
+from . import (
+    bits,
+    connection,
+    databases,
+    debug,
+    dump,
+    feed,
+    keys,
+    multiop,
+    request,
+    scan,
+    scripts,
+    sessions,
+    strings,
+    users,
+)
 
-_GROUPS = (feed, request, strings, bits, keys, databases, scan, dump, debug, multiop, sessions, users, connection)
+_GROUPS = (
+    feed, request, strings, bits, keys, databases, scan, dump, debug, multiop, sessions, users, scripts, connection,
+)  # fmt: skip
 
 
 def function(role: str, name: str) -> Any:

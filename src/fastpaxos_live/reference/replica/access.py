@@ -13,9 +13,16 @@ from ...codec.ops import is_read, op_code, op_counts, op_decode, op_parts, op_si
 from ...codec.users import Check, Demand, Users, command_of, demands_in
 from ...spec import rights as spec
 from ...spec.commands import COMMANDS, Command
-from ...spec.errors import ERR_KEY_DENIED, ERR_NO_AUTH, ERR_NO_SESSION, ERR_USERS_UNKNOWN
+from ...spec.errors import (
+    ERR_KEY_DENIED,
+    ERR_NO_AUTH,
+    ERR_NO_SESSION,
+    ERR_SCRIPT_COMMAND,
+    ERR_SCRIPT_KEY,
+    ERR_USERS_UNKNOWN,
+)
 from ...spec.limits import INSTANCE_MAX, NUMBER_BYTES, PATTERN_WORK_MAX
-from ...spec.operations import FLAG_GET, OP_LITERAL, OP_SESSION_OPEN, OP_SET, OP_USERS
+from ...spec.operations import FLAG_GET, OP_LITERAL, OP_SCRIPT, OP_SESSION_OPEN, OP_SET, OP_USERS
 from ..commands.parse import BROKEN, REQUEST, TOO_LARGE
 from ..commands.request import CALL, DEPART, EXEC, NEWER, READ, REPLY, UNWATCH, WATCH, WRITE
 from ..commands.users import stored_users
@@ -29,6 +36,7 @@ from .counts import NAMES
 from .replies import ERR_NOT_DONE, MASTER_CHANGED
 
 ABOUT_DATA = (READ, WRITE, WATCH, DEPART, NEWER)
+_IN_SCRIPTS = {ERR_KEY_DENIED: ERR_SCRIPT_KEY, ERR_COST: ERR_COST}
 
 
 class Access:
@@ -118,6 +126,14 @@ class Access:
         elif error := self._error(client, _demands_of_parts(client.data), in_multi=True):
             _abort(client, error)
 
+    def check_call(self, client: Client, args: list[bytes], notes: bool) -> bytes:
+        """Return the error if the user may not give this command to a script, else nothing. `notes`: for ACL LOG."""
+        denials = self.denials
+        self.denials = denials if notes else deque()
+        error = self._error(client, demands_in(args, nested=False), in_multi=False)
+        self.denials = denials
+        return _IN_SCRIPTS.get(error, error and ERR_SCRIPT_COMMAND)
+
     def _check_request(self, client: Client) -> bool:
         # A request with an error executes none of the commands in it.
         demands = demands_in(client.parser.args, nested=client.kind != REPLY)
@@ -193,6 +209,9 @@ def _demands_of_parts(data: bytes) -> Iterator[Demand]:
         if op_code(part, 0) == OP_USERS:
             word = b"DELUSER" if part[17] & spec.USERS_DELETE else b"SETUSER"
             yield Demand(command_of([b"ACL", word]) or COMMANDS["acl"], word)
+        elif op_code(part, 0) == OP_SCRIPT and name is not None:
+            word = [key for key, _ in op_decode(part, 0).items[:2]][-1]
+            yield Demand(command_of([name.encode(), word]) or COMMANDS[name], word)
         elif name is not None:
             yield _demand_of_part(COMMANDS[name].in_core(), part)
         elif op_code(part, 0) != OP_LITERAL:  # the driver has checked the request whose reply that is

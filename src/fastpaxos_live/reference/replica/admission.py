@@ -4,14 +4,16 @@
 2. `admit_queued`, after MULTI: the memory is full. `transaction.py` has the rules of MULTI itself.
 3. `admit_level`, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
    Then `route`, at a replica that is not the master: redirect it, forward it, or wait for a master.
-4. `admit_write`, at the master: the disk is full; the memory is full; it is too costly; the batch or the replies of
-   the batch are full, so it waits, up to write_timeout.
+4. `admit_write`, at the master: the disk is full; the memory is full; it has a script, or scripts wait
+   (`scripts.py`); it is too costly; the batch or the replies of the batch are full, so it waits, up to write_timeout.
 5. `admit_read`, `admit_deferred_read`: it is too costly; the replies of the batch are full.
 
 Only the master checks the memory limit, before a write gets into the log: a log entry has its effect on every replica,
 whatever that replica's limit is. The log and the clients' buffers do not count, as deleting keys would not shrink them.
 `ClientLimits` has the limits for these buffers.
 """
+
+from collections.abc import Callable
 
 from ..._api import CROWDED, UNTAKEN
 from ...codec.ops import gives_value, op_code, op_count, op_has, op_keys, op_places, op_size
@@ -68,6 +70,7 @@ class Admission:
         self.masterless = 0  # since when no master is known; 0: one is known
         self.outage = b""  # the driver's error in place of ERR_NO_MASTER
         self.admitted_at = 0  # when a request last got into the open batch
+        self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it
 
     # --- 1. after parsing
     def admit_request(self, client: Client, oversized: bool = False) -> bool:
@@ -84,7 +87,7 @@ class Admission:
     # --- 2. after MULTI
     def admit_queued(self, client: Client) -> bool:
         """Return False if the request is rejected: queueing takes memory. A follower learns that only at EXEC."""
-        if not self._is_memory_full() or not self.log.serving() or client.kind in (EXEC, DISCARD):
+        if not self.is_memory_full() or not self.log.serving() or client.kind in (EXEC, DISCARD):
             return True
         if is_reset(client) if client.kind == CALL else is_malformed(client):
             return True
@@ -148,7 +151,9 @@ class Admission:
             return self.refuse(client, ERR_DISK_FULL)
         if self._lacks_memory(operation):
             return self._refuse_memory(client)
-        full = len(batch.body) >= self.config["batch_bytes"] or self.log.is_late() or self._may_exceed_memory()
+        if (done := self.with_scripts(client)) is not None:
+            return done
+        full = len(batch.body) >= self.config["batch_bytes"] or self.log.is_late() or self.may_exceed_memory()
         if client.reply_bound and (full or batch.lacks_space(client.reply_bound, client.waiting_since)):
             return self.wait(client)  # to compute the bound again may take long
         if self._is_too_costly(operation):
@@ -175,30 +180,30 @@ class Admission:
         batch.hook(WRITE_HOOK, client, client.command, operation[size:])
         return True
 
-    def _is_over_memory(self) -> bool:
+    def is_over_memory(self) -> bool:
         return self.dbs.shared.memory > self.memory_max
 
-    def _is_memory_full(self) -> bool:
+    def is_memory_full(self) -> bool:
         # Expired keys that are not removed yet will free memory soon.
-        return self._is_over_memory() and not 0 < self.dbs.next_deadline <= self.dbs.shared.time_ms
+        return self.is_over_memory() and not 0 < self.dbs.next_deadline <= self.dbs.shared.time_ms
 
     def _lacks_memory(self, operation: bytes) -> bool:
         # A retry in a session needs none: it gets its first reply.
-        needed = self._is_over_memory() and op_has(operation, NEEDS_MEMORY)
+        needed = self.is_over_memory() and op_has(operation, NEEDS_MEMORY)
         return needed and not is_settled(self.dbs, operation)
 
     def _refuse_memory(self, client: Client) -> bool:
-        if not self._is_memory_full():
+        if not self.is_memory_full():
             return self.wait_for_expiry(client)  # each log entry removes some of the expired keys
         done = self.refuse(client, ERR_EXEC_MEMORY if is_exec(client) else ERR_MEMORY)
         self.refused_memory += done
         return done
 
-    def _may_exceed_memory(self) -> bool:
+    def may_exceed_memory(self) -> bool:
         # Whether the writes under way may take the store far beyond the limit. They often need much less, if they
         # replace values or do nothing. So further writes wait for their outcome, and are not refused.
         most = self.dbs.shared.memory + self.batches.flight_memory + self.batches.open.growth.memory
-        return not self._is_over_memory() and most > self.memory_max + self.memory_max // GROWN_SHARE
+        return not self.is_over_memory() and most > self.memory_max + self.memory_max // GROWN_SHARE
 
     def _is_too_costly(self, operation: bytes) -> bool:
         # Whether it would block the cell for too long. A retry in a session gets its first reply.
@@ -261,7 +266,14 @@ class Admission:
         return done
 
     def wait(self, client: Client) -> bool:
-        """Retry the request in the next turn, or refuse it after write_timeout, whatever the disk or a majority does.
+        """Retry the request in the next turn, or refuse it after write_timeout, whatever a disk or a majority does."""
+        if self.is_overdue(client):
+            return self.refuse(client, ERR_NOT_DONE[TIMED_OUT])
+        self.scheduler.waiting.append(client)
+        return False
+
+    def is_overdue(self, client: Client) -> bool:
+        """Note that a request waits; return whether it has done so for too long.
 
         After such a timeout the client's next requests fail at once, until any request is admitted again.
         """
@@ -269,10 +281,9 @@ class Admission:
         if client.waiting_since and now - client.waiting_since > self.config["write_timeout_us"]:
             client.timed_out_at = now
         if client.timed_out_at and self.admitted_at <= client.timed_out_at:
-            return self.refuse(client, ERR_NOT_DONE[TIMED_OUT])
+            return True
         client.timed_out_at = 0
         client.waiting_since = client.waiting_since or now
-        self.scheduler.waiting.append(client)
         return False
 
     def wait_for_successor(self, client: Client) -> bool:

@@ -9,7 +9,7 @@ from ..commands.apply import EPOCH_BYTES, reads_expired, run
 from ..commands.bounds import Growth
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
-from .client import LATE_READ_HOOK, LITERAL_HOOK, READ_HOOK, WRITE_HOOK, Batch, Client
+from .client import LATE_READ_HOOK, LITERAL_HOOK, READ_HOOK, SCRIPT_HOOK, WRITE_HOOK, Batch, Client
 from .clock import Clock
 from .counts import Counts
 from .replies import DISK_FULL, ERR_DISK_FULL, ERR_NOT_DONE, MASTER_CHANGED, TIMED_OUT, Replies
@@ -141,12 +141,23 @@ class Batches:
                 at += op_size(value, at)
             elif kind == LITERAL_HOOK:
                 client.write(data)
+            elif kind == SCRIPT_HOOK:
+                at = self._apply_script(client, command, data, value, at)
             elif kind == LATE_READ_HOOK and not self.log.serving():
                 client.write(ERR_NOT_DONE[MASTER_CHANGED])  # it may have come after another master served newer values
             else:  # the same may hold for a late read, if the lease has ended
                 replies.read(client, command, data, self.clock.time_ms, hold=kind == LATE_READ_HOOK)
             client.pending -= 1
             replies.wake(client)
+
+    def _apply_script(self, client: Client, command: str, data: bytes, value: bytes, at: int) -> int:
+        # Returns where the script's writes end.
+        end, reply = at + int.from_bytes(data[:4], "little"), data[4:]
+        while at < end:
+            run(self.dbs, value, at, self.clock.time_ms, 2, None)
+            at += op_size(value, at)
+        self.replies.write_result(client, command, reply)
+        return end
 
     # --- failures
     def _fail(self, batch: Batch) -> None:

@@ -28,6 +28,7 @@ from .counts import Counts
 
 # Kinds of hooks. A hook is a deferred reply: it is written, in order, when its batch is applied.
 WRITE_HOOK, READ_HOOK, LATE_READ_HOOK, LITERAL_HOOK = range(4)  # late: the read came after its batch was sealed
+SCRIPT_HOOK = 4  # its data has the length of the script's writes, in four bytes, and its reply
 
 IN_READY, IN_TOUCHED, IN_BLOCKED = 1, 2, 4  # bits of `Client.lists`: the lists that contain the client
 
@@ -152,6 +153,10 @@ class Client:
     stuck_at: int = 0  # when it first had to wait for anything, or a pause ended; outdated unless it has waited
     is_postponed: bool = False  # it waits for the end of CLIENT PAUSE
     is_tapped: bool = False  # the driver is shown all requests of the connection
+    # Its scripts (scripts.py).
+    is_script: bool = False  # the request that is being executed has one
+    awaits_script: bool = False  # it is in `Scripts.waiting`, ...
+    is_held_back: bool = False  # ... or in `Scripts.held_back`
     # Its reads at a follower (follower_reads.py).
     read_index: int = 0  # they wait until this instance is applied
     indexed_at: int = 0  # when that was taken; 0: there is none, or the master may have shown this client more

@@ -65,6 +65,14 @@ class Replies:
         client.counts.result(reply, command, parts, self.dbs.shared)
         return True
 
+    def write_result(self, client: Client, command: str, reply: bytes) -> None:
+        """Write the reply that a script has made."""
+        if machine.connection_hears(client):
+            client.replies += 1
+            client.output += reply
+            client.note_exec_reply(reply)
+            client.counts.result(reply, command, b"", self.dbs.shared)
+
     def read(self, client: Client, command: str, data: bytes, time_ms: int, hold: bool) -> None:
         """Execute a read, and write its reply; `hold`: it needs a lease check."""
         if self.execute(client, command, data, 0, data[op_size(data, 0) :], time_ms):

@@ -7,10 +7,11 @@ outstanding ones, which runs when that batch is applied.
 from collections import deque
 
 from ..._api import HTTP, TAPPED, TLS, Call
-from ...codec.ops import op_code, op_level
+from ...codec.ops import op_code, op_has, op_level
 from ...codec.reply import OK
 from ...spec.errors import ERR_EXEC_LEVEL, ERR_LEVEL
 from ...spec.limits import OUTPUT_BYTES_MAX, WORK_ARGUMENT, WORK_CALL, WORK_REQUEST, WORK_TRY
+from ...spec.operations import SCRIPTS
 from ..commands.bounds import reply_bound, takes_long
 from ..commands.dispatch import COMMANDS, encode
 from ..commands.parse import BROKEN, MORE, TOO_LARGE
@@ -28,11 +29,12 @@ from ..commands.request import (
     WRITE,
     plain_kind,
 )
+from ..commands.scripts import former_reply
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
 from .access import Access
-from .admission import LEVEL_AWAITED, LEVEL_LACKING, Admission
+from .admission import LEVEL_AWAITED, LEVEL_LACKING, LEVEL_PASSED_ON, Admission
 from .client import Client, Clients, Scheduler, has_arity, is_exec, is_reset
 from .follower_reads import FollowerReads
 from .forward import Forwarding
@@ -155,7 +157,8 @@ class Requests:
         return True
 
     def _kind_of(self, operation: bytes) -> int:
-        return NEWER if op_level(operation) > self.log.level() else plain_kind(op_code(operation, 0))
+        is_plain = op_level(operation) <= self.log.level() and not op_has(operation, SCRIPTS)
+        return plain_kind(op_code(operation, 0)) if is_plain else NEWER
 
     def _end_input(self, client: Client, last_reply: bytes) -> None:
         # Reads no more requests: the connection ends when all earlier ones are answered.
@@ -202,20 +205,23 @@ class Requests:
     def _execute_newer(self, client: Client) -> bool:
         # Each try decides again, since the master may change meanwhile. A level that is reached stays.
         level, plain = op_level(client.data), plain_kind(op_code(client.data, 0))
-        if level <= self.log.level():
+        is_known, is_script = level <= self.log.level(), op_has(client.data, SCRIPTS)
+        if is_known and not is_script:
             client.kind = plain
             return self._execute(client)
-        verdict = self.admission.admit_level(client, level)
+        verdict = LEVEL_PASSED_ON if is_known else self.admission.admit_level(client, level)
         if verdict == LEVEL_AWAITED:
             return self.admission.wait(client)
+        if verdict == LEVEL_LACKING and (reply := former_reply(client.data)):
+            return self.replies.reply(client, reply)
         if verdict == LEVEL_LACKING:
             done = self.admission.refuse(client, ERR_EXEC_LEVEL if is_exec(client) else ERR_LEVEL)
             if done and is_exec(client):
                 self.transactions.unwatch(client)
             return done
-        client.kind = plain
+        client.kind, client.is_script = plain, is_script
         done = self._execute(client)
-        client.kind = NEWER
+        client.kind, client.is_script = NEWER, False
         return done
 
     def _exec_with_select(self, client: Client) -> bool:

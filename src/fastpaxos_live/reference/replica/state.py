@@ -27,6 +27,7 @@ from .postpone import Postponing
 from .reads import Reads
 from .replies import MASTER_CHANGED, Replies
 from .requests import Requests
+from .scripts import Scripts
 from .tap import Tap
 from .transaction import Transactions
 from .watchers import Watchers
@@ -56,6 +57,7 @@ class ReplicaState:
         self.reads = Reads(config, clock, log, dbs, clients, scheduler, replies, batches, forwarding, admission)
         transactions = Transactions(clock, log, dbs, scheduler, replies, batches, forwarding, admission)
         self.access = Access(config, clock, log, dbs, clients, scheduler, self.limits)
+        self.scripts = Scripts(config, clock, log, dbs, scheduler, batches, admission, self.access)
         self.follower_reads = FollowerReads(config, clock, log, dbs, scheduler, replies, admission)
         self.tap = Tap(clock, log, clients, scheduler, batches)
         self.postponing = Postponing(config, clock, log, clients, scheduler, forwarding)
@@ -139,6 +141,7 @@ class ReplicaState:
             limit = self.config["write_timeout_us"]
             self.timeouts_at = self.times.now + limit // 10
             self.batches.time_out(limit)
+            self.scripts.release()
             self.forwarding.time_out(limit + limit // 8)  # later than the master, whose answer is more precise
 
     def _track_master(self) -> None:
@@ -158,6 +161,8 @@ class ReplicaState:
         while True:
             while scheduler.ready and not scheduler.is_busy():
                 self.requests.run(scheduler.pop())
+            if self.scripts.waiting and not self.scripts.fill(self.requests.run):
+                return
             if not self.batches.seal() or not scheduler.waiting or scheduler.is_busy():
                 return
             scheduler.retry_waiting()

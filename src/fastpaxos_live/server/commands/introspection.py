@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from functools import cache
 
+from ...codec.integer import parse_integer
 from ...spec.commands import COMMANDS, GROUP_CATEGORIES, Command
 from ...spec.syntax import Argument, parse
 from .arguments import SYNTAX, matcher, option, text
@@ -72,11 +73,14 @@ def keys_and_uses(request: Args) -> list[tuple[bytes, str]]:
         command = lookup(b"%b|%b" % (command.name.encode(), request[1]))
     if command is None:
         raise CommandError("ERR Invalid command specified")
-    if not command.keys[0]:
+    if not command.key_flags:
         raise CommandError("ERR The command has no key arguments")
     if not command.fits(len(request)):
         raise CommandError("ERR Invalid number of arguments specified for command")
     uses = command.key_flags.split("|")
+    if not command.keys[0]:  # a script
+        count = parse_integer(request[2])
+        return [(key, uses[0]) for key in request[3 : 3 + count]] if count and 0 < count <= len(request) - 3 else []
     if command.name == "set":
         uses = ["RW access update" if b"GET" in map(option, request[3:]) else "OW update"]
     elif command.name == "bitfield":
@@ -128,7 +132,7 @@ def describe(command: Command) -> list[object]:
         step,
         frozenset(Simple(category) for category in acl(command)),
         Members(command.tips.split()),
-        Members(key_specifications(command) if first else []),
+        Members(key_specifications(command) if command.key_flags else []),
         [describe(sub) for sub in command.subcommands] or Members(),  # as in Redis
     ]
 
@@ -136,6 +140,9 @@ def describe(command: Command) -> list[object]:
 def key_specifications(command: Command) -> list[dict[str, object]]:
     """Return an entry for each use of the command's keys: all keys from one on have the last use."""
     first, last, step = command.keys
+    if not first:  # a script: its second argument counts the keys
+        counted = {"type": "keynum", "spec": {"keynumidx": 0, "firstkey": 1, "keystep": 1}}
+        return [key_specification(command.key_flags, 2, 2, 1) | {"find_keys": counted}]
     *single, others = command.key_flags.split("|")
     found = [key_specification(use, at, at, step) for at, use in enumerate(single, first)]
     return [*found, key_specification(others, first + len(single), last, step)]
@@ -166,7 +173,7 @@ def document(command: Command) -> dict[str, object]:
         uses = command.key_flags.count("|")
         keys = [sum(before.type == "key" for before in parts[:at]) for at in range(len(parts))]
         entry["arguments"] = [
-            argument(one, min(key, uses) if command.keys[0] else None) for one, key in zip(parts, keys, strict=True)
+            argument(one, min(key, uses) if command.key_flags else None) for one, key in zip(parts, keys, strict=True)
         ]
     return entry
 

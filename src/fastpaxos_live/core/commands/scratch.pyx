@@ -1,0 +1,118 @@
+# Scratch databases: the real ones as they will be after some writes that are not in the log yet.
+#
+# A key is copied in when an operation first names it. From then on only the copy counts, also after it is deleted. The
+# operations run as they will when they are applied, at the same time and with the same versions. Only scripts use this,
+# so it has the GIL.
+
+cdef class Scratch:
+    """The copies, and where the other keys are."""
+    cdef Databases *real
+    cdef Databases *copies
+    cdef list seen                 # by database: the set of the keys that were named
+    cdef int origins[STORES_MAX]   # by database: the real one with its other keys; -1: it was flushed
+
+    def __dealloc__(self):
+        if self.copies != NULL:
+            db_free(self.copies)
+            free(self.copies)
+
+    cdef void attach(self, Databases *real):
+        self.real, self.copies = real, <Databases *>memory_zeroed(sizeof(Databases))
+        self.seen = [set() for _ in range(STORES_MAX)]
+        db_init(self.copies, real.stores[0].seed)
+
+    cdef void begin(self, uint64_t time_ms):
+        # Drop all copies. The next writes take effect at `time_ms`, and follow the last applied one.
+        cdef Shared *shared = &self.copies.shared
+        cdef const Shared *real = &self.real.shared
+        cdef int number
+        for number in range(STORES_MAX):
+            db_clear(self.copies.of[number])
+            (<set>self.seen[number]).clear()
+            self.origins[number] = number
+        db_give_back(shared)
+        shared.time_ms, shared.epoch, shared.least_ms = time_ms, real.epoch, real.least_ms
+        shared.stamp, shared.uncounted = real.stamp, real.uncounted
+        self.copies.level = self.real.level
+
+    cdef uint64_t prepare(self, const char *op, uint64_t room):
+        # Copy the keys of an operation without parts, or of a session's record. Return the cost; stop above `room`. The
+        # log time of the real databases must be that of `begin`.
+        cdef const char *at = op + OP_BYTES
+        cdef uint64_t cost = 0
+        cdef Item item
+        cdef uint32_t _
+        if db_op_code(op) == OP_SESSION:
+            db_item(at, &item)
+            return self.copy(SESSIONS_AT, &item)
+        for _ in range(db_part_keys(op)):
+            at = db_item(at, &item)
+            cost += self.copy(db_op_database(op), &item)
+            if TO_DATABASE[db_op_code(op)]:
+                cost += self.copy(<uint32_t>db_op_arg(op), &item)
+            if cost > room:
+                break
+        return cost
+
+    cdef uint64_t copy(self, uint32_t database, const Item *item):
+        cdef set seen = <set>self.seen[database]
+        cdef bytes key = item.key[:item.key_size]
+        cdef uint64_t stamp = self.copies.shared.stamp
+        cdef const Entry *entry
+        if key in seen:
+            return 0
+        seen.add(key)
+        entry = self.original(database, key)
+        if entry == NULL:
+            return COST_READ_KEY
+        self.copies.used |= <uint32_t>1 << database
+        self.copies.shared.stamp = entry_changed(entry)
+        db_put(
+            self.copies.of[database], item.key, item.key_size, db_value(entry), entry.value_size, db_deadline_of(entry),
+            db_form(entry))
+        self.copies.shared.stamp = stamp
+        return COST_WRITTEN_KEY + (<uint64_t>COST_KEPT_KIB * entry.value_size >> 10)
+
+    cdef const Entry *original(self, uint32_t database, bytes key) noexcept:
+        return NULL if self.origins[database] < 0 else db_whole(self.real.of[self.origins[database]], key, len(key))
+
+    cdef bytes value(self, uint32_t database, bytes key):
+        # Return the value of a key, without making a copy.
+        cdef const Entry *entry
+        if key in <set>self.seen[database]:
+            entry = db_whole(self.copies.of[database], key, len(key))
+        else:
+            entry = self.original(database, key)
+        return None if entry == NULL else db_value(entry)[:entry.value_size]
+
+    cdef void run(self, const char *op, int resp, Buf *out):
+        # Execute an operation after `prepare`. One on all keys finds only the copies.
+        cdef uint8_t opcode = db_op_code(op), flags = db_op_flags(op)
+        cdef int64_t other = db_op_arg(op)
+        cdef uint32_t database
+        cdef Item item
+        db_run(self.copies, op, self.copies.shared.time_ms, resp, out)
+        if opcode == OP_FLUSH:
+            for database in range(DATABASES_MAX):
+                if flags & FLUSH_ALL or database == db_op_database(op):
+                    self.detach(database)
+        elif opcode == OP_SWAPDB:
+            self.seen[flags], self.seen[other] = self.seen[other], self.seen[flags]
+            self.origins[flags], self.origins[other] = self.origins[other], self.origins[flags]
+        elif opcode == OP_CATALOG and flags == CATALOG_CLEAR:
+            self.detach(SCRIPTS_AT)
+        elif opcode == OP_CATALOG:
+            db_item(op + OP_BYTES, &item)
+            (<set>self.seen[SCRIPTS_AT]).add(item.key[:item.key_size])
+
+    cdef void detach(self, uint32_t database):
+        self.origins[database] = -1
+        (<set>self.seen[database]).clear()
+
+
+cdef Entry *db_whole(Store *s, const char *key, size_t size) noexcept nogil:
+    # Return the entry of a key after a check of all of it, or NULL.
+    cdef Entry *entry = db_entry(s, key, size)
+    if entry != NULL:
+        db_verify_long(s, entry)
+    return entry

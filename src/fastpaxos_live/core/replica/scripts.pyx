@@ -1,0 +1,189 @@
+# When the master runs scripts: with every entry applied, into an empty batch, which it proposes in the same turn.
+#
+# So a script sees exactly the state to which its writes are applied. Meanwhile other writes are held back, and then
+# join that batch behind the scripts. docs/internals/scripts.md has the argument.
+
+cdef enum Phase:  # only the first one lasts beyond a turn
+    GATHERING
+    RUNNING
+    ENDED
+    JOINING
+
+cdef struct Scripts:
+    Buf waiting      # clients with a script ...
+    Buf held_back    # ... and with a write that must not delay these
+    int phase        # a value of Phase
+    uint32_t ran     # requests in the open batch
+    void *workspace  # a reference to the Workspace; NULL: there was no script yet
+
+
+cdef void scripts_free(Scripts *scripts) noexcept nogil:
+    list_drop(&scripts.waiting)
+    list_drop(&scripts.held_back)
+    if scripts.workspace != NULL:
+        workspace_free(scripts.workspace)
+
+
+# Requests.
+cdef inline bint scripts_concern(const ReplicaState *replica, const Client *c) noexcept nogil:
+    # Whether a write has a script, or would delay some. It may join other writes: those delay the scripts anyway.
+    cdef int phase = replica.scripts.phase
+    return c.is_script or not (phase == JOINING or (phase == GATHERING and replica.open.count))
+
+
+cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
+    # Run a request with a script, refuse it, or let it wait. Return False in the last case.
+    cdef Scripts *scripts = &replica.scripts
+    debug_expect(replica_serving(replica), b"only the master runs scripts")
+    if replica_is_over_memory(replica) and not replica_is_memory_full(replica):
+        return replica_wait_for_expiry(replica, c)
+    if c.pending and c.hooked_bytes > HOOKED_BYTES_MAX:
+        return False   # applying a batch can't pause for a client that does not read
+    if scripts.phase == RUNNING and scripts.ran:
+        if scripts_fill_batch(replica) or (replica.open.count and client_watches(c)):
+            scripts.phase = ENDED
+    if scripts.phase == RUNNING:
+        scripts_run(replica, c)
+        return True
+    if (scripts.ran or not scripts_may_run(replica)) and replica_is_overdue(replica, c):
+        return replica_refuse(replica, c, ERR_NOT_DONE[TIMED_OUT])
+    if not c.awaits_script:
+        c.awaits_script = True
+        client_push(&scripts.waiting, c)
+    return False
+
+
+cdef bint scripts_hold_back(ReplicaState *replica, Client *c) noexcept nogil:
+    # Let a write wait for the next scripts, or refuse it. Return False in the first case.
+    debug_expect(buf_size(&replica.scripts.waiting) > 0, b"a write is held back only for scripts")
+    if not replica.scripts.ran and not scripts_may_run(replica) and replica_is_overdue(replica, c):
+        return replica_refuse(replica, c, ERR_NOT_DONE[TIMED_OUT])
+    if not c.is_held_back:
+        c.is_held_back = True
+        client_push(&replica.scripts.held_back, c)
+    return False
+
+
+cdef inline bint client_watches(const Client *c) noexcept nogil:
+    # The tests of watched keys need more than the copies have, so they run only on the real databases.
+    return client_is_exec(c) and db_op_counted(db_op_arg(c.data.data), 0) > 0
+
+
+cdef inline bint scripts_may_run(ReplicaState *replica) noexcept nogil:
+    cdef Log *log = &replica.log
+    return log_may_propose(log) and log_applied(log) == log_proposed(log) and not log_is_late(log)
+
+
+cdef bint scripts_fill_batch(ReplicaState *replica) noexcept nogil:
+    # Whether the open batch takes no more scripts.
+    cdef const Batch *b = replica.open
+    if workspace_cost(replica.scripts.workspace) > SCRIPTS_COST_MAX or b.reply_bytes > BATCH_REPLIES_MAX:
+        return True
+    return buf_size(&b.body) - VALUE_BYTES >= replica.settings.batch_bytes or replica_may_exceed_memory(replica)
+
+
+cdef void scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
+    cdef Batch *b = replica.open
+    cdef size_t at = buf_size(&b.body), before = buf_size(&b.extra)
+    cdef uint32_t written = 0
+    cdef Growths growths
+    expect(scripts_may_run(replica) and (replica.scripts.ran or not b.count), b"scripts must see all earlier writes")
+    if client_is_exec(c):
+        watch_renew(replica, c.data.data, at, True)
+    if not buf_size(&b.hooks):
+        b.opened_us = replica.now
+    batch_hook(b, SCRIPT_HOOK, c, c.command, <const char *>&written, sizeof(written))
+    workspace_run(replica, c, &b.extra)
+    replica.scripts.ran += 1
+    written = <uint32_t>(buf_size(&b.body) - at)
+    memcpy(b.extra.data + before, &written, sizeof(written))
+    batch_hooks(b)[batch_hook_count(b) - 1].size = buf_size(&b.extra) - before
+    replica_growths(replica, &growths)
+    while at < buf_size(&b.body):
+        db_growth_note(&replica.dbs, b.body.data + at, &b.growth, &growths)
+        at += db_op_size(b.body.data + at)
+    b.force = True   # also without writes: that the batch is chosen proves that the script saw the last state
+    b.reply_bytes += buf_size(&b.extra) - before - sizeof(written)
+    c.hooked_bytes += buf_size(&b.extra) - before - sizeof(written)
+    replica.admitted_at = replica.now
+
+
+cdef size_t scripts_apply(
+    ReplicaState *replica, const Hook *hook, const char *data, DbPrefetch *ahead, const char *value, size_t at
+) noexcept nogil:
+    # Apply the writes of a script from `at` on, and write its reply. Return where they end.
+    cdef size_t end = at + xx_u32(data), size = hook.size - 4
+    cdef Buf *output = client_begin_reply(hook.client)
+    while at < end:
+        db_run_next(&replica.dbs, ahead, value + at, replica.time_ms, 2, NULL)
+        at += db_op_size(value + at)
+    if output != NULL:
+        buf_add(output, data + 4, size)
+        client_note_exec_reply(hook.client, data + 4, size)
+        count_reply(&replica.counts, output, buf_size(output) - size, hook.command)
+    return end
+
+
+# The turn.
+cdef bint scripts_fill(ReplicaState *replica) noexcept nogil:
+    # Run the waiting scripts if their time has come. Return whether the open batch may be sealed. If they have run, it
+    # must be sealed in this turn.
+    cdef Scripts *scripts = &replica.scripts
+    cdef uint64_t work = replica.work
+    cdef Client *c
+    expect(scripts.phase == GATHERING and not scripts.ran, b"a batch of scripts must not outlast its turn")
+    if not replica_serving(replica):
+        scripts_release(replica)
+        return True
+    if replica.open.count:
+        return True
+    if not scripts_may_run(replica):
+        return log_is_late(&replica.log)   # entries that only advance the log time must not delay the scripts, either
+    replica.work = 0
+    with gil:   # once for all of them
+        scripts_run_waiting(replica)
+    scripts.phase, replica.work = JOINING, 0
+    while buf_size(&scripts.held_back) and not replica_is_busy(replica):
+        c = client_pop(&scripts.held_back)
+        c.is_held_back = False
+        replica_run(replica, c)
+        client_unref(c)
+    if not scripts.ran or not buf_size(&scripts.waiting):
+        scripts_release(replica)
+    scripts.phase, scripts.ran = GATHERING, 0
+    replica.work += work
+    return True
+
+
+cdef void scripts_run_waiting(ReplicaState *replica) noexcept:
+    # A client that the batch has no room for stays the first, unless it has had its share.
+    cdef Scripts *scripts = &replica.scripts
+    cdef uint32_t ran
+    cdef Client *c
+    scripts.phase = RUNNING
+    while buf_size(&scripts.waiting) and scripts.phase == RUNNING and not replica_is_busy(replica):
+        memcpy(&c, scripts.waiting.data + scripts.waiting.start, sizeof(Client *))
+        expect(c.awaits_script, b"a client that waits for scripts must be marked")
+        ran = scripts.ran
+        replica_run(replica, c)
+        if scripts.phase == RUNNING:
+            c.awaits_script = False
+        elif scripts.ran > ran:
+            client_push(&scripts.waiting, c)
+        else:
+            break
+        client_unref(client_pop(&scripts.waiting))
+    if scripts.ran:
+        (<Workspace>scripts.workspace).close()
+
+
+cdef void scripts_release(ReplicaState *replica) noexcept nogil:
+    # Let all these clients try again, so that they notice a timeout or another master.
+    cdef Scripts *scripts = &replica.scripts
+    cdef Client *c
+    debug_expect(scripts.phase != RUNNING, b"clients must stay listed while their scripts run")
+    while buf_size(&scripts.waiting) or buf_size(&scripts.held_back):
+        c = client_pop(&scripts.waiting if buf_size(&scripts.waiting) else &scripts.held_back)
+        c.awaits_script = c.is_held_back = False
+        replica_queue(replica, c)
+        client_unref(c)

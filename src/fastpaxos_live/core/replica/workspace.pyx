@@ -1,0 +1,303 @@
+# The workspace of scripts: it runs their commands on scratch databases, and adds the writes to the open batch.
+# `scripts/interface.py` documents the methods that the runner uses. The runner is imported with the first script.
+
+cdef extern from *:
+    void Py_INCREF(object)
+    void Py_DECREF(object)
+
+
+cdef void workspace_run(ReplicaState *replica, Client *c, Buf *out) noexcept with gil:
+    # Run the client's request, which is or contains OP_SCRIPT, and add its reply to `out`.
+    cdef Workspace workspace
+    cdef bytes reply
+    if replica.scripts.workspace == NULL:
+        workspace = Workspace()
+        workspace.attach(replica)
+        Py_INCREF(workspace)
+        replica.scripts.workspace = <void *>workspace
+    workspace = <Workspace>replica.scripts.workspace
+    if not replica.scripts.ran:
+        workspace.open(replica_master_ms(replica))
+    reply = workspace.run(c)
+    buf_add(out, <const char *>reply, len(reply))
+
+
+cdef uint64_t workspace_cost(void *workspace) noexcept with gil:
+    return (<Workspace>workspace).cost
+
+
+cdef void workspace_free(void *workspace) noexcept with gil:
+    (<Workspace>workspace).runner = None   # it refers back
+    Py_DECREF(<object>workspace)
+
+
+cdef class Workspace:
+    """That of one replica. Between `open` and `close` it belongs to one batch, and during `run` to one request."""
+    cdef ReplicaState *replica
+    cdef Scratch scratch
+    cdef object runner
+    cdef uint8_t is_barred[RESP_ROWS + 1]   # by command: its flags have "noscript"
+    cdef readonly uint64_t time_ms          # of the batch, ...
+    cdef uint64_t cost                      # ... and the cost of its requests that have ended
+    # The request.
+    cdef Client *client
+    cdef readonly int resp
+    cdef public uint32_t database
+    cdef readonly bint is_memory_full, is_exceeded
+    cdef uint64_t spent                     # its cost
+    cdef size_t first                       # where its writes begin in the batch, ...
+    cdef uint32_t count                     # ... after that many
+    # The script, and its present command.
+    cdef uint32_t selected
+    cdef bint is_read_only, may_grow
+    cdef Buf words, places, op, reply       # `places`: a RespArg for each word
+    cdef RespParser parser
+    cdef uint16_t command
+
+    def __dealloc__(self):
+        self.rest(0)
+
+    cdef void rest(self, size_t keep) noexcept:
+        buf_trim(&self.words, keep)
+        buf_trim(&self.places, keep)
+        buf_trim(&self.op, keep)
+        buf_trim(&self.reply, keep)
+
+    cdef void attach(self, ReplicaState *replica) noexcept:
+        self.replica, self.scratch = replica, Scratch()
+        self.scratch.attach(&replica.dbs)
+
+    cdef int load(self) except -1:
+        from .scripts.runner import Runner
+        from .spec.commands import COMMANDS
+        for name, command in COMMANDS.items():
+            word = name.encode()
+            self.is_barred[1 + (resp_named(word) - resp_commands)] = "noscript" in command.flags.split()
+        self.runner = Runner(self)
+        return 0
+
+    cdef void open(self, uint64_t time_ms) noexcept:
+        # Begin with a batch without operations. All earlier entries must be applied.
+        self.time_ms, self.cost = time_ms, 0
+        self.scratch.begin(time_ms)
+
+    cdef void close(self) noexcept:
+        # Free the copies.
+        cdef Shared *copied = &self.scratch.copies.shared
+        self.replica.dbs.shared.hits += copied.hits
+        self.replica.dbs.shared.misses += copied.misses
+        copied.hits = copied.misses = 0
+        self.scratch.begin(0)
+        self.rest(IDLE_BYTES)
+
+    cdef bytes run(self, Client *c):
+        cdef Shared *shared = &self.replica.dbs.shared
+        cdef uint64_t log_time = shared.time_ms
+        cdef const char *op = c.data.data
+        cdef bytes reply
+        self.client, self.resp, self.is_memory_full = c, c.resp, replica_is_over_memory(self.replica)
+        self.first, self.count = buf_size(&self.replica.open.body), self.replica.open.count
+        self.database = db_op_database(op)
+        shared.time_ms = self.time_ms   # hides what will have expired
+        try:
+            if self.runner is None:
+                self.load()
+            if db_op_code(op) == OP_SCRIPT:
+                reply = self.runner.run_words(workspace_words(op))
+            else:
+                reply = self.runner.run_compound(op[:db_op_size(op)])
+        except BaseException:   # such as a failed import, while no file can be opened
+            self.rewind()
+            reply = b"-ERR nothing was done: the interpreter could not be started\r\n"
+        if self.scratch.copies.shared.fault != NULL:
+            db_blame(shared, FAULT_SUM, NULL, NULL, -1)
+        if shared.fault != NULL:   # the writes may stem from corrupt memory. The reply never leaves
+            self.drop_writes()
+        shared.time_ms = log_time
+        self.settle()
+        return reply
+
+    # For the runner.
+    cpdef bint charge(self, uint64_t cost) noexcept:
+        self.spent += cost
+        self.is_exceeded = self.spent > SCRIPT_COST_MAX
+        return not self.is_exceeded
+
+    def rewind(self):
+        cdef const Buf *body = &self.replica.open.body
+        cdef size_t at = VALUE_BYTES
+        self.drop_writes()
+        self.settle()
+        self.scratch.begin(self.time_ms)
+        while at < buf_size(body):
+            self.replay(body.data + at)
+            at += db_op_size(body.data + at)
+
+    cdef void drop_writes(self) noexcept:
+        cdef Batch *b = self.replica.open
+        expect(b.body.start == 0 and self.first <= b.body.end, b"a request's writes must be the last of the batch")
+        b.body.end, b.count = self.first, self.count
+
+    cdef void settle(self) noexcept:
+        self.cost += self.spent
+        self.spent, self.is_exceeded = 0, False
+
+    def execute(self, bytes operation, int resp):
+        return self.execute_at(operation, resp)
+
+    cdef bytes execute_at(self, const char *op, int resp):
+        cdef bytes reply
+        if ON_ALL_KEYS[db_op_code(op)]:
+            return self.runner.list_keys(op[:db_op_size(op)], resp)
+        if self.is_exceeded or not self.charge(self.scratch.prepare(op, SCRIPT_COST_MAX - self.spent)):
+            return None
+        reply = self.on_copies_at(op, resp)
+        if reply is not None and not READS[db_op_code(op)]:
+            self.add(op)
+        return reply
+
+    def record(self, bytes write):
+        self.add(write)
+        return self.replay(write)
+
+    cdef void add(self, const char *write) noexcept:
+        buf_add(&self.replica.open.body, write, db_op_size(write))
+        self.replica.open.count += 1
+
+    cdef bytes replay(self, const char *write):
+        self.scratch.prepare(write, COST_MAX)
+        self.scratch.run(write, self.resp, &self.reply)
+        return self.take_reply()
+
+    cdef bytes take_reply(self):
+        cdef size_t size = buf_size(&self.reply)
+        buf_clear(&self.reply)
+        return self.reply.data[:size] if size else b""
+
+    def on_copies(self, bytes operation, int resp):
+        return self.on_copies_at(operation, resp)
+
+    cdef bytes on_copies_at(self, const char *op, int resp):
+        if not self.charge(db_cost(self.scratch.copies, op)):
+            return None
+        self.scratch.run(op, resp, &self.reply)
+        return self.take_reply()
+
+    def on_store(self, bytes read, int resp):
+        cdef Databases *all = &self.replica.dbs
+        cdef uint64_t hits = all.shared.hits, misses = all.shared.misses
+        if not self.charge(db_cost(all, read)):
+            return None
+        db_run(all, read, self.time_ms, resp, &self.reply)
+        all.shared.hits, all.shared.misses = hits, misses
+        return self.take_reply()
+
+    def origin(self, uint32_t database):
+        return self.scratch.origins[database % STORES_MAX]
+
+    def seen(self, uint32_t database):
+        return self.scratch.seen[database % STORES_MAX]
+
+    def stored(self, uint32_t database, bytes key):
+        cdef bytes value = None if self.is_exceeded else self.scratch.value(database % STORES_MAX, key)
+        self.charge(COST_READ_KEY + (<uint64_t>COST_KEPT_KIB * (0 if value is None else len(value)) >> 10))
+        return value
+
+    # For the interpreter.
+    def begin(self, bint read_only, bint may_exceed_memory):
+        self.selected, self.is_read_only = self.database, read_only
+        self.may_grow = may_exceed_memory or not self.is_memory_full
+
+    def denial(self, list args not None):
+        cdef const char *error
+        self.encode(args, 2)
+        error = self.refusal(False)
+        buf_clear(&self.reply)
+        return b"" if error == NULL else <bytes>error
+
+    def call(self, list args not None, int resp):
+        cdef int kind = self.encode(args, resp)
+        cdef bytes reply = self.take_reply()
+        cdef const char *error
+        if not self.charge(COST_CALL + COST_BYTE * buf_size(&self.words)):
+            return None
+        error = self.refusal(True)
+        if error == NULL:
+            error = self.bar(kind)
+        if error != NULL:
+            count_request(&self.replica.counts, self.command, True, True)
+            return <bytes>error
+        if kind == RESP_CALL:
+            seconds, micros = b"%d" % (self.time_ms // 1000), b"%d" % (self.time_ms % 1000 * 1000)
+            reply = b"*2\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n" % (len(seconds), seconds, len(micros), micros)
+        elif kind == RESP_SELECT:
+            self.selected, reply = <uint8_t>self.op.data[0], <bytes>REPLY_OK
+        elif kind != RESP_REPLY:
+            self.may_grow |= kind == RESP_WRITE   # as in Redis, a script that has written is not stopped half-way
+            reply = self.execute_at(self.op.data, resp)
+        count_request(&self.replica.counts, self.command, reply is not None and reply.startswith(b"-"), False)
+        return reply
+
+    cdef int encode(self, list args, int resp) except -2:
+        # Return the kind of the command. Its operation is in `op`, or its reply in `reply`.
+        cdef RespArg place
+        cdef bytes word
+        cdef bint fits = True
+        cdef int kind
+        if not args:
+            raise ValueError("a command needs a name")
+        buf_clear(&self.words)
+        buf_clear(&self.places)
+        buf_clear(&self.op)
+        buf_reserve(&self.words, 1)
+        for word in args:
+            place.offset, place.size = buf_size(&self.words), len(word)
+            fits &= place.size <= self.client.parser.value_bytes_max
+            buf_add(&self.words, <const char *>word, place.size)
+            buf_add(&self.places, &place, sizeof(place))
+        self.parser.args, self.parser.argc = <RespArg *>self.places.data, <uint32_t>len(args)
+        self.parser.value_bytes_max = self.client.parser.value_bytes_max
+        kind = resp_encode(&self.parser, self.words.data, resp, self.selected, &self.op, &self.reply, &self.command)
+        if fits:
+            return kind
+        buf_clear(&self.reply)
+        reply_text(&self.reply, REPLY_ERR_SCRIPT_ARGUMENT)
+        return RESP_REPLY
+
+    cdef const char *refusal(self, bint notes) noexcept:
+        cdef RespRequest q
+        if not self.command:
+            return REPLY_ERR_SCRIPT_UNKNOWN
+        if not resp_arity_fits(resp_commands[self.command - 1].arity, self.parser.argc):
+            return REPLY_ERR_SCRIPT_ARITY
+        if self.parser.argc > 1 and self.is_time():
+            return REPLY_ERR_SCRIPT_ARITY
+        q.parser, q.data, q.argc = &self.parser, self.words.data, self.parser.argc
+        return access_check_call(self.replica, self.client, &q, notes) if self.client.is_guarded else NULL
+
+    cdef bint is_time(self) noexcept:
+        return resp_is(&resp_commands[self.command - 1].name, b"TIME")
+
+    cdef const char *bar(self, int kind) noexcept:
+        # Return the error if this script may not do that, whoever its user is; else NULL.
+        if self.is_barred[self.command] or (kind > RESP_SELECT and not self.is_time()):
+            return REPLY_ERR_SCRIPT_BARRED
+        if kind < RESP_REPLY and (not PARTS[db_op_code(self.op.data)] or SCRIPTS[db_op_code(self.op.data)]):
+            return REPLY_ERR_SCRIPT_BARRED
+        if kind == RESP_WRITE and self.is_read_only:
+            return REPLY_ERR_SCRIPT_WRITE
+        if kind != RESP_WRITE or self.may_grow:
+            return NULL
+        return ERR_MEMORY if NEEDS_MEMORY[db_op_code(self.op.data)] else NULL
+
+
+cdef list workspace_words(const char *op):
+    # Return the words of the request in OP_SCRIPT.
+    cdef const char *at = op + OP_BYTES
+    cdef list words = []
+    cdef Item item
+    cdef uint32_t _
+    for _ in range(db_op_count(op)):
+        at = db_item(at, &item)
+        words.append(item.key[:item.key_size])
+    return words

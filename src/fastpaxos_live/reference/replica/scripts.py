@@ -1,0 +1,159 @@
+"""When the master runs scripts: with every entry applied, into an empty batch, which it proposes in the same turn.
+
+So a script sees exactly the state to which its writes are applied. Meanwhile other writes are held back, and then join
+that batch behind the scripts. docs/internals/scripts.md has the argument.
+"""
+
+from collections import deque
+from collections.abc import Callable
+
+from ...codec.ops import op_counts, op_decode, op_places, op_size
+from ...spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX
+from ...spec.operations import SCRIPTS_COST_MAX
+from ..log.paxos import PaxosLog
+from ..store.databases import Databases
+from .access import Access
+from .admission import Admission
+from .batch import Batches
+from .client import SCRIPT_HOOK, Client, Scheduler, is_exec
+from .clock import Clock
+from .replies import ERR_NOT_DONE, TIMED_OUT
+from .watch import renew
+from .workspace import Workspace
+
+GATHERING, RUNNING, ENDED, JOINING = range(4)  # the phases. Only the first one lasts beyond a turn
+
+
+class Scripts:
+    """The clients of one replica that wait for a batch of scripts."""
+
+    def __init__(
+        self, config: dict, clock: Clock, log: PaxosLog, dbs: Databases, scheduler: Scheduler, batches: Batches,
+        admission: Admission, access: Access,
+    ) -> None:
+        self.config, self.clock, self.log, self.dbs, self.scheduler = config, clock, log, dbs, scheduler
+        self.batches, self.admission, self.access = batches, admission, access
+        self.waiting: deque[Client] = deque()  # clients with a script ...
+        self.held_back: deque[Client] = deque()  # ... and with a write that must not delay these
+        self.phase = GATHERING
+        self.ran = 0  # requests in the open batch
+        self.workspace: Workspace | None = None
+        admission.with_scripts = self.take
+
+    # --- requests
+    def take(self, client: Client) -> bool | None:
+        """Take a write that has a script, or would delay some. Return False if it waits; None for any other write."""
+        if client.is_script:
+            return self._admit(client)
+        # It may join other writes: those delay the scripts anyway.
+        may_enter = self.phase == JOINING or self.phase == GATHERING and self.batches.open.count
+        return None if not self.waiting or may_enter else self._hold_back(client)
+
+    def _admit(self, client: Client) -> bool:
+        admission, batch = self.admission, self.batches.open
+        if admission.is_over_memory() and not admission.is_memory_full():
+            return admission.wait_for_expiry(client)
+        if client.pending and client.hooked_bytes > HOOKED_BYTES_MAX:
+            return False  # applying a batch can't pause for a client that does not read
+        if self.phase == RUNNING and self.ran and (self._is_batch_full() or batch.count and _watches(client)):
+            self.phase = ENDED
+        if self.phase == RUNNING:
+            self._run(client)
+            return True
+        if (self.ran or not self._is_drained()) and admission.is_overdue(client):
+            return admission.refuse(client, ERR_NOT_DONE[TIMED_OUT])
+        if not client.awaits_script:
+            client.awaits_script = True
+            self.waiting.append(client)
+        return False
+
+    def _hold_back(self, client: Client) -> bool:
+        if not self.ran and not self._is_drained() and self.admission.is_overdue(client):
+            return self.admission.refuse(client, ERR_NOT_DONE[TIMED_OUT])
+        if not client.is_held_back:
+            client.is_held_back = True
+            self.held_back.append(client)
+        return False
+
+    def _is_drained(self) -> bool:
+        return self.log.may_propose() and self.log.applied() == self.log.proposed() and not self.log.is_late()
+
+    def _is_batch_full(self) -> bool:
+        batch = self.batches.open
+        assert self.workspace is not None
+        if self.workspace.cost > SCRIPTS_COST_MAX or batch.reply_bytes > BATCH_REPLIES_MAX:
+            return True
+        return len(batch.body) >= self.config["batch_bytes"] or self.admission.may_exceed_memory()
+
+    def _run(self, client: Client) -> None:
+        batch, first = self.batches.open, len(self.batches.open.body)
+        if self.workspace is None:
+            self.workspace = Workspace(self.dbs, self.config.get("hash_seed", self.config["cell_id"]), self.access)
+        if not self.ran:
+            self.workspace.open(batch, self.clock.master_ms())
+        self.ran += 1
+        data = renew(self.dbs, self.log, self.batches, client.data, True) if is_exec(client) else client.data
+        reply = self.workspace.run(client, data[: op_size(data, 0)], self.admission.is_over_memory())
+        writes = bytes(batch.body[first:])
+        for at in op_places(writes, 0):
+            batch.growth.note(self.dbs, writes[at : at + op_size(writes, at)], self.batches.growths())
+        if not batch.hooks:
+            batch.opened_us = self.clock.now
+        batch.force = True  # also without writes: that the batch is chosen proves that the script saw the last state
+        batch.reply_bytes += len(reply)
+        client.hooked_bytes += len(reply)
+        self.admission.admitted_at = self.clock.now
+        batch.hook(SCRIPT_HOOK, client, client.command, len(writes).to_bytes(4, "little") + reply)
+
+    # --- the turn
+    def fill(self, run: Callable[[Client], None]) -> bool:
+        """Run the waiting scripts if their time has come. Return whether the open batch may be sealed.
+
+        If they have run, it must be sealed in this turn.
+        """
+        if not self.log.serving():
+            self.release()
+            return True
+        if self.batches.open.count:
+            return True
+        if not self._is_drained():
+            return self.log.is_late()  # entries that only advance the log time must not delay the scripts, either
+        spent, self.scheduler.spent = self.scheduler.spent, 0
+        self._run_scripts(run)
+        self.phase, self.scheduler.spent = JOINING, 0
+        while self.held_back and not self.scheduler.is_busy():
+            client = self.held_back.popleft()
+            client.is_held_back = False
+            run(client)
+        if not self.ran or not self.waiting:
+            self.release()
+        self.phase, self.ran = GATHERING, 0
+        self.scheduler.spent += spent
+        return True
+
+    def _run_scripts(self, run: Callable[[Client], None]) -> None:
+        # A client that the batch has no room for stays the first, unless it has had its share.
+        self.phase = RUNNING
+        while self.waiting and self.phase == RUNNING and not self.scheduler.is_busy():
+            client, ran = self.waiting[0], self.ran
+            run(client)
+            if self.phase == RUNNING:
+                self.waiting.popleft().awaits_script = False
+            elif self.ran > ran:
+                self.waiting.rotate(-1)
+        if self.ran:
+            assert self.workspace is not None
+            self.workspace.close()
+
+    def release(self) -> None:
+        """Let all these clients try again, so that they notice a timeout or another master."""
+        for clients in (self.waiting, self.held_back):
+            while clients:
+                client = clients.popleft()
+                client.awaits_script = client.is_held_back = False
+                self.scheduler.queue(client)
+
+
+def _watches(client: Client) -> bool:
+    # The tests of watched keys need more than the copies have, so they run only on the real databases.
+    return is_exec(client) and op_counts(op_decode(client.data, 0).arg)[0] > 0

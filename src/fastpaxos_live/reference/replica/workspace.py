@@ -1,0 +1,187 @@
+"""The workspace of scripts: it runs their commands on scratch databases, and adds the writes to the open batch.
+
+`scripts/interface.py` documents the methods that the runner uses. The runner is imported with the first script.
+"""
+
+from ...codec.ops import is_read, op_code, op_database, op_decode, op_has, op_place, op_places, op_size
+from ...codec.reply import OK, array, bulk
+from ...spec import errors
+from ...spec import operations as spec
+from ...spec.commands import COMMANDS as ROWS
+from ...spec.formats import FAULT_SUM
+from ..commands.apply import run
+from ..commands.bounds import cost
+from ..commands.dispatch import COMMANDS, encode
+from ..commands.request import CALL, REPLY, SELECT, WRITE, Encoded
+from ..commands.scratch import Scratch
+from ..store.databases import Databases
+from .access import Access
+from .admission import ERR_MEMORY
+from .client import Batch, Client
+
+
+class Workspace:
+    """That of one replica. Between `open` and `close` it belongs to one batch, and during `run` to one request."""
+
+    def __init__(self, dbs: Databases, seed: int, access: Access) -> None:
+        from ...scripts.runner import Runner
+
+        self._dbs, self._access, self._scratch = dbs, access, Scratch(dbs, seed)
+        self._runner = Runner(self)
+        self.time_ms = self.cost = 0  # of the batch; `cost` is that of its requests that have ended
+        self.resp, self.database, self.is_memory_full, self.is_exceeded = 2, 0, False, False
+        self._spent = self._first = self._count = 0  # of the request: its cost, and where its writes begin
+        self._selected, self._is_read_only, self._may_grow = 0, False, False  # of the script
+
+    def open(self, batch: Batch, time_ms: int) -> None:
+        """Begin with a batch without operations. All earlier entries must be applied."""
+        self._batch, self.time_ms, self.cost = batch, time_ms, 0
+        self._scratch.begin(time_ms)
+
+    def close(self) -> None:
+        """Free the copies."""
+        shared, copied = self._dbs.shared, self._scratch.copies.shared
+        shared.hits, shared.misses = shared.hits + copied.hits, shared.misses + copied.misses
+        copied.hits = copied.misses = 0
+        self._scratch.begin(0)
+
+    def run(self, client: Client, operation: bytes, is_memory_full: bool) -> bytes:
+        """Run a request that is or contains OP_SCRIPT; return its reply."""
+        self._client, self.resp, self.is_memory_full = client, client.resp, is_memory_full
+        self._first, self._count = len(self._batch.body), self._batch.count
+        self.database = op_database(operation, 0)
+        shared = self._dbs.shared
+        log_time, shared.time_ms = shared.time_ms, self.time_ms  # hides what will have expired
+        if op_code(operation, 0) == spec.OP_SCRIPT:
+            reply = self._runner.run_words([word for word, _ in op_decode(operation, 0).items])
+        else:
+            reply = self._runner.run_compound(operation)
+        if self._scratch.copies.shared.fault:
+            shared.blame(FAULT_SUM)
+        if shared.fault:  # the writes may stem from corrupt memory. The reply never leaves
+            self._drop_writes()
+        shared.time_ms = log_time
+        self._settle()
+        return reply
+
+    # --- for the runner
+    def charge(self, cost: int) -> bool:
+        self._spent += cost
+        self.is_exceeded = self._spent > spec.SCRIPT_COST_MAX
+        return not self.is_exceeded
+
+    def rewind(self) -> None:
+        self._drop_writes()
+        self._settle()
+        self._scratch.begin(self.time_ms)
+        body = bytes(self._batch.body)
+        for at in op_places(body, 0):
+            self._replay(body[at : at + op_size(body, at)])
+
+    def _drop_writes(self) -> None:
+        del self._batch.body[self._first :]
+        self._batch.count = self._count
+
+    def _settle(self) -> None:
+        self.cost += self._spent
+        self._spent, self.is_exceeded = 0, False
+
+    def execute(self, operation: bytes, resp: int) -> bytes | None:
+        opcode = op_code(operation, 0)
+        if opcode in spec.ON_ALL_KEYS:
+            return self._runner.list_keys(operation, resp)
+        if self.is_exceeded or not self.charge(self._scratch.prepare(operation, spec.SCRIPT_COST_MAX - self._spent)):
+            return None
+        reply = self.on_copies(operation, resp)
+        if reply is not None and not is_read(opcode):
+            self._log(operation)
+        return reply
+
+    def record(self, write: bytes) -> bytes:
+        self._log(write)
+        return self._replay(write)
+
+    def _log(self, write: bytes) -> None:
+        self._batch.body += write
+        self._batch.count += 1
+
+    def _replay(self, write: bytes) -> bytes:
+        self._scratch.prepare(write, spec.COST_MAX)
+        return self._scratch.run(write, self.resp)
+
+    def on_copies(self, operation: bytes, resp: int) -> bytes | None:
+        return self._scratch.run(operation, resp) if self.charge(cost(self._scratch.copies, operation)) else None
+
+    def on_store(self, read: bytes, resp: int) -> bytes | None:
+        if not self.charge(cost(self._dbs, read)):
+            return None
+        shared, reply = self._dbs.shared, bytearray()
+        counted = shared.hits, shared.misses
+        run(self._dbs, read, 0, self.time_ms, resp, reply)
+        shared.hits, shared.misses = counted
+        return bytes(reply)
+
+    def origin(self, database: int) -> int:
+        return self._scratch.origins[database]
+
+    def seen(self, database: int) -> set[bytes]:
+        return self._scratch.seen[database]
+
+    def stored(self, database: int, key: bytes) -> bytes | None:
+        value = None if self.is_exceeded else self._scratch.value(database, key)
+        self.charge(spec.COST_READ_KEY + (spec.COST_KEPT_KIB * len(value or b"") >> 10))
+        return value
+
+    # --- for the interpreter
+    def begin(self, read_only: bool, may_exceed_memory: bool) -> None:
+        self._selected, self._is_read_only = self.database, read_only
+        self._may_grow = may_exceed_memory or not self.is_memory_full
+
+    def denial(self, args: list[bytes]) -> bytes:
+        return self._refusal(args, notes=False)
+
+    def call(self, args: list[bytes], resp: int) -> bytes | None:
+        if not self.charge(spec.COST_CALL + spec.COST_BYTE * sum(map(len, args))):
+            return None
+        kind, data = encoded = self._encode(args, resp)
+        name, counts = args[0].lower().decode("latin-1"), self._client.counts
+        if error := self._refusal(args, notes=True) or self._bar(name, encoded):
+            counts.request(name if name in ROWS else "", True, True)
+            return error
+        reply: bytes | None = data
+        if kind == CALL:
+            reply = array([bulk(b"%d" % (self.time_ms // 1000)), bulk(b"%d" % (self.time_ms % 1000 * 1000))])
+        elif kind == SELECT:
+            self._selected, reply = data[0], OK
+        elif kind != REPLY:
+            self._may_grow |= kind == WRITE  # as in Redis: a script that has begun to write is not stopped half-way
+            reply = self.execute(op_place(data, self._selected), resp)
+        counts.request(name, reply is not None and reply.startswith(b"-"), False)
+        return reply
+
+    def _encode(self, args: list[bytes], resp: int) -> Encoded:
+        most = self._client.parser.value_bytes_max
+        if max(map(len, args)) > most:
+            return Encoded(REPLY, errors.ERR_SCRIPT_ARGUMENT)
+        return encode(args, resp, most, self._selected)
+
+    def _refusal(self, args: list[bytes], notes: bool) -> bytes:
+        row = COMMANDS.get(args[0].upper())
+        if row is None:
+            return errors.ERR_SCRIPT_UNKNOWN
+        if not row.fits(len(args)):
+            return errors.ERR_SCRIPT_ARITY
+        if args[0].upper() == b"TIME" and len(args) > 1:
+            return errors.ERR_SCRIPT_ARITY
+        return self._access.check_call(self._client, args, notes) if self._client.is_guarded else b""
+
+    def _bar(self, name: str, encoded: Encoded) -> bytes:
+        # Returns the error if this script may not do that, whoever its user is.
+        kind, data = encoded
+        if "noscript" in ROWS[name].flags.split() or kind > SELECT and name != "time":
+            return errors.ERR_SCRIPT_BARRED
+        if kind < REPLY and (op_code(data, 0) not in spec.PARTS or op_code(data, 0) in spec.SCRIPTS):
+            return errors.ERR_SCRIPT_BARRED
+        if kind == WRITE and self._is_read_only:
+            return errors.ERR_SCRIPT_WRITE
+        return ERR_MEMORY if kind == WRITE and not self._may_grow and op_has(data, spec.NEEDS_MEMORY) else b""

@@ -1,0 +1,119 @@
+"""The stored scripts and libraries: entries of a database that no client can select.
+
+So snapshots, backups, checksums and the scrubber work as for keys. Only the master reads them, and it logs each change
+of an entry; but the next master may be a later program, so this layout is a part of the level.
+
+| key | value |
+|---|---|
+| a SHA-1 in hexadecimal digits | `L` after SCRIPT LOAD, else `E`; then the source |
+| `#` and a number | the SHA-1 of the script that EVAL stored with that number |
+| `usage` | a `_Usage` |
+| `libraries` | for each one the lengths of its name and code, and both |
+| `digest` | the SHA-1 of that value |
+"""
+
+import struct
+from collections.abc import Mapping
+from hashlib import sha1
+from typing import NamedTuple
+
+from ..codec.ops import op_encode
+from ..spec.limits import EVALUATED_MAX, LIBRARIES_BYTES_MAX, SCRIPTS_AT, SCRIPTS_BYTES_MAX, STORED_SCRIPT_BYTES
+from ..spec.operations import CATALOG_CLEAR, CATALOG_DELETE, CATALOG_PUT, OP_CATALOG
+from .interface import Workspace
+
+ERR_SCRIPTS = b"-ERR loaded scripts may take %d bytes in all: SCRIPT FLUSH removes them\r\n" % SCRIPTS_BYTES_MAX
+ERR_LIBRARIES = b"-ERR libraries may take %d bytes in all: FUNCTION DELETE removes one\r\n" % LIBRARIES_BYTES_MAX
+
+_USAGE, _LENGTHS = struct.Struct("<4Q"), struct.Struct("<2I")
+_LOADED, _EVALUATED = b"L", b"E"
+_SHA_DIGITS = 40
+
+
+class _Usage(NamedTuple):
+    loaded: int = 0  # bytes of the scripts that stay
+    evaluated: int = 0  # bytes of the others, ...
+    first: int = 0  # ... which have the numbers from this ...
+    end: int = 0  # ... to before that
+
+
+class Catalog:
+    """The methods of `View` for them. Once the budget is exceeded they do nothing, and their results don't count."""
+
+    def __init__(self, workspace: Workspace) -> None:
+        self._workspace = workspace
+        self._digest: bytes | None = None  # of ...
+        self._libraries: Mapping[bytes, bytes] = {}  # ... those that were decoded last
+
+    def _get(self, key: bytes) -> bytes | None:
+        return self._workspace.stored(SCRIPTS_AT, key)
+
+    def _change(self, how: int, key: bytes = b"", value: bytes = b"") -> None:
+        self._workspace.execute(op_encode(OP_CATALOG, how, 0, [(key, value)]), 2)
+
+    # --- scripts
+    def script(self, sha: bytes) -> bytes | None:
+        value = self._workspace.stored(SCRIPTS_AT, sha) if len(sha) == _SHA_DIGITS else None
+        return value and value[1:]
+
+    def store_script(self, sha: bytes, source: bytes, is_loaded: bool) -> bytes:
+        old = self._get(sha)
+        if old is not None and (not is_loaded or old.startswith(_LOADED)):
+            return b""
+        packed, size = self._get(b"usage"), len(source) + STORED_SCRIPT_BYTES
+        loaded, evaluated, first, end = _Usage(*_USAGE.unpack(packed)) if packed else _Usage()
+        if is_loaded and loaded + size > SCRIPTS_BYTES_MAX:
+            return ERR_SCRIPTS
+        if is_loaded:
+            loaded, evaluated = loaded + size, evaluated - (0 if old is None else size)
+        else:
+            while first < end and (end - first >= EVALUATED_MAX or evaluated + size > SCRIPTS_BYTES_MAX):
+                evaluated -= self._evict(first)
+                first += 1
+            self._change(CATALOG_PUT, b"#%d" % end, sha)
+            evaluated, end = evaluated + size, end + 1
+        self._change(CATALOG_PUT, sha, (_LOADED if is_loaded else _EVALUATED) + source)
+        self._change(CATALOG_PUT, b"usage", _USAGE.pack(loaded, max(evaluated, 0), first, end))
+        return b""
+
+    def _evict(self, number: int) -> int:
+        # Returns the bytes that were counted for the script. It may have been loaded since.
+        sha = self._get(b"#%d" % number) or b""
+        value = self._get(sha) or b""
+        self._change(CATALOG_DELETE, b"#%d" % number)
+        if not value.startswith(_EVALUATED):
+            return 0
+        self._change(CATALOG_DELETE, sha)
+        return len(value) - 1 + STORED_SCRIPT_BYTES
+
+    def flush_scripts(self) -> None:
+        libraries = self.libraries()
+        self._change(CATALOG_CLEAR)
+        if libraries:
+            self.store_libraries(libraries)
+
+    # --- libraries
+    def libraries(self) -> Mapping[bytes, bytes]:
+        digest = self._get(b"digest")
+        if digest != self._digest:
+            packed = self._get(b"libraries")
+            self._digest, self._libraries = packed and digest, _unpack(packed or b"")
+        return self._libraries
+
+    def store_libraries(self, libraries: Mapping[bytes, bytes]) -> bytes:
+        packed = b"".join(_LENGTHS.pack(len(name), len(code)) + name + code for name, code in libraries.items())
+        if len(packed) > LIBRARIES_BYTES_MAX:
+            return ERR_LIBRARIES
+        how = CATALOG_PUT if packed else CATALOG_DELETE
+        self._change(how, b"libraries", packed)
+        self._change(how, b"digest", sha1(packed, usedforsecurity=False).digest())
+        return b""
+
+
+def _unpack(packed: bytes) -> dict[bytes, bytes]:
+    libraries, at = {}, 0
+    while at < len(packed):
+        name, code = _LENGTHS.unpack_from(packed, at)
+        at += _LENGTHS.size + name + code
+        libraries[packed[at - code - name : at - code]] = packed[at - code : at]
+    return libraries

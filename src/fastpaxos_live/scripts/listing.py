@@ -1,0 +1,96 @@
+"""DBSIZE, KEYS, SCAN and RANDOMKEY in a script: merge the real database with the keys that the batch has named."""
+
+from ..codec.ops import op_database, op_decode, op_encode, op_place
+from ..codec.reply import array, bulk, integer, null
+from ..spec import operations as spec
+from .interface import Workspace
+
+RANDOM_TRIES = 8  # before RANDOMKEY lists all keys, since the batch has deleted those that it met
+
+
+class _Failed(Exception):
+    """The argument is an error reply, or None if the budget is exceeded."""
+
+
+def list_keys(workspace: Workspace, read: bytes, resp: int) -> bytes | None:
+    """Return the reply to one of these reads, or None if the budget is exceeded."""
+    database = op_database(read, 0)
+    if workspace.origin(database) < 0:
+        return workspace.on_copies(read, resp)
+    if not workspace.seen(database):
+        return workspace.on_store(op_place(read, workspace.origin(database)), resp)
+    try:
+        return _Merge(workspace, database).reply(read, resp)
+    except _Failed as failed:
+        error: bytes | None = failed.args[0]
+        return error
+
+
+def _checked(reply: bytes | None) -> bytes:
+    if reply is None or reply.startswith(b"-"):
+        raise _Failed(reply)
+    return reply
+
+
+def _strings(reply: bytes) -> list[bytes]:
+    """Return the bulk strings in a reply of RESP2, which may have arrays of them."""
+    found, at = [], 0
+    while at < len(reply):
+        end = reply.index(b"\r\n", at)
+        size = int(reply[at + 1 : end]) if reply[at : at + 1] == b"$" else -1
+        at = end + 2
+        if size >= 0:
+            found.append(reply[at : at + size])
+            at += size + 2
+    return found
+
+
+class _Merge:
+    """One database during one read."""
+
+    def __init__(self, workspace: Workspace, database: int) -> None:
+        self._workspace, self._database, self._seen = workspace, database, workspace.seen(database)
+
+    def reply(self, read: bytes, resp: int) -> bytes:
+        opcode, flags, arg, items = op_decode(read, 0)
+        if opcode == spec.OP_DBSIZE:
+            return integer(int(self._real(read)[1:]) - self._count_real(*self._seen) + int(self._copied(read)[1:]))
+        if opcode == spec.OP_KEYS:
+            return array([*map(bulk, self._keys(items[0][0]))])
+        if opcode == spec.OP_RANDOMKEY:
+            return next(map(bulk, self._random(read)), null(resp))
+        # A key that the batch has created has no place in the real table, so it comes with the first page.
+        cursor, *keys = self._listed(self._real(read))
+        keys = [key for key in keys if key not in self._seen or self._workspace.stored(self._database, key) is not None]
+        if not arg >> spec.SCAN_COUNT_BITS and not flags & spec.SCAN_OTHERS:
+            keys += [key for key in self._listed(self._copied(self._all(items[0][0]))) if not self._count_real(key)]
+        return array([bulk(cursor), array([*map(bulk, keys)])])
+
+    def _real(self, read: bytes) -> bytes:
+        return _checked(self._workspace.on_store(op_place(read, self._workspace.origin(self._database)), 2))
+
+    def _copied(self, read: bytes) -> bytes:
+        return _checked(self._workspace.on_copies(read, 2))
+
+    def _listed(self, reply: bytes) -> list[bytes]:
+        keys = _strings(reply)
+        self._workspace.charge(spec.COST_CALL * len(keys) // 2)
+        return keys
+
+    def _count_real(self, *keys: bytes) -> int:
+        self._workspace.charge(spec.COST_CALL + spec.COST_WRITTEN_KEY * len(keys))
+        return int(self._real(op_encode(spec.OP_EXISTS, 0, 0, [(key, b"") for key in keys]))[1:])
+
+    def _all(self, pattern: bytes) -> bytes:
+        return op_encode(spec.OP_KEYS, 0, 0, [(pattern, b"")], self._database)
+
+    def _keys(self, pattern: bytes) -> list[bytes]:
+        others = [key for key in self._listed(self._real(self._all(pattern))) if key not in self._seen]
+        return others + self._listed(self._copied(self._all(pattern)))
+
+    def _random(self, read: bytes) -> list[bytes]:
+        for _ in range(RANDOM_TRIES):
+            found = [key for key in _strings(self._real(read)) if key not in self._seen] or _strings(self._copied(read))
+            if found:
+                return found
+        return self._keys(b"*")

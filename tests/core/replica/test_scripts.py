@@ -1,0 +1,268 @@
+"""Scripts in a cell, on both cores: what they see, what enters the log, and what happens when that fails."""
+
+import random
+from hashlib import sha1
+
+import pytest
+from tests.access.guarded import Connection, Guarded
+from tests.compat.redis_server.witness import Reader
+from tests.core.commands.test_multiop import told
+from tests.core.replica.test_later_commands import old_cell
+from tests.core.replica.test_transactions import talk
+
+from fastpaxos_live.codec.rdb import seal
+from fastpaxos_live.codec.reply import bulk
+from fastpaxos_live.scripts import catalog, runner
+from fastpaxos_live.spec import errors
+from fastpaxos_live.testing import request
+
+ANY = "return redis.pcall(unpack(ARGV))"
+ADD = "return redis.call('SET', KEYS[1], (redis.call('GET', KEYS[1]) or 0) + 1) and redis.call('GET', KEYS[1])"
+LOCK = "if redis.call('GET', KEYS[1]) then return 0 end redis.call('SET', KEYS[1], 'held') return 1"
+COSTLY = "redis.call('SET', 'a', 1) for i = 1, 9 do redis.call('SETRANGE', i, 8000000, 'x') redis.call('GET', i) end"
+LIBRARY = "#!lua name=lib\nredis.register_function('add', function(keys) return redis.call('INCR', keys[1]) end)"
+
+
+def word(source: str) -> str:
+    return source.replace(" ", "␣")
+
+
+def script(source: str, rest: str = "0") -> str:
+    return f"EVAL {word(source)} {rest}"
+
+
+def sha(source: str) -> str:
+    return sha1(source.encode()).hexdigest()
+
+
+def say(client: Connection, *lines: str) -> list[str]:
+    """Send these requests at once; return their replies in short."""
+    client.send(*lines)
+    return [told(client.reply().decode()) for _ in lines]
+
+
+def agree(cell: Guarded) -> None:
+    cell.settle()
+    assert len({cell[id].status()["state_sum"] for id in cell.ids if id not in cell.down}) == 1
+
+
+@pytest.fixture
+def cell(core: str) -> Guarded:
+    return Guarded(core, redirect=2)
+
+
+@pytest.fixture
+def client(cell: Guarded, where: str) -> Connection:
+    return cell.connect(cell.place(where))
+
+
+def test_scripts_keep_their_order_with_other_requests(cell: Guarded, client: Connection) -> None:
+    add = script(ADD, "1 n")
+    assert say(client, "SET n 5", add, add, "GET n", "INCR n", add, "PING") == ["OK", "6", "7", "7", "8", "9", "PONG"]
+    assert say(client, "SELECT 2", add, script("redis.call('SELECT', 0) " + ADD, "1 n"), add) == ["OK", "1", "10", "2"]
+    agree(cell)
+
+
+def test_scripts_and_writes_share_batches(cell: Guarded) -> None:
+    clients = [cell.connect(id) for id in [*cell.ids] * 4]
+    before = cell[cell.serving].glance().applied
+    for number, client in enumerate(clients):
+        client.send(*[script(ADD, "1 n") if number % 2 else "INCR n"] * 5)
+    replies = [int(told(client.reply().decode())) for client in clients for _ in range(5)]
+    assert sorted(replies) == [*range(1, 61)]
+    assert cell[cell.serving].glance().applied - before <= 4
+    agree(cell)
+
+
+def commands(seed: int) -> list[str]:
+    draw = random.Random(seed)
+    forms = (
+        "SET K V", "SET K V NX", "SET K V PXAT 9000000000000", "SET K V PXAT 1", "GET K", "DEL K K", "INCR K",
+        "APPEND K V", "MGET K K", "MSETNX K V K V", "RENAME K K", "COPY K K DB D REPLACE", "MOVE K D", "PERSIST K",
+        "PEXPIRETIME K", "SETRANGE K 5000 V", "BITOP OR K K K", "OBJECT ENCODING K", "FPL.VERSION K", "GETDEL K",
+    ) * 3 + ("DBSIZE", "KEYS *", "KEYS a*", "SCAN 0 COUNT 100", "RANDOMKEY") * 3 + ("SWAPDB D D", "FLUSHDB")
+    choices = {"K": ["a1", "a2", "b1", "b2", "c"], "V": ["1", "x"], "D": ["0", "1"]}
+    return [
+        " ".join(draw.choice(choices.get(word, [word])) for word in draw.choice(forms).split()) for _ in range(160)]
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("seed", range(40))
+def test_a_command_does_in_a_script_what_it_does_alone(core: str, seed: int) -> None:
+    """Twenty scripts share a batch, so each one sees copies, and the keys that earlier batches have left."""
+    lines, replies = commands(seed), []
+    for prefix in ("", f"EVALSHA {sha(ANY)} 0 "):
+        cell = Guarded(core)
+        client, found = cell.connect(cell.serving), []
+        client.ask(f"SCRIPT LOAD {word(ANY)}")
+        for at in range(0, len(lines), 20):
+            client.send(*(prefix + line for line in lines[at : at + 20]))
+            for line in lines[at : at + 20]:
+                reply = Reader(client.reply()).next()
+                if line.startswith(("KEYS", "SCAN")):
+                    reply = sorted(reply if line.startswith("KEYS") else reply[1])
+                found.append((line, reply is None if line == "RANDOMKEY" else reply))
+        agree(cell)
+        replies.append([*found, client.ask("DEBUG DIGEST-VALUE a1 a2 b1 b2 c")])
+    assert replies[0] == replies[1]
+
+
+def test_both_cores_write_the_same() -> None:
+    frames = []
+    for core in ("python", "cython"):
+        cell = Guarded(core, redirect=2)
+        clients = [cell.connect(id) for id in cell.ids]
+        lines = commands(99)[:40]
+        for number, client in enumerate(clients):
+            client.send(*(script(ANY, f"0 {line}") if (at + number) % 5 else line for at, line in enumerate(lines)))
+        frames.append(([client.reply() for client in clients for _ in lines], cell.frames))
+    assert frames[0] == frames[1]
+
+
+def test_a_script_sees_the_time_of_its_batch(cell: Guarded, client: Connection) -> None:
+    client.must("SET short v PX 20", "SET long v PX 1000")
+    cell.now += 21_000  # before any entry can advance the log time
+    looks = "return {redis.call('EXISTS', 'short'), redis.call('DBSIZE'), redis.call('PEXPIRETIME', 'long') - "
+    looks += "redis.call('PTTL', 'long') - redis.call('TIME')[1] * 1000 - redis.call('TIME')[2] / 1000}"
+    assert say(client, script(looks)) == ["[0 1 0]"]
+
+
+def test_an_error_keeps_the_writes_before_it(cell: Guarded, client: Connection) -> None:
+    fails = "redis.call('SET', 'k', 'x') redis.call('INCR', 'k') redis.call('SET', 'k', 'y')"
+    assert say(client, script(fails), "GET k") == ["-ERR", "x"]
+
+
+def test_what_a_script_may_not_call(cell: Guarded) -> None:
+    client = cell.connect(cell.serving)
+    barred = "MULTI", "WATCH k", "EVAL return 0", "SCRIPT FLUSH", "FPL.SESSION OPEN", "DEBUG OBJECT k", "CONFIG GET x"
+    refusals = {"NOTHING": errors.ERR_SCRIPT_UNKNOWN, "GET": errors.ERR_SCRIPT_ARITY}
+    refusals |= dict.fromkeys(barred, errors.ERR_SCRIPT_BARRED)
+    assert {line: client.ask(script(ANY, f"0 {line}")) for line in refusals} == refusals
+
+
+@pytest.mark.long
+def test_a_script_above_its_budget_has_done_nothing(cell: Guarded, client: Connection) -> None:
+    add = script(ADD, "1 n")
+    client.send(add, script(COSTLY), add)
+    assert [client.reply() for _ in range(3)] == [bulk(b"1"), errors.ERR_SCRIPT_BUDGET, bulk(b"2")]
+    assert say(client, "MULTI", add, script(COSTLY), "EXEC", "GET n", "DBSIZE")[3:] == ["-ERR", "2", "1"]
+    agree(cell)
+
+
+def test_a_failing_interpreter_costs_one_request(cell: Guarded, monkeypatch: pytest.MonkeyPatch) -> None:
+    class Failing:
+        def run(self, args: list[bytes], view: runner.ScriptView) -> None:
+            view.begin(False, False)
+            view.call([b"SET", b"n", b"7"], 2)
+            raise MemoryError
+
+    client = cell.connect(cell.serving)
+    with monkeypatch.context() as patch:
+        patch.setattr(runner, "new_engine", Failing)
+        assert client.ask(script(ADD, "1 n")).startswith(b"-ERR nothing was done: the interpreter has failed")
+    assert say(client, script(ADD, "1 n")) == ["1"]
+
+
+def test_transactions(cell: Guarded, client: Connection) -> None:
+    add, other = script(ADD, "1 n"), cell.connect(cell.serving)
+    assert say(client, "MULTI", "SET n 1", add, "SELECT 1", add, "GET n", "EXEC", "GET n")[6:] == ["[OK 2 OK 1 1]", "1"]
+    assert say(client, "SELECT 0", "WATCH n missing", "MULTI", add, "EXEC")[4] == "[3]"
+    for key in ("n", "missing"):  # the script that changes it waits for the same batch
+        client.must(f"WATCH {key}", "MULTI")
+        assert say(client, add) == ["QUEUED"]
+        cell.hanging = set(cell.ids)
+        other.send("SET first 1", script(ADD, f"1 {key}"))
+        cell.run(3)
+        client.send("EXEC")
+        cell.run(3)
+        cell.hanging = set()
+        assert client.reply() == b"*-1\r\n"
+    multiop = f"FPL.MULTIOP IF VALUE n = 5 THEN 4 {add} ELSE 2 GET n"
+    assert say(client, add, multiop, multiop) == ["5", "[[1] [6]]", "[[0] [6]]"]
+    agree(cell)
+
+
+def test_a_session_runs_a_script_once(cell: Guarded, client: Connection) -> None:
+    [session] = say(client, "FPL.SESSION OPEN")
+    first, second = (f"FPL.SESSION {session} {number} {script(LOCK, '1 lock')}" for number in (1, 2))
+    assert say(client, first, first) + say(client, first) == ["1", "1", "1"]
+    cell.fail_over()
+    client = cell.connect(cell.place("follower"))
+    assert say(client, first, second, first, first.replace(session, "1-1")) == ["1", "0", "-ERR", "-NOSESSION"]
+    agree(cell)
+
+
+def test_the_reply_of_a_lost_batch_never_leaves(cell: Guarded) -> None:
+    old = cell.serving
+    client = cell.connect(old)
+    cell.cut = {(*pair, channel) for id in cell.ids for pair in ((old, id), (id, old)) for channel in (0, 1)}
+    client.send(script(LOCK, "1 lock"))
+    cell.run(2)
+    cell.fail_over()
+    cell.cut, cell.down = set(), set()
+    assert told(client.reply().decode()) == "-TRYAGAIN"
+    assert say(client, "GET lock") == ["-"]
+
+
+def test_scripts_time_out_without_a_majority_and_go_on_afterwards(core: str) -> None:
+    cell = Guarded(core, write_timeout_us=50_000)
+    flying, waiting, writing = (cell.connect(cell.serving) for _ in range(3))
+    cell.hanging = set(cell.ids)
+    for client, line in ((flying, script(ADD, "1 n")), (waiting, script(ADD, "1 n")), (writing, "INCR n")):
+        client.send(line)
+        cell.run(2)
+    assert [told(client.reply().decode()) for client in (flying, waiting, writing)] == [
+        "-UNKNOWN", "-TRYAGAIN", "-TRYAGAIN"]
+    cell.hanging = set()
+    cell.run(10)
+    assert say(waiting, script(ADD, "1 n")) == ["2"]
+
+
+def test_full_memory_counts_at_the_first_write(core: str) -> None:
+    cell = Guarded(core, memory_bytes_max=20_000)
+    client = cell.connect(cell.serving)
+    fills = "for i = 1, 3 do redis.call('SETRANGE', i, 10000, 'x') end return 1"
+    assert say(client, script(fills)) + say(client, script(ADD, "1 n"), script(ANY, "0 STRLEN 1")) == [
+        "1", "-OOM", "10001"]
+    assert say(client, script("redis.call('DEL', 1) " + ADD, "1 n")) == ["1"]
+
+
+def test_stored_scripts_and_libraries_outlast_the_master(cell: Guarded) -> None:
+    client = cell.connect(cell.place("follower"))
+    assert say(client, script(ADD, "1 n"), f"SCRIPT LOAD {word(LOCK)}", "FLUSHALL") == ["1", sha(LOCK), "OK"]
+    cell[client.id].feed_client(client.conn, request(b"FUNCTION", b"LOAD", LIBRARY.encode()))
+    assert client.reply() == bulk(b"lib")
+    cell.fail_over()
+    client = cell.connect(cell.place("follower"))
+    uses = f"EVALSHA {sha(ADD)} 1 n", f"EVALSHA {sha(LOCK)} 1 lock", "FCALL add 1 n"
+    assert say(client, *uses, "SCRIPT FLUSH", *uses) == ["1", "1", "2", "OK", "-NOSCRIPT", "-NOSCRIPT", "3"]
+    agree(cell)
+
+
+def test_the_stored_scripts_are_bounded(cell: Guarded, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(catalog, "EVALUATED_MAX", 3)
+    monkeypatch.setattr(catalog, "SCRIPTS_BYTES_MAX", 1200)
+    client, sources = cell.connect(cell.serving), [f"return {number}" for number in range(6)]
+    say(client, script(sources[0]), f"SCRIPT LOAD {word(sources[0])}", *map(script, sources[1:]))
+    assert say(client, "SCRIPT EXISTS " + " ".join(map(sha, sources))) == ["[1 0 0 1 1 1]"]
+    assert say(client, *(f"SCRIPT LOAD {word(source)}" for source in sources[1:5]))[2:] == [sha(sources[3]), "-ERR"]
+
+
+def test_the_master_checks_each_call(cell: Guarded, where: str) -> None:
+    cell.connect(cell.serving, "ACL SETUSER bob on >pw +@scripting +@transaction -@write +get +set ~b*")
+    cell.settle()
+    client = cell.connect(cell.place(where), "AUTH bob pw")
+    assert say(client, script(ADD, "1 b"), "FUNCTION LIST", "FUNCTION FLUSH") == ["1", "[]", "-NOPERM"]
+    assert client.ask(script(ANY, "0 GET a")) == errors.ERR_SCRIPT_KEY
+    assert client.ask(script(ANY, "0 DEL b")) == errors.ERR_SCRIPT_COMMAND
+    assert say(client, "MULTI", script(ANY, "0 DEL b"), "FUNCTION LIST", "EXEC")[3] == "[-ERR []]"
+    assert client.ask(script(ANY, "0 SET b 1").replace("EVAL", "EVAL_RO")) == errors.ERR_SCRIPT_WRITE
+
+
+def test_a_cell_of_level_1_has_no_scripts_and_no_functions(core: str) -> None:
+    cell = old_cell(core)
+    cell.upgrade(*cell.others(cell.master()), cell.master())
+    for me in (cell.master(), cell.place("follower")):
+        assert {cell.ask(me, line) for line in (b"EVAL return 0", b"SCRIPT LOAD x", b"FCALL f 0")} == {errors.ERR_LEVEL}
+        assert talk(cell, me, "FUNCTION LIST", "FUNCTION FLUSH") == ["[]", "OK"]
+        assert cell.ask(me, b"FUNCTION DUMP") == bulk(seal(b""))
