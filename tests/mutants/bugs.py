@@ -10,6 +10,7 @@ from fastpaxos_live.mutants import (
     in_log,
     in_members,
     in_replica,
+    in_scripts,
     in_store,
     specification,
 )
@@ -74,7 +75,8 @@ RAISES = {"one promise is a majority": "IndexError"}
 
 AROUND = tuple(
     one for part in (
-        in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels, in_follower_reads, in_health, in_members)
+        in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels, in_follower_reads, in_health, in_members,
+        in_scripts)
     for one in part.MUTANTS)
 
 # Names that bugs had in a release: `sim --mutant` takes them, too.

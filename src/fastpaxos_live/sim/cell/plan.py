@@ -106,6 +106,7 @@ class Plan:
     timeouts_us: tuple[int, ...] = ()  # write_timeout_us
     changes: float = 0.0  # how often a replica starts with other settings than before
     sessions: float = 0.0  # share of the writes of all clients that belong to sessions
+    scripts: float = field(default=0.0, repr=False)  # share of the transactions that are sent as scripts
     ttl_echoes: float = 0.0  # share of the requests that set a time to live and read it back in one MultiOp
     counters: float = 0.0  # share of the commands that read or change one counter, or its time to live
     heavy_us: int = 0  # mean pause of the client of `sim/load/heavy.py`; 0: there is no such client

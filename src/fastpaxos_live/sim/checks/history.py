@@ -36,6 +36,7 @@ from ...spec.limits import SHOWN_AHEAD_MS
 from .invariants import Violation
 from .model import Entry, Model
 from .requests import EPOCH_PLACE, FOREVER, OK, Kind, Request, database_of, without_tests
+from .scripts import run_entry
 
 NEVER = 1 << 62  # a place after all others
 SLACK_MS = 50  # rounding, and the time from a candidate's promises, which give its clock, to its mastership
@@ -148,9 +149,8 @@ class Log:
             self._changed(EPOCH_PLACE, (b"", 0, model.epoch))
         for key in expired:
             self.states[key].add(self.last, None)
-        for operation in model.operations(header, value):
+        for operation, reply, changed in run_entry(model, model.operations(header, value)):
             self.last += 1
-            reply, changed = model.run(operation)
             self.writes.setdefault(without_tests(operation), Places([], [])).add(self.last, reply)
             for key in changed:
                 self._changed(key, model.entries.get(key))

@@ -150,6 +150,9 @@ class Model:
     def _literal(self, flags: int, arg: int, items: Items) -> object:
         return OK  # the reply to SELECT in a transaction
 
+    def _reply(self, flags: int, arg: int, items: Items) -> object:
+        return items[0][1]  # of a script, as RESP: `scripts.py` reads it
+
     def _get(self, flags: int, arg: int, items: Items) -> object:
         return self._value(items[0][0])
 
@@ -327,6 +330,7 @@ _RUN: dict[int, Callable[[Model, int, int, Items], object]] = {
     operations.OP_FLUSH: Model._flush,
     operations.OP_SWAPDB: Model._swapdb,
     operations.OP_LITERAL: Model._literal,
+    operations.OP_REPLY: Model._reply,
     operations.OP_GET: Model._get,
     operations.OP_MGET: Model._mget,
     operations.OP_EXISTS: Model._exists,

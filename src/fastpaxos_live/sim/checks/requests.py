@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from ...codec import ops
 from ...spec import operations
+from . import lua
 
 DATABASES: Final = (0, 0, 0, 1, 7, 8)  # as often as each one here
 SHUFFLED: Final = (7, 8)  # databases that clients also clear and swap, and between which they move keys
@@ -281,6 +282,12 @@ def without_tests(operation: bytes) -> bytes:
     return ops.op_multiop([], [*ops.op_parts(operation)][ops.op_counts(arg)[0] :], [], flags)
 
 
+def record_of(session: bytes, number: int, flags: int) -> bytes:
+    """Return the operation by which the checks know a script in a session."""
+    reply = ops.op_encode(operations.OP_REPLY, 0, 0, [(b"", b"")])
+    return ops.op_encode(operations.OP_SESSION, flags, number, [(session, reply)])
+
+
 class Numbered(NamedTuple):
     """The place of a write in a session: it is executed once, however often it is sent."""
 
@@ -313,6 +320,7 @@ class Request:
     parts: Parts | None = None
     known: bytes | None = None  # for IF_VERSION: the value that the key had in this version
     once: Numbered | None = None
+    script: bytes = b""  # EVAL or EVALSHA: a MultiOp, or every other part of a transaction, is sent in Lua (`lua.py`)
     place: int = field(default=0, repr=False)  # for the checks: the place in the log that explains it,
     shown: int = field(default=0, repr=False)  # and the time (ms) from which its remaining time counts, or 0
 
@@ -375,6 +383,9 @@ class Request:
     def words(self) -> list[bytes]:
         """Return the request as it is sent."""
         words = [b"FPL.SESSION", self.once.session, b"%d" % self.once.number] if self.once is not None else []
+        if self.script and self.kind == Kind.MULTIOP:
+            mark, source = self._mark(), lua.MULTIOP if self.script == b"EVAL" else lua.MULTIOP_SHA
+            return [*words, self.script + (b"" if mark else b"_RO"), source, b"0", mark, *self._words_of_parts()]
         for word in COMMANDS[self.kind].words:
             if isinstance(word, bytes):
                 words.append(word)
@@ -393,6 +404,9 @@ class Request:
             else:
                 words += [part for pair in zip(self.keys, self.values, strict=True) for part in pair]
         return words
+
+    def _mark(self) -> bytes:
+        return lua.MARK + self.encoded() if self.operation() else b""
 
     def _words_of_parts(self) -> list[bytes]:
         assert self.parts is not None
@@ -413,6 +427,8 @@ class Request:
         if self.once is None:
             return operation
         flags = operations.SESSION_RESP3 if self.once.resp == 3 else 0
+        if self.script:
+            return record_of(self.once.session, self.once.number, flags)
         return ops.op_encode(
             operations.OP_SESSION, flags, self.once.number, [(self.once.session, operation)], self.database)
 
@@ -439,8 +455,11 @@ class Request:
     def queued(self) -> list["Request"]:
         """Return the requests that must come directly before an EXEC."""
         assert self.parts is not None
-        begin = replace(self, kind=Kind.MULTI, parts=None)
-        return [begin, *(replace(begin, kind=Kind.QUEUED, values=tuple(part.words())) for part in self.parts.then)]
+        begin, said = replace(self, kind=Kind.MULTI, parts=None), [part.words() for part in self.parts.then]
+        first = int(self.parts.then[0].kind == Kind.SELECT)
+        for at in range(first, len(said), 2) if self.script else ():
+            said[at] = [b"EVAL", lua.COMMAND, b"0", self._mark() if at == first else b"", *said[at]]
+        return [begin, *(replace(begin, kind=Kind.QUEUED, values=tuple(words)) for words in said)]
 
     def misfit(self, reply: object) -> bool:
         """Return whether this can't be the answer, whatever is stored: then it belongs to another request."""

@@ -78,7 +78,7 @@ class Client:
         self.slow = bool(plan.slow_readers) and random.random() < plan.slow_readers
         self.transactions = Transactions(
             world.seed, id, plan.keys, self._request, self._draw_command, only_reads=id <= plan.readers,
-            only_watches=plan.watches)
+            only_watches=plan.watches, scripts=plan.scripts)
         self.sessions = Sessions(world.seed, id, plan.sessions, self.resp)
         self.selection = Selection(world.seed, id, departs=self.transactions.share > 0)
 
@@ -300,7 +300,7 @@ class Client:
             return world.plan.memory_bytes_max > 0 and not self.sessions.has_answer(request)  # that needs no memory
         if LOW_LEVEL in reply:
             has_level = world.levels.is_born_latest or not link.dead and link.node.program.has_had(2, request.asked)
-            return request.has(Kind.DELIFEQ) and not has_level
+            return (request.has(Kind.DELIFEQ) or bool(request.script)) and not has_level
         if word == b"EXECABORT":
             return request.kind == Kind.EXEC and self.refused  # a command since MULTI
         if word == b"MOVED":

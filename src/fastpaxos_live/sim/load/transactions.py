@@ -7,7 +7,7 @@
 * Writes that are conditional on the epoch.
 * Any commands after any tests.
 
-Those without tests are also sent between MULTI and EXEC.
+Those without tests are also sent between MULTI and EXEC, and any of them as a script (`sim/checks/lua.py`).
 """
 
 from collections.abc import Callable, Iterable
@@ -18,6 +18,7 @@ from random import Random
 from ..checks.requests import ACCOUNTS, COMPARED, FOREVER, SHUFFLED, Kind, Parts, Request
 
 OFTEN = (0.0, 0.05, 0.2)  # share of all requests; each run has one of these
+SCRIPT_BYTES_MAX = 30_000  # of an operation that is sent as a script: its mark is one argument
 WRITTEN = ([Kind.SET, Kind.VERSION], [Kind.GET, Kind.VERSION])  # these show a value together with its version
 
 
@@ -29,9 +30,12 @@ class Transactions:
 
     def __init__(
         self, seed: int, client: int, keys: int, new: Callable[[Kind, tuple[bytes, ...]], Request],
-        draw: Callable[[], Request], only_reads: bool, only_watches: bool,
+        draw: Callable[[], Request], only_reads: bool, only_watches: bool, scripts: float = 0.0,
     ) -> None:
         self.share = Random(f"{seed} transactions").choice(OFTEN)
+        self.share = max(self.share, scripts / 2)
+        self.scripts = scripts  # the share of these that are scripts
+        self.script = b"EVAL"  # EVALSHA once the cell has run the script: then no master may lack it
         self.random = Random(f"{seed} transactions {client}")
         self.keys = keys
         self.new = new
@@ -57,7 +61,10 @@ class Transactions:
     def request(self) -> Request:
         """Return a new transaction, or a read of a version, of the epoch or of all accounts."""
         form, self.next = self.next or self.random.choice(self.forms), None
-        return form()
+        request = form()
+        if self.scripts and request.parts is not None and self.random.random() < self.scripts:
+            request.script = self.script if len(request.encoded()) <= SCRIPT_BYTES_MAX else b""
+        return request
 
     def ttl_echo(self) -> Request:
         """Return a write that shows the time left: just after an election, that counts from ahead of the log time."""
@@ -67,6 +74,8 @@ class Transactions:
     def learn(self, request: Request) -> None:
         """Remember the epoch and the version that an answer shows."""
         self.epoch = max([self.epoch, *request.shown_epochs()])
+        if request.script and request.kind == Kind.MULTIOP and not request.is_refused(request.reply):
+            self.script = b"EVALSHA"
         if request is self.seen and self.random.random() < 0.5:
             self.next = self._exec_watched  # else much may happen before EXEC, also to the master
         elif request is self.exec:

@@ -39,6 +39,7 @@ RUNBOOK_SHARE = 0.1  # of the default plans, in which an operator runs `recover`
 UPGRADE_SHARE = 0.3  # ... in which the cell begins with older programs
 HAND_OVER_SHARE = 0.3  # ... in which an operator asks for hand-overs
 MEMBERS_SHARE = 0.25  # ... in which the members change
+SCRIPTS_SHARE = 0.25  # ... in which clients send scripts
 ALWAYS_NEW_SHARE = 0.25  # ... in which each start has --new
 DRIFT_SMALL_PPM = 200  # the drift of quartz clocks
 
@@ -54,6 +55,8 @@ def draw_plan(random: Random) -> Plan:
     operator = Random(repr(plan))  # so that the run's other draws are as without an operator
     if (mover := Random(f"hand-over {plan!r}")).random() < HAND_OVER_SHARE:
         plan.faults["failover"] = mover.choice((2, 6)) * plan.lease_us
+    if Random(f"scripts {plan!r}").random() < SCRIPTS_SHARE:
+        plan = replace(plan, scripts=0.5)
     if operator.random() < RUNBOOK_SHARE:
         plan.faults[operator.choice(("recover", "backup"))] = 2_000_000
     if operator.random() < UPGRADE_SHARE:
@@ -395,6 +398,17 @@ def sessions_plan(random: Random) -> Plan:
     """Draw a plan in which most writes belong to sessions, while masters, snapshots or clocks change."""
     draw = random.choice((failover_plan, restart_plan, snapshots_plan, clocks_plan))
     return replace(draw(random), readers=1, sessions=random.choice((0.5, 1.0)), value_bytes=random.choice((0, 40)))
+
+
+def scripts_plan(random: Random) -> Plan:
+    """Draw a plan in which many requests are scripts, also in sessions and transactions, among any faults."""
+    draw = random.choices(
+        (failover_plan, watches_plan, restart_plan, snapshots_plan, clocks_plan, lossy_plan, open_loop_plan,
+         hand_over_plan, runbook_plan, upgrade_plan, disk_full_plan, memory_plan), (6, 1, *[1] * 10))[0]
+    plan = draw(random)
+    return replace(
+        plan, readers=min(plan.readers, 1), scripts=0.7, sessions=random.choice((0.0, 0.7)),
+        think_us=max(plan.think_us, 20_000))
 
 
 def memory_plan(random: Random) -> Plan:
@@ -745,5 +759,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     torn_tail_plan, snapshots_plan, compaction_plan, memory_plan, divergence_plan, memory_full_plan, sessions_plan,
     watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, heavy_plan, bootstrap_plan,
     members_plan, changes_plan,
-    sub_leases_plan, masked_plan,
+    sub_leases_plan, masked_plan, scripts_plan,
 ))  # fmt: skip

@@ -1,0 +1,29 @@
+"""Bugs in when scripts run, in what they see, and in when their replies leave."""
+
+from fastpaxos_live.mutants.core_mutant import Mutant
+
+
+def _in(name: str, module: str, old: str, new: str) -> Mutant:
+    return Mutant(name, module, old, new, "scripts")
+
+
+WHEN = "reference/replica/scripts"
+
+MUTANTS = (
+    _in("run scripts while batches are in flight", WHEN, " and self.log.applied() == self.log.proposed()", ""),
+    _in(
+        "run scripts behind the writes of the open batch", WHEN, "        if self.batches.open.count:\n",
+        "        if False:\n"),
+    _in("run scripts at the time of the last entry", WHEN, "self.clock.master_ms()", "self.clock.time_ms"),
+    _in("test watched keys behind the writes of scripts", WHEN, " or batch.count and _watches(client)", ""),
+    _in(
+        "send the reply of a script whose batch is lost", "reference/replica/batch",
+        "client.write(data if kind == LITERAL_HOOK else ERR_NOT_DONE[MASTER_CHANGED])",
+        "client.write({LITERAL_HOOK: data, SCRIPT_HOOK: data[4:]}.get(kind, ERR_NOT_DONE[MASTER_CHANGED]))"),
+    _in(
+        "run a repeated script of a session again", "scripts/runner",
+        "number > _RECORD.unpack_from(last)[0]", "number >= _RECORD.unpack_from(last)[0]"),
+    _in(
+        "copy a key again that a script has deleted", "reference/commands/scratch",
+        "        if key in self.seen[database]:\n", "        if self.copies.of(database).peek(key):\n"),
+)
