@@ -1,34 +1,24 @@
-"""FUNCTION: there are no functions, but clients may ask for them, or delete all."""
+"""The subcommands of SCRIPT and FUNCTION that need no master. A script runs within one turn, so none is ever busy."""
 
-from ...codec.rdb import seal
-from .arguments import c_text, option
+from .arguments import option
 from .context import Args, Client, Context
 from .reply import OK, CommandError
 
-
-def function_dump(context: Context, client: Client, args: Args) -> object:
-    return seal(b"")
+NOT_BUSY = "NOTBUSY No scripts in execution right now."
 
 
-def function_flush(context: Context, client: Client, args: Args) -> object:
-    if len(args) > 3:
-        raise CommandError(
-            f"ERR unknown subcommand or wrong number of arguments for '{c_text(args[1][:128])}'. Try FUNCTION HELP."
-        )
-    if len(args) == 3 and option(args[2]) not in (b"ASYNC", b"SYNC"):
-        raise CommandError("ERR FUNCTION FLUSH only supports SYNC|ASYNC option")
+def script_kill(context: Context, client: Client, args: Args) -> object:
+    raise CommandError(NOT_BUSY)
+
+
+def function_kill(context: Context, client: Client, args: Args) -> object:
+    raise CommandError(NOT_BUSY)
+
+
+def script_debug(context: Context, client: Client, args: Args) -> object:
+    mode = option(args[2])
+    if mode in (b"YES", b"SYNC"):
+        raise CommandError("ERR a cell has no debugger for scripts, since a stopped script would stop the master")
+    if mode != b"NO":
+        raise CommandError("ERR Use SCRIPT DEBUG YES/SYNC/NO")
     return OK
-
-
-def function_list(context: Context, client: Client, args: Args) -> object:
-    given: set[bytes] = set()
-    at = 2
-    while at < len(args):
-        word = option(args[at])
-        if word not in (b"LIBRARYNAME", b"WITHCODE") or word in given:
-            raise CommandError(f"ERR Unknown argument {c_text(args[at])}")
-        given.add(word)
-        at += 1 + (word == b"LIBRARYNAME")
-    if at > len(args):
-        raise CommandError("ERR library name argument was not given")
-    return []

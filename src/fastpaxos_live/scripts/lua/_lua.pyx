@@ -1,0 +1,335 @@
+# cython: language_level=3, cdivision=True, auto_pickle=False
+"""A Lua 5.1 state with the environment of Redis's scripts, and limits that no script can evade."""
+
+from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
+from cpython.object cimport PyObject
+from libc.math cimport floor, isfinite, signbit
+from libc.setjmp cimport jmp_buf, longjmp, setjmp
+from libc.stdint cimport INT32_MAX, INT64_MIN, int32_t, int64_t, uint32_t, uint64_t
+from libc.stdio cimport snprintf
+from libc.stdlib cimport free, realloc, strtod, strtoll
+from libc.string cimport (
+    memchr, memcmp, memcpy, strcasecmp, strchr, strcmp, strcspn, strlen, strncasecmp, strncmp, strpbrk,
+)
+from posix.dlfcn cimport RTLD_NOW, dlerror, dlopen, dlsym
+
+from hashlib import sha1
+from os import fsencode
+
+import lupa.lua51
+
+cdef extern from "string.h" nogil:
+    void *memmem(const void *, size_t, const void *, size_t)
+
+cdef extern from "Python.h" nogil:  # for lists that the caller holds
+    PyObject *item_of "PyList_GET_ITEM"(PyObject *, Py_ssize_t)
+    const char *data_of "PyBytes_AS_STRING"(PyObject *)
+    Py_ssize_t size_of "PyBytes_GET_SIZE"(PyObject *)
+
+include "api.pxi"
+include "budget.pxi"
+include "readonly.pxi"
+include "patterns.pxi"
+include "standard.pxi"
+include "replies.pxi"
+include "redis.pxi"
+include "bit.pxi"
+include "struct.pxi"
+include "cmsgpack.pxi"
+include "cjson.pxi"
+include "globals.pxi"
+
+bind_all(fsencode(lupa.lua51.__file__))
+
+cdef enum:
+    GARBAGE_BYTES_MAX = 16 << 20  # that a run leaves to the next one
+    SOURCE_BYTES_MAX = 256  # of the name of a chunk in an error
+
+cdef struct Job:
+    int mode  # of the globals
+    int function  # its key in the registry
+    const char *name  # of a script, function or chunk, for errors
+    PyObject *words  # a list of bytes: a request, or a source
+    Py_ssize_t keys_end  # the request's keys are from its fourth word up to here, ...
+    Py_ssize_t end  # ... and its arguments up to here
+    bint failed  # the output is the text of an error
+
+ctypedef void (*Work)(Sandbox *, Job *) noexcept nogil
+
+
+class LuaError(Exception):
+    """A source did not compile, or a library failed; the argument is the text, as bytes."""
+
+
+class Exceeded(Exception):
+    """A run exceeded the Limit that is the argument. The interpreter can't be used again."""
+
+
+cdef int describe_error(State *lua) noexcept nogil:
+    # The handler of errors: returns {text, place}, while the frame that raised the error still exists.
+    cdef Frame frame
+    cdef int level
+    lua_createtable(lua, 2, 0)
+    if lua_type(lua, 1) == TABLE:
+        if raw_field(lua, 1, "err") != STRING and not lua_isnumber(lua, -1):
+            lua_pushstring(lua, "ERR unknown error")
+    elif lua_isstring(lua, 1):
+        lua_pushfstring(lua, "ERR %s", text_at(lua, 1))
+    elif lua_type(lua, 1) == BOOLEAN:
+        lua_pushfstring(lua, "ERR %s", <const char *>"true" if lua_toboolean(lua, 1) else <const char *>"false")
+    elif lua_type(lua, 1) == NIL:
+        lua_pushstring(lua, "ERR nil")
+    else:
+        lua_pushfstring(lua, "ERR %s: %p", type_name(lua, 1), lua_topointer(lua, 1))
+    lua_rawseti(lua, 2, 1)
+    for level in range(1, 3):
+        if not lua_getstack(lua, level, &frame):
+            break
+        lua_getinfo(lua, "Sl", &frame)
+        if frame.kind[0] != c'C' or level == 2:
+            lua_pushlstring(lua, frame.source, min(strlen(frame.source), <size_t>SOURCE_BYTES_MAX))
+            lua_pushfstring(lua, ":%d", frame.line)
+            lua_concat(lua, 2)
+            lua_rawseti(lua, 2, 2)
+            break
+    lua_settop(lua, 2)
+    return 1
+
+
+cdef void put_error(State *lua, Sandbox *box, const char *name) noexcept nogil:
+    # Writes the error on top; with the name of a script, also its place.
+    cdef int error = lua_gettop(lua)
+    if lua_type(lua, error) != TABLE:  # the handler has failed too
+        put_text(box, "ERR ")
+        put_top(lua, box)
+        return
+    lua_rawgeti(lua, error, 1)
+    put_on_one_line(box, text_at(lua, -1), strlen(text_at(lua, -1)))
+    lua_rawgeti(lua, error, 2)
+    if name != NULL and lua_type(lua, -1) == STRING:
+        lua_pushfstring(lua, " script: %s, on %s.", name, text_at(lua, -1))
+        put_on_one_line(box, text_at(lua, -1), lua_objlen(lua, -1))
+
+
+cdef void do_open(Sandbox *box, Job *job) noexcept nogil:
+    box.lua = lua_newstate(allocate, box)
+    lua_atpanic(box.lua, panic)
+    open_globals(box.lua, box)
+    lua_pushcclosure(box.lua, describe_error, 0)
+    lua_rawseti(box.lua, REGISTRY, ERROR_HANDLER)
+
+
+cdef void do_compile(Sandbox *box, Job *job) noexcept nogil:
+    cdef PyObject *source = item_of(job.words, 0)
+    job.failed = load_source(box.lua, data_of(source), size_of(source), job.name)
+    if job.failed:
+        put_top(box.lua, box)
+    else:
+        job.function = luaL_ref(box.lua, REGISTRY)
+
+
+cdef void do_release(Sandbox *box, Job *job) noexcept nogil:
+    luaL_unref(box.lua, REGISTRY, job.function)
+
+
+cdef void push_words(State *lua, PyObject *words, Py_ssize_t first, Py_ssize_t end) noexcept nogil:
+    cdef Py_ssize_t i
+    lua_createtable(lua, <int>(end - first), 0)
+    for i in range(first, end):
+        lua_pushlstring(lua, data_of(item_of(words, i)), size_of(item_of(words, i)))
+        lua_rawseti(lua, -2, <int>(i - first + 1))
+
+
+cdef void do_run(Sandbox *box, Job *job) noexcept nogil:
+    cdef State *lua = box.lua
+    box.resp = 2
+    reset_json(&box.json)
+    enter_mode(lua, box, job.mode)
+    lua_sethook(lua, count_instructions, MASK_COUNT, HOOK_STEPS)
+    lua_rawgeti(lua, REGISTRY, ERROR_HANDLER)
+    lua_rawgeti(lua, REGISTRY, job.function)
+    if job.mode == SCRIPT:
+        lua_rawgeti(lua, REGISTRY, SCRIPT)
+        push_words(lua, job.words, 3, job.keys_end)
+        lua_setfield(lua, -2, "KEYS")
+        push_words(lua, job.words, job.keys_end, job.end)
+        lua_setfield(lua, -2, "ARGV")
+        pop(lua, 1)
+    elif job.mode == CALLBACK:
+        push_words(lua, job.words, 3, job.keys_end)
+        push_words(lua, job.words, job.keys_end, job.end)
+    job.failed = lua_pcall(lua, lua_gettop(lua) - 2, 1, 1)
+    box.size = 0
+    if job.failed:
+        put_error(lua, box, job.name)
+    elif job.mode != LIBRARY:
+        put_reply(lua, box)
+
+
+cdef void do_tidy(Sandbox *box, Job *job) noexcept nogil:
+    # Keeps one run's garbage and settings from the next one.
+    if box.room > OUTPUT_KEPT_BYTES:
+        box.output = <char *>allocate(box, box.output, box.room, 0)
+        box.room = 0
+    if box.is_gc_tuned:
+        box.is_gc_tuned = False
+        lua_gc(box.lua, GC_PAUSE, GC_DEFAULT)
+        lua_gc(box.lua, GC_SPEED, GC_DEFAULT)
+        lua_gc(box.lua, GC_RESTART, 0)
+    if box.memory > box.memory_kept + GARBAGE_BYTES_MAX:
+        lua_gc(box.lua, GC_COLLECT, 0)
+        box.memory_kept = box.memory
+
+
+cdef bint is_done(Sandbox *box, Work work, Job *job) noexcept nogil:
+    if setjmp(box.escape):
+        return False
+    box.size = 0
+    work(box, job)
+    lua_settop(box.lua, 0)
+    return True
+
+
+cdef bint is_late(Sandbox *box) noexcept with gil:
+    return (<Interpreter>box.owner).is_late()
+
+
+cdef Limit answer(State *lua, Sandbox *box, Question question) noexcept with gil:
+    # Nothing in here may allocate in Lua or raise a Lua error: that would jump over Python's frames.
+    cdef Interpreter interpreter = <Interpreter>box.owner
+    try:
+        interpreter.answer = interpreter.answer_to(question, words_on_stack(lua, box))
+    except MemoryError:
+        return MEMORY
+    except BaseException as error:
+        interpreter.error = error
+        return BROKEN
+    if interpreter.answer is None:
+        return CALLS
+    box.answer, box.answer_size = PyBytes_AS_STRING(interpreter.answer), PyBytes_GET_SIZE(interpreter.answer)
+    return WITHIN
+
+
+cdef list words_on_stack(State *lua, Sandbox *box):
+    # None stands for values other than strings and numbers. Raises MemoryError if the copies would be too large.
+    cdef list words = []
+    cdef char digits[NUMBER_BYTES]
+    cdef const char *text
+    cdef size_t size, total = 0
+    cdef int index
+    for index in range(1, lua_gettop(lua) + 1):
+        if lua_type(lua, index) == STRING:
+            text = lua_tolstring(lua, index, &size)
+        elif lua_type(lua, index) == NUMBER:
+            text, size = digits, print_number(box, digits, lua_tonumber(lua, index), 17)
+        else:
+            words.append(None)
+            continue
+        total += size
+        if total > box.memory_max:
+            raise MemoryError
+        box.steps -= FIELD_STEPS + size // STEP_BYTES
+        words.append(PyBytes_FromStringAndSize(text, size))
+    return words
+
+
+cdef class Interpreter:
+    cdef Sandbox box
+    cdef int64_t steps_max  # of one run
+    cdef double seconds_max  # the same
+    cdef double deadline  # of this run; 0 until it has looked at the clock
+    cdef object clock, log, view, register
+    cdef bytes answer  # keeps box.answer alive
+    cdef object error  # that Python raised during this run
+    cdef public int64_t steps
+
+    def __cinit__(self, int64_t steps_max, size_t memory_max, double seconds_max, uint64_t seed, clock, log):
+        cdef Job job
+        self.box.blocks.before = self.box.blocks.after = &self.box.blocks
+        self.box.owner, self.box.memory_max = <void *>self, memory_max
+        self.steps_max, self.seconds_max, self.clock, self.log = steps_max, seconds_max, clock, log
+        seed_random(&self.box, <uint32_t>seed)
+        self.perform(do_open, &job)
+
+    def __dealloc__(self):
+        if self.box.blocks.after != NULL:
+            free_blocks(&self.box)
+
+    def compile(self, bytes source not None, bytes name not None):
+        cdef list words = [source]
+        cdef Job job = Job(0, 0, name, <PyObject *>words, 0, 0, False)
+        output = self.perform(do_compile, &job)
+        if job.failed:
+            raise LuaError(output)
+        return job.function
+
+    def release(self, int function):
+        cdef Job job = Job(0, function, NULL, NULL, 0, 0, False)
+        self.perform(do_release, &job)
+
+    def load(self, int function, register):
+        cdef Job job = Job(LIBRARY, function, NULL, NULL, 0, 0, False)
+        self.register = register
+        try:
+            output = self.perform(do_run, &job)
+        finally:
+            self.register = None
+        if job.failed:
+            raise LuaError(output)
+
+    def run(self, int function, bytes name not None, bint is_callback, list args not None, Py_ssize_t keys, view):
+        cdef int mode = CALLBACK if is_callback else SCRIPT
+        cdef Job job = Job(mode, function, name, <PyObject *>args, 3 + keys, len(args), False)
+        if not 0 <= keys <= job.end - 3:
+            raise ValueError("the request does not have that many keys")
+        for word in args:
+            if type(word) is not bytes:
+                raise TypeError("the words of a request are bytes")
+        self.view, self.box.client_resp = view, view.resp
+        try:
+            output = self.perform(do_run, &job)
+        finally:
+            self.view = self.answer = None
+        return b"-" + output + b"\r\n" if job.failed else output
+
+    cdef bytes perform(self, Work work, Job *job):
+        cdef Sandbox *box = &self.box
+        cdef bytes output
+        if box.exceeded == WITHIN:
+            box.steps, box.hooks, self.deadline = self.steps_max, 0, 0
+            is_done(box, work, job)
+            self.steps += self.steps_max - max(box.steps, 0)
+        if box.exceeded == WITHIN:
+            output = PyBytes_FromStringAndSize(box.output, box.size)
+            box.steps = self.steps_max
+            if is_done(box, do_tidy, job):
+                return output
+        free_blocks(box)
+        raise self.error or Exceeded(Limit(box.exceeded))
+
+    cdef bint is_late(self) except -1:
+        if self.clock is None:
+            return False
+        cdef double now = self.clock()
+        self.deadline = self.deadline or now + self.seconds_max
+        return now > self.deadline
+
+    cdef bytes answer_to(self, Question question, list words):
+        if question == CALL:
+            return self.view.call(words, self.box.resp)
+        if question == MAY_CALL:
+            return permission(self.view.denial(words))
+        if question == SHA1:
+            return sha1(words[0] or b"", usedforsecurity=False).hexdigest().encode()
+        if question == REGISTER:
+            return self.register(words[0], int(words[1]), words[2], words[3] or b"")
+        if self.log is not None:
+            self.log(int(words[0]), b" ".join([word for word in words[1:] if word is not None]))
+        return b""
+
+
+cdef bytes permission(bytes denial):
+    # The answer of redis.acl_check_cmd as a reply. As in Redis, it does not mind the number of arguments.
+    if denial.startswith(b"-ERR Unknown Redis command"):
+        return denial
+    return b"#f\r\n" if denial.startswith((b"-ERR The user executing", b"-NOPERM")) else b"#t\r\n"

@@ -1,0 +1,198 @@
+# The limits of a run, and all memory of an interpreter.
+#
+# A run that exceeds a limit is left with a longjmp of our own, past every pcall, error handler and coroutine, so no
+# script can catch it. Its Lua state is never used again: the blocks are in a list, and are freed without Lua.
+
+cpdef enum Limit:
+    WITHIN = 0
+    STEPS = 1
+    MEMORY = 2
+    TIME = 3
+    CALLS = 4  # the view's budget
+    BROKEN = 5  # Python raised an exception, or Lua an error outside of a script
+
+cdef enum:
+    HOOK_STEPS = 128  # instructions between two calls of the hook
+    BLOCK_STEPS = 12  # to allocate a block, and to collect it
+    STEP_BYTES = 32  # allocated or copied in one step
+    CLOCK_HOOKS = 32  # calls of the hook for each look at the clock, ...
+    CLOCK_BYTES = 2 << 20  # ... unless there is memory for strings that take long to compare
+    STACK_BYTES_MIN = 720  # of a Lua stack, whose slots have ...
+    SLOT_BYTES = 16  # ... this size
+    SPARE_BYTES_MAX = 8192  # twice the slots that a function can have
+    OUTPUT_KEPT_BYTES = 64 << 10  # between two runs
+
+cdef struct Block:
+    Block *before  # in the ring of all blocks
+    Block *after  # the same
+
+cdef struct JsonOptions:
+    int sparse_convert  # an array with many holes becomes an object, not an error
+    int sparse_ratio  # of its length to its values, above which it has many holes ...
+    int sparse_safe  # ... unless it is no longer than this
+    int encode_depth  # the deepest nesting
+    int decode_depth  # the same
+    int precision  # digits of a number
+    int keep_buffer  # has no effect
+    int encode_invalid  # NaN and infinities are: 0 errors, 1 written, 2 null
+    int decode_invalid  # these and hexadecimal numbers are read
+
+cdef struct Sandbox:
+    State *lua  # the main thread
+    void *owner  # the Interpreter
+    jmp_buf escape  # where a run ends that exceeds a limit
+    Limit exceeded  # which one
+    int64_t steps  # that are left
+    size_t memory  # bytes in all blocks
+    size_t memory_max  # their limit
+    size_t memory_kept  # after the last full collection
+    Block blocks  # the head of their ring
+    unsigned hooks  # calls of the hook in this run
+    char *output  # a stack of the texts that C functions are building; at the end, the result of the run
+    size_t size  # bytes in it
+    size_t room  # bytes of its block
+    const char *answer  # of Python to the last question
+    size_t answer_size  # its bytes
+    int resp  # the protocol of redis.call
+    int client_resp  # the protocol of the reply
+    int mode  # whose globals are visible
+    bint is_gc_tuned  # by this run
+    uint64_t random  # the state of math.random
+    JsonOptions json  # of the global cjson
+
+
+cdef inline Sandbox *sandbox_of(State *lua) noexcept nogil:
+    cdef void *box
+    lua_getallocf(lua, &box)
+    return <Sandbox *>box
+
+
+cdef void escape(Sandbox *box, Limit limit) noexcept nogil:
+    box.exceeded = limit
+    longjmp(box.escape, 1)
+
+
+cdef inline void charge(Sandbox *box, int64_t steps) noexcept nogil:
+    box.steps -= steps
+    if box.steps < 0:
+        escape(box, STEPS)
+
+
+cdef void count_instructions(State *lua, Frame *frame) noexcept nogil:
+    cdef Sandbox *box = sandbox_of(lua)
+    charge(box, HOOK_STEPS)
+    box.hooks += 1
+    if box.hooks % CLOCK_HOOKS == 0 or box.memory > CLOCK_BYTES:
+        if is_late(box):
+            escape(box, TIME)
+
+
+cdef int panic(State *lua) noexcept nogil:
+    escape(sandbox_of(lua), BROKEN)
+    return 0
+
+
+cdef inline size_t block_bytes(size_t size) noexcept nogil:
+    # Lua 5.1.5 writes past its stack when a vararg function gets fewer arguments than it names (CVE-2014-5461), by
+    # less than the stack's size. So whatever may be a stack has spare room.
+    if size >= STACK_BYTES_MIN and size % SLOT_BYTES == 0:
+        size += min(size, <size_t>SPARE_BYTES_MAX)
+    return sizeof(Block) + size
+
+
+cdef void *allocate(void *sandbox, void *old, size_t old_size, size_t size) noexcept nogil:
+    cdef Sandbox *box = <Sandbox *>sandbox
+    cdef Block *block = <Block *>old - 1 if old != NULL else NULL
+    cdef size_t others = box.memory - (block_bytes(old_size) if old != NULL else 0)
+    if size == 0:
+        if block != NULL:
+            block.before.after, block.after.before = block.after, block.before
+            free(block)
+        box.memory = others
+        return NULL
+    if size > box.memory_max or others + block_bytes(size) > box.memory_max:
+        escape(box, MEMORY)
+    charge(box, BLOCK_STEPS + size // STEP_BYTES)
+    block = <Block *>realloc(block, block_bytes(size))
+    if block == NULL:
+        escape(box, MEMORY)
+    if old == NULL:
+        block.before, block.after = &box.blocks, box.blocks.after
+    block.before.after = block
+    block.after.before = block
+    box.memory = others + block_bytes(size)
+    return block + 1
+
+
+cdef void free_blocks(Sandbox *box) noexcept nogil:
+    cdef Block *block
+    while box.blocks.after != &box.blocks:
+        block = box.blocks.after
+        box.blocks.after = block.after
+        free(block)
+    box.blocks.before = &box.blocks
+    box.lua = box.output = NULL
+    box.memory = box.size = box.room = 0
+
+
+cdef char *extend(Sandbox *box, size_t size) noexcept nogil:
+    # Adds that many bytes to the output, and returns where they are.
+    cdef size_t room = box.size + size
+    charge(box, 1 + size // STEP_BYTES)
+    if room > box.room or box.output == NULL:
+        room += room // 2 + 256
+        box.output = <char *>allocate(box, box.output, box.room, room)
+        box.room = room
+    box.size += size
+    return box.output + box.size - size
+
+
+cdef inline void put(Sandbox *box, const void *data, size_t size) noexcept nogil:
+    memcpy(extend(box, size), data, size)
+
+
+cdef inline void put_text(Sandbox *box, const char *text) noexcept nogil:
+    put(box, text, strlen(text))
+
+
+cdef inline void put_byte(Sandbox *box, unsigned char byte) noexcept nogil:
+    extend(box, 1)[0] = <char>byte
+
+
+cdef void put_integer(Sandbox *box, uint64_t value, size_t size, bint is_big_endian) noexcept nogil:
+    cdef char *to = extend(box, size)
+    cdef size_t i
+    for i in range(size):
+        to[size - 1 - i if is_big_endian else i] = <char>(value & 255)
+        value >>= 8
+
+
+cdef uint64_t integer_at(const char *data, size_t size, bint is_big_endian) noexcept nogil:
+    cdef uint64_t value = 0
+    cdef size_t i
+    for i in range(size):
+        value = value << 8 | <unsigned char>data[i if is_big_endian else size - 1 - i]
+    return value
+
+
+cdef void put_real(Sandbox *box, double number, size_t size, bint is_big_endian) noexcept nogil:
+    # As a float of 4 or 8 bytes.
+    cdef float single = <float>number
+    cdef uint64_t bits = 0
+    memcpy(&bits, <void *>&single if size == 4 else <void *>&number, size)
+    put_integer(box, bits, size, is_big_endian)
+
+
+cdef double real_at(const char *data, size_t size, bint is_big_endian) noexcept nogil:
+    cdef uint64_t bits = integer_at(data, size, is_big_endian)
+    cdef float single = 0
+    cdef double number = 0
+    memcpy(<void *>&single if size == 4 else <void *>&number, &bits, size)
+    return single if size == 4 else number
+
+
+cdef int push_output(State *lua, Sandbox *box, size_t start) noexcept nogil:
+    # Moves the output from `start` on into a Lua string.
+    lua_pushlstring(lua, extend(box, 0) - (box.size - start), box.size - start)
+    box.size = start
+    return 1

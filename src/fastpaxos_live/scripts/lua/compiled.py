@@ -1,0 +1,120 @@
+"""The scripts and libraries that one interpreter has compiled. It is only a cache: the view says which exist."""
+
+from collections.abc import Mapping
+from hashlib import sha1
+from typing import NamedTuple
+
+from ._lua import Interpreter, LuaError
+from .limits import COMPILED_BYTES_MAX, COMPILED_MAX
+from .shebang import BAD_NAME, FLAGS, Refused, flag_bits, is_name, parse_library, parse_script
+
+
+class Routine(NamedTuple):
+    """A script, or a function of a library."""
+
+    name: bytes  # of a script: its SHA-1
+    function: int  # in the interpreter
+    flags: int | None  # None: a script without a shebang
+    description: bytes | None = None
+
+
+class Library(NamedTuple):
+    """A library that has run."""
+
+    name: bytes
+    code: bytes
+    functions: dict[bytes, Routine]  # by their names in lower case
+
+
+class Compiled:
+    """Each method may raise Exceeded, after which the object is of no use."""
+
+    def __init__(self, interpreter: Interpreter) -> None:
+        self.interpreter = interpreter
+        self.scripts: dict[bytes, Routine] = {}  # by their sources, the oldest first
+        self._script_bytes = 0
+        self._libraries: dict[bytes, Library] = {}
+        self._functions: dict[bytes, Routine] = {}
+        self._stored: Mapping[bytes, bytes] | None = None  # what those two agree with
+
+    def add_script(self, source: bytes) -> Routine:
+        """Compile a script that is not in `scripts`. Raises Refused."""
+        flags, body = parse_script(source)
+        while self.scripts and (len(self.scripts) >= COMPILED_MAX or self._script_bytes > COMPILED_BYTES_MAX):
+            oldest = next(iter(self.scripts))
+            self.interpreter.release(self.scripts.pop(oldest).function)
+            self._script_bytes -= len(oldest)
+        try:
+            function = self.interpreter.compile(body, b"@user_script")
+        except LuaError as error:
+            raise Refused(b"ERR Error compiling script (new function): " + error.args[0]) from None
+        name = sha1(source, usedforsecurity=False).hexdigest().encode()
+        script = self.scripts[source] = Routine(name, function, flags)
+        self._script_bytes += len(source)
+        return script
+
+    def libraries(self, stored: Mapping[bytes, bytes]) -> dict[bytes, Library]:
+        """Return the stored libraries by name; those that are new to this interpreter run first."""
+        if stored is not self._stored:
+            self._stored = None
+            for name, library in list(self._libraries.items()):
+                if stored.get(name) != library.code:
+                    self.release(self._libraries.pop(name))
+            for name in sorted(stored.keys() - self._libraries.keys()):
+                self._libraries[name] = self.load(stored[name])
+            self._functions = {key: one for each in self._libraries.values() for key, one in each.functions.items()}
+            self._stored = stored
+        return self._libraries
+
+    def function(self, stored: Mapping[bytes, bytes], name: bytes) -> Routine | None:
+        """Return a function of the stored libraries by its name, in any case."""
+        self.libraries(stored)
+        return self._functions.get(name.lower())
+
+    def load(self, code: bytes) -> Library:
+        """Run a library, which the caller must then keep or release. Raises Refused."""
+        name, body = parse_library(code)
+        library = Library(name, code, {})
+        try:
+            chunk = self.interpreter.compile(body, b"@user_function")
+        except LuaError as error:
+            raise Refused(b"ERR Error compiling function: " + error.args[0]) from None
+
+        def register(name: bytes, function: int, description: bytes | None, flags: bytes) -> bytes:
+            names = flags.lower().split(b",")[:-1]
+            if not set(names) <= set(FLAGS):
+                mistake = b"unknown flag given"
+            elif not is_name(name):
+                mistake = BAD_NAME
+            elif name.lower() in library.functions:
+                mistake = b"Function already exists in the library"
+            else:
+                library.functions[name.lower()] = Routine(name, function, flag_bits(names), description)
+                return b""
+            unused.append(function)
+            return mistake
+
+        unused = [chunk]
+        try:
+            self.interpreter.load(chunk, register)
+        except LuaError as error:
+            self.release(library)
+            raise Refused(b"ERR Error registering functions: " + error.args[0]) from None
+        finally:
+            for function in unused:
+                self.interpreter.release(function)
+        if not library.functions:
+            raise Refused(b"ERR No functions registered")
+        return library
+
+    def keep(self, library: Library) -> None:
+        """Use a library for its name, for as long as the stored one has its code."""
+        if library.name in self._libraries:
+            self.release(self._libraries[library.name])
+        self._libraries[library.name] = library
+        self._stored = None
+
+    def release(self, library: Library) -> None:
+        """Let the interpreter collect a library."""
+        for routine in library.functions.values():
+            self.interpreter.release(routine.function)
