@@ -52,7 +52,7 @@ FORCE:
 
 # setup.py compiles only the extensions whose files have changed.
 $(VENV)/server-extensions: $(SOURCES) setup.py $(VENV)/variant
-	FPL_EXTENSIONS=core,edge $(BIN)/python setup.py --quiet build_ext --inplace
+	FPL_EXTENSIONS=core,edge,lua $(BIN)/python setup.py --quiet build_ext --inplace
 	touch $@
 
 $(VENV)/extensions: $(SOURCES) setup.py $(VENV)/variant

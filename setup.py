@@ -21,13 +21,14 @@ from setuptools.command.build_ext import build_ext
 from setuptools.command.build_py import build_py
 from setuptools.errors import CompileError
 
-# The slowest first: they are compiled in parallel, in this order. A replica needs `core` and `edge`.
+# The slowest first: they are compiled in parallel, in this order. A replica needs `core`, `edge` and `lua`.
 EXTENSIONS = {
     "core": "fastpaxos_live._core",
     "probe": "fastpaxos_live._probe",
     "check": "fastpaxos_live.check._explore",
     "mutants": "fastpaxos_live.mutants._explore",
     "edge": "fastpaxos_live.server.edge._edge",
+    "lua": "fastpaxos_live.scripts.lua._lua",
 }
 
 # Modules for work on the project itself: single steps of the core, planted bugs, the code generator. Builds in place
