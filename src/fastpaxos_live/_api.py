@@ -4,6 +4,7 @@ In one turn, a driver (the edge or the simulator) calls `clock`, any number of f
 never calls the driver. Everything is single-threaded.
 """
 
+from collections.abc import Callable
 from typing import NamedTuple, Protocol, TypedDict
 
 # Why a connection was ended; `drain_complaints` returns indexes of this tuple.
@@ -317,12 +318,23 @@ class ChangesQuery(NamedTuple):
     block_us: int  # how long to wait for the first one
 
 
+class Notice(NamedTuple):
+    """Something from which the driver makes pushes (spec/pushes.py)."""
+
+    kind: int  # NOTICE_MESSAGE and so on
+    conn: int  # that made the operation; or the change, if it is tracked. Else NOBODY_ID
+    detail: int  # the flags of a message, the event of a change, or for an operation CACHING_THIS and so on
+    database: int  # of a change
+    key: bytes  # or the channel
+    data: bytes  # the message, or the operation
+
+
 class Denial(NamedTuple):
     """A request that its user may not make."""
 
     conn: int  # or FORWARDED
     user: int  # its id
-    reason: int  # DENIED_COMMAND or DENIED_KEY
+    reason: int  # DENIED_COMMAND, DENIED_KEY or DENIED_CHANNEL
     command: str
     key: bytes  # at most DENIAL_BYTES_MAX of it
     database: int
@@ -813,6 +825,33 @@ class ReplicaDriver(LogInterface, ReplicaTools, Protocol):
 
         0: ON. 1: SKIP, no reply to this call and the next request. 2: OFF.
         """
+
+    def push(self, conn: int, data: bytes) -> int:
+        """Send whole RESP values behind the replies to all requests that have begun, also under CLIENT REPLY OFF.
+
+        Return the bytes that wait for the connection; the driver must bound them. One that ends gets nothing.
+        """
+
+    def mark_client(self, conn: int, marks: int) -> None:
+        """Set the marks of a connection (spec/pushes.py)."""
+
+    def is_caching(self, conn: int) -> bool:
+        """Return whether the connection still has MARK_CACHING."""
+
+    def set_audience(self, count: Callable[[bytes, int], tuple[int, int]] | None, is_here: bool) -> None:
+        """Say who has subscriptions; `is_here`: a connection to this replica does, so messages become notices.
+
+        `count(channel, flags)` returns the reply of PUBLISH, and its work in the unit of `work_max`; without it the
+        reply is 0. It is called in feeds and turns, and must not call the replica.
+        """
+
+    def announce_commits(self, is_on: bool) -> None:
+        """As master, send a heartbeat after each entry that no other one follows: followers have listeners."""
+
+    def has_notices(self) -> bool: ...
+
+    def drain_notices(self) -> list[Notice]:
+        """Return the oldest notices, at most NOTICES_MAX. Take them after the turn, before replies are sent."""
 
     def omitted_bytes(self, conn: int) -> int:
         """Return the size of the replies that CLIENT REPLY has discarded for a connection."""

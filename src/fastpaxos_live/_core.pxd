@@ -37,6 +37,7 @@ cdef bint replica_touched_next(ReplicaState *replica, uint32_t *conn) noexcept n
 cdef bint replica_is_busy(ReplicaState *replica) noexcept nogil  # it has done enough this turn: feed no more
 cdef bint replica_has_complaints(ReplicaState *replica) noexcept nogil  # drain_complaints returns something
 cdef bint replica_has_calls(ReplicaState *replica) noexcept nogil       # drain_calls returns something
+cdef bint replica_has_notices(ReplicaState *replica) noexcept nogil     # drain_notices returns something
 cdef bint replica_answer_next(ReplicaState *replica, Answer *answer) noexcept nogil  # for profiles; keeps the oldest
 # Also for profiles only: call `applying` before and after chosen log entries are applied.
 cdef void log_watch(Log *log, void *watcher, Applying applying) noexcept nogil

@@ -49,7 +49,7 @@ def _commands() -> str:
         arity, (encoder, opcode, flags, arg) = command.dispatched()
         row = f"{arity}, resp_{encoder}, {opcode}, {flags}, {arg}, {NUMBERS.get(name, UNCOUNTED)}"
         lines.append(f'    resp_command(b"{name.upper()}", {row})')
-        own = command.in_core()
+        own = command.in_core().guarded()
         needs = (own.category_bits() | command.category_bits(), *own.keys, *own.key_uses(), bool(command.subcommands))
         lines.append(f'    resp_rights(b"{name.upper()}", {", ".join(map(str, needs))})')
     lines += ["", "", "resp_table()"]

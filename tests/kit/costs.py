@@ -33,6 +33,7 @@ ON_KEYS = [
     "SUBSTR {k} 1 -1", "TOUCH {k}", "TTL {k}", "TYPE {k}", "UNLINK {k}", "DEL {k}; SETBIT {k} {far} 1",
     "FLUSHDB; SETBIT {k} {far} 1", "SETBIT {k} 1 1; FPL.VERSION {k}", "SWAPDB 0 1; GET {k}",
     "FPL.CURSOR", "FPL.STOPCHANGES",
+    "PUBLISH {k} m", "SPUBLISH {k} m",
     "DELIFEQ {k} 0123456789abcdef", "SETBIT key:0 {far} 1", "APPEND key:0 x", "BITFIELD key:0 INCRBY i64 32760 1",
     "SETRANGE key:0 4095 xx; EXPIRE key:0 1000", "SET key:0 v; SETBIT key:0 131071 1; SETBIT key:0 1 1",
 ]  # fmt: skip

@@ -30,7 +30,7 @@ BUSY, FULL, NO_ROOM = "other clients run first", "its replies are unread", "the 
 FIELDS = (
     "connection", "sending", "receiving", "transaction", "input", "hand", "asked", "answered", "silent", "open",
     "flights", "lost", "unsent", "sent", "part", "kept", "doubtful", "queued", "listed", "master", "former", "changes",
-    "meant", "spoiled", "departing", "astray", "hearing", "omitted", "unwanted",
+    "meant", "spoiled", "departing", "astray", "hearing", "omitted", "unwanted", "push_after",
 )  # fmt: skip
 
 Step = Callable[["World"], object]
@@ -70,6 +70,7 @@ class World:
         self.master = HERE
         self.former = False  # the other replica is no longer master, but the stream to it continues
         self.changes = 0
+        self.push_after = -1  # a push waits, and must come right after this number of replies; -1: none does
 
     def state(self) -> tuple[Any, ...]:
         return tuple(getattr(self, name) for name in FIELDS)
@@ -148,11 +149,33 @@ class World:
     def settle(self) -> None:
         what = self.step("settled")
         self.queued = self.queued or self.does(what, "QUEUE")
+        if self.does(what, "FLUSH"):
+            self.write_push()
         if self.does(what, "LAST"):
             if self.answered != self.asked:
                 raise Violation("the final error comes before the reply to a request")
             self.silent = True
             self.write()
+
+    # --- pushes
+    def push(self) -> None:
+        what = self.step("push")
+        if what:
+            self.push_after = self.answered + self.outstanding()
+        elif not self.m["connection_ends"](self):
+            raise Violation("a push is lost, and the connection goes on")
+        if self.does(what, "ANSWER"):
+            self.write_push()
+
+    def write_push(self) -> None:
+        if self.part:
+            raise Violation("a push comes inside a reply")
+        if self.answered != self.push_after:
+            raise Violation("a push overtakes a reply, or waits for that of a later request")
+        self.push_after, self.kept, self.omitted = -1, True, False
+
+    def outstanding(self) -> int:
+        return len(self.open) + sum(map(len, self.flights)) + len(self.unsent) + len(self.sent)
 
     # --- requests
     def feed(self) -> None:
@@ -373,10 +396,11 @@ class World:
             raise Violation("a reply is sent that the client does not want")
         if not self.hears():
             return
-        places = len(self.open) + sum(map(len, self.flights)) + len(self.unsent) + len(self.sent)
+        if self.push_after >= 0 and not self.outstanding():
+            raise Violation("a push waits, and nothing will send it")
         between = self.transaction == self.m["TRANSACTION_OUTSIDE"]
         waits = self.hand != "" and (between or self.hand not in DEPARTING)  # else it has a hook, or its reply
-        if self.asked != self.answered + places + waits + self.at("CALLING"):
+        if self.asked != self.answered + self.outstanding() + waits + self.at("CALLING"):
             raise Violation("a request will never have a reply, and the connection goes on")
         if self.astray and between:
             raise Violation("the next request is taken for another database than that of its client")
@@ -431,6 +455,8 @@ def steps(w: World) -> Iterator[tuple[str, Step]]:
         yield "the lease is checked", World.cover
     if (w.kept or w.omitted) and w.sending != w.m["SENDING_HELD"]:
         yield "the client reads its replies", World.take
+    if w.push_after < 0:
+        yield "a push comes", World.push
     yield "it is idle too long", partial(World.step, event="finish")
     yield "it is evicted", World.evict
     yield "the client is gone", partial(World.step, event="gone")

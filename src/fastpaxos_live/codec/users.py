@@ -124,7 +124,7 @@ def demand_of(command: Command, args: Sequence[bytes]) -> Demand:
         first = spec.KEY_WRITE | spec.KEY_READ * (b"GET" in map(_option, args[3:]))
     elif first & spec.KEY_VARIES:
         first = spec.KEY_READ | spec.KEY_WRITE * bool({b"SET", b"INCRBY"} & set(map(_option, args[2:])))
-    places = [at for at in command.key_positions(len(args)) if at < len(args)]
+    places = [at for at in command.guarded().key_positions(len(args)) if at < len(args)]
     keys = [(args[at], rest if number else first) for number, at in enumerate(places)]
     return Demand(command, args[1] if len(args) > 1 else b"", keys)
 
@@ -173,11 +173,11 @@ class Check:
     def __init__(self, grant: Grant) -> None:
         self.grant = grant
         self.work = PATTERN_WORK_MAX  # comparisons left
-        self.key = b""  # after DENIED_KEY: the key
+        self.key = b""  # after DENIED_KEY or DENIED_CHANNEL: which
         self._globs: dict[bytes, Glob] = {}
 
     def denial(self, demand: Demand) -> int:
-        """Return 0 if the user may do this, else DENIED_COMMAND, DENIED_KEY or DENIED_COST."""
+        """Return 0 if the user may do this, else DENIED_COMMAND, DENIED_KEY, DENIED_CHANNEL or DENIED_COST."""
         if self.grant.is_free:
             return 0
         rules, first, reason, furthest = self.grant.rules, 0, spec.DENIED_COMMAND, -1
@@ -191,7 +191,8 @@ class Check:
             if bad is None:
                 return 0
             if bad > furthest:
-                reason, furthest, self.key = spec.DENIED_KEY, bad, demand.keys[bad][0]
+                furthest, (self.key, uses) = bad, demand.keys[bad]
+                reason = spec.DENIED_CHANNEL if uses & spec.KEY_CHANNEL else spec.DENIED_KEY
         return reason if self.work >= 0 else spec.DENIED_COST
 
     def _allows_key(self, selector: Sequence[Rule], key: bytes, uses: int) -> bool:
@@ -199,10 +200,12 @@ class Check:
             self.work -= 1
             if self.work < 0:
                 return False
-            if kind != spec.RULE_KEYS or uses & ~bits:
+            if kind != spec.RULE_KEYS or uses & ~bits or (uses ^ bits) & spec.KEY_CHANNEL:
                 continue
-            if bits & spec.KEYS_ALL:
+            if bits & spec.KEYS_ALL or uses & spec.KEY_PATTERN and text == key:
                 return True
+            if uses & spec.KEY_PATTERN:
+                continue
             glob = self._globs.get(text) or self._globs.setdefault(text, Glob(text))
             glob.work = self.work
             matches = glob.matches(key)

@@ -78,3 +78,6 @@ class Driven:
         return ()
 
     drain_calls = drain_complaints = drain_clients
+
+    def has_notices(self) -> bool:
+        return False

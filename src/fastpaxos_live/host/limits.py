@@ -54,6 +54,7 @@ class HostLimits:
     facts_check_s: float = 0.1  # between two checks whether they have changed
     facts_s: float = 0.95  # until they are sent again in any case, at the next check
     facts_age_s: float = 3.0  # for which they count: an echo may be two periods old before the next one arrives
+    audience_wait_s: float = 0.25  # for the master to count a subscription (pushes/audience.py, which uses these, too)
 
     # --- changes of members (member_changes.py)
     fit_s: float = 2.0  # for the replicas to answer and catch up, unless the lease is longer

@@ -114,6 +114,7 @@ class CellConfig:
     tls_dir: Path | None = None  # absolute
     tls_optional: bool = False
     tls_auth_clients: bool = False
+    keyspace_events: str = ""
 
     def __post_init__(self) -> None:
         if isinstance(self.reads, Limits):  # the first release takes `limits` and `lease` in these two positions
@@ -235,6 +236,7 @@ def config_of(
         core=cell.core,
         redirect=cell.redirect,
         reads=cell.reads,
+        keyspace_events=cell.keyspace_events,
         align=cell.align,
         secret=None if cell.secret is None else parse_secret(cell.secret, base),
         limits=convert(data.get("limits", {}), Limits, "[limits]", HOMES),

@@ -234,6 +234,7 @@ class Process:
         config = replace(config, limits=structs.replace(config.limits, clients_max=self.clients_max))
         self.commands = Commands(replica, config, me.name, lambda: self.edge.touch(), self.loop.call_later)
         self.commands.context.host = host.context
+        host.on_audience = self.commands.context.hub.audience.on_frame
         self.commands.context.counters.memory_faults = host.faults.known
         self.readiness, gate = self.commands.context.readiness, self.commands.context.gate
         self.commands.context.user_changes = UserChanges(gate, Loopback(self._on_own), self.loop.call_later)
@@ -270,6 +271,7 @@ class Process:
             self.commands.handle, self.commands.on_open, self.commands.on_close, self.links.lost, host.fail,
             on_divergence, host.faults.found, host.on_disk_full, DisconnectLog(self._address).tell, host.on_parts,
             host.data_dir.record_lease, host.catch_up.begins_at, host.data_dir.record_level,
+            self.commands.context.hub.poll,
         )
         self.edge = load_edge(core)(
             self.loop, replica, len(config.replicas), me.id, storage, found.position, config.fsync, hooks)

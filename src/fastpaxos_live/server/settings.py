@@ -112,6 +112,10 @@ class _Cell(Struct, frozen=True):
         "that may be paused and resumed as images. "
         '`"everywhere"`: like `"lease"`, and followers [answer reads](clients.md#reads-at-every-replica), too, but '
         "writes wait for all of them. It can be changed one replica at a time.")] = "lease"
+    keyspace_events: Annotated[str, Meta(
+        pattern=r"^[Ag$lshzxeKEtmdn]*$", extra={"expected": 'letters of `Ag$lshzxeKEtmdn` in quotes, such as "Ex"'},
+        description="The [keyspace events](pubsub.md#keyspace-events) that a replica sends from its start: Redis's "
+        "`notify-keyspace-events`.")] = ""
     align: Annotated[Literal[64, 4096], Meta(
         description="Log writes are padded to a multiple of this: 64, or 4096 for disks on which a power failure may "
         "destroy the sectors next to a write (some 512e disks). It may change between starts.")] = 64

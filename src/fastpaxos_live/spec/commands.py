@@ -7,7 +7,7 @@ The arity and the key positions follow from the arguments. A command without `Co
 from typing import NamedTuple
 
 from .operations import *
-from .rights import CATEGORIES, KEY_READ, KEY_VARIES, KEY_WRITE
+from .rights import CATEGORIES, KEY_CHANNEL, KEY_PATTERN, KEY_READ, KEY_VARIES, KEY_WRITE
 from .syntax import arity_of, keys_of
 
 READ = "readonly fast"
@@ -31,6 +31,10 @@ GROUP_CATEGORIES = {  # of the ACL
 }  # fmt: skip
 KEY_USES = {
     "access": KEY_READ, "insert": KEY_WRITE, "update": KEY_WRITE, "delete": KEY_WRITE, "variable_flags": KEY_VARIES}
+CHANNELS = {  # the commands that need rights to channels: the position of the last one, and their use
+    "publish": (1, KEY_CHANNEL), "spublish": (1, KEY_CHANNEL), "subscribe": (-1, KEY_CHANNEL),
+    "ssubscribe": (-1, KEY_CHANNEL), "psubscribe": (-1, KEY_CHANNEL | KEY_PATTERN),
+}  # fmt: skip
 
 ALONE = 1  # in Core.flags of a command that Python answers: it is not allowed inside a transaction
 
@@ -81,15 +85,23 @@ class Command(NamedTuple):
             return range(0)
         return range(first, (last if last > 0 else count + last) + 1, step)
 
+    def guarded(self) -> "Command":
+        """Return the command as rights see it: its `keys` are the keys or the channels that need one."""
+        if self.name in CHANNELS:
+            return self._replace(keys=(1, CHANNELS[self.name][0], 1))
+        return self._replace(keys=(0, 0, 0)) if self.key_flags == "not_key" else self
+
     def key_uses(self) -> tuple[int, int]:
         """Return the rights that it needs to its first key, and to the others."""
+        if self.name in CHANNELS:
+            return CHANNELS[self.name][1], CHANNELS[self.name][1]
         uses = [sum({KEY_USES.get(flag, 0) for flag in flags.split()}) for flags in self.key_flags.split("|")]
         return uses[0], uses[-1]
 
     def categories(self) -> list[str]:
         """Return the ACL categories that Redis gives to this command."""
         flags = self.flags.split()
-        named = ["@" + flag for flag in ("write", "admin", "blocking") if flag in flags]
+        named = ["@" + flag for flag in ("write", "admin", "pubsub", "blocking") if flag in flags]
         if "readonly" in flags and self.group != "scripting":
             named.append("@read")
         named.append("@fast" if "fast" in flags else "@slow")
@@ -540,7 +552,9 @@ GROUPS["connection"] = [
         "auth", "[username] password", f"{CONNECTION} no_auth allow_busy", "1.0.0", "Authenticates the connection."),
     container(
         "client", "2.4.0", "Lists and names connections.",
+        Command("caching", "<mode=YES|NO>", DESCRIBING, "6.0.0", "Says whether the next request is tracked."),
         Command("getname", "", DESCRIBING, "2.6.9", "Returns the connection's name."),
+        Command("getredir", "", DESCRIBING, "6.0.0", "Returns the connection that gets this one's invalidations."),
         Command("id", "", DESCRIBING, "5.0.0", "Returns the connection's number."),
         Command("info", "", DESCRIBING, "6.2.0", "Describes this connection.", tips=VARYING),
         Command(
@@ -560,6 +574,11 @@ GROUPS["connection"] = [
             "setinfo", "<attr=LIB-NAME libname|LIB-VER libver>", DESCRIBING, "7.2.0",
             "Names the client's library and its version."),
         Command("setname", "connection-name", DESCRIBING, "2.6.9", "Names the connection."),
+        Command(
+            "tracking",
+            "<status=ON|OFF> [REDIRECT client-id] [PREFIX prefix]... [BCAST] [OPTIN] [OPTOUT] [NOLOOP]", DESCRIBING,
+            "6.0.0", "Tells the connection when keys that it may have cached change."),
+        Command("trackinginfo", "", DESCRIBING, "6.2.0", "Describes how this connection is tracked."),
         acl=""),
     Command("echo", "message", "loading stale fast", "1.0.0", "Returns its argument.", Core("echo")),
     Command(
@@ -570,6 +589,40 @@ GROUPS["connection"] = [
     Command("reset", "", f"{CONNECTION} no_auth allow_busy", "6.2.0", "Resets the state of the connection.",
         Core("call")),
     Command("select", "index", "loading stale fast", "1.0.0", "Chooses a database, 0 to 15.", Core("select")),
+]
+
+SUBSCRIBING = "pubsub noscript loading stale"
+PUBSUB = "pubsub loading stale"
+
+GROUPS["pubsub"] = [
+    Command(
+        "psubscribe", "<pattern=pattern>...", SUBSCRIBING, "2.0.0", "Receives the messages of channels that match.",
+        Core("subscribe")),
+    Command(
+        "publish", "channel message", f"{PUBSUB} fast", "2.0.0", "Sends a message to the subscribers at all replicas.",
+        Core("pairs", OP_PUBLISH), "O(V)"),
+    container(
+        "pubsub", "2.8.0", "Describes the subscriptions in the cell.",
+        Command("channels", "[pattern]", PUBSUB, "2.8.0", "Returns the channels that have subscribers."),
+        Command("numpat", "", PUBSUB, "2.8.0", "Returns the number of patterns that have subscribers."),
+        Command("numsub", "[channel...]", PUBSUB, "2.8.0", "Returns the number of subscribers of each channel."),
+        Command("shardchannels", "[pattern]", PUBSUB, "7.0.0", "Returns the shard channels that have subscribers."),
+        Command(
+            "shardnumsub", "[shardchannel...]", PUBSUB, "7.0.0",
+            "Returns the number of subscribers of each shard channel."),
+        help_since="6.2.0"),
+    Command("punsubscribe", "[pattern...]", SUBSCRIBING, "2.0.0", "Ends subscriptions to patterns.", Core("subscribe")),
+    Command(
+        "spublish", "shardchannel:key message", f"{PUBSUB} fast", "7.0.0", "Sends a message to a shard channel.",
+        Core("pairs", OP_PUBLISH, PUBLISH_SHARD), "O(V)", key_flags="not_key"),
+    Command(
+        "ssubscribe", "shardchannel:key...", SUBSCRIBING, "7.0.0", "Receives the messages of shard channels.",
+        Core("subscribe"), key_flags="not_key"),
+    Command("subscribe", "channel...", SUBSCRIBING, "2.0.0", "Receives the messages of channels.", Core("subscribe")),
+    Command(
+        "sunsubscribe", "[shardchannel:key...]", SUBSCRIBING, "7.0.0", "Ends subscriptions to shard channels.",
+        Core("subscribe"), key_flags="not_key"),
+    Command("unsubscribe", "[channel...]", SUBSCRIBING, "2.0.0", "Ends subscriptions to channels.", Core("subscribe")),
 ]
 
 GROUPS["cluster"] = [
@@ -612,6 +665,5 @@ HINTS = {
     "LPUSH RPUSH LPOP RPOP LRANGE SADD SPOP HSET ZADD ZPOPMIN XADD": (
         "values are strings: encode other types in them; redis-benchmark needs -t set,get,incr,mset"
     ),
-    "SUBSCRIBE PSUBSCRIBE SSUBSCRIBE PUBLISH SPUBLISH": "there is no pub/sub: poll the value of a key instead",
     "MONITOR SLOWLOG LATENCY": "requests are not recorded: use INFO, and fastpaxos-live profile",
 }

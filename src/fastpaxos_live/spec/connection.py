@@ -1,12 +1,12 @@
 """A client's connection: it answers each request once and in order, or it ends.  PML 4.2."""
 from .client_words import *
 
-@machine("open", "delayed", "waiting", "full", "calling", "ending", "closing", "gone")
+@machine("open", "delayed", "waiting", "full", "pushing", "calling", "ending", "closing", "gone")
 class Connection:
     def quiet(c): return not owed() and not away()
     def hears(c): return c.state != "closing" and c.state != "gone"
     def ends(c): return c.state == "ending" or not c.hears()
-    def waits(c): return c.state == "waiting" or c.state == "full"
+    def waits(c): return c.state == "waiting" or c.state == "full" or c.state == "pushing"
 
     def resume(c: "delayed | waiting | full", m: Turn):
         when(own.hearing.state != "skipped")
@@ -28,6 +28,22 @@ class Connection:
 
     def wake(c: "waiting | full", m: Settled):
         when(c.quiet())
+        queue()
+
+    # A push follows the replies to all requests that have begun, and no further request begins before it.
+    def push(c: "open | delayed | waiting | full | calling", m: Push):
+        when(c.quiet())
+        answer()
+
+    def push_later(c: "open | delayed | waiting | full | pushing", m: Push):
+        when(otherwise)
+        become("pushing")
+        defer()
+
+    def pushed(c: "pushing", m: Settled):
+        when(c.quiet())
+        become("waiting")
+        flush()
         queue()
 
     def say(c: "open", m: Reply):
@@ -75,11 +91,11 @@ class Connection:
         become("closing")
         look()
 
-    def lose(c: "open | delayed | waiting | full | calling | ending", m: Lost):
+    def lose(c: "open | delayed | waiting | full | pushing | calling | ending", m: Lost):
         become("closing")
         look()
 
-    def close(c: "open | delayed | waiting | full | calling | ending | closing", m: Close):
+    def close(c: "open | delayed | waiting | full | pushing | calling | ending | closing", m: Close):
         become("closing")
         look()
 
@@ -88,4 +104,4 @@ class Connection:
 
     terminal("gone")
     ignore(Turn, Busy, Untaken, Stuck, Begun, Settled, Reply, Read, Write, Pass, Call, Answered)
-    ignore(Starved, Garbage, Finish, Lost, Close)
+    ignore(Starved, Garbage, Finish, Push, Lost, Close)

@@ -2,6 +2,7 @@
 
 from .limits import *
 from .operations import *
+from .pushes import SUBSCRIBE_ARGUMENTS_MAX, SUBSCRIBE_BYTES_MAX
 
 ERR_INTEGER = b"-ERR value is not an integer or out of range\r\n"
 ERR_OVERFLOW = b"-ERR increment or decrement would overflow\r\n"
@@ -49,6 +50,8 @@ ERR_NOT_KEPT = (
     b"-ERR this was done, but its reply is too long to be repeated: at most %d bytes\r\n" % SESSION_REPLY_BYTES_MAX
 )
 ERR_CALL = b"-ERR this command takes at most %d arguments of %d bytes in all\r\n" % (CALL_ARGUMENTS_MAX, CALL_BYTES_MAX)
+ERR_SUBSCRIBE = b"-ERR this command takes at most %d arguments of %d bytes in all\r\n" % (
+    SUBSCRIBE_ARGUMENTS_MAX, SUBSCRIBE_BYTES_MAX)
 ERR_INSIDE = b"-ERR this command is not allowed in FPL.MULTIOP\r\n"
 ERR_PARTS = b"-ERR FPL.MULTIOP takes at most %d tests and commands of %d bytes in all\r\n" % (
     PARTS_MAX, PARTS_BYTES_MAX)
@@ -72,6 +75,7 @@ ERR_SCRIPT_KEY = (
 )
 ERR_NO_AUTH = b"-NOAUTH Authentication required.\r\n"
 ERR_KEY_DENIED = b"-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
+ERR_CHANNEL_DENIED = b"-NOPERM this user has no permissions to access one of the channels used as arguments\r\n"
 ERR_USERS_UNKNOWN = b"-TRYAGAIN this replica does not know the users yet, nothing was done\r\n"
 ERR_OFFSET = b"-ERR bit offset is not an integer or out of range\r\n"
 ERR_INDEX = b"-ERR DB index is out of range\r\n"

@@ -81,6 +81,12 @@ STREAM_WINDOW = 19
 STREAM_WATCHES = 35
 """extra = stream, flags 1 = the origin asks for the tests of its watched keys; in the answer number = requests
 answered, payload = a MultiOp of these tests, or nothing if they are too long. From level 2 on"""
+PUBLISHED = 40
+"""number = the epoch of the master that publishes them, instance = counts these frames, payload = operations that
+publish. From level 2 on"""
+AUDIENCE = 41
+"""from level 2 on: instance = names a report of the sender's subscriptions, extra = the number of this part of it, sent
+= 0 a part, 1 it was taken, 2 begin again; payload = counts by channel or pattern, as a MessagePack array"""
 PAUSE = 28
 """number of a master that hands over, sent = when it first asked, extra = how long to pause (us), flags = 0 pause, 1 go
 on; in the answer 2 = no request is under way, 3 = and the sender can be master. From level 2 on"""
@@ -118,15 +124,16 @@ CHANNELS = {
     "0": {ACCEPT, ACK, HEARTBEAT, HEARTBEAT_ACK, NACK, PREVOTE, PREVOTE_REPLY, PROPOSE, ENTRY, PROMISE, REJECT, RELEASE,
           REJOIN, ENLIST, ENLISTED, BORROW, LEND},
     "1": {FETCH, LEARN, FETCHED, SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, COMPARE, STREAM_DATA, STREAM_REPLIES,
-          STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PAUSE, FACTS},
+          STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PUBLISHED, AUDIENCE, PAUSE, FACTS},
     "both": {HELLO, CHALLENGE, PROOF},
     "disk": {PROMISED},
 }
 
 OF_MACHINES = {*CHANNELS["0"], LEARN}
 """Types that are messages of the specification, with the same name."""
-OF_DRIVER = {SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, FACTS}
-"""Types that the log passes on to its driver, which has the files of snapshots, and judges the cell's health."""
+OF_DRIVER = {SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, AUDIENCE, FACTS}
+"""Types that the log passes on to its driver, which has the files of snapshots and the subscriptions, and judges the
+cell's health."""
 
 # --- rules for a frame that a replica of the cell has sent
 OF_SENDER = {PREVOTE, PROPOSE, ACCEPT, HEARTBEAT, ENLIST, LEND}

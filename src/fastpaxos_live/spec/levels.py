@@ -36,6 +36,8 @@ LEVEL_CHANGES_KEPT = 2
 """the state says whether the replicas keep a history of changes, for FPL.CHANGES"""
 LEVEL_USERS = 2
 """the state has users, and forwarded requests name their login"""
+LEVEL_MESSAGES = 2
+"""pub/sub: the master sends messages to all replicas, and these report their subscriptions"""
 LEVEL_XXH3 = 2
 """entries with operations have an XXH3 checksum, and their frames do not hash them again"""
 LEVEL_SUB_LEASES = 2

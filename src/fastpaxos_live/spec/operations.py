@@ -28,6 +28,7 @@ GIVES_VALUE = set()  # the reply is as long as the stored value, as is that of S
 TAKES_LONG = set()  # the reply is short, but the time grows with the value, if only for its checksum
 DUE_TAKES_LONG = set()  # finding out whether it reads an expired key takes as long as the read
 VARYING = set()  # replicas can reply differently: by table size, earlier reads, or a form that a snapshot lacks
+PUBLISHES = set()  # sends a message, and does so only at the master that took the request
 
 # The effect on memory. As in Redis, a new deadline or name is allowed when the memory is full. So is a new session:
 # clients need one to delete keys, and the number of sessions has a limit.
@@ -142,6 +143,9 @@ OP_SCRIPT = _row(54, WRITES, KEYLESS, SEVERAL_ITEMS, SCRIPTS, level=2)
 OP_CATALOG = _row(55, WRITES, KEYLESS, NEEDS_MEMORY, level=2, check="catalog")
 OP_REPLY = _row(56, WRITES, KEYLESS, GIVES_VALUE, level=2, run="literal", bound="literal")
 
+# publish: the item has a channel and a message
+OP_PUBLISH = _row(58, READS, KEYLESS, VARYING, PUBLISHES, level=2)
+
 # connection
 OP_LITERAL = _row(74, READS, KEYLESS, bound="literal")
 
@@ -187,6 +191,7 @@ BITOP_AND = 0
 BITOP_OR = 1
 BITOP_XOR = 2
 BITOP_NOT = 3
+PUBLISH_SHARD = 1  # PUBLISH: to a shard channel
 FLUSH_ALL = 1  # FLUSH: all databases
 FIELD_ALONE = 1  # BITFIELD: reply with the only result, not with an array
 SCAN_OTHERS = 1  # SCAN: only keys with values of another type, so none

@@ -26,18 +26,21 @@ DEFAULT_USER = 1  # its id. Those of other users are never used again
 RULE_SELECTOR = 0  # begins the next selector
 RULE_ALLOW = 1  # the commands of the categories in `bits`, or the one in the text: "GET", "CONFIG|GET". ...
 RULE_DENY = 2  # ... The last rule that matches decides
-RULE_KEYS = 3  # the keys that match the text, for the uses in `bits`; with KEYS_ALL, all keys
+RULE_KEYS = 3  # the keys or channels that match the text, for the uses in `bits`; with KEYS_ALL, all
 
 KEY_READ = 1  # the reply may show something of the value
 KEY_WRITE = 2
 KEYS_ALL = 4
 KEY_VARIES = 8  # of a command: its options decide
+KEY_CHANNEL = 16  # it is no key, but a channel
+KEY_PATTERN = 32  # with KEY_CHANNEL: a pattern of channels, which a rule must have literally
 
 # Why a request is refused. Among selectors, the highest one is reported.
 DENIED_COMMAND = 1
 DENIED_KEY = 2
 DENIED_COST = 3  # to match its keys would take too long
 DENIED_LOGIN = 4
+DENIED_CHANNEL = 5
 
 USERS_DELETE = 1  # flag of OP_USERS: it needs the right to ACL DELUSER, not to ACL SETUSER
 USERS_BYTES_MAX = 512 << 10  # of the table: a few thousand users, which a replica reads in milliseconds

@@ -103,7 +103,7 @@ def _core(command: Command) -> Iterator[str]:
         return
     if opcode not in operations.NAMES:
         yield f"has no opcode for {encoder}"
-    elif ("readonly" in command.flags.split()) != (opcode in operations.READS):
+    elif ("readonly" in command.flags.split()) != (opcode in operations.READS - operations.PUBLISHES):
         yield "must be readonly if and only if its opcode is in READS"
     if ("denyoom" in command.flags.split()) != (opcode in operations.NEEDS_MEMORY):
         yield "must be denyoom if and only if its opcode is in NEEDS_MEMORY"

@@ -16,7 +16,7 @@ CONNECTS = [  # the first requests of libraries and tools
     [b"HELLO 3", b"CLIENT SETNAME lettuce", b"CLUSTER NODES", b"CLIENT ID", b"INFO", b"CLUSTER MYID", b"READONLY"],
     [b"HELLO 3 SETNAME go", b"CLIENT MAINT_NOTIFICATIONS ON", b"CLIENT SETINFO LIB-NAME go-redis", b"CLUSTER SHARDS"],
     [b"INFO", b"CLUSTER SLOTS", b"READONLY", b"CLIENT SETNAME ioredis", b"CLUSTER INFO", b"READWRITE"],
-    [b"COMMAND DOCS", b"COMMAND COUNT", b"COMMAND INFO get", b"COMMAND LIST", b"CLIENT LIST", b"CLIENT TRACKING ON"],
+    [b"COMMAND DOCS", b"COMMAND COUNT", b"COMMAND INFO get", b"COMMAND LIST", b"CLIENT LIST", b"CLIENT TRACKING OFF"],
     [b"CONFIG GET save", b"CONFIG GET appendonly", b"CLIENT NO-EVICT on", b"CLUSTER KEYSLOT a", b"ROLE", b"RESET"],
     [b"CLUSTER SLOTS", b"MULTI", b"EXEC", b"MULTI", b"PING", b"FLUSHALL", b"DBSIZE", b"EXEC", b"DBSIZE", b"SCAN 0"],
     [b"HELLO 2", b"CLIENT CAPA redirect", b"CLIENT IMPORT-SOURCE ON", b"SELECT 0", b"CLIENT REPLY", b"CLUSTER LINKS"],
@@ -78,7 +78,7 @@ OF_7_2 = {"client|setinfo", "client|no-touch", "cluster|myshardid"} | LATER_OTHE
 ONLY_7_2 = OF_7_2 - LATER_OTHERWISE
 OTHERS = [  # commands that don't exist; all leave a witness unchanged
     b"LLEN nosuch", b"MEMORY DOCTOR", b"SLOWLOG LEN", b"LATENCY LATEST",
-    b"BGSAVE nosuch", b"PUBSUB CHANNELS", b"LOLWUT", b"CLIENT GETREDIR", b"CLIENT TRACKINGINFO",
+    b"BGSAVE nosuch", b"LOLWUT",
 ]  # fmt: skip
 SAMPLES = [  # (of a cluster, at a follower, request): together they show each row of the table
     (cluster, follower, line.split(b" "))

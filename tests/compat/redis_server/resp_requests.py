@@ -21,7 +21,8 @@ OPTIONS = [
 NOT_REDIS = {"delifeq", *(name for name in COMMANDS if name.startswith("fpl."))}
 TRANSACTIONS = {"discard", "exec", "multi", "unwatch", "watch"}
 # All commands that read or write data, and the others that the core answers, whatever came before.
-NAMES = [name.upper().encode() for name, row in COMMANDS.items() if row.core and name not in {"reset", *TRANSACTIONS}]
+STATEFUL = {"reset", *TRANSACTIONS, *(name for name in COMMANDS if name.endswith("subscribe"))}
+NAMES = [name.upper().encode() for name, row in COMMANDS.items() if row.core and name not in STATEFUL]
 FLUSHES = [b"FLUSHALL", b"FLUSHDB"]
 COMMON = [name for name in NAMES if name not in FLUSHES and name.decode().lower() not in NOT_REDIS]
 

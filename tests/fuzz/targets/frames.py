@@ -14,6 +14,7 @@ from fastpaxos_live.reference.api import probe as reference_probe
 from fastpaxos_live.spec.formats import (
     ACCEPT,
     ACK,
+    AUDIENCE,
     BORROW,
     COMPARE,
     ENTRY,
@@ -33,6 +34,7 @@ from fastpaxos_live.spec.formats import (
     PREVOTE_REPLY,
     PROMISE,
     PROPOSE,
+    PUBLISHED,
     REJECT,
     RELEASE,
     SNAPSHOT_FETCH,
@@ -51,6 +53,7 @@ from fastpaxos_live.spec.operations import (
     OP_GET,
     OP_INCRBY,
     OP_MSET,
+    OP_PUBLISH,
     OP_SESSION,
     OP_SESSION_OPEN,
     OP_SET,
@@ -97,7 +100,7 @@ def conversations() -> list[bytes]:
             (HEARTBEAT_ACK, OWN, 0),
             (NACK, OWN, 0), (PREVOTE_REPLY, OWN, OWN), (PROMISE, OWN, WALL_MS), (REJECT, OWN, OWN), (FETCH, 0, 0),
             (FETCHED, 0, 0), (STREAM_RESET, 0, 1), (SNAPSHOT_FETCH, 0, 0), (COMPARE, 0, 1), (SNAPSHOT_TURN, 0, 1),
-            (RELEASE, OTHER, 1), (PAUSE, OTHER, 1000), (STREAM_WATCHES, 0, 1), (FACTS, 0, 1),
+            (RELEASE, OTHER, 1), (PAUSE, OTHER, 1000), (STREAM_WATCHES, 0, 1), (FACTS, 0, 1), (AUDIENCE, 0, 0),
             (BORROW, OWN, 0), (LEND, OTHER, 0),
         )
     ]  # fmt: skip
@@ -106,8 +109,9 @@ def conversations() -> list[bytes]:
     part = frame(SNAPSHOT_PART, instance=1, sent=100, payload=b"a part")
     entry = frame(ENTRY, number=OWN, instance=1, extra=OTHER, payload=VALUES[0])
     proposed = frame(PROPOSE, number=OTHER)
+    published = frame(PUBLISHED, number=1, instance=1, payload=op_encode(OP_PUBLISH, 0, 0, [(b"channel", b"message")]))
     return [*singles, forward, replies, part, entry, proposed + b"".join(accepts), b"".join(learns), *accepts[:2],
-            learns[0], singles[0] + proposed + accepts[0] + singles[2] + singles[9]]  # fmt: skip
+            learns[0], singles[0] + proposed + accepts[0] + singles[2] + singles[9], published]  # fmt: skip
 
 
 class Frames(Target):

@@ -132,6 +132,10 @@ cdef bint replica_has_calls(ReplicaState *replica) noexcept nogil:
     return buf_size(&replica.calls) > 0 or tap_has_news(&replica.tap)
 
 
+cdef bint replica_has_notices(ReplicaState *replica) noexcept nogil:
+    return buf_size(&replica.pushes.notices) > 0
+
+
 cdef bint replica_answer_next(ReplicaState *replica, Answer *answer) noexcept nogil:
     cdef Answers *answers = &replica.answers
     if not answers.count:

@@ -3,6 +3,7 @@
 cdef class Replica(LogInterface):
     """One replica of a cell; the compiled implementation of `_api.Replica`."""
     cdef ReplicaState state
+    cdef object count_receivers  # of set_audience
 
     def __cinit__(self, config: dict):
         cdef Settings *s = &self.state.settings
@@ -191,6 +192,48 @@ cdef class Replica(LogInterface):
 
     def mute_client(self, uint32_t conn, int how):
         replica_mute(&self.state, self.client(conn), how)
+
+    def push(self, uint32_t conn, bytes data not None) -> int:
+        cdef Client *c = self.client(conn)
+        if len(data) > PUSH_BYTES_LONG and self.state.clients_bytes > self.state.settings.clients_bytes_max:
+            replica_cut(&self.state, c)
+        return replica_push(&self.state, c, data, len(data))
+
+    def mark_client(self, uint32_t conn, uint8_t marks):
+        cdef Client *c = self.client(conn)
+        c.marks = marks & ~MARK_CACHING
+        if marks & MARK_CACHING or not marks & MARK_TRACKED:
+            c.caching = CACHING_NEXT if marks & MARK_CACHING else CACHING_NONE
+
+    def is_caching(self, uint32_t conn) -> bool:
+        return self.client(conn).caching == CACHING_NEXT
+
+    def set_audience(self, count, bint is_here):
+        self.count_receivers = count
+        self.state.pushes.count_receivers = NULL if count is None else <void *>count
+        self.state.pushes.has_subscribers = is_here
+
+    def announce_commits(self, bint is_on):
+        self.state.pushes.announces = is_on
+
+    def has_notices(self) -> bool:
+        return replica_has_notices(&self.state)
+
+    def drain_notices(self) -> list:
+        cdef Buf *noted = &self.state.pushes.notices
+        cdef const char *key
+        cdef Notice one
+        pushes_take_changes(&self.state, NOBODY_ID)
+        notices = []
+        while buf_size(noted) and len(notices) < NOTICES_MAX:
+            memcpy(&one, noted.data + noted.start, sizeof(Notice))
+            key = noted.data + noted.start + sizeof(Notice)
+            notices.append(new_record(_api.Notice, (
+                one.kind, one.conn, one.detail, one.database, key[:one.key_size],
+                (key + one.key_size)[:one.data_size])))
+            buf_take(noted, sizeof(Notice) + one.key_size + one.data_size)
+        buf_rest(noted, MESSAGES_BYTES)
+        return notices
 
     def omitted_bytes(self, uint32_t conn) -> int:
         return self.client(conn).omitted

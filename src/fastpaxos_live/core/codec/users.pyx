@@ -27,7 +27,7 @@ cdef struct Demand:      # what one command needs; a single selector must allow 
     size_t word_size     # of that
     Buf keys             # of Use
     int64_t work         # comparisons that are left for the whole request
-    Use denied           # after DENIED_KEY: the key
+    Use denied           # after DENIED_KEY or DENIED_CHANNEL: which
 
 cdef LoginRecord USERS_FREE  # the default user, until there is a table
 USERS_FREE.login, USERS_FREE.user, USERS_FREE.is_free = LOGIN_ANONYMOUS, DEFAULT_USER, 1
@@ -127,7 +127,7 @@ cdef inline void demand_key(Demand *demand, const char *key, size_t size, uint32
 
 
 cdef int users_denial(Users *users, const LoginRecord *grant, Demand *demand) noexcept nogil:
-    # Return 0 if a restricted user may do this, else DENIED_COMMAND, DENIED_KEY or DENIED_COST.
+    # Return 0 if a restricted user may do this, else DENIED_COMMAND, DENIED_KEY, DENIED_CHANNEL or DENIED_COST.
     cdef Rule *rules = <Rule *>users.rules.data
     cdef const Use *keys = <const Use *>demand.keys.data
     cdef size_t count = buf_size(&demand.keys) // sizeof(Use), bad, reached = 0
@@ -145,7 +145,8 @@ cdef int users_denial(Users *users, const LoginRecord *grant, Demand *demand) no
             if bad == count:
                 return 0
             if bad >= reached:
-                reason, reached, demand.denied = DENIED_KEY, bad + 1, keys[bad]
+                reached, demand.denied = bad + 1, keys[bad]
+                reason = DENIED_CHANNEL if keys[bad].uses & KEY_CHANNEL else DENIED_KEY
         first = end + 1
     return reason if demand.work >= 0 else DENIED_COST
 
@@ -187,7 +188,7 @@ cdef bint rules_allow_key(Rule *rules, size_t count, const Use *use, int64_t *wo
         work[0] -= 1
         if work[0] < 0:
             return False
-        if rules[i].kind != RULE_KEYS or use.uses & ~rules[i].bits:
+        if rules[i].kind != RULE_KEYS or use.uses & ~rules[i].bits or (use.uses ^ rules[i].bits) & KEY_CHANNEL:
             continue
         if rules[i].bits & KEYS_ALL:
             return True

@@ -174,7 +174,7 @@ cdef void db_run_part(DbCall *call, const char *part, uint32_t number, size_t fi
     # Run an operation of a MultiOp, with its index. `first`: where the reply to the first one is. Reads run only where
     # a client waits for them.
     cdef size_t before = buf_size(call.out) if call.out != NULL else 0
-    if READS[db_op_code(part)] and call.out == NULL:
+    if READS[db_op_code(part)] and call.out == NULL and not PUBLISHES[db_op_code(part)]:
         return
     if ON_ALL_KEYS[db_op_code(part)] and buf_size(call.out) - first > HANDLED_BYTES_MAX:   # there are very long keys
         reply_text(call.out, REPLY_ERR_REPLY)

@@ -7,7 +7,7 @@
 cdef struct Denial:              # for ACL LOG: see _api.Denial
     uint32_t conn                # or COMPLAINT_FORWARDED
     uint32_t user                # its id
-    int reason                   # DENIED_COMMAND or DENIED_KEY
+    int reason                   # DENIED_COMMAND, DENIED_KEY or DENIED_CHANNEL
     uint32_t database            # of the connection
     bint in_multi                # the request is a part of a transaction
     uint64_t at                  # when
@@ -319,7 +319,7 @@ cdef bint access_demand_part(Access *access, const char *part, uint16_t command)
     if uses & KEY_VARIES:
         uses = 0 if opcode == OP_SET and not db_op_flags(part) & FLAG_GET else KEY_READ
         uses |= 0 if READS[opcode] else KEY_WRITE
-    for _ in range(db_part_keys(part) if rights.first else 0):
+    for _ in range(db_part_keys(part) + PUBLISHES[opcode] if rights.first else 0):
         at = db_item(at, &item)
         demand_key(&access.demand, item.key, item.key_size, uses)
         uses = rights.uses[1]
@@ -344,8 +344,8 @@ cdef void access_refuse(ReplicaState *replica, Client *c, int reason, bint is_ex
         access_note(replica, c, reason, in_multi, &denial)
         snprintf(
             named, sizeof(named), b"-NOPERM this user has no permissions to run the '%s' command\r\n", denial.command)
-        if reason == DENIED_KEY:
-            error = REPLY_ERR_KEY_DENIED
+        if reason != DENIED_COMMAND:
+            error = REPLY_ERR_KEY_DENIED if reason == DENIED_KEY else REPLY_ERR_CHANNEL_DENIED
     if not is_exec:
         client_reject(c, error)
         return
@@ -372,7 +372,7 @@ cdef void access_note(ReplicaState *replica, const Client *c, int reason, bint i
     for i in range(sizeof(denial.command)):
         if c'A' <= denial.command[i] <= c'Z':
             denial.command[i] += 32
-    if reason == DENIED_KEY:
+    if reason != DENIED_COMMAND:
         denial.key_size = <uint32_t>u64_min(demand.denied.size, DENIAL_BYTES_MAX)
         memcpy(denial.key, demand.denied.key, denial.key_size)
     if buf_size(&replica.access.denials) == DENIALS_MAX * sizeof(Denial):

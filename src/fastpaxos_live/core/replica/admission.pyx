@@ -394,5 +394,7 @@ cdef void replica_end_idle(ReplicaState *replica) noexcept nogil:
     for i in range(replica.clients.capacity):
         c = replica.clients.items[i]
         debug_expect(c == NULL or replica.now >= c.active_at, b"activity can't be in the future")
-        if c != NULL and replica.now - c.active_at > replica.idle_us and connection_finish(c):
+        if c == NULL or c.marks & MARK_LISTENS:
+            continue
+        if replica.now - c.active_at > replica.idle_us and connection_finish(c):
             client_touch(replica, c)

@@ -219,9 +219,11 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
             done = True
         else:
             db_prefetch_begin(&replica.dbs, &ahead, value + at, value + size)
+            replica.dbs.publish = NULL
             while at < size:
                 db_run_next(&replica.dbs, &ahead, value + at, replica.time_ms, 2, NULL)
                 at += db_op_size(value + at)
+            replica.dbs.publish = pushes_publish
     if b != NULL:
         if not done:
             replica_fail(replica, b)
@@ -233,6 +235,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
         compare_answer(replica, instance)
     if replica.dbs.has_new_users:
         access_load(replica)
+        pushes_note_users(&replica.pushes)
 
 
 cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t size) noexcept nogil:
@@ -275,7 +278,12 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
             expect(at < size, b"each write hook must have an operation")
             output = client_begin_reply(c)
             before = buf_size(output) if output != NULL else 0
-            db_run_next(&replica.dbs, &ahead, value + at, replica.time_ms, c.resp, output)
+            if db_unlikely(c.marks) and output != NULL:
+                pushes_take_changes(replica, NOBODY_ID)
+                db_run_next(&replica.dbs, &ahead, value + at, replica.time_ms, c.resp, output)
+                pushes_note_operation(replica, c, value + at, True)
+            else:
+                db_run_next(&replica.dbs, &ahead, value + at, replica.time_ms, c.resp, output)
             at += db_op_size(value + at)
             if output != NULL:
                 client_note_exec_reply(c, output.data + output.start + before, buf_size(output) - before)

@@ -104,6 +104,8 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint64_t accounted      # its share of ReplicaState.clients_bytes
     bint packs              # it may send packed transactions: it is forwarded, or the driver's own
     uint8_t is_guarded      # there are requests that its user may not make
+    uint8_t marks           # from the driver (spec/pushes.py)
+    uint8_t caching         # CACHING_NEXT and so on
     uint8_t is_unchecked    # its current request was not checked against the present users
     uint64_t login          # see spec/rights.py
     const LoginRecord *grant  # its rights; NULL: it is a stranger
@@ -134,6 +136,7 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint64_t followed       # the last requests that were forwarded only to keep their order
     # Its replies.
     Buf output              # to be sent
+    Buf pushes              # that wait for outstanding replies
     uint32_t replies        # requests answered in `output`
     size_t unmuted          # under CLIENT REPLY OFF or SKIP: the first bytes of `output`, which are still to be sent
     uint64_t omitted        # bytes of replies that CLIENT REPLY has discarded so far
@@ -263,7 +266,7 @@ cdef inline uint64_t client_bytes(const Client *c) noexcept nogil:
     # Return the bytes buffered for the client. Both cores compute the same number.
     cdef uint64_t bytes = buf_size(&c.input) + buf_size(&c.output) + buf_size(&c.stream.outbox)
     bytes += buf_size(&c.queue.op) + buf_size(&c.queue.commands) + buf_size(&c.queue.watched)
-    bytes += buf_size(&c.queue.recalled)
+    bytes += buf_size(&c.queue.recalled) + buf_size(&c.pushes)
     if c.parser.left or c.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING:
         bytes += <uint64_t>ARGUMENT_BYTES * c.parser.argc
     if c.kind != RESP_NOTHING:
@@ -311,6 +314,7 @@ cdef void client_drop_requests(Client *c) noexcept nogil:
     resp_forget(&c.parser)
     buf_leave(&c.data)
     buf_leave(&c.input)
+    buf_leave(&c.pushes)
     buf_leave(&c.stream.outbox)
     queue_empty(&c.queue)
     queue_drop_recalled(&c.queue)

@@ -35,6 +35,7 @@ cdef inline bint follower_needs_master(ReplicaState *replica, Client *c) noexcep
     cdef const char *read = c.data.data
     return (
         db_op_code(read) == OP_KEYS
+        or db_op_has(read, PUBLISHES)
         or replica_moved(replica, c, moved)
         or admit_read(replica, c) != NULL
         or db_shows_time_left(&replica.dbs, read)

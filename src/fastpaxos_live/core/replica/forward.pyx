@@ -29,6 +29,8 @@ cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char 
         assembly_drop(&replica.assemblies[peer], h.extra)
     if h.type == STREAM_REPLIES:
         stream_on_replies(replica, peer, h, payload, size)
+    elif h.type == PUBLISHED:
+        return pushes_on_frame(replica, h, payload, size)
     elif h.type == COMPARE:
         compare_on_frame(replica, peer, h)
     elif c != NULL and c.stream.id == h.extra:
@@ -114,6 +116,8 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
         for i in range(c.parser.argc):
             reply_bulk(&c.stream.outbox, resp_arg(&c.parser, data, i), c.parser.args[i].size)
     c.stream.unsent += 1
+    if db_unlikely(c.marks) and c.kind != RESP_WATCH:
+        pushes_note_operation(replica, c, c.data.data, False)
     c.indexed_at = c.followed = 0
     c.stream.request_bytes += buf_size(&c.stream.outbox) - before
     if c.kind == RESP_WATCH and c.queue.watch_stream <= RECALLED:

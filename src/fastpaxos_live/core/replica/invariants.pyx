@@ -81,6 +81,7 @@ cdef void check_client(Client *c) noexcept nogil:
            b"a waiting client must be queued, or have outstanding requests")
     expect(at != CONNECTION_FULL or c.lists & IN_READY or client_unread_bytes(c) > 0,
            b"a full connection must have unread replies")
+    expect(at != CONNECTION_PUSHING or not connection_quiet(c), b"pushes must wait only for outstanding requests")
     expect(at != CONNECTION_ENDING or not connection_quiet(c), b"an ending connection must have outstanding requests")
     expect(c.hearing != HEARING_SKIPPED or calling or closing or not connection_quiet(c),
            b"a skipped reply must be outstanding")

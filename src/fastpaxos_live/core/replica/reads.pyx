@@ -24,7 +24,7 @@ cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
     if what == DO_HOOK:
         if c.batch == replica.open:
             return admit_deferred_read(replica, c, c.batch, READ_HOOK)
-        if db_asks_time(c.data.data):
+        if db_asks_time(c.data.data) or db_publishes_after_tests(c.data.data):
             return replica_read_through_log(replica, c)
         return admit_deferred_read(replica, c, c.batch, LATE_READ_HOOK)
     error = admit_read(replica, c)
@@ -36,10 +36,18 @@ cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
     ):
         return replica_read_through_log(replica, c)
     expect(connection_hears(c), b"a read needs an open connection")
-    if client_is_exec(c):
-        watch_renew(replica, c.data.data, 0, True)
+    if MULTIOPS[db_op_code(c.data.data)]:
+        if db_publishes_after_tests(c.data.data):
+            return replica_read_through_log(replica, c)
+        if client_is_exec(c):
+            watch_renew(replica, c.data.data, 0, True)
     replica_answer_read(replica, c, c.command, c.data.data, buf_size(&c.data), replica_shown_ms(replica), True)
     return True
+
+
+cdef inline bint db_publishes_after_tests(const char *read) noexcept nogil:
+    # The lease check can hold back a reply, but not a message. So such tests must not see stale data.
+    return MULTIOPS[db_op_code(read)] and db_op_counted(db_op_arg(read), 0) > 0 and db_op_has(read, PUBLISHES)
 
 
 cdef bint replica_is_ahead(ReplicaState *replica, const char *read) noexcept nogil:

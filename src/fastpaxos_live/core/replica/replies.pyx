@@ -89,10 +89,15 @@ cdef inline void replica_answer_read(
     cdef Buf *output = client_begin_reply(c)
     cdef size_t before
     if output == NULL:
+        if db_op_has(read, PUBLISHES):
+            db_run(&replica.dbs, read, time_ms, c.resp, NULL)
         return
     debug_expect(size >= db_op_size(read), b"a read must be complete")
     before = buf_size(output)
-    db_run(&replica.dbs, read, time_ms, c.resp, output)
+    if db_unlikely(c.marks):
+        pushes_run_marked(replica, c, read, time_ms, output)
+    else:
+        db_run(&replica.dbs, read, time_ms, c.resp, output)
     client_note_exec_reply(c, output.data + output.start + before, buf_size(output) - before)
     count_reply(&replica.counts, output, before, command)
     if buf_size(&replica.dbs.shared.failures):
@@ -122,6 +127,9 @@ cdef void client_resume(ReplicaState *replica, Client *c) noexcept nogil:
     what = connection_settled(c)
     if what & DO_OMIT:
         replica_omit(replica, c)
+    if what & DO_FLUSH:
+        replica_write_push(replica, c, c.pushes.data + c.pushes.start, buf_size(&c.pushes))
+        buf_leave(&c.pushes)
     if what & DO_LAST:
         if c.parser.error != NULL:
             client_write_last(c, b"-ERR ", 5)
@@ -130,6 +138,28 @@ cdef void client_resume(ReplicaState *replica, Client *c) noexcept nogil:
         client_touch(replica, c)
     elif what & DO_QUEUE:
         replica_queue(replica, c)
+
+
+# Pushes.
+cdef size_t replica_push(ReplicaState *replica, Client *c, const char *data, size_t size) noexcept nogil:
+    # See _api.ReplicaDriver.push.
+    cdef int what = connection_push(c) if size else 0
+    debug_expect(not c.peer, b"only a local client gets pushes")
+    if what & DO_DEFER:
+        buf_add(&c.pushes, data, size)
+    elif what:
+        replica_write_push(replica, c, data, size)
+    client_account(replica, c)
+    return buf_size(&c.output) + buf_size(&c.pushes)
+
+
+cdef void replica_write_push(ReplicaState *replica, Client *c, const char *data, size_t size) noexcept nogil:
+    expect(c.sending != SENDING_CUT, b"a push must not be inside a reply")
+    if c.hearing != HEARING_ALL:
+        replica_omit(replica, c)
+        c.unmuted += size
+    buf_add(&c.output, data, size)
+    client_touch(replica, c)
 
 
 # Replies that leave the buffer.

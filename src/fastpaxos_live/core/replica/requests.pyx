@@ -114,7 +114,7 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
         replica_mark_newer(replica, c)
     else:
         c.kind = resp_dispatch(&c.parser, data, c.resp, c.database, &c.data, &c.data, &c.command)
-        if c.kind < RESP_ALIEN and c.transaction == TRANSACTION_OUTSIDE and not c.is_guarded:
+        if c.kind < RESP_ALIEN and c.transaction == TRANSACTION_OUTSIDE and not (c.is_guarded | c.marks):
             admit_request(c, False)
         elif c.kind == RESP_ALIEN:
             replica_complain(replica, c, COMPLAINT_HTTP)
@@ -124,6 +124,8 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
             return False
         else:
             refused = not replica_take_other(replica, c)
+            if c.marks:
+                pushes_follow_caching(c)
     if not c.peer:
         count_request(
             &replica.counts, c.command, client_is_invalid(c),
@@ -138,6 +140,7 @@ cdef bint replica_take_other(ReplicaState *replica, Client *c) noexcept nogil:
     debug_expect(c.data.start == 0, b"a request's operation must be at the start of its buffer")
     if c.kind == RESP_NEWER:
         c.kind = resp_unmark(c.data.data, c.database)
+    pushes_divert(c)
     if c.is_guarded and not access_admit(replica, c):
         return False
     if admit_request(c, False) and (c.kind > RESP_ALIEN or c.transaction != TRANSACTION_OUTSIDE):
@@ -247,6 +250,8 @@ cdef bint replica_execute_newer(ReplicaState *replica, Client *c) noexcept nogil
     c.kind, c.is_script = plain, is_script
     done = replica_execute(replica, c)
     c.kind, c.is_script = RESP_NEWER, False
+    if done and is_script and c.marks and replica_serving(replica):   # it has run, and its writes are still to come
+        pushes_note_operation(replica, c, c.data.data, False)
     return done
 
 

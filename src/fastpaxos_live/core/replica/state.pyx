@@ -83,6 +83,7 @@ cdef struct ReplicaState:
     Postponing postponing                  # CLIENT PAUSE
     Watchers watchers                      # calls of FPL.CHANGES
     Scripts scripts                        # the clients that wait for a batch of scripts
+    Pushes pushes                          # notices for the driver, and messages for the peers
     # Forwarding.
     Buf blocked                            # clients whose requests or reports found the channel full
     uint32_t leader                        # the replica followed last, possibly this one
@@ -124,6 +125,7 @@ cdef void replica_init(ReplicaState *replica) noexcept nogil:
     db_init(&replica.dbs, replica.settings.hash_seed)
     access_init(&replica.access)
     tap_arm(&replica.tap)
+    pushes_init(replica)
     replica.open = batch_new()
 
 
@@ -143,6 +145,7 @@ cdef void replica_free(ReplicaState *replica) noexcept nogil:
     access_free(&replica.access)
     tap_free(&replica.tap)
     scripts_free(&replica.scripts)
+    pushes_free(&replica.pushes)
     batch_free(replica.open)
     db_growth_free(&replica.timed_out)
     for i in range(SLOTS):
@@ -179,6 +182,7 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     log_end_turn(&replica.log)
     replica_evict(replica)
     replica_release_reads(replica)
+    pushes_end_turn(replica)
     replica_send_streams(replica)
     if log_awaits_quiet(&replica.log) and pause_settle(replica):
         log_note_quiet(&replica.log, not replica.stopping)

@@ -121,6 +121,8 @@ cdef struct Databases:
     uint64_t handled                # bytes of stored values that applied writes have read or made (db_note_work)
     uint64_t changed[CHANGED_KEYS]  # hashes of the last keys whose long values changed in place
     bint has_new_users              # a write has replaced their table since the replica read it
+    int64_t (*publish)(void *, const char *) noexcept nogil  # sends a message; NULL: another replica does
+    void *publisher                 # its first argument
     uint64_t checks                 # self-checks requested, in a debugging build
 
 # An entry whose value a write may change in place.

@@ -1,5 +1,6 @@
 """The interface of the reference core for a driver; `_api.Replica` documents every public method."""
 
+from collections.abc import Callable
 from itertools import islice
 from typing import Any
 
@@ -13,6 +14,7 @@ from ...spec.limits import (
     SESSIONS_AT,
     STALLED_BYTES_MAX,
 )
+from ...spec.pushes import CACHING_NEXT, CACHING_NONE, MARK_CACHING, MARK_TRACKED, PUSH_BYTES_LONG
 from ..replica import connection as machine
 from ..replica.client import IN_READY, IN_TOUCHED, Client
 from ..replica.state import ReplicaState
@@ -149,6 +151,33 @@ class Replica(LogInterface, ReplicaTools):
 
     def mute_client(self, conn: int, how: int) -> None:
         self.replies.mute(self.clients.local[conn], how)
+
+    def push(self, conn: int, data: bytes) -> int:
+        client = self.clients.local[conn]
+        if len(data) > PUSH_BYTES_LONG and self.clients.bytes > self.limits.clients_bytes_max:
+            self.limits.cut(client)
+        return self.replies.push(client, data)
+
+    def mark_client(self, conn: int, marks: int) -> None:
+        client = self.clients.local[conn]
+        client.marks = marks & ~MARK_CACHING
+        if marks & MARK_CACHING or not marks & MARK_TRACKED:
+            client.caching = CACHING_NEXT if marks & MARK_CACHING else CACHING_NONE
+
+    def is_caching(self, conn: int) -> bool:
+        return self.clients.local[conn].caching == CACHING_NEXT
+
+    def set_audience(self, count: Callable[[bytes, int], tuple[int, int]] | None, is_here: bool) -> None:
+        self.pushes.count_receivers, self.pushes.has_subscribers = count, is_here
+
+    def announce_commits(self, is_on: bool) -> None:
+        self.pushes.announces = is_on
+
+    def has_notices(self) -> bool:
+        return bool(self.pushes.notices)
+
+    def drain_notices(self) -> list[_api.Notice]:
+        return self.pushes.drain()
 
     def omitted_bytes(self, conn: int) -> int:
         return self.clients.local[conn].omitted

@@ -12,6 +12,7 @@ from . import (
     feed,
     keys,
     multiop,
+    publish,
     request,
     scan,
     scripts,
@@ -22,6 +23,7 @@ from . import (
 
 _GROUPS = (
     feed, request, strings, bits, keys, databases, scan, dump, debug, multiop, sessions, users, scripts, connection,
+    publish,
 )  # fmt: skip
 
 

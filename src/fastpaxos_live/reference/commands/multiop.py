@@ -159,7 +159,7 @@ def run_multiop(call: Call) -> bytes:
 
 def _part(call: Call, part: bytes, replied: int) -> bytes:
     # Executes an operation of a MultiOp, after replies of `replied` bytes. Reads run only where a client waits.
-    if is_read(op_code(part, 0)) and not call.asked:
+    if is_read(op_code(part, 0)) and not call.asked and op_code(part, 0) not in spec.PUBLISHES:
         return b""
     if op_code(part, 0) in spec.ON_ALL_KEYS and replied > spec.HANDLED_BYTES_MAX:  # there are very long keys
         return ERR_REPLY

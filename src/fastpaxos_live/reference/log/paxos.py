@@ -489,6 +489,9 @@ class PaxosLog:
         """Return a frame of this replica."""
         return self.members.frame(type, **fields)
 
+    def is_open(self, peer: int, channel: int) -> bool:
+        return peer < len(self.peers) and self.peers[peer].links[channel].up
+
     def may_send(self, peer: int, channel: int, length: int) -> bool:
         """Return whether the channel is open and can queue a frame of `length` bytes."""
         return self.peers[peer].links[channel].may_send(length)

@@ -14,6 +14,7 @@ from ...codec.users import Check, Demand, Users, command_of, demands_in
 from ...spec import rights as spec
 from ...spec.commands import COMMANDS, Command
 from ...spec.errors import (
+    ERR_CHANNEL_DENIED,
     ERR_KEY_DENIED,
     ERR_NO_AUTH,
     ERR_NO_SESSION,
@@ -22,7 +23,7 @@ from ...spec.errors import (
     ERR_USERS_UNKNOWN,
 )
 from ...spec.limits import INSTANCE_MAX, NUMBER_BYTES, PATTERN_WORK_MAX
-from ...spec.operations import FLAG_GET, OP_LITERAL, OP_SCRIPT, OP_SESSION_OPEN, OP_SET, OP_USERS
+from ...spec.operations import FLAG_GET, OP_LITERAL, OP_PUBLISH, OP_SCRIPT, OP_SESSION_OPEN, OP_SET, OP_USERS
 from ..commands.parse import BROKEN, REQUEST, TOO_LARGE
 from ..commands.request import CALL, DEPART, EXEC, NEWER, READ, REPLY, UNWATCH, WATCH, WRITE
 from ..commands.users import stored_users
@@ -169,10 +170,10 @@ class Access:
         name = demand.command.name
         self.denials.append(Denial(
             FORWARDED if client.peer else client.id, client.grant.user, reason, name,
-            key[: spec.DENIAL_BYTES_MAX] if reason == spec.DENIED_KEY else b"", client.database, in_multi,
+            key[: spec.DENIAL_BYTES_MAX] if reason != spec.DENIED_COMMAND else b"", client.database, in_multi,
             self.clock.now))
-        if reason == spec.DENIED_KEY:
-            return ERR_KEY_DENIED
+        if reason != spec.DENIED_COMMAND:
+            return ERR_KEY_DENIED if reason == spec.DENIED_KEY else ERR_CHANNEL_DENIED
         return b"-NOPERM this user has no permissions to run the '%b' command\r\n" % name.encode()
 
 
@@ -223,5 +224,5 @@ def _demand_of_part(command: Command, part: bytes) -> Demand:
     if first & spec.KEY_VARIES:
         is_blind = op.opcode == OP_SET and not op.flags & FLAG_GET
         first = spec.KEY_READ * (not is_blind) | spec.KEY_WRITE * (not is_read(op.opcode))
-    items = op.items if command.keys[0] and part_keys(part) else []
+    items = op.items if command.guarded().keys[0] and (part_keys(part) or op.opcode == OP_PUBLISH) else []
     return Demand(command, None, [(key, rest if at else first) for at, (key, _) in enumerate(items)])

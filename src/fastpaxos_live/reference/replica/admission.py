@@ -30,6 +30,7 @@ from ...spec.limits import (
     REQUEST_KEYS_MAX,
 )
 from ...spec.operations import COST_FREE_KEYS, COST_MAX, FIELD_ALONE, IN_PLACE, NEEDS_MEMORY, OP_BITFIELD
+from ...spec.pushes import MARK_LISTENS
 from ..commands.bounds import change_bound, cost, is_cheap, reply_bound, takes_long
 from ..commands.request import CALL, DISCARD, EXEC, READ, WRITE
 from ..commands.sessions import is_settled
@@ -353,5 +354,6 @@ class ClientLimits:
             return
         self.idle_at = now + IDLE_US
         for client in self.clients.by_id():
-            if now - client.active_at > self.idle_us and machine.connection_finish(client):
+            is_idle = now - client.active_at > self.idle_us and not client.marks & MARK_LISTENS
+            if is_idle and machine.connection_finish(client):
                 self.clients.touch(client)

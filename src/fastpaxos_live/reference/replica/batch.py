@@ -115,8 +115,10 @@ class Batches:
                 self._apply_with_hooks(value, batch)
                 batch = None
             else:
+                publish, dbs.publish = dbs.publish, None
                 for at in op_places(value, VALUE_BYTES):
                     run(dbs, value, at, clock.time_ms, 2, None)
+                dbs.publish = publish
         if batch is not None:
             self._fail(batch)
         self._account()

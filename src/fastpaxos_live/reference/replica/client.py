@@ -134,6 +134,8 @@ class Client:
     active_at: int = 0  # when data last came or went
     accounted: int = 0  # its share of `Clients.bytes`
     packs: bool = False  # it may send packed transactions: it is forwarded, or the driver's own
+    marks: int = 0  # from the driver (spec/pushes.py)
+    caching: int = 0  # CACHING_NEXT and so on
     # Its user; `Access` fills these.
     login: int = LOGIN_UNNAMED
     grant: Grant | None = None  # None: it is a stranger
@@ -164,6 +166,7 @@ class Client:
     followed: int = 0  # the last requests that were forwarded only to keep their order
     # Its replies.
     output: bytearray = field(default_factory=bytearray)
+    pushes: bytearray = field(default_factory=bytearray)  # that wait for outstanding replies
     replies: int = 0  # requests answered in `output`
     unmuted: int = 0  # under CLIENT REPLY OFF or SKIP: the first bytes of `output`, which are still to be sent
     omitted: int = 0  # bytes of replies that CLIENT REPLY has discarded so far
@@ -234,7 +237,7 @@ class Client:
     # --- buffers
     def size(self) -> int:
         """Return the number of buffered bytes, which is the same in both cores."""
-        size = len(self.input) + len(self.output) + len(self.stream.outbox) + self.queue.size()
+        size = len(self.input) + len(self.output) + len(self.pushes) + len(self.stream.outbox) + self.queue.size()
         calling = self.connection == machine.CONNECTION_CALLING
         if self.parser.under_way() or self.kind != NOTHING or calling:
             size += ARGUMENT_BYTES * len(self.parser.args)
@@ -248,6 +251,7 @@ class Client:
         """Drop all requests that are not executed or sent yet; the connection has to end."""
         self.input.clear()
         self.parser.forget()
+        self.pushes.clear()
         self.stream.outbox.clear()
         self.stream.unsent = 0
         self.queue.clear()

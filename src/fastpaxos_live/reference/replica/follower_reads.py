@@ -5,8 +5,8 @@ its clients only in a turn, whose clock was sampled after all input. There a cli
 that have arrived. They are answered once that instance is applied, however long that takes.
 """
 
-from ...codec.ops import op_code
-from ...spec.operations import OP_KEYS
+from ...codec.ops import op_code, op_has
+from ...spec.operations import OP_KEYS, PUBLISHES
 from ..commands.apply import reads_expired, shows_time_left
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -53,6 +53,7 @@ class FollowerReads:
         read = client.data
         return bool(
             op_code(read, 0) == OP_KEYS
+            or op_has(read, PUBLISHES)
             or self.admission.moved(client)
             or self.admission.admit_read(client)
             or shows_time_left(self.dbs, read, 0)

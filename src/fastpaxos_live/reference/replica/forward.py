@@ -144,6 +144,8 @@ class Forwarding:
         request = b"*%d\r\n" % len(args) + b"".join(b"$%d\r\n%b\r\n" % (len(arg), arg) for arg in args)
         stream.outbox += request
         stream.unsent += 1
+        if client.marks and client.kind != WATCH:
+            self.replies.pushes.note_operation(client, client.data, is_executed=False)
         client.indexed_at = client.followed = 0
         stream.request_bytes += len(request)
         if client.kind == WATCH and client.queue.watch_stream <= RECALLED:

@@ -1,8 +1,8 @@
 """Reads at the master, and the lease check before their replies leave (PML 5.2)."""
 
-from ...codec.ops import asks_time, op_code, op_database, op_decode
+from ...codec.ops import asks_time, op_code, op_counts, op_database, op_decode, op_has
 from ...spec.limits import SHOWN_AHEAD_MS
-from ...spec.operations import DUE_TAKES_LONG, OP_KEYS
+from ...spec.operations import DUE_TAKES_LONG, MULTIOPS, OP_KEYS, PUBLISHES
 from ..commands.apply import reads_expired, shows_time_left
 from ..commands.bounds import reply_bound
 from ..commands.scan import list_step
@@ -16,6 +16,11 @@ from .clock import Clock
 from .forward import Forwarding
 from .replies import ERR_DISK_FULL, MASTER_CHANGED, Replies
 from .watch import renew
+
+
+def _publishes_after_tests(read: bytes) -> bool:
+    # The lease check can hold back a reply, but not a message. So such tests must not see stale data.
+    return op_code(read, 0) in MULTIOPS and op_counts(op_decode(read, 0).arg)[0] > 0 and op_has(read, PUBLISHES)
 
 
 class Reads:
@@ -45,12 +50,14 @@ class Reads:
             assert client.batch is not None
             if client.batch is self.batches.open:
                 return self.admission.admit_deferred_read(client, client.batch, READ_HOOK)
-            if asks_time(client.data, 0):
+            if asks_time(client.data, 0) or _publishes_after_tests(client.data):
                 return self._read_through_log(client)
             return self.admission.admit_deferred_read(client, client.batch, LATE_READ_HOOK)
         if error := self.admission.admit_read(client):
             return self.admission.refuse(client, error)
         if reads_expired(self.dbs, client.data, 0, self.clock.master_ms()) or self._is_ahead(client.data):
+            return self._read_through_log(client)
+        if _publishes_after_tests(client.data):
             return self._read_through_log(client)
         data = renew(self.dbs, self.log, self.batches, client.data, True) if is_exec(client) else client.data
         self.replies.read(client, client.command, data, self.clock.shown_ms(), hold=True)

@@ -10,6 +10,7 @@ from ..commands.apply import run
 from ..store.databases import Databases
 from . import connection as machine
 from .client import LITERAL_HOOK, Client, Clients, Scheduler
+from .pushes import Pushes
 
 HOOK_BYTES = 32  # size of a hook, without its reply
 
@@ -27,8 +28,8 @@ ERR_UNKNOWN = tuple(b"-UNKNOWN %b, it is not known whether this was done\r\n" % 
 class Replies:
     """The replies of one replica to its clients, forwarded ones included."""
 
-    def __init__(self, dbs: Databases, clients: Clients, scheduler: Scheduler) -> None:
-        self.dbs = dbs
+    def __init__(self, dbs: Databases, clients: Clients, scheduler: Scheduler, pushes: Pushes) -> None:
+        self.dbs, self.pushes = dbs, pushes
         self.clients = clients
         self.scheduler = scheduler
         self.held: list[Client] = []  # their replies wait for the lease check
@@ -59,7 +60,11 @@ class Replies:
             return False
         client.replies += 1
         before = len(client.output)
+        if client.marks:
+            self.pushes.take_changes()
         run(self.dbs, data, at, time_ms, client.resp, client.output)
+        if client.marks:
+            self.pushes.note_operation(client, data[at : at + op_size(data, at)], is_executed=True)
         reply = bytes(client.output[before:])
         client.note_exec_reply(reply)
         client.counts.result(reply, command, parts, self.dbs.shared)
@@ -95,6 +100,9 @@ class Replies:
         what = machine.connection_settled(client)
         if what & machine.DO_OMIT:
             self.omit(client)
+        if what & machine.DO_FLUSH:
+            self._write_push(client, client.pushes)
+            client.pushes.clear()
         if what & machine.DO_LAST:
             if client.last_reply:
                 client.write_last(client.last_reply)
@@ -106,6 +114,24 @@ class Replies:
         """Offer the replies that were just written to the driver, and `resume` the client."""
         self.clients.touch(client)
         self.resume(client)
+
+    # --- pushes
+    def push(self, client: Client, data: bytes) -> int:
+        """See `_api.ReplicaDriver.push`."""
+        what = machine.connection_push(client) if data else 0
+        if what & machine.DO_DEFER:
+            client.pushes += data
+        elif what:
+            self._write_push(client, data)
+        self.clients.account(client)
+        return len(client.output) + len(client.pushes)
+
+    def _write_push(self, client: Client, data: bytes | bytearray) -> None:
+        if client.hearing != machine.HEARING_ALL:
+            self.omit(client)
+            client.unmuted += len(data)
+        client.output += data
+        self.clients.touch(client)
 
     # --- replies that leave the buffer
     def on_drained(self, client: Client) -> None:

@@ -142,6 +142,8 @@ class Requests:
                 machine.connection_garbage(client)
                 self._end_input(client, b"")
                 return False
+            if client.marks:
+                self.replies.pushes.divert(client)
             is_plain = client.kind < ALIEN and client.transaction == machine.TRANSACTION_OUTSIDE
             if client.is_guarded and not self.access.admit(client):
                 rejected = True
@@ -149,6 +151,8 @@ class Requests:
                 if client.kind == WRITE:  # its operation may be much longer than the request
                     self.scheduler.charge(len(client.data))
                 rejected = not self.transactions.take(client)
+            if client.marks:
+                self.replies.pushes.follow_caching(client)
         if client.kind in (READ, WRITE):
             client.kind = self._kind_of(client.data)
         if not client.peer:
@@ -222,6 +226,8 @@ class Requests:
         client.kind, client.is_script = plain, is_script
         done = self._execute(client)
         client.kind, client.is_script = NEWER, False
+        if done and is_script and client.marks and self.log.serving():  # it has run, and its writes are still to come
+            self.replies.pushes.note_operation(client, client.data, is_executed=False)
         return done
 
     def _exec_with_select(self, client: Client) -> bool:

@@ -7,7 +7,7 @@ Each part gets the parts that it uses, which are made before it. A SET takes thi
 from collections import deque
 
 from ...codec.frames import Frame, value_header, value_level
-from ...spec.formats import COMPARE, STREAM_WATCHES
+from ...spec.formats import COMPARE, PUBLISHED, STREAM_WATCHES
 from ...spec.levels import LEVEL_MAX
 from ...spec.limits import FEED_BYTES, WORK_MAX
 from ..commands.apply import operations_level, value_is_sound
@@ -24,6 +24,7 @@ from .follower_reads import FollowerReads
 from .forward import Forwarding
 from .pause import Pause
 from .postpone import Postponing
+from .pushes import Pushes
 from .reads import Reads
 from .replies import MASTER_CHANGED, Replies
 from .requests import Requests
@@ -48,7 +49,8 @@ class ReplicaState:
         self.comparing = Comparing(config, clock, log, dbs)
         self.clients = clients = Clients(config, counts)
         self.scheduler = scheduler = Scheduler(config.get("work_max", WORK_MAX))
-        self.replies = replies = Replies(dbs, clients, scheduler)
+        self.pushes = Pushes(log, dbs, clients, scheduler)
+        self.replies = replies = Replies(dbs, clients, scheduler, self.pushes)
         self.batches = batches = Batches(config, clock, log, dbs, counts, replies)
         self.forwarding = forwarding = Forwarding(clock, log, clients, scheduler, replies)
         self.admission = admission = Admission(config, clock, log, dbs, scheduler, replies, batches, forwarding)
@@ -109,6 +111,7 @@ class ReplicaState:
         self.limits.evict()
         if self.replies.held:
             self.reads.release()
+        self.pushes.end_turn()
         self.forwarding.send()
         if self.log.awaits_quiet() and self.pause.settle():
             self.log.note_quiet(not self.requests.is_stopping)
@@ -176,6 +179,7 @@ class ReplicaState:
             self.comparing.on_applied(instance)
             if self.dbs.has_new_users:
                 self.access.load()
+                self.pushes.note_users()
 
     def is_sound(self, value: bytes) -> bool:
         most = self.log.level_supported()
@@ -184,6 +188,8 @@ class ReplicaState:
     def on_frame(self, peer: int, frame: Frame) -> bool:
         if frame.type == STREAM_WATCHES:
             return self.pause.on_frame(peer, frame)
+        if frame.type == PUBLISHED:
+            return self.pushes.on_frame(frame)
         if frame.type != COMPARE:
             return self.forwarding.on_frame(peer, frame)
         self.comparing.on_frame(peer, frame)

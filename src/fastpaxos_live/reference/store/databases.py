@@ -5,6 +5,7 @@ nothing.
 """
 
 from collections import deque
+from collections.abc import Callable
 
 from xxhash import xxh64_intdigest
 
@@ -45,6 +46,7 @@ class Databases:
         self.changed: deque[int] = deque(maxlen=CHANGED_KEYS)  # hashes of keys whose long values changed in place
         self.applies = False  # the present operation is a write, or a part of one
         self.has_new_users = False  # a write has replaced their table since the replica read it
+        self.publish: Callable[[bytes, bytes, int], int] | None = None  # sends a message; None: another replica does
         self._seed = seed
         self._stores: dict[int, Store] = {}
 

@@ -7,6 +7,7 @@ from contextlib import suppress
 from ...codec.users import demand_of
 from ...spec import rights as spec
 from ...spec.commands import Command
+from ...spec.errors import ERR_CHANNEL_DENIED
 from ..access.gate import Refusal, denial_of
 from ..access.users import DEFAULT
 from .arguments import text
@@ -16,6 +17,8 @@ from .reply import CommandError, NotQueued, encode_text
 NO_AUTH = "NOAUTH Authentication required."
 WRONG_PASSWORD = "WRONGPASS invalid username-password pair or user is disabled."
 KEY_DENIED = "NOPERM this user has no permissions to access one of the keys used as arguments"
+REASONS = {  # in ACL LOG
+    spec.DENIED_COMMAND: "command", spec.DENIED_KEY: "key", spec.DENIED_COST: "key", spec.DENIED_CHANNEL: "channel"}
 
 
 def is_stranger(context: Context, client: Client) -> bool:
@@ -35,8 +38,8 @@ def refusal(context: Context, client: Client, command: Command, args: Args) -> s
     if reason == spec.DENIED_COMMAND:
         _note(context, client, "command", name.encode(), encode_text(client.user))
         return f"NOPERM this user has no permissions to run the '{name}' command"
-    _note(context, client, "key", key, encode_text(client.user))
-    return KEY_DENIED
+    _note(context, client, REASONS[reason], key, encode_text(client.user))
+    return text(ERR_CHANNEL_DENIED[1:-2]) if reason == spec.DENIED_CHANNEL else KEY_DENIED
 
 
 def authenticate(context: Context, client: Client, name: bytes, password: bytes, command: bytes) -> None:
@@ -69,10 +72,10 @@ def collect_denials(context: Context) -> None:
     """Move the core's refusals to ACL LOG. Call this before a connection is forgotten: they name it."""
     now = time.monotonic()
     for denial in context.replica.drain_denials():
-        client, is_key = context.clients.get(denial.conn), denial.reason == spec.DENIED_KEY
+        client, is_key = context.clients.get(denial.conn), denial.reason != spec.DENIED_COMMAND
         line = "" if client is None else client.line(now, (denial.command, 0, denial.database, -1)).rstrip()
         _add(context, Refusal(
-            "key" if is_key else "command", "multi" if denial.in_multi else "toplevel",
+            REASONS[denial.reason], "multi" if denial.in_multi else "toplevel",
             denial.key if is_key else denial.command.encode(), context.gate.name_of(denial.user), line,
             now - denial.age_us / 1e6))
 

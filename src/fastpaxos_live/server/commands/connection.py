@@ -1,7 +1,8 @@
 """HELLO, AUTH, CLIENT and other commands about the connection itself."""
 
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from functools import partial
 
 from ..access.users import DEFAULT
 from .access import WRONG_PASSWORD as WRONG_PASSWORD
@@ -9,6 +10,7 @@ from .access import authenticate, is_stranger, log_in, with_users_for
 from .arguments import SYNTAX, c_text, option, parse_integer, parse_name, text
 from .context import Args, Client, Context
 from .info import VERSION_OF_REDIS
+from .pubsub import described, is_subscriber
 from .reply import OK, CommandError, NotQueued, Simple, Verbatim
 
 NO_PASSWORD = (
@@ -89,6 +91,7 @@ def quit(context: Context, client: Client, args: Args) -> object:
 
 def reset(context: Context, client: Client, args: Args) -> object:
     client.resp, client.redirect, client.readonly, client.name = 2, False, False, ""
+    context.hub.reset(client.conn)
     log_in(context, client)
     context.update_core(client)
     context.replica.select_client(client.conn, 0)
@@ -130,7 +133,7 @@ def client_info(context: Context, client: Client, args: Args) -> object:
 
 
 def client_list(context: Context, client: Client, args: Args) -> object:
-    chosen = select_clients(context.numbered, args[2:])
+    chosen = select_clients(context.numbered, args[2:], partial(is_subscriber, context))
     if len(chosen) > CLIENTS_LISTED_MAX:
         raise CommandError(f"ERR more than {CLIENTS_LISTED_MAX} clients can't be listed at once, ask by ID")
     return Verbatim(_lines(context, chosen))
@@ -174,7 +177,7 @@ def _lines(context: Context, clients: Iterable[Client]) -> str:
     lines, now, seen = [], time.monotonic(), context.replica.client_seen
     for client in clients:
         try:
-            lines.append(client.line(now, seen(client.conn)))
+            lines.append(described(context, client, client.line(now, seen(client.conn))))
         except KeyError:  # it is gone, but `on_close` has not run yet
             continue
     return "".join(lines)
@@ -204,13 +207,16 @@ def readwrite(context: Context, client: Client, args: Args) -> object:
     return OK
 
 
-def select_clients(clients: dict[int, Client], options: Args) -> list[Client]:
+def select_clients(
+    clients: dict[int, Client], options: Args, subscribes: Callable[[Client], bool] = lambda client: False
+) -> list[Client]:
     """Apply the options of CLIENT LIST: TYPE normal|master|replica|pubsub, ID id... Raises CommandError."""
     if not options:
         return list(clients.values())
     match option(options[0]):
         case b"TYPE" if len(options) == 2:
-            return list(clients.values()) if is_normal(options[1]) else []
+            wanted = _subscribing(options[1])
+            return [client for client in clients.values() if subscribes(client) in wanted]
         case b"ID" if len(options) > 1:
             ids = [parse_integer(argument) for argument in options[1:]]
             if None in ids:
@@ -220,16 +226,22 @@ def select_clients(clients: dict[int, Client], options: Args) -> list[Client]:
 
 
 def is_normal(kind: bytes) -> bool:
-    """Return whether that type of clients is the one that all clients have here. Raises CommandError."""
+    """Return whether that type of clients is that of clients without subscriptions. Raises CommandError."""
     if option(kind) not in (b"NORMAL", b"MASTER", b"REPLICA", b"SLAVE", b"PUBSUB"):
         raise CommandError(f"ERR Unknown client type '{c_text(kind)}'")
     return option(kind) == b"NORMAL"
 
 
+def _subscribing(kind: bytes) -> tuple[bool, ...]:
+    # Returns whether the clients of a type have subscriptions. No client is a master or a replica.
+    return (False,) if is_normal(kind) else (True,) if option(kind) == b"PUBSUB" else ()
+
+
 def clients_to_kill(context: Context, client: Client, options: Args) -> list[Client]:
     """Return the clients that fit all options of CLIENT KILL. Raises CommandError."""
     fields: dict[str, object] = {}
-    normal = skip_me = True
+    wanted: tuple[bool, ...] = (False, True)
+    skip_me = True
     for at in range(0, len(options), 2):
         if at + 1 == len(options):
             raise CommandError(SYNTAX)
@@ -240,7 +252,7 @@ def clients_to_kill(context: Context, client: Client, options: Args) -> list[Cli
                 if fields["id"] is None or value.startswith((b"-", b"0")):
                     raise CommandError("ERR client-id should be greater than 0")
             case b"TYPE":
-                normal = is_normal(value)
+                wanted = _subscribing(value)
             case b"USER":
                 if context.gate.user(value) is None:
                     raise CommandError(f"ERR No such user '{c_text(value)}'")
@@ -256,7 +268,7 @@ def clients_to_kill(context: Context, client: Client, options: Args) -> list[Cli
     return [
         one
         for one in context.numbered.values()
-        if normal
+        if is_subscriber(context, one) in wanted
         and not (skip_me and one is client)
         and all(getattr(one, name) == value for name, value in fields.items())
     ]

@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from secrets import token_hex
+from secrets import randbits, token_hex
 from typing import Protocol
 
 import structlog
@@ -14,6 +14,8 @@ from ..._api import Counts as CoreCounts
 from ..._api import ReplicaDriver
 from ...host.context import Context as HostContext
 from ...host.handover import Failover
+from ...host.pushes.driver import Driver
+from ...host.pushes.hub import Hub
 from ...host.roster import Roster
 from ...host.saving import Saving
 from ...spec.rights import LOGIN_ANONYMOUS
@@ -165,7 +167,8 @@ class Context:
         self.roster: Roster | None = None  # the process sets it
         self.certificates: Certificates | None = None  # with TLS
         self.me = cell.replica(name)
-        self.settings = Settings(cell, self.me, replica)
+        self.hub = Hub(Driver(replica, self.me.id, touch, later, time.monotonic, lambda: randbits(64), log))
+        self.settings = Settings(cell, self.me, replica, self.hub)
         assert cell.password_file is None or cell.password, "a replica must have read its password"
         self.gate = Gate(replica, cell.password)
         self.user_changes: UserChanges  # whoever has the edge sets it
@@ -186,6 +189,7 @@ class Context:
 
     def update_core(self, client: Client) -> None:
         self.replica.set_client(client.conn, client.resp, client.redirect, client.readonly)
+        self.hub.set_protocol(client.conn, client.resp)
 
     def is_in_transaction(self, client: Client) -> bool:
         """Return whether the client is between MULTI and EXEC."""
@@ -204,6 +208,7 @@ class Context:
     def cut(self, client: Client) -> None:
         """Close the connection of another client at once."""
         del self.numbered[client.id]
+        self.hub.forget(client.conn)
         with suppress(KeyError):  # it is gone, but `on_close` has not run yet
             self.replica.cut_client(client.conn)
 

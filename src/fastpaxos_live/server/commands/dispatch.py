@@ -25,8 +25,10 @@ from . import (
     introspection,
     joining,
     members,
+    pubsub,
     scripting,
     server,
+    tracking,
     upgrade,
     users,
 )
@@ -46,7 +48,7 @@ HANDLERS: dict[str, Handler] = {
     name: one
     for group in (
         connection, introspection, server, debug, scripting, cluster, upgrade, failover, members, joining, users,
-        feed)
+        feed, pubsub, tracking)
     for name, one in vars(group).items()
     if isinstance(one, FunctionType) and one.__module__ == group.__name__
 }
@@ -87,6 +89,7 @@ class Commands:
         self, replica: ReplicaDriver, cell: CellConfig, name: str, touch: Callable[[], None], later: Later
     ) -> None:
         self.context = Context(replica, cell, name, touch, later)
+        self.context.hub.on_users = lambda: pubsub.close_revoked(self.context)
         self._hints = Hints()
         statm()
         self._local = str(self.context.me.client)
@@ -110,6 +113,7 @@ class Commands:
     def on_close(self, conn: int) -> None:
         """Forget a connection that is gone."""
         collect_denials(self.context)
+        self.context.hub.forget(conn)
         if (client := self.context.clients.pop(conn, None)) is not None:
             self.context.numbered.pop(client.id, None)
             if client.sleep is not None:
@@ -129,7 +133,9 @@ class Commands:
                 self._hints.tell(client.address, text(args[0]), hint)
             command = find(args)
             client.last, client.container = command.name, command.name.partition("|")[0]
-            if denied := refusal(self.context, client, command, args):
+            if denied := refusal(self.context, client, command, args) or pubsub.context_error(
+                self.context, client, command
+            ):
                 raise NoCommand(denied, command.name)
             counters.calls[command.name] += 1
             value = handler(command)(self.context, client, args)

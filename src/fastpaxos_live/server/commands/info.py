@@ -19,6 +19,7 @@ from typing import NamedTuple
 from ... import __version__
 from ..._api import Checks, Levels, Memory, Status
 from ..._api import Counts as CoreCounts
+from ...host.pushes.hub import NO_PUSHES, PushCounts
 from ...host.saving import Saving
 from ...host.tolerance import Assessment
 from ...spec.commands import COMMANDS
@@ -95,6 +96,7 @@ class View:
     failover: tuple[str, str] = ("no-failover", "")  # its state, and why the last one failed
     assess: Callable[[], Assessment] | None = None  # that of the host
     certificate_days: int | None = None
+    pushes: PushCounts = NO_PUSHES
 
     @cached_property
     def assessment(self) -> Assessment:
@@ -125,7 +127,7 @@ def view_of(context: Context) -> View:
         status, counts, replica.drops(), context.cell, context.me, context.counters, context.saving,
         replica.checks(), replica.memory(), context.readiness.why_not(status), replica.levels(),
         failover=(context.failover.state(), context.failover.error), assess=context.readiness.assess,
-        certificate_days=context.certificates.days_left if context.certificates else None,
+        certificate_days=context.certificates.days_left if context.certificates else None, pushes=context.hub.counts(),
     )  # fmt: skip
 
 
@@ -331,7 +333,9 @@ clients_section = Section(
     Field("connected_clients", lambda v: v.status["clients"], "Clients connected here, even if they are forwarded.",
           metric="redis_connected_clients"),
     Field("maxclients", lambda v: v.cell.limits.clients_max, "`[limits] clients_max`.", metric="redis_max_clients"),
-    *_constants(blocked_clients=0, tracking_clients=0, clients_in_timeout_table=0),
+    *_constants(blocked_clients=0, clients_in_timeout_table=0),
+    Field("tracking_clients", lambda v: v.pushes.tracked, AS_IN_REDIS, metric="redis_tracking_clients"),
+    Field("pubsub_clients", lambda v: v.pushes.subscribers, AS_IN_REDIS, metric="redis_pubsub_clients"),
 )  # fmt: skip
 memory_section = Section(
     "Memory",
@@ -423,7 +427,18 @@ stats_section = Section(
           metric="redis_keyspace_hits_total"),
     Field("keyspace_misses", lambda v: v.counts["misses"], "As in Redis; forwarded requests count at the master.",
           metric="redis_keyspace_misses_total"),
-    *_constants(pubsub_channels=0, pubsub_patterns=0, latest_fork_usec=0, migrate_cached_sockets=0,
+    Field("pubsub_channels", lambda v: v.pushes.channels, "With subscribers at this replica.",
+          metric="redis_pubsub_channels"),
+    Field("pubsub_patterns", lambda v: v.pushes.patterns, "With subscribers at this replica.",
+          metric="redis_pubsub_patterns"),
+    Field("pubsubshard_channels", lambda v: v.pushes.shard_channels, "With subscribers at this replica."),
+    Field("tracking_total_keys", lambda v: v.pushes.keys, AS_IN_REDIS),
+    Field("tracking_total_items", lambda v: v.pushes.readers, AS_IN_REDIS),
+    Field("tracking_total_prefixes", lambda v: v.pushes.prefixes, AS_IN_REDIS),
+    Field("client_output_buffer_limit_disconnections", lambda v: v.pushes.closed,
+          "Connections that were closed since they did not read their pushes.",
+          metric="redis_client_output_buffer_limit_disconnections_total"),
+    *_constants(latest_fork_usec=0, migrate_cached_sockets=0,
                 slave_expires_tracked_keys=0, active_defrag_hits=0, active_defrag_misses=0, active_defrag_key_hits=0,
                 active_defrag_key_misses=0, unexpected_error_replies=0),
     Field("total_error_replies", lambda v: sum(v.counts["errors"].values()),

@@ -73,7 +73,7 @@ def keys_and_uses(request: Args) -> list[tuple[bytes, str]]:
         command = lookup(b"%b|%b" % (command.name.encode(), request[1]))
     if command is None:
         raise CommandError("ERR Invalid command specified")
-    if not command.key_flags:
+    if command.key_flags in ("", "not_key"):
         raise CommandError("ERR The command has no key arguments")
     if not command.fits(len(request)):
         raise CommandError("ERR Invalid number of arguments specified for command")

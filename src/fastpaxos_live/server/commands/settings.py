@@ -5,6 +5,10 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from ..._api import ReplicaDriver
+from ...host.pushes.hub import Hub
+from ...host.pushes.keyspace import normalized
+from ...host.pushes.outlets import SUBSCRIBER_LIMIT, BufferLimit
+from ...host.pushes.tracking import KEYS_MAX
 from ...spec.limits import DATABASES_MAX, INSTANCE_MAX
 from ..config import CellConfig, ReplicaConfig
 from .arguments import parse_integer
@@ -13,6 +17,8 @@ from .reply import CommandError, encode_text
 FSYNC = {"always": "always", "interval": "everysec", "never": "no"}  # the nearest policies of Redis, safest first
 INTEGER_MAX, INT_MAX = (1 << 63) - 1, (1 << 31) - 1
 UNITS = {"": 1, "b": 1, "k": 1000, "kb": 1 << 10, "m": 1000**2, "mb": 1 << 20, "g": 1000**3, "gb": 1 << 30}
+BUFFERS = "client-output-buffer-limit"
+BUFFER_LIMITS = "normal 0 0 0 slave 268435456 67108864 60 pubsub {} {} {}".format(*SUBSCRIBER_LIMIT)  # only pubsub acts
 IS_IMMUTABLE = "can't set immutable config"
 
 
@@ -91,7 +97,26 @@ def _fsync(policy: str) -> Setting:
     return Setting(policy, read)
 
 
+def _buffer_limits(value: str, old: str) -> str:
+    # Groups of a class, two sizes and seconds. Classes that are not named keep their old values.
+    words, before = value.split(" "), old.split(" ")
+    limits = {before[at]: before[at + 1 : at + 4] for at in range(0, len(before), 4)}
+    if len(words) % 4:
+        raise ValueError("Wrong number of arguments in buffer limit configuration.")
+    for at in range(0, len(words), 4):
+        kind = words[at].lower().replace("replica", "slave")
+        if kind not in limits:
+            raise ValueError("Invalid client class specified in buffer limit configuration.")
+        try:
+            limits[kind] = [*map(_memory(0).read, words[at + 1 : at + 3]), _integer(0).read(words[at + 3] or "0")]
+        except ValueError:
+            raise ValueError("Error in hard, soft or soft_seconds setting in buffer limit configuration.") from None
+    return " ".join(word for kind, numbers in limits.items() for word in (kind, *numbers))
+
+
 EFFECTIVE = {
+    "notify-keyspace-events": Setting("", normalized),
+    "tracking-table-max-keys": _integer(KEYS_MAX),
     "timeout": _integer(0, 0, INT_MAX),
     "maxmemory": _memory(0, INSTANCE_MAX),  # initially the limit that the replica has
 }
@@ -130,7 +155,6 @@ WITHOUT_EFFECT = {
     "maxmemory-samples": _integer(5, 1, INT_MAX),
     "slowlog-log-slower-than": _integer(10000, -1),
     "slowlog-max-len": _integer(128),
-    "tracking-table-max-keys": _integer(1000000),
     "repl-backlog-size": _memory(1 << 20, least=1),
     "repl-backlog-ttl": _integer(3600),
     "repl-disable-tcp-nodelay": _flag("no"),
@@ -172,24 +196,27 @@ IMMUTABLE = frozenset(  # settings that Redis itself can't change while it runs,
 class Settings:
     """The settings that CONFIG GET shows."""
 
-    def __init__(self, cell: CellConfig, me: ReplicaConfig, replica: ReplicaDriver) -> None:
-        self._replica = replica
+    def __init__(self, cell: CellConfig, me: ReplicaConfig, replica: ReplicaDriver, hub: Hub | None = None) -> None:
+        self._replica, self._hub = replica, hub
         policy = FSYNC[cell.fsync.kind]
         self._mutable = {**EFFECTIVE, **WITHOUT_EFFECT, "appendfsync": _fsync(policy)}
-        self.values = {
+        self._mutable[BUFFERS] = Setting(BUFFER_LIMITS, lambda value: _buffer_limits(value, self.values[BUFFERS]))
+        self.values: dict[str, str] = {
             "bind": me.client.host,
             "cluster-enabled": "yes",
             "databases": str(DATABASES_MAX),
             "dir": str(me.data),
             "maxclients": str(cell.limits.clients_max),
             "maxmemory-policy": "noeviction",
-            "notify-keyspace-events": "",
             "port": str(me.client.port),
             "proto-max-bulk-len": str(cell.limits.value_bytes_max),
             "requirepass": "",
         }
         self._change({name: setting.initial for name, setting in self._mutable.items()})
         self._change({"maxmemory": str(replica.memory()["limit"])})
+        self._change({"notify-keyspace-events": normalized(cell.keyspace_events)})
+        if hub is not None:
+            hub.keyspace.choose(cell.keyspace_events)
 
     def _change(self, values: dict[str, str]) -> None:
         self.values |= values
@@ -223,6 +250,11 @@ class Settings:
             self._replica.limit_idle(int(changed["timeout"]) * 1_000_000)
         if "maxmemory" in changed:
             self._replica.limit_memory(int(changed["maxmemory"]))
+        if self._hub is not None:
+            self._hub.outlets.limit = BufferLimit(*map(int, self.values[BUFFERS].split()[-3:]))
+            for letters in (value for name, value in pairs if name.lower() == "notify-keyspace-events"):
+                self._hub.choose_events(letters)
+            self._hub.limit_tracking(int(self.values["tracking-table-max-keys"]))
 
 
 def _refused(name: str, why: str) -> CommandError:

@@ -186,7 +186,8 @@ def acl_dryrun(context: Context, client: Client, args: Args) -> object:
         if "no_auth" in command.flags or (denial := denial_of(user.grant(), demands_in(request))) is None:
             return OK
         reason, name, key = denial
-        what = f"run the '{name}' command" if reason == spec.DENIED_COMMAND else f"access the '{text(key)}' key"
+        thing = "channel" if reason == spec.DENIED_CHANNEL else "key"
+        what = f"run the '{name}' command" if reason == spec.DENIED_COMMAND else f"access the '{text(key)}' {thing}"
         return f"This user has no permissions to {what}"
 
     return context.current(client, made)

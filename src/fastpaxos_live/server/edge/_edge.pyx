@@ -471,6 +471,12 @@ cdef class Edge:
         except Exception as error:
             self._report(error)
 
+    cdef void _notify(self) noexcept:
+        try:
+            self.hooks.on_notices()
+        except Exception as error:
+            self._report(error)
+
     cdef void _complain(self) noexcept:
         try:
             for conn, what in self.replica.drain_complaints():
@@ -563,12 +569,15 @@ cdef int edge_round(Edge self, int count, bint *again) noexcept nogil:
     profile_stage(p, STAGE_SEND_PEERS)
     edge_send_peers(self)
     profile_stage(p, STAGE_SEND_CLIENTS)
+    if replica_has_notices(self.state):
+        with gil:
+            self._notify()
     edge_send_clients(self)
     edge_count_batches(self)
     wakeup = replica_wakeup(self.state)
     again[0] = (
         more or self.queues[TO_READ].length > 0 or self.queues[TO_SEND].length > 0 or wakeup <= now
-        or replica_has_calls(self.state)
+        or replica_has_calls(self.state) or replica_has_notices(self.state)
     )
     if wakeup > now and wakeup < self.armed_us:
         edge_arm(self.timer, wakeup)

@@ -52,6 +52,7 @@ class Hooks(NamedTuple):
     store_lease_duration: Callable[[int], None]  # make it durable; runs in a thread, one call at a time
     read_at: Callable[[float, int, int], float]  # see `CatchUpThrottle`; the times are those of `time.monotonic`
     store_level: Callable[[int], None] = _no_directory  # like `store_lease_duration`
+    on_notices: Callable[[], None] = lambda: None  # see `_api.ReplicaDriver.drain_notices`
 
 
 class Edge(Protocol):

@@ -207,12 +207,14 @@ class Edge:
         self.disk.start_write()
         for link in self._links.values():
             link.drain()
+        if self.replica.has_notices():
+            self.hooks.on_notices()
         for conn in self.replica.drain_clients():
             if (client := self._connections.get(conn)) is not None:
                 client.drain()
         self.disk.start_reads()
         self.meta_writer.poll()
-        if self._answer_calls():
+        if self._answer_calls() or self.replica.has_notices():
             self.touch()
         self._arm()
 

@@ -1,0 +1,196 @@
+# Pushes, and the notices from which the driver makes them (docs/internals/pushes.md).
+#
+# Messages, changes and the operations of tracked connections reach the driver in one queue, in the order in which they
+# happened here. Messages go from the master to all peers, outside of the log.
+
+cdef struct Notice:     # see _api.Notice; its key and its data follow
+    uint32_t kind       # NOTICE_MESSAGE and so on
+    uint32_t conn       # or NOBODY_ID
+    uint32_t detail     # flags, an event, or CACHING_THIS and so on
+    uint32_t database   # of a change
+    uint32_t key_size   # bytes
+    uint32_t data_size  # bytes
+
+cdef struct Pushes:
+    void *count_receivers   # the driver's Python function, which the Replica keeps alive; NULL: none
+    bint has_subscribers    # at this replica
+    Buf notices             # of Notice
+    Buf outbox              # messages for the peers, as operations ...
+    uint64_t outbox_epoch   # ... of this epoch
+    uint64_t serial         # of the last frame that was sent
+    uint64_t newest_epoch   # of the newest messages that were taken here, ...
+    uint64_t newest_serial  # ... and the serial of their frame
+    bint announces          # followers learn of each commit at once
+    uint64_t announced      # the last instance for which they did
+
+
+cdef void pushes_init(ReplicaState *replica) noexcept nogil:
+    expect(sizeof(Notice) == NOTICE_BYTES, b"both cores must count the same for a notice")
+    replica.dbs.publish, replica.dbs.publisher = pushes_publish, replica
+
+
+cdef void pushes_free(Pushes *pushes) noexcept nogil:
+    buf_free(&pushes.notices)
+    buf_free(&pushes.outbox)
+
+
+cdef inline void pushes_end_turn(ReplicaState *replica) noexcept nogil:
+    # Messages go before the replies to their publishers, on the same channel.
+    cdef Log *log = &replica.log
+    pushes_take_changes(replica, NOBODY_ID)
+    pushes_send(replica)
+    if replica.pushes.announces and log_serving(log):
+        if replica.pushes.announced < log_applied(log) and log_applied(log) == log_proposed(log):
+            replica.pushes.announced = log_applied(log)
+            log_tick(log, True)
+
+
+# Notices.
+cdef void pushes_take_changes(ReplicaState *replica, uint32_t conn) noexcept nogil:
+    # Queue the changes since the last call, as those of that connection.
+    cdef const Change *change = feed_next_unheard(&replica.dbs.shared.feed)
+    cdef Notice notice
+    while change != NULL:
+        notice = Notice(NOTICE_CHANGE, conn, change.event, change.database, change.key_size, 0)
+        pushes_add(&replica.pushes, &notice, change_key(change), NULL)
+        change = feed_next_unheard(&replica.dbs.shared.feed)
+
+
+cdef void pushes_add(Pushes *pushes, const Notice *notice, const char *key, const char *data) noexcept nogil:
+    cdef size_t size = sizeof(Notice) + notice.key_size + notice.data_size
+    cdef Notice lost = Notice(NOTICE_CHANGE, NOBODY_ID, EVENT_LOST, 0, 0, 0)
+    if buf_size(&pushes.notices) + size > NOTICES_BYTES_MAX and buf_size(&pushes.notices):
+        buf_trim(&pushes.notices, IDLE_BYTES)
+        buf_add(&pushes.notices, &lost, sizeof(Notice))
+    buf_add(&pushes.notices, notice, sizeof(Notice))
+    if notice.key_size:
+        buf_add(&pushes.notices, key, notice.key_size)
+    if notice.data_size:
+        buf_add(&pushes.notices, data, notice.data_size)
+
+
+cdef void pushes_note_users(Pushes *pushes) noexcept nogil:
+    cdef Notice notice = Notice(NOTICE_USERS, NOBODY_ID, 0, 0, 0, 0)
+    if pushes.has_subscribers:
+        pushes_add(pushes, &notice, NULL, NULL)
+
+
+# Marked connections.
+cdef void pushes_divert(Client *c) noexcept nogil:
+    # Make a call of the request that a subscriber with RESP2 has just sent.
+    cdef RespRequest q
+    if not c.marks & MARK_SUBSCRIBED or c.transaction != TRANSACTION_OUTSIDE:
+        return
+    if c.kind != RESP_CALL and c.command and not client_is_malformed(c):
+        q.parser, q.data, q.argc = &c.parser, c.input.data + c.input.start, c.parser.argc
+        if resp_may_call(&q):
+            client_answer(c, RESP_CALL, b"")
+        else:
+            client_answer(c, RESP_REPLY, REPLY_ERR_CALL)
+
+
+cdef void pushes_follow_caching(Client *c) noexcept nogil:
+    # Relate the request that was just taken to CLIENT CACHING. A transaction counts as one.
+    cdef bint is_operation
+    if c.transaction != TRANSACTION_OUTSIDE:
+        return
+    if c.caching == CACHING_NEXT:
+        if not c.command or not resp_is(&resp_commands[c.command - 1].name, b"CLIENT"):
+            is_operation = c.kind <= RESP_WRITE or c.kind == RESP_DEPART or c.kind == RESP_NEWER
+            c.caching = CACHING_THIS if is_operation else CACHING_NONE
+    elif c.caching:
+        c.caching = CACHING_NONE if connection_quiet(c) else CACHING_PERHAPS
+
+
+cdef void pushes_note_operation(ReplicaState *replica, Client *c, const char *op, bint is_executed) noexcept nogil:
+    # Note an operation of a marked connection. Before one is executed, call pushes_take_changes.
+    cdef Notice notice = Notice(NOTICE_OPERATION, c.id, c.caching, 0, 0, <uint32_t>db_op_size(op))
+    if c.marks & MARK_TRACKED:
+        pushes_take_changes(replica, c.id if is_executed else <uint32_t>NOBODY_ID)
+        pushes_add(&replica.pushes, &notice, NULL, op)
+        c.caching = CACHING_NONE
+
+
+cdef void pushes_run_marked(
+    ReplicaState *replica, Client *c, const char *op, uint64_t time_ms, Buf *output
+) noexcept nogil:
+    # Execute an operation of a marked connection that takes replies.
+    pushes_take_changes(replica, NOBODY_ID)
+    db_run(&replica.dbs, op, time_ms, c.resp, output)
+    pushes_note_operation(replica, c, op, True)
+
+
+# Messages.
+cdef int64_t pushes_count(ReplicaState *replica, const char *op) noexcept nogil:
+    # Return how many subscriptions in the cell the message of this operation has.
+    cdef int64_t receivers = 0
+    cdef uint64_t work = 0
+    cdef Item item
+    if replica.pushes.count_receivers != NULL:
+        db_item(op + OP_BYTES, &item)
+        with gil:
+            receivers, work = (<object>replica.pushes.count_receivers)(item.key[:item.key_size], db_op_flags(op))
+        replica_charge(replica, work)
+    return receivers
+
+
+cdef int64_t pushes_publish(void *self, const char *op) noexcept nogil:
+    # Send a message to all replicas, and return pushes_count.
+    cdef ReplicaState *replica = <ReplicaState *>self
+    cdef Pushes *pushes = &replica.pushes
+    cdef uint64_t epoch = replica.dbs.shared.epoch
+    cdef Item item
+    if epoch != pushes.outbox_epoch or buf_size(&pushes.outbox) >= MESSAGES_BYTES:
+        pushes_send(replica)
+    pushes.outbox_epoch = epoch
+    db_item(op + OP_BYTES, &item)
+    db_op_add(&pushes.outbox, OP_PUBLISH, db_op_flags(op), 0, item.key, item.key_size, item.value, item.value_size)
+    if epoch >= pushes.newest_epoch:
+        pushes.newest_epoch, pushes.newest_serial = epoch, 0
+        pushes_note_message(replica, op)
+    return pushes_count(replica, op)
+
+
+cdef void pushes_note_message(ReplicaState *replica, const char *op) noexcept nogil:
+    cdef Notice notice
+    cdef Item item
+    if replica.pushes.has_subscribers:
+        pushes_take_changes(replica, NOBODY_ID)
+        db_item(op + OP_BYTES, &item)
+        notice = Notice(NOTICE_MESSAGE, NOBODY_ID, db_op_flags(op), 0, item.key_size, item.value_size)
+        pushes_add(&replica.pushes, &notice, item.key, item.value)
+
+
+cdef void pushes_send(ReplicaState *replica) noexcept nogil:
+    # Send the messages that were collected.
+    cdef Buf *outbox = &replica.pushes.outbox
+    cdef uint32_t peer
+    cdef Head h
+    if not buf_size(outbox):
+        return
+    replica.pushes.serial += 1
+    for peer in range(1, REPLICAS_MAX + 1):
+        if log_is_open(&replica.log, peer, 1):
+            h = log_head(&replica.log, PUBLISHED, replica.pushes.outbox_epoch)
+            h.instance = replica.pushes.serial
+            log_send(&replica.log, peer, 1, &h, outbox.data + outbox.start, buf_size(outbox))
+    buf_trim(outbox, IDLE_BYTES)
+
+
+cdef bint pushes_on_frame(ReplicaState *replica, const Head *h, const char *payload, size_t size) noexcept nogil:
+    # Take the messages of a master; return False if no replica sends such a frame.
+    cdef Pushes *pushes = &replica.pushes
+    cdef size_t at = 0, length
+    while at < size:
+        length = db_sound_size(payload + at, size - at, PUBLISHES)
+        if not length:
+            return False
+        at += length
+    # Those of an earlier master may come late. They are dropped, since their publishers may have gone on.
+    if h.number > pushes.newest_epoch or (h.number == pushes.newest_epoch and h.instance > pushes.newest_serial):
+        pushes.newest_epoch, pushes.newest_serial = h.number, h.instance
+        at = 0
+        while at < size:
+            pushes_note_message(replica, payload + at)
+            at += db_op_size(payload + at)
+    return True

@@ -1,0 +1,1 @@
+"""Who gets which push: subscriptions, keyspace events and invalidations. `hub.py` joins them."""

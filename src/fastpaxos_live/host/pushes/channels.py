@@ -1,0 +1,128 @@
+"""The subscriptions of this replica's connections, and the delivery of messages to them."""
+
+from collections.abc import Callable, Sequence
+
+from ...codec.reply import bulk, integer, null
+from ...spec.pushes import MARK_LISTENS, MARK_SUBSCRIBED
+from .audience import CHANNEL, KINDS, PATTERN, SHARD, Audience, name_bytes_max
+from .outlets import Listener, Outlets, head
+
+NAMES_MAX = 64 << 10  # subscriptions of one connection: they end in one step
+BYTES_MAX = 128 << 20  # of the subscriptions at one replica, each counted ...
+SUBSCRIPTION_BYTES = 512  # ... with this besides its name
+
+_PREFIXES = {CHANNEL: b"", PATTERN: b"p", SHARD: b"s"}  # of the words in Redis's pushes
+_MESSAGE = {kind: bulk(prefix + b"message") for kind, prefix in _PREFIXES.items()}
+
+
+class TooMany(Exception):
+    """A request to subscribe exceeds a limit; the text names it."""
+
+
+def message_push(resp: int, channel: bytes, value: bytes) -> bytes:
+    """Return the push of a message that is any encoded value."""
+    return head(resp, 3) + _MESSAGE[CHANNEL] + bulk(channel) + value
+
+
+class Channels:
+    """The subscriptions at one replica."""
+
+    def __init__(self, outlets: Outlets, audience: Audience, on_change: Callable[[], None]) -> None:
+        self._outlets, self._audience, self._on_change = outlets, audience, on_change
+        self.receivers: tuple[dict[bytes, dict[Listener, None]], ...] = ({}, {}, {})  # by kind and name
+        self._bytes = 0
+
+    def has_subscribers(self) -> bool:
+        return self._bytes > 0
+
+    def subscribe(self, listener: Listener, kind: int, names: Sequence[bytes], answer: Callable[[bytes], None]) -> None:
+        """Add subscriptions, and `answer` now or soon. No message comes before the answer. Raises TooMany."""
+        own = listener.names[kind]
+        self._admit(listener, kind, [name for name in dict.fromkeys(names) if name not in own])
+        reply = bytearray()
+        for name in names:
+            if name not in own:
+                own[name] = None
+                self._account(kind, name, 1)
+            reply += _confirmation(listener, kind, b"subscribe", name)
+
+        def begin() -> None:
+            if not listener.is_gone:
+                for name in names:
+                    self.receivers[kind].setdefault(name, {})[listener] = None
+                answer(bytes(reply))
+
+        self._changed(listener, begin)
+
+    def _admit(self, listener: Listener, kind: int, names: list[bytes]) -> None:
+        if max(map(len, names), default=0) > name_bytes_max(kind):
+            raise TooMany(f"a {'pattern' if kind == PATTERN else 'channel'} has at most {name_bytes_max(kind)} bytes")
+        if sum(map(len, listener.names)) + len(names) > NAMES_MAX:
+            raise TooMany(f"a connection has at most {NAMES_MAX} subscriptions")
+        if self._bytes + sum(map(len, names)) + SUBSCRIPTION_BYTES * len(names) > BYTES_MAX:
+            raise TooMany(f"the subscriptions at a replica take at most {BYTES_MAX} bytes")
+
+    def unsubscribe(
+        self, listener: Listener, kind: int, names: Sequence[bytes], answer: Callable[[bytes], None]
+    ) -> None:
+        """End these subscriptions, or all of the kind, and `answer` now or soon."""
+        reply = bytearray()
+        for name in names or [*listener.names[kind]]:
+            self._remove(listener, kind, name)
+            reply += _confirmation(listener, kind, b"unsubscribe", name)
+        whole = bytes(reply) or _confirmation(listener, kind, b"unsubscribe", None)
+        self._changed(listener, lambda: None if listener.is_gone else answer(whole))
+
+    def clear(self, listener: Listener) -> None:
+        """End all subscriptions of a connection, without a word."""
+        if listener.is_subscriber():
+            for kind in KINDS:
+                for name in [*listener.names[kind]]:
+                    self._remove(listener, kind, name)
+            self._changed(listener, None)
+
+    def _remove(self, listener: Listener, kind: int, name: bytes) -> None:
+        if name in listener.names[kind]:
+            del listener.names[kind][name]
+            self._account(kind, name, -1)
+            receivers = self.receivers[kind].get(name, {})
+            receivers.pop(listener, None)
+            if not receivers:
+                self.receivers[kind].pop(name, None)
+
+    def _account(self, kind: int, name: bytes, more: int) -> None:
+        self._bytes += more * (SUBSCRIPTION_BYTES + len(name))
+        self._audience.change((kind, name), more)
+
+    def _changed(self, listener: Listener, then: Callable[[], None] | None) -> None:
+        self._outlets.mark(listener, MARK_LISTENS, listener.is_subscriber())
+        self.follow_protocol(listener)
+        self._on_change()
+        self._audience.report(then)
+
+    def follow_protocol(self, listener: Listener) -> None:
+        """In RESP2 a message looks like a reply, so a subscriber may make only a few kinds of requests."""
+        self._outlets.mark(listener, MARK_SUBSCRIBED, listener.resp == 2 and listener.is_subscriber())
+
+    def deliver(self, channel: bytes, message: bytes, kind: int = CHANNEL) -> None:
+        """Push a message to the subscribers of a channel or a shard channel."""
+        if receivers := self.receivers[kind].get(channel):
+            self._push(receivers, 3, _MESSAGE[kind] + bulk(channel) + bulk(message))
+        if kind == CHANNEL and self.receivers[PATTERN]:
+            for pattern in self._audience.patterns.matching(channel):
+                if receivers := self.receivers[PATTERN].get(pattern):
+                    self._push(receivers, 4, _MESSAGE[PATTERN] + bulk(pattern) + bulk(channel) + bulk(message))
+
+    def _push(self, receivers: dict[Listener, None], count: int, values: bytes) -> None:
+        pushes: dict[int, bytes] = {}  # by version of RESP
+        for listener in receivers:
+            if (push := pushes.get(listener.resp)) is None:
+                push = pushes[listener.resp] = head(listener.resp, count) + values
+            self._outlets.gather(listener, push)
+
+
+def _confirmation(listener: Listener, kind: int, word: bytes, name: bytes | None) -> bytes:
+    channels, patterns, shards = map(len, listener.names)
+    return b"".join((
+        head(listener.resp, 3), bulk(_PREFIXES[kind] + word), null(listener.resp) if name is None else bulk(name),
+        integer(shards if kind == SHARD else channels + patterns)))

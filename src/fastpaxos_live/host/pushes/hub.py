@@ -1,0 +1,172 @@
+"""The pushes of one replica: it takes the core's notices in order, and tells the core what to report."""
+
+from collections import deque
+from collections.abc import Callable
+from typing import NamedTuple
+
+from ..._api import Notice
+from ...spec import pushes as spec
+from ...spec.events import EVENT_LOST, EVENT_NEW
+from ...spec.operations import PUBLISH_SHARD
+from .audience import CHANGES, CHANNEL, SHARD, Audience
+from .channels import Channels
+from .driver import Driver
+from .keyspace import Keyspace
+from .outlets import Listener, Outlets
+from .tracking import Mode, Tracking
+
+STEP_WORK = 8 << 20  # of one `poll`: about ten milliseconds
+
+
+class PushCounts(NamedTuple):
+    """What INFO shows of one replica."""
+
+    subscribers: int = 0
+    channels: int = 0
+    patterns: int = 0
+    shard_channels: int = 0
+    tracked: int = 0  # connections
+    keys: int = 0  # in the table of tracked keys, ...
+    readers: int = 0  # ... and their connections
+    prefixes: int = 0
+    closed: int = 0  # connections that did not read their pushes
+
+
+NO_PUSHES = PushCounts()
+
+
+class Hub:
+    """Subscriptions, keyspace events and tracking. Its driver calls `poll` whenever the core has notices."""
+
+    def __init__(self, driver: Driver) -> None:
+        self._driver, self._replica = driver, driver.replica
+        self.outlets = Outlets(driver)
+        self.audience = Audience(driver, self._tell_core)
+        self.channels = Channels(self.outlets, self.audience, self._tell_core)
+        self.keyspace = Keyspace(self.channels)
+        self.tracking = Tracking(self.outlets)
+        self.on_users: Callable[[], None] = lambda: None  # their table has changed: subscribers may have lost rights
+        self._notices: deque[Notice] = deque()  # taken from the core, and left for the next step
+        self._is_continued = self._is_watching = False  # calls are scheduled
+
+    def _tell_core(self) -> None:
+        replica, audience, is_here = self._replica, self.audience, self.channels.has_subscribers()
+        listens = bool(self.tracking.modes or is_here and self.keyspace.events)
+        if listens != ((CHANGES, b"") in audience.own):
+            audience.change((CHANGES, b""), 1 if listens else -1)
+            audience.report()
+        replica.set_audience(audience.count if any(audience.totals[:CHANGES]) else None, is_here)
+        replica.listen_to_changes(listens)
+        replica.announce_commits(audience.totals[CHANGES].get(b"", 0) > listens)
+
+    def counts(self) -> PushCounts:
+        outlets, tracking = self.outlets, self.tracking
+        channels, patterns, shards = map(len, self.channels.receivers)
+        return PushCounts(
+            sum(map(Listener.is_subscriber, outlets.listeners.values())), channels, patterns, shards,
+            len(tracking.modes), len(tracking.table), tracking.readers, len(tracking.prefixes), outlets.closed)
+
+    # --- connections
+    def mark(self, conn: int, marks: int, is_on: bool) -> None:
+        """Give marks of spec/pushes.py to a connection, or take them."""
+        self.outlets.mark(self.outlets.of(conn), marks, is_on)
+
+    def set_protocol(self, conn: int, resp: int) -> None:
+        if (listener := self.outlets.listeners.get(conn)) is not None and listener.resp != resp:
+            listener.resp = resp
+            self.channels.follow_protocol(listener)
+
+    def track(self, listener: Listener, mode: Mode | None) -> None:
+        """Execute CLIENT TRACKING ON, or OFF for None."""
+        if mode is None:
+            self.tracking.end(listener)
+        else:
+            self.tracking.begin(listener, mode)
+            self._keep_watching()
+        self._tell_core()
+
+    def reset(self, conn: int) -> None:
+        """End the subscriptions and the tracking of a connection."""
+        if (listener := self.outlets.listeners.get(conn)) is not None:
+            self._end(listener)
+
+    def _end(self, listener: Listener) -> None:
+        self.channels.clear(listener)
+        self.track(listener, None)
+
+    def forget(self, conn: int) -> None:
+        """Forget a connection that is gone."""
+        if (listener := self.outlets.listeners.get(conn)) is not None:
+            listener.is_gone = True
+            self._end(listener)
+            del self.outlets.listeners[conn]
+
+    # --- settings
+    def choose_events(self, letters: str) -> None:
+        """Take a valid value of `notify-keyspace-events`."""
+        self.keyspace.choose(letters)
+        self._tell_core()
+
+    def limit_tracking(self, keys_max: int) -> None:
+        self.tracking.keys_max = keys_max
+        self.poll()
+
+    # --- notices
+    def poll(self) -> None:
+        """Make pushes of some notices. Call this also before a request changes what its connection gets."""
+        notices, outlets, patterns = self._notices, self.outlets, self.audience.patterns
+        if not notices:
+            notices += self._replica.drain_notices()
+        most = outlets.work + patterns.work + STEP_WORK
+        while notices and outlets.work + patterns.work < most:
+            self._take(*notices.popleft())
+        self.tracking.evict()
+        self.tracking.broadcast()
+        outlets.flush()
+        while outlets.were_cut:
+            self._end(outlets.were_cut.pop())
+        if (notices or self.tracking.is_too_large()) and not self._is_continued:
+            self._is_continued = True
+            self._driver.call_later(0, self._continue)
+
+    def _continue(self) -> None:
+        self._is_continued = False
+        self.poll()
+        self._driver.touch()
+
+    def _take(self, kind: int, conn: int, detail: int, database: int, key: bytes, data: bytes) -> None:
+        if kind == spec.NOTICE_MESSAGE:
+            self.channels.deliver(key, data, SHARD if detail & PUBLISH_SHARD else CHANNEL)
+        elif kind == spec.NOTICE_CHANGE:
+            if self.tracking.modes and detail != EVENT_NEW:
+                self.tracking.on_change(conn, detail, key)
+            if detail in self.keyspace.events:
+                self.keyspace.on_change(detail, database, key)
+            elif detail == EVENT_LOST and self.channels.has_subscribers():
+                self._close_subscribers()
+        elif kind == spec.NOTICE_OPERATION:
+            self.tracking.on_operation(conn, detail, data)
+        else:
+            self.outlets.flush()
+            self.on_users()
+
+    def _close_subscribers(self) -> None:
+        # They have missed something, and nothing else would tell them.
+        self._driver.log.warning("closed all subscribers: messages and events come faster than they can be delivered")
+        for listener in filter(Listener.is_subscriber, self.outlets.listeners.values()):
+            self.outlets.cut(listener)
+
+    # --- a replica that may miss changes
+    def _keep_watching(self) -> None:
+        if self.tracking.modes and not self._is_watching:
+            self._is_watching = True
+            self._driver.call_later(self._driver.limits.facts_s, self._watch)
+
+    def _watch(self) -> None:
+        self._is_watching = False
+        status = self._replica.status()
+        if not (status["lease_us_left"] if status["serving"] else status["master"] and status["caught_up"]):
+            self.tracking.invalidate_all()
+            self.outlets.flush()
+            self._driver.touch()
+        self._keep_watching()

@@ -1,0 +1,156 @@
+"""Pushes, and the notices from which the driver makes them (docs/internals/pushes.md).
+
+Messages, changes and the operations of tracked connections reach the driver in one queue, in the order in which they
+happened here. Messages go from the master to all peers, outside of the log.
+"""
+
+from collections import deque
+from collections.abc import Callable
+
+from ..._api import Notice
+from ...codec.check import sound_size
+from ...codec.frames import Frame
+from ...codec.ops import op_decode, op_encode, op_places, op_size
+from ...spec import pushes as spec
+from ...spec.errors import ERR_CALL
+from ...spec.events import EVENT_LOST
+from ...spec.formats import PUBLISHED
+from ...spec.limits import REPLICAS_MAX
+from ...spec.operations import OP_PUBLISH, PUBLISHES
+from ..commands.request import CALL, DEPART, NEWER, READ, REPLY, WRITE, may_call
+from ..log.paxos import PaxosLog
+from ..store.databases import Databases
+from . import connection as machine
+from .client import Client, Clients, Scheduler, is_malformed
+
+
+class Pushes:
+    """The notices and the messages of one replica."""
+
+    def __init__(self, log: PaxosLog, dbs: Databases, clients: Clients, scheduler: Scheduler) -> None:
+        self.log, self.dbs, self.clients, self.scheduler = log, dbs, clients, scheduler
+        self.count_receivers: Callable[[bytes, int], tuple[int, int]] | None = None  # the driver's
+        self.has_subscribers = False  # at this replica
+        self.notices: deque[Notice] = deque()
+        self.bytes = 0  # of the notices
+        self.outbox = bytearray()  # messages for the peers, as operations ...
+        self.outbox_epoch = 0  # ... of this epoch
+        self.serial = 0  # of the last frame that was sent
+        self.newest = 0, 0  # epoch and serial of the newest messages that were taken here
+        self.announces = False  # followers learn of each commit at once
+        self.announced = 0  # the last instance for which they did
+        dbs.publish = self.publish
+
+    def end_turn(self) -> None:
+        """Queue the changes, and send the messages: they go before the replies to their publishers, on one channel."""
+        log = self.log
+        self.take_changes()
+        self.send()
+        if self.announces and log.serving() and self.announced < log.applied() == log.proposed():
+            self.announced = log.applied()
+            log.tick(nudge=True)
+
+    # --- notices
+    def drain(self) -> list[Notice]:
+        self.take_changes()
+        notices = [self.notices.popleft() for _ in range(min(len(self.notices), spec.NOTICES_MAX))]
+        self.bytes -= sum(map(_size, notices))
+        return notices
+
+    def take_changes(self, conn: int = spec.NOBODY_ID) -> None:
+        """Queue the changes since the last call, as those of that connection."""
+        while (change := self.dbs.shared.feed.next_unheard()) is not None:
+            self._add(Notice(spec.NOTICE_CHANGE, conn, change.event, change.database, change.key, b""))
+
+    def _add(self, notice: Notice) -> None:
+        if self.bytes + _size(notice) > spec.NOTICES_BYTES_MAX and self.notices:
+            self.notices.clear()
+            self.bytes = 0
+            self._add(Notice(spec.NOTICE_CHANGE, spec.NOBODY_ID, EVENT_LOST, 0, b"", b""))
+        self.notices.append(notice)
+        self.bytes += _size(notice)
+
+    def note_users(self) -> None:
+        if self.has_subscribers:
+            self._add(Notice(spec.NOTICE_USERS, spec.NOBODY_ID, 0, 0, b"", b""))
+
+    # --- marked connections
+    def divert(self, client: Client) -> None:
+        """Make a call of the request that a subscriber with RESP2 has just sent."""
+        if not client.marks & spec.MARK_SUBSCRIBED or client.transaction != machine.TRANSACTION_OUTSIDE:
+            return
+        if client.kind != CALL and client.command and not is_malformed(client):
+            client.answer(*((b"", CALL) if may_call(client.parser.args) else (ERR_CALL, REPLY)))
+
+    def follow_caching(self, client: Client) -> None:
+        """Relate the request that was just taken to CLIENT CACHING. A transaction counts as one."""
+        if client.transaction != machine.TRANSACTION_OUTSIDE:
+            return
+        if client.caching == spec.CACHING_NEXT:
+            if client.command != "client":
+                is_operation = client.kind in (READ, WRITE, DEPART, NEWER)
+                client.caching = spec.CACHING_THIS if is_operation else spec.CACHING_NONE
+        elif client.caching:
+            client.caching = spec.CACHING_NONE if machine.connection_quiet(client) else spec.CACHING_PERHAPS
+
+    def note_operation(self, client: Client, operation: bytes, *, is_executed: bool) -> None:
+        """Note an operation of a marked connection. Before one is executed, call `take_changes`."""
+        if client.marks & spec.MARK_TRACKED:
+            self.take_changes(client.id if is_executed else spec.NOBODY_ID)
+            self._add(Notice(
+                spec.NOTICE_OPERATION, client.id, client.caching, 0, b"", operation[: op_size(operation, 0)]))
+            client.caching = spec.CACHING_NONE
+
+    # --- messages
+    def count(self, channel: bytes, flags: int) -> int:
+        """Return how many subscriptions in the cell a message to this channel has."""
+        receivers, work = self.count_receivers(channel, flags) if self.count_receivers else (0, 0)
+        self.scheduler.charge(work)
+        return receivers
+
+    def publish(self, channel: bytes, message: bytes, flags: int) -> int:
+        """Send a message to all replicas, and return `count`."""
+        epoch = self.dbs.shared.epoch
+        if epoch != self.outbox_epoch or len(self.outbox) >= spec.MESSAGES_BYTES:
+            self.send()
+        self.outbox_epoch = epoch
+        self.outbox += op_encode(OP_PUBLISH, flags, 0, [(channel, message)])
+        if epoch >= self.newest[0]:
+            self.newest = epoch, 0
+            self._note_message(channel, message, flags)
+        return self.count(channel, flags)
+
+    def _note_message(self, channel: bytes, message: bytes, flags: int) -> None:
+        if self.has_subscribers:
+            self.take_changes()
+            self._add(Notice(spec.NOTICE_MESSAGE, spec.NOBODY_ID, flags, 0, channel, message))
+
+    def send(self) -> None:
+        """Send the messages that were collected."""
+        if not self.outbox:
+            return
+        self.serial += 1
+        frame = self.log.frame(PUBLISHED, number=self.outbox_epoch, instance=self.serial, payload=bytes(self.outbox))
+        self.outbox.clear()
+        for peer in range(1, REPLICAS_MAX + 1):
+            if self.log.is_open(peer, 1):
+                self.log.send(peer, 1, frame)
+
+    def on_frame(self, frame: Frame) -> bool:
+        """Take the messages of a master; return False if no replica sends such a frame."""
+        at, payload = 0, frame.payload
+        while at < len(payload):
+            if not (size := sound_size(payload, at, PUBLISHES, {})):
+                return False
+            at += size
+        # Those of an earlier master may come late. They are dropped, since their publishers may have gone on.
+        if (frame.number, frame.instance) > self.newest:
+            self.newest = frame.number, frame.instance
+            for at in op_places(payload, 0):
+                _, flags, _, [(channel, message)] = op_decode(payload, at)
+                self._note_message(channel, message, flags)
+        return True
+
+
+def _size(notice: Notice) -> int:
+    return spec.NOTICE_BYTES + len(notice.key) + len(notice.data)

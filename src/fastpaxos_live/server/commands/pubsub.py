@@ -1,0 +1,198 @@
+"""SUBSCRIBE and its relatives, and PUBSUB. The core answers PUBLISH; `host/pushes/` has the subscriptions."""
+
+import re
+from collections.abc import Callable, Iterator
+
+from ...codec.glob import Glob
+from ...codec.users import Demand, Grant
+from ...host.pushes.audience import CHANNEL, PATTERN, SHARD
+from ...host.pushes.channels import TooMany
+from ...host.pushes.outlets import Listener
+from ...host.pushes.patterns import matches
+from ...spec import rights
+from ...spec.commands import COMMANDS, Command
+from ...spec.errors import ERR_LEVEL
+from ...spec.levels import LEVEL_MESSAGES
+from ..access.gate import denial_of
+from .arguments import text
+from .context import POLL_S, Args, Client, Context
+from .reply import LATER, CommandError, Encoded, NotQueued
+
+WHILE_SUBSCRIBED = frozenset(  # the requests of a subscriber with RESP2
+    "subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe ping quit reset".split())
+LISTED_MAX = 64 << 10  # channels that PUBSUB CHANNELS looks at
+
+
+def context_error(context: Context, client: Client, command: Command) -> str | None:
+    """Return the error if the connection may not make this request, since it has subscriptions."""
+    if client.resp == 3 or not is_subscriber(context, client) or command.name in WHILE_SUBSCRIBED:
+        return None
+    code = "EXECABORT Transaction discarded because of:" if command.name == "exec" else "ERR"
+    return (
+        f"{code} Can't execute '{command.name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are "
+        "allowed in this context")
+
+
+def listener_of(context: Context, client: Client) -> Listener:
+    """Return the listener of a connection, after it has got the pushes for what happened before its request."""
+    context.hub.poll()
+    return context.hub.outlets.of(client.conn, client.resp)
+
+
+def at_level(context: Context, client: Client, make: Callable[[], object]) -> object:
+    """Return the reply of `make`, or the error that the cell's level is too low, once this replica can know that."""
+    replica = context.replica
+    if replica.levels().current >= LEVEL_MESSAGES:
+        return make()
+    if replica.levels().supported < LEVEL_MESSAGES or context.is_in_transaction(client):
+        raise NotQueued(text(ERR_LEVEL[1:-2]))
+
+    def poll(left: int, granted_us: int) -> None:
+        levels, status = replica.levels(), replica.status()
+        is_current = status["serving"] or status["caught_up"] and 0 != granted_us != status["granted_us"]
+        if levels.current < LEVEL_MESSAGES and left and not (is_current and levels.needed < LEVEL_MESSAGES):
+            granted_us = granted_us or status["granted_us"]
+            client.sleep = context.later(POLL_S, lambda: poll(left - 1, granted_us))
+            return
+        try:
+            value = make() if levels.current >= LEVEL_MESSAGES else CommandError(text(ERR_LEVEL[1:-2]))
+        except CommandError as error:
+            value = error
+        if value is not LATER:
+            context.answer(client, value)
+
+    poll(int(context.cell.limits.wait_master_ms / 1000 / POLL_S), 0)
+    return LATER
+
+
+def _change(context: Context, client: Client, args: Args, kind: int, *, is_new: bool) -> object:
+    if context.is_in_transaction(client):  # it would take effect now, and messages would come between its replies
+        raise NotQueued("ERR Command not allowed inside a transaction")
+
+    def answer(confirmations: bytes) -> None:
+        if client.muted:  # as in Redis, they are pushes
+            context.hub.outlets.push(client.conn, confirmations)
+        context.answer(client, Encoded(confirmations))
+
+    def make() -> object:
+        channels = context.hub.channels
+        try:
+            (channels.subscribe if is_new else channels.unsubscribe)(
+                listener_of(context, client), kind, args[1:], answer)
+        except TooMany as error:
+            raise CommandError(f"ERR nothing was done: {error}") from None
+        return LATER
+
+    return at_level(context, client, make)
+
+
+def subscribe(context: Context, client: Client, args: Args) -> object:
+    return _change(context, client, args, CHANNEL, is_new=True)
+
+
+def psubscribe(context: Context, client: Client, args: Args) -> object:
+    return _change(context, client, args, PATTERN, is_new=True)
+
+
+def ssubscribe(context: Context, client: Client, args: Args) -> object:
+    return _change(context, client, args, SHARD, is_new=True)
+
+
+def unsubscribe(context: Context, client: Client, args: Args) -> object:
+    return _change(context, client, args, CHANNEL, is_new=False)
+
+
+def punsubscribe(context: Context, client: Client, args: Args) -> object:
+    return _change(context, client, args, PATTERN, is_new=False)
+
+
+def sunsubscribe(context: Context, client: Client, args: Args) -> object:
+    return _change(context, client, args, SHARD, is_new=False)
+
+
+def ping(context: Context, client: Client, args: Args) -> object:
+    # The core answers it, unless the connection is a subscriber with RESP2.
+    if len(args) > 2:
+        raise CommandError("ERR wrong number of arguments for 'ping' command")
+    return ["pong", args[1] if len(args) > 1 else b""]
+
+
+def _channels(context: Context, args: Args, kind: int) -> object:
+    if len(args) > 3:
+        raise CommandError(
+            f"ERR unknown subcommand or wrong number of arguments for '{text(args[1])}'. Try PUBSUB HELP.")
+    names = context.hub.audience.totals[kind]
+    if len(names) > LISTED_MAX:
+        raise CommandError(f"ERR more than {LISTED_MAX} channels can't be listed, ask for their numbers by name")
+    if len(args) == 2:
+        return [*names]
+    glob = Glob(args[2])
+    return [name for name in names if matches(glob, len(args[2]), name)]
+
+
+def _numbers(context: Context, args: Args, kind: int) -> object:
+    return [value for name in args[2:] for value in (name, context.hub.audience.totals[kind].get(name, 0))]
+
+
+def pubsub_channels(context: Context, client: Client, args: Args) -> object:
+    return _channels(context, args, CHANNEL)
+
+
+def pubsub_shardchannels(context: Context, client: Client, args: Args) -> object:
+    return _channels(context, args, SHARD)
+
+
+def pubsub_numsub(context: Context, client: Client, args: Args) -> object:
+    return _numbers(context, args, CHANNEL)
+
+
+def pubsub_shardnumsub(context: Context, client: Client, args: Args) -> object:
+    return _numbers(context, args, SHARD)
+
+
+def pubsub_numpat(context: Context, client: Client, args: Args) -> object:
+    return len(context.hub.audience.totals[PATTERN])
+
+
+def close_revoked(context: Context) -> None:
+    """Close each subscriber whose user is gone, or has lost the right to one of its channels."""
+    users, outlets = context.gate.users(), context.hub.outlets
+    for conn, listener in outlets.listeners.items():
+        if not listener.is_subscriber() or (client := context.clients.get(conn)) is None:
+            continue
+        grant = users.grant_of(client.login)
+        if grant is None or not grant.is_free and denial_of(_only_channels(grant), _demands(listener)):
+            outlets.cut(listener)
+
+
+def _only_channels(grant: Grant) -> Grant:
+    # As in Redis, a subscription outlasts the right to its command.
+    rules = [rule._replace(kind=rights.RULE_ALLOW) if rule.kind == rights.RULE_DENY else rule for rule in grant.rules]
+    return grant._replace(rules=tuple(rules))
+
+
+def _demands(listener: Listener) -> Iterator[Demand]:
+    for kind, names in enumerate(listener.names):
+        command = COMMANDS["psubscribe" if kind == PATTERN else "subscribe"]
+        yield from (Demand(command, b"", [(name, command.key_uses()[0])]) for name in names)
+
+
+def is_subscriber(context: Context, client: Client) -> bool:
+    listener = context.hub.outlets.listeners.get(client.conn)
+    return listener is not None and listener.is_subscriber()
+
+
+def described(context: Context, client: Client, line: str) -> str:
+    """Return a line of CLIENT LIST with what the connection listens to. Raises KeyError if it is gone."""
+    if (listener := context.hub.outlets.listeners.get(client.conn)) is None:
+        return line
+    mode = context.hub.tracking.modes.get(listener)
+    tracked = "" if mode is None else "t" + "R" * mode.is_broken + "B" * mode.is_broadcast
+
+    def flags(found: re.Match[str]) -> str:
+        return f" flags={found[1] + 'P' * listener.is_subscriber() + found[2] + tracked + found[3] or 'N'} "
+
+    line = re.sub(r" flags=N?(O?)(x?b?)(\S*) ", flags, line, count=1)
+    line = line.replace(" sub=0 psub=0 ssub=0 ", " sub={} psub={} ssub={} ".format(*map(len, listener.names)))
+    line = line.replace(" omem=0 ", f" omem={context.hub.outlets.waiting_bytes(client.conn)} ")
+    return line if mode is None else line.replace(" redir=-1 ", f" redir={mode.redirect_id} ")

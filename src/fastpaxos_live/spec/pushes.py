@@ -1,0 +1,31 @@
+"""Pushes: what a connection gets without a request for it. docs/internals/pushes.md has the design.
+
+A core orders pushes behind replies, and spreads messages over the cell. `host/pushes/` decides who gets what.
+"""
+
+# The marks that a driver gives to a connection, as bits.
+MARK_LISTENS = 1  # it waits for pushes, so it is never idle
+MARK_SUBSCRIBED = 2  # it has subscriptions and speaks RESP2: the driver answers all its requests
+MARK_TRACKED = 4  # the driver gets a notice of each of its operations
+MARK_CACHING = 8  # its next request comes after CLIENT CACHING; the core takes this mark away
+
+# How a request is related to CLIENT CACHING.
+CACHING_NONE = 0
+CACHING_NEXT = 1  # the next one follows it
+CACHING_THIS = 2  # this one follows it
+CACHING_PERHAPS = 3  # the oldest outstanding one follows it; that is this one, unless it has failed
+
+# Kinds of notices.
+NOTICE_MESSAGE = 0  # was published anywhere in the cell
+NOTICE_CHANGE = 1  # of the data at this replica
+NOTICE_OPERATION = 2  # of a tracked connection, which was forwarded, or executed here after its changes
+NOTICE_USERS = 3  # their table has changed
+
+NOBODY_ID = 0x7FFFFFFF  # in place of a connection
+NOTICES_MAX = 2048  # in one drain: a few milliseconds of Python
+NOTICES_BYTES_MAX = 64 << 20  # that wait for the driver; with more, all are lost
+NOTICE_BYTES = 24  # counted for each, besides its key and data
+PUSH_BYTES_LONG = 128 << 10  # a longer push ends its connection while all exceed their limit: evictions come too late
+MESSAGES_BYTES = 256 << 10  # after which a frame of messages ends
+SUBSCRIBE_ARGUMENTS_MAX = 16 << 10  # of one request: libraries renew all subscriptions at once. Some 20 milliseconds
+SUBSCRIBE_BYTES_MAX = 4 << 20  # of these

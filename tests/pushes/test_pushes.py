@@ -1,0 +1,190 @@
+"""Pushes in a cell: across replicas, through faults, and at their limits."""
+
+import pytest
+from tests.pushes.talking import Talking
+
+from fastpaxos_live.codec.reply import bulk
+from fastpaxos_live.host.pushes.patterns import Patterns
+from fastpaxos_live.spec.errors import ERR_LEVEL
+from fastpaxos_live.testing import request
+
+ALL_INVALID = b">2\r\n$10\r\ninvalidate\r\n_\r\n"
+
+
+def message(channel: bytes, text: bytes) -> bytes:
+    return b"*3\r\n$7\r\nmessage\r\n" + bulk(channel) + bulk(text)
+
+
+def invalid(key: bytes) -> bytes:
+    return b">2\r\n$10\r\ninvalidate\r\n*1\r\n" + bulk(key)
+
+
+@pytest.fixture(params=["cython", pytest.param("python", marks=pytest.mark.long)])
+def cell(request: pytest.FixtureRequest) -> Talking:
+    cell = Talking(request.param)
+    for name, id in (("master", cell.serving), ("follower", cell.follower), ("other", cell.other)):
+        cell.open(name, id)
+        cell.open(f"at {name}", id)
+    return cell
+
+
+def test_a_message_reaches_all_replicas_and_is_counted(cell: Talking) -> None:
+    for name in ("master", "follower", "other"):
+        cell.ask(name, "SUBSCRIBE c")
+    for name in ("at master", "at follower"):
+        assert cell.ask(name, "PUBLISH c m; PUBSUB NUMSUB c") == b":3\r\n*2\r\n$1\r\nc\r\n:3\r\n"
+    assert [cell.heard(name) for name in ("master", "follower", "other")] == [2 * message(b"c", b"m")] * 3
+
+
+def test_the_master_counts_a_subscription_when_it_is_confirmed(cell: Talking) -> None:
+    cell.delay_us = 20_000
+    cell.send("follower", "SUBSCRIBE c")
+    cell.until(lambda: cell.heard("follower"))
+    assert cell.ask("master", "PUBLISH c m") == b":1\r\n"
+
+
+def test_subscriptions_outlast_their_master(cell: Talking) -> None:
+    cell.ask("master", "SUBSCRIBE c")
+    cell.ask("follower", "SUBSCRIBE c")
+    cell.down.add(cell.serving)
+    cell.send("other", "SUBSCRIBE c")
+    cell.idle(30)
+    assert cell.heard("other").endswith(b":1\r\n")
+    cell.idle(400)
+    assert cell.ask("at other", "PUBLISH c m") == b":2\r\n"
+    assert cell.heard("follower") == cell.heard("other") == message(b"c", b"m")
+
+
+def test_numbers_are_reported_again_after_a_gap(cell: Talking) -> None:
+    cell.ask("follower", "SUBSCRIBE " + " ".join(f"{number:0100}" for number in range(2000)))
+    cell.cut.add((cell.follower, cell.serving, 1))
+    cell.idle(450)
+    assert cell.ask("master", f"PUBLISH {7:0100} m") == b":0\r\n"
+    cell.cut.clear()
+    cell.idle(220)
+    assert cell.ask("master", f"PUBLISH {7:0100} m") == b":1\r\n"
+    assert cell.hub(cell.serving).audience.totals == cell.hub(cell.follower).audience.totals
+
+
+@pytest.mark.parametrize("requests", ["MULTI; DEL k; PUBLISH c m; EXEC", "FPL.MULTIOP IF ABSENT k THEN 3 PUBLISH c m"])
+def test_a_master_that_is_cut_off_sends_nothing_of_a_transaction(cell: Talking, requests: str) -> None:
+    cell.ask("master", "SUBSCRIBE c")
+    cell.cut |= {(cell.serving, peer, 0) for peer in (cell.follower, cell.other)}
+    cell.send("at master", requests)
+    cell.idle(100)
+    assert cell.heard("master") == b""
+
+
+def test_a_message_is_sent_although_its_publisher_has_gone(cell: Talking) -> None:
+    cell.ask("follower", "SUBSCRIBE c")
+    cell.send("master", "MULTI; SET k 1; PUBLISH c 1; EXEC; PUBLISH c 2")
+    cell.close("master")
+    cell.idle()
+    assert cell.heard("follower") == message(b"c", b"1") + message(b"c", b"2")
+
+
+def test_an_invalidation_follows_the_reply_that_the_master_owes(cell: Talking) -> None:
+    cell.ask("master", "SET k old")
+    cell.ask("follower", "HELLO 3; CLIENT TRACKING ON")
+    cell.stuck.add((cell.serving, cell.follower, 1))
+    assert cell.ask("follower", "GET k") == b""
+    cell.ask("master", "SET k new")
+    assert cell[cell.follower].get(b"k") == b"new"
+    assert cell.ask("follower", "GET k") == b""
+    cell.stuck.clear()
+    cell.idle()
+    assert cell.heard("follower") == bulk(b"old") + invalid(b"k") + bulk(b"new")
+
+
+@pytest.mark.parametrize("name", ["master", "follower"])
+def test_a_replica_that_is_cut_off_invalidates_everything(cell: Talking, name: str) -> None:
+    cell.ask(name, "HELLO 3; CLIENT TRACKING ON; GET k")
+    cell.idle(200)
+    assert cell.heard(name) == b""
+    id, _ = cell.places[name]
+    cell.cut |= {link for peer in cell.ids for channel in (0, 1) for link in ((id, peer, channel), (peer, id, channel))}
+    cell.idle(200)
+    assert cell.heard(name).startswith(ALL_INVALID)
+
+
+@pytest.mark.parametrize("name", ["master", "follower"])
+def test_expiry_and_swapping_invalidate(cell: Talking, name: str) -> None:
+    cell.ask("other", "SET k 1 PX 400")
+    assert cell.ask(name, "HELLO 3; CLIENT TRACKING ON; GET k").endswith(bulk(b"1"))
+    cell.idle(50)
+    assert cell.heard(name) == invalid(b"k")
+    cell.ask("other", "SWAPDB 0 1")
+    assert cell.heard(name) == ALL_INVALID
+
+
+def test_a_follower_does_not_wait_for_a_heartbeat(cell: Talking) -> None:
+    cell.ask("follower", "HELLO 3; CLIENT TRACKING ON BCAST")
+    for _ in range(5):
+        cell.send("master", "SET k 1")
+        cell.run(6)
+        assert cell.heard("follower") == invalid(b"k")
+
+
+def test_the_table_of_tracked_keys_has_a_bound(cell: Talking) -> None:
+    cell.ask("master", "HELLO 3; CLIENT TRACKING ON; MGET a b c")
+    assert cell.ask("at master", "CONFIG SET tracking-table-max-keys 2") == b"+OK\r\n"
+    assert cell.ask("master", "GET d") == invalid(b"a") + b"_\r\n" + invalid(b"b")
+    assert b"tracking_total_keys:2\r\ntracking_total_items:2\r\n" in cell.ask("at master", "INFO stats")
+
+
+@pytest.mark.parametrize(("limit", "steps"), [("10000 0 0", 0), ("0 10000 1", 110)])
+def test_a_subscriber_that_does_not_read_is_closed(cell: Talking, limit: str, steps: int) -> None:
+    cell.ask("at follower", f"CONFIG SET client-output-buffer-limit 'pubsub {limit}'; SUBSCRIBE c")
+    cell.ask("follower", "SUBSCRIBE c")
+    for _ in range(2):
+        cell.ask("master", "PUBLISH c " + "x" * 6000)
+        assert not cell.is_closed("at follower")
+        cell.heard("at follower")
+    assert cell.is_closed("follower") == (not steps)
+    cell.idle(steps)
+    cell.ask("master", "PUBLISH c last")
+    assert cell.is_closed("follower")
+    assert cell.ask("master", "PUBLISH c m") == b":1\r\n"
+
+
+def test_client_list_shows_what_a_connection_listens_to(cell: Talking) -> None:
+    cell.ask("master", "CLIENT TRACKING ON BCAST; SUBSCRIBE a b; PSUBSCRIBE p; SSUBSCRIBE s")
+    [line] = cell.ask("at master", "CLIENT LIST TYPE pubsub").splitlines()[1:-1]
+    assert {b"flags=PtB", b"sub=2", b"psub=1", b"ssub=1", b"redir=0"} <= set(line.split())
+    assert b"flags=PtB" not in cell.ask("at master", "CLIENT LIST TYPE normal")
+    assert cell.ask("at master", "CLIENT KILL TYPE pubsub; PUBLISH a m") == b":1\r\n:0\r\n"
+
+
+def test_a_subscriber_is_never_idle(cell: Talking) -> None:
+    cell.ask("master", "CONFIG SET timeout 1; SUBSCRIBE c")
+    cell.idle(250)
+    assert cell.is_closed("at master") and not cell.is_closed("master")
+
+
+def test_requests_beyond_a_limit_do_nothing(cell: Talking) -> None:
+    id, conn = cell.places["master"]
+    cell[id].feed_client(conn, request(b"PSUBSCRIBE", b"a", b"x" * 5000) + request(b"SUBSCRIBE", *[b"c"] * 20_000))
+    first, second, *rest = cell.ask("master", "MULTI; SUBSCRIBE c; EXEC; PUBSUB NUMPAT").splitlines()
+    assert first == b"-ERR nothing was done: a pattern has at most 4096 bytes"
+    assert second.startswith(b"-ERR this command takes at most 16384 arguments")
+    assert [line[:10] for line in rest] == [b"+OK", b"-ERR Comma", b"-EXECABORT", b":0"]
+
+
+@pytest.mark.parametrize("requests", ["SUBSCRIBE c", "PUBLISH c m", "CLIENT TRACKING ON"])
+def test_a_cell_of_level_1_refuses(requests: str) -> None:
+    cell = Talking("cython", level=1)
+    for id in (cell.serving, cell.follower):
+        cell.open("a", id)
+        cell.send("a", requests)
+        cell.idle(30)
+        assert cell.heard("a") == ERR_LEVEL
+
+
+def test_a_message_meets_only_patterns_with_its_beginning() -> None:
+    patterns = Patterns()
+    for pattern in (*(b"user.%d.*" % number for number in range(1000)), b"*.x", b"user.7.x", b"user.7.y"):
+        patterns.add(pattern)
+    assert sorted(patterns.matching(b"user.7.x")) == [b"*.x", b"user.7.*", b"user.7.x"]
+    assert patterns.work < 20_000
+    patterns.remove(b"*.x")
+    assert patterns.matching(b"a.x") == []
