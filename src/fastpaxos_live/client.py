@@ -18,6 +18,8 @@ reply differently: `ttl`, `pttl`, `object`, `scan`, `keys` and `randomkey` are e
 `ttl`. A command with wrong arguments makes the whole pipeline raise an error, and nothing is executed. So does one that
 is not about data, such as `time`, `wait` or `info`.
 
+`watch` returns every change of the matching keys, in order, whichever replicas die meanwhile.
+
 There is no SELECT, since requests use many connections: the option `db` chooses the database. Without the options
 `username` and `password`, the variables of `fastpaxos_live.login` apply. TLS is on with a rediss:// address, with
 `ssl=True`, an option that gives a CA or a certificate, or those variables.
@@ -57,6 +59,9 @@ from .spec.commands import COMMANDS
 from .spec.limits import SESSION_MS
 from .text import Address, InputError, parse_address, parse_addresses, parse_url
 from .text.addresses import names_tls
+from .watch import LOST, AsyncWatch, Watch
+from .watch import Change as Change
+from .watch import CursorLost as CursorLost
 
 PAUSE_S = 0.02  # before a request is repeated
 CONNECTIONS = 100  # to one replica, unless `max_connections` is given
@@ -258,6 +263,21 @@ class Following:
         reply = yield from self._executed(args, options, deadline)
         yield from self._list_members()
         return reply
+
+    def _changes(self, args: tuple[Any, ...]) -> Generator[Attempt, Any, Any]:
+        """Return the reply to FPL.CHANGES. A replica that has restarted may have fewer changes than the others."""
+        try:
+            return (yield from self._asked(args, {}, time.monotonic() + self._retry_s))
+        except redis.ResponseError as error:
+            if code_of(error) not in LOST:
+                raise
+            lost = CursorLost(str(error))
+        yield from self._list_members()
+        for address in dict.fromkeys((*self._addresses, *self._spare)):
+            with suppress(redis.RedisError):
+                yield from self._identify(address, 0.0)
+                return (yield Attempt(self._replica(address), args, {}, 0.0))
+        raise lost
 
     def _executed(
         self, args: tuple[Any, ...], options: dict[str, Any], deadline: float
@@ -461,6 +481,11 @@ class Client(Following, redis.Redis):
                 except StopIteration as done:
                     return done.value
 
+    def watch(self, pattern: str | bytes = "*", *, cursor: str | bytes | None = None) -> Watch:  # type: ignore[override]
+        """Return the changes of the keys that match, from this call on, or after `cursor`."""
+        begins = self.execute_command("FPL.CURSOR") if cursor is None else cursor
+        return Watch(lambda args: self._attempt(self._changes(args)), pattern, begins, self._options["socket_timeout"])
+
     def pipeline(self, transaction: bool = True, shard_hint: Any = None) -> "Pipeline":
         """Return a pipeline, which is always a transaction."""
         return Pipeline(self)
@@ -584,6 +609,14 @@ class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redi
                     attempt = resume(reply)
                 except StopIteration as done:
                     return done.value
+
+    async def watch(  # type: ignore[override]
+        self, pattern: str | bytes = "*", *, cursor: str | bytes | None = None
+    ) -> AsyncWatch:
+        """Return the changes of the keys that match, from this call on, or after `cursor`."""
+        begins = await self.execute_command("FPL.CURSOR") if cursor is None else cursor
+        timeout = self._options["socket_timeout"]
+        return AsyncWatch(lambda args: self._attempt(self._changes(args)), pattern, begins, timeout)
 
     def pipeline(self, transaction: bool = True, shard_hint: Any = None) -> "AsyncPipeline":
         """Return a pipeline, which is always a transaction."""

@@ -44,10 +44,11 @@ MAY_IMPORT = {
     "host": BOTTOM | {"disk", "host", "peers"},
     "server": BOTTOM | {"disk", "host", "peers", "server", "text", "__init__"},
     "sim": BOTTOM | {"disk", "host", "mutants", "peers", "sim", "smc", "spec", "__init__"},
-    "client": {"login", "multiop", "spec", "text"},
+    "client": {"login", "multiop", "spec", "text", "watch"},
     "login": {"text"},
     "text": {"text"},
     "multiop": set(),
+    "watch": set(),
     "testing": set(),
 }
 BELOW_SERVER = ("_api", "_reference", "_select", "generated", "spec", "codec", "reference", "disk", "peers", "host")
