@@ -1,8 +1,4 @@
-"""What `watch` of a client returns: every change of the matching keys, in order (docs/watch.md).
-
-    for change in cell.watch("config:*"):
-        print(change.event, change.key, change.version)
-"""
+"""What `watch` of a client returns: every change of the matching keys, in order (docs/watch.md)."""
 
 import time
 from collections import deque

@@ -38,7 +38,7 @@ def test_each_replica_has_the_same_changes_though_none_was_asked_before(core: st
     me = cell.place("follower")
     ask(cell, me, "SET before v")
     cursor = cursor_of(cell, me)
-    for line in ("SET a 1 EX 100", "MSET b 1 other 2", "RENAME a c", "MOVE c 1", "SWAPDB 1 2", "SWAPDB 0 1", "FLUSHALL"):
+    for line in "SET a 1 EX 100; MSET b 1 other 2; RENAME a c; MOVE c 1; SWAPDB 1 2; SWAPDB 0 1; FLUSHALL".split("; "):
         ask(cell, me, line)
     cell.settle()
     first, *rest = (ask(cell, each, f"FPL.CHANGES {cursor} MATCH ?") for each in cell.ids)

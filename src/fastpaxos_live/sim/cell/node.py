@@ -18,6 +18,7 @@ from ...disk.segments import file_number
 from ...disk.snapshots import load_snapshot
 from ...disk.startup import REFUSALS, Started, start_up
 from ...disk.storage import log_damaged
+from ...host.changes import parse_query
 from ...host.drain import Drain
 from ...host.exits import Fatal, Installed, LevelUnsupported, Moved, Removed
 from ...host.host import Host
@@ -610,6 +611,7 @@ class Node:
             wait_master_us=plan.wait_master_us, write_timeout_us=own.write_timeout_us, redirect=own.redirect,
             quorum_reads=plan.quorum_reads, memory_bytes_max=plan.memory_bytes_max, work_max=plan.work_max,
             sub_leases=plan.sub_leases and Random(f"{world.seed} reads {self.id} {self.boots}").random() < 0.9,
+            feed_bytes=plan.feed_bytes,
             # States are small here. So with short turns, catch-up has many parts, and values wait for their turn.
             fetch_bytes=self._fetch_bytes(), apply_work_max=min(plan.work_max // 8, APPLY_WORK_MAX),
         )  # fmt: skip
@@ -966,8 +968,8 @@ class Node:
             clients = dict.fromkeys([*drainable, *clients])
         for id in clients:
             self._drain_client(id, outputs)
-        if replica.drain_calls():
-            raise Violation(f"replica {self.id} hands up a request that the simulated clients never send")
+        while calls := replica.drain_calls():
+            self._on_call(*calls[0])
         for _, what in replica.drain_complaints():
             raise Violation(f"replica {self.id} ended a connection of a simulated client: {COMPLAINTS[what]}")
         if not outputs:
@@ -986,6 +988,11 @@ class Node:
             if self.replica is None:
                 return False  # it could not read its log
         return True
+
+    def _on_call(self, id: int, args: list[bytes]) -> None:
+        if args[0] != b"FPL.CHANGES":
+            raise Violation(f"replica {self.id} hands up a request that the simulated clients never send")
+        self.replica.watch_changes(id, parse_query(args[1:]))
 
     def _drain_client(self, id: int, outputs: list[tuple]) -> None:
         replica, link = self.replica, self.links.get(id)

@@ -109,6 +109,8 @@ class Plan:
     scripts: float = field(default=0.0, repr=False)  # share of the transactions that are sent as scripts
     ttl_echoes: float = 0.0  # share of the requests that set a time to live and read it back in one MultiOp
     counters: float = 0.0  # share of the commands that read or change one counter, or its time to live
+    watchers: int = field(default=0, repr=False)  # clients of `sim/load/watchers.py`; other draws depend on the repr
+    feed_bytes: int = field(default=16 << 20, repr=False)  # for the changes at each replica
     heavy_us: int = 0  # mean pause of the client of `sim/load/heavy.py`; 0: there is no such client
     watches: bool = False  # clients send nothing but WATCH, GET, and a transaction
     zeros: bool = False  # long values are zeros, as a sector is that was never written

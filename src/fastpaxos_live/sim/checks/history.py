@@ -33,6 +33,7 @@ from ...codec.frames import value_header
 from ...codec.ops import op_decode
 from ...spec.formats import ACCEPT, EPOCH, HEADER_BYTES, LEARN
 from ...spec.limits import SHOWN_AHEAD_MS
+from ...spec.operations import OP_CURSOR, OP_STOPCHANGES
 from .invariants import Violation
 from .model import Entry, Model
 from .requests import EPOCH_PLACE, FOREVER, OK, Kind, Request, database_of, without_tests
@@ -124,6 +125,7 @@ class Log:
         The first `given` values are older than the history: they only make the state with which it begins.
         """
         self.model = Model()
+        self.values = list(values)
         self.applied_at = [0, *applied_at]  # from here on indexed by instance
         self.starts = [0]  # first place of each instance
         self.times = [0]  # log time
@@ -131,7 +133,7 @@ class Log:
         self.states: dict[bytes, Places] = {}  # by key: Entry or None
         self.writes: dict[bytes, Places] = {}  # by operation: its replies
         self.last = 0  # place
-        for instance, value in enumerate(values, 1):
+        for instance, value in enumerate(self.values, 1):
             self._replay(value)
             if instance == given:
                 self.states = {key: Places([0], states.what[-1:]) for key, states in self.states.items()}
@@ -151,7 +153,8 @@ class Log:
             self.states[key].add(self.last, None)
         for operation, reply, changed in run_entry(model, model.operations(header, value)):
             self.last += 1
-            self.writes.setdefault(without_tests(operation), Places([], [])).add(self.last, reply)
+            if op_decode(operation, 0).opcode not in (OP_CURSOR, OP_STOPCHANGES):  # feed.py checks these
+                self.writes.setdefault(without_tests(operation), Places([], [])).add(self.last, reply)
             for key in changed:
                 self._changed(key, model.entries.get(key))
 

@@ -282,6 +282,9 @@ class Model:
         self._put(target, value, deadline)
         return 1
 
+    def _history_of_changes(self, flags: int, arg: int, items: Items) -> object:
+        return None  # see feed.py
+
     def _flush(self, flags: int, arg: int, items: Items) -> object:
         everywhere = flags & operations.FLUSH_ALL
         self._rename(lambda database: None if everywhere or database == self.database else database)
@@ -329,6 +332,8 @@ _RUN: dict[int, Callable[[Model, int, int, Items], object]] = {
     operations.OP_MOVE: Model._move,
     operations.OP_FLUSH: Model._flush,
     operations.OP_SWAPDB: Model._swapdb,
+    operations.OP_CURSOR: Model._history_of_changes,
+    operations.OP_STOPCHANGES: Model._history_of_changes,
     operations.OP_LITERAL: Model._literal,
     operations.OP_REPLY: Model._reply,
     operations.OP_GET: Model._get,

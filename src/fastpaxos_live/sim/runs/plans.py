@@ -40,6 +40,7 @@ UPGRADE_SHARE = 0.3  # ... in which the cell begins with older programs
 HAND_OVER_SHARE = 0.3  # ... in which an operator asks for hand-overs
 MEMBERS_SHARE = 0.25  # ... in which the members change
 SCRIPTS_SHARE = 0.25  # ... in which clients send scripts
+WATCHERS_SHARE = 0.4  # ... in which clients follow the changes
 ALWAYS_NEW_SHARE = 0.25  # ... in which each start has --new
 DRIFT_SMALL_PPM = 200  # the drift of quartz clocks
 
@@ -57,6 +58,8 @@ def draw_plan(random: Random) -> Plan:
         plan.faults["failover"] = mover.choice((2, 6)) * plan.lease_us
     if Random(f"scripts {plan!r}").random() < SCRIPTS_SHARE:
         plan = replace(plan, scripts=0.5)
+    if (watcher := Random(f"watchers {plan!r}")).random() < WATCHERS_SHARE:
+        plan = _with_watchers(watcher, plan)
     if operator.random() < RUNBOOK_SHARE:
         plan.faults[operator.choice(("recover", "backup"))] = 2_000_000
     if operator.random() < UPGRADE_SHARE:
@@ -71,6 +74,10 @@ def _with_changes(random: Random, plan: Plan) -> Plan:
         "change_members": (0.5, 2, 4), "disturb_change": (0, 4, 12), "oversleep": (0, 0, 6), "removed_returns": (0, 6)}
     faults = {kind: int(plan.lease_us * random.choice(some)) for kind, some in leases.items()}
     return replace(plan, faults=plan.faults | {kind: mean for kind, mean in faults.items() if mean})
+
+
+def _with_watchers(random: Random, plan: Plan) -> Plan:
+    return replace(plan, watchers=random.randint(1, 3), feed_bytes=random.choice((2048, 16 << 10, 16 << 20)))
 
 
 def _with_upgrade(random: Random, plan: Plan, unit_us: int) -> Plan:
@@ -682,6 +689,11 @@ def runbook_plan(random: Random) -> Plan:
     )  # fmt: skip
 
 
+def feed_plan(random: Random) -> Plan:
+    """Draw a plan in which clients follow the changes, while replicas start from snapshots and cells are restored."""
+    return _with_watchers(random, runbook_plan(random))
+
+
 def upgrade_plan(random: Random) -> Plan:
     """Draw a plan in which an operator upgrades, rolls back and finishes, among faults of disks and restores."""
     plan = replace(runbook_plan(random), replicas=random.choice((1, 2, 3, 3, 3, 5)), always_new=random.random() < 0.3)
@@ -759,5 +771,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     torn_tail_plan, snapshots_plan, compaction_plan, memory_plan, divergence_plan, memory_full_plan, sessions_plan,
     watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, heavy_plan, bootstrap_plan,
     members_plan, changes_plan,
-    sub_leases_plan, masked_plan, scripts_plan,
+    sub_leases_plan, masked_plan, scripts_plan, feed_plan,
 ))  # fmt: skip

@@ -26,6 +26,7 @@ from ..cell.plan import Plan
 from ..cell.streams import Streams
 from ..cell.world import Backup, Restart
 from ..cell.writer import RETRY_US
+from ..checks.feed import Events, check_feed
 from ..checks.history import Clocks, Log, applied_values, check_answers, check_scans
 from ..checks.invariants import CellCheck, ReplicaView, Violation
 from ..checks.levels import LevelCheck
@@ -45,6 +46,7 @@ from ..load.heavy import HeavyClient
 from ..load.open_loop import new_client
 from ..load.selection import possible
 from ..load.steady import SteadyClient
+from ..load.watchers import Watcher
 from .plans import draw_plan
 
 HEAL = 0.65  # part of the time after which faults stop
@@ -135,6 +137,7 @@ class Simulation:
         self.clients = [new_client(self, id) for id in range(1, self.plan.clients + 1)]
         self.clients += [SteadyClient(self, self.plan.clients + 1)] if self.plan.steady_us else []
         self.clients += [HeavyClient(self, len(self.clients) + 1)] if self.plan.heavy_us else []
+        self.watchers = [Watcher(self, len(self.clients) + id) for id in range(1, self.plan.watchers + 1)]
         self.faults = Schedule(self, takes)
         self.note_fault: Callable[[str, str], None] = self.faults.note
 
@@ -245,7 +248,7 @@ class Simulation:
         for node in self.nodes[1:]:
             is_late = self.plan.always_new and self.random.random() < 0.3
             self.after(int(self.random.random() * (LATE_LEASES * self.plan.lease_us if is_late else 5000)), node.start)
-        for client in self.clients:
+        for client in (*self.clients, *self.watchers):
             self.after(int(self.random.random() * self.plan.lease_us), client.start)
         self.faults.start()
         tolerance = ToleranceCheck(self)
@@ -339,7 +342,7 @@ class Simulation:
             raise Violation(f"the mastership changed {changes} times since {settled / 1e6:.6f}, without a fault")
 
     def _problem(self) -> str | None:
-        for client in self.clients:
+        for client in (*self.clients, *self.watchers):
             if not client.done:
                 return f"client {client.id} waits for answers"
         if problem := self.members.problem():
@@ -382,10 +385,17 @@ class Simulation:
         # The replay of the log decides; the search is a second opinion, if it finishes.
         log, history = self._applied_log(), list(possible(self.history))
         problem = check_answers(history, log, self._clocks()) or check_scans(history, log)
-        if problem := problem or self._check_state(log.model) or self._search(history):
+        if problem := problem or self._check_state(log.model) or self._check_feed(log) or self._search(history):
             raise Violation(problem)
         for backup in self.backups:
             check_backup(self, backup, log)
+
+    def _check_feed(self, log: Log) -> str | None:
+        taken = [one for watcher in self.watchers for one in watcher.taken]
+        followed = [one for watcher in self.watchers for one in watcher.followed]
+        if not taken and not followed:
+            return None
+        return check_feed(Events(log.values, self.hash_seed), log.applied_at, taken, followed)
 
     def _applied_log(self, given: int = 0) -> Log:
         values = applied_values(self.written, self.check.values)
@@ -474,6 +484,8 @@ class SecondPhase(Simulation):
         self._stale = check.stale
         self.levels = LevelCheck(restart.level, check.stale)
         super()._build(lambda name: not name.startswith(PERMANENT) and first.faults.takes(name))
+        for watcher, before in zip(self.watchers, first.watchers, strict=True):
+            watcher.cursor, watcher.doubts_damaged = before.cursor, True
 
     def _format_disks(self) -> None:
         restart = self._restart
