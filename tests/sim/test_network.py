@@ -155,6 +155,18 @@ def test_both_ends_open_before_anything_arrives() -> None:
     assert kinds[:2] == ["open_peer"] * 2 and set(kinds[2:]) == {"feed_peer"}
 
 
+@pytest.mark.parametrize("settings", [{"bandwidth": 10_000}, {"distance_us": 20_000}])
+def test_the_hello_of_a_caller_that_refuses_arrives_before_the_end(settings: dict) -> None:
+    bed = Bed(lease_us=250_000, delay_us=(30, 200), **settings)
+    handshakes = bed.network.handshakes
+    handshakes.greeters[1] = Greeter(handshakes.terms._replace(settings={"fsync": "other"}), 1, 1)
+    bed.nodes[1].damage = bed.nodes[2].damage = "settings"
+    bed.network.close(bed.conn)
+    bed.run(1_000_000)
+    [refusal] = handshakes.greeters[2].refusals.recent()
+    assert refusal.reason.startswith("fsync mismatch: r1 has other")
+
+
 def test_a_blocked_direction_stalls_and_the_other_does_not() -> None:
     bed = Bed(lease_us=10**12)  # no connection breaks because of it
     bed.network.block([(1, 2)])

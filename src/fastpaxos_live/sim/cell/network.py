@@ -238,7 +238,7 @@ class Network:
             is_inquiry = isinstance(error, Inquiry) and conn.ids[conn.low] > conn.dialled
             if not is_inquiry and not self._may_refuse(conn, receiver):
                 raise Violation(f"replica {receiver} refuses replica {other}: {error}") from None
-            self.world.after(2 * self.delay(), self.close, conn)  # what the replica said itself arrives before the end
+            self.world.after(2 * self.delay(), self._hang_up, conn, other)
             return
         except Forgotten as error:
             self.close(conn)
@@ -259,6 +259,13 @@ class Network:
         if not conn.greeting:
             self.handshakes.heard[conn.low, conn.high, conn.channel] = conn.said
         self.world.nodes[receiver].post(("open_peer", conn))
+
+    def _hang_up(self, conn: Connection, receiver: int) -> None:
+        # As with a socket, what was sent arrives before the end: that HELLO tells the refused replica why.
+        if not conn.closed and (conn.queued[receiver] or conn.arrival[receiver] >= self.world.now):
+            self.world.at(max(conn.arrival[receiver], self.world.now + self.delay()) + 1, self._hang_up, conn, receiver)
+        else:
+            self.close(conn)
 
     def _may_refuse(self, conn: Connection, receiver: int) -> bool:
         node, other = self.world.nodes[receiver], self.world.nodes[conn.other(receiver)]
