@@ -544,8 +544,8 @@ class LogInterface(Protocol):
     def hand_over(self, to: int) -> int:
         """Begin to pass the mastership to that replica, or to the best one for 0. A turn must follow.
 
-        Return 0, or the code of spec/handover_codes.py that says why it can't begin. Within HANDOVER_LEASES leases this
-        replica has stepped down, or given up. `host/handover.py` waits for that.
+        Return 0, or the code of spec/handover_codes.py that says why it can't begin. Within HANDOVER_LEASES leases, or
+        more after time-outs, this replica has stepped down or given up. `host/handover.py` waits for that.
         """
 
     def abort_hand_over(self) -> None:

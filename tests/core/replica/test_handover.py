@@ -7,7 +7,7 @@ from tests.kit.hand import BEAT_US, CELL_ID, CLIENT, LEASE_US, STEP_US
 from fastpaxos_live.codec.frames import frame_encode
 from fastpaxos_live.spec import handover_codes as H
 from fastpaxos_live.spec.formats import HEARTBEAT_ACK, PAUSE, PREVOTE, RELEASE, STREAM_WATCHES
-from fastpaxos_live.spec.limits import HANDOVER_LEASES
+from fastpaxos_live.spec.limits import HANDOVER_DOUBLINGS, HANDOVER_LEASES
 
 LIMIT_US = HANDOVER_LEASES * LEASE_US + 2 * BEAT_US
 
@@ -166,6 +166,35 @@ def test_the_master_goes_on_if_the_successor_is_not_ready(core, trouble):
         "aborted": H.HAND_ABORTED, "no answer": H.HAND_BUSY}[trouble]
     cell.until(lambda: cell.replies[master] == cell.replies[other] == b"+OK\r\n", BEAT_US)
     assert cell.serving() == [master] and not cell.sent(RELEASE)
+
+
+def test_periodic_boosts_do_not_keep_it_from_ending(core):
+    cell, master, to, _ = started(core, boost_us=3 * BEAT_US)
+    cell.lose.add(PAUSE)
+    assert cell.replicas[master].hand_over(to) == H.HAND_BEGUN
+    cell.run(BEAT_US)
+    number = cell.replicas[master].status()["sequence_number"]
+    cell.run(4 * BEAT_US)
+    assert cell.replicas[master].status()["sequence_number"] == number
+    cell.lose.clear()
+    assert outcome(cell, master) == H.HAND_RELEASED
+
+
+def test_each_time_out_doubles_the_time_until_one_succeeds(core):
+    def leases_of_an_attempt():
+        began = cell.now_us
+        cell.lose.add(PAUSE)
+        assert cell.replicas[master].hand_over(to) == H.HAND_BEGUN
+        while cell.replicas[master].hand_over_state().outcome == H.HAND_BEGUN:
+            cell.step(BEAT_US // 2)
+        cell.lose.clear()
+        return (cell.now_us - began) // LEASE_US
+
+    cell, master, to, _ = started(core)
+    assert [leases_of_an_attempt() for _ in range(HANDOVER_DOUBLINGS + 2)] == [2, 4, 8, 16, 16]
+    hand_over(cell, master, to)
+    hand_over(cell, to, master)
+    assert leases_of_an_attempt() == HANDOVER_LEASES
 
 
 def test_a_silent_bystander_delays_it_by_at_most_a_lease(core):

@@ -2,7 +2,8 @@
 #
 # The master asks all peers to pause: they hold back new requests, and answer when all earlier ones have their replies.
 # It holds back those of its own clients, too. When all is quiet, and a voter has all entries, it resigns in favour of
-# that one. If that takes too long, all go on as before. To the protocol, a pause only delays requests.
+# that one. If that takes too long, all go on as before, and the next attempt gets more time. To the protocol, a pause
+# only delays requests.
 
 cdef struct HandOverPause:
     # At each replica.
@@ -14,6 +15,7 @@ cdef struct HandOverPause:
     bint is_asked     # the master waits for this follower's answer
     # At the master.
     uint32_t outcome  # of the last attempt
+    uint8_t doublings  # of the time for an attempt, by the time-outs since the last success
     uint32_t to       # the successor; 0: the first that is ready
     uint64_t ask_at   # when to ask again those that have not answered
     uint32_t quiet    # those that have answered, as bits ...
@@ -38,7 +40,7 @@ cdef bint handover_on_frame(Log *log, uint32_t id, const Head *h) noexcept nogil
     cdef HandOverPause *o = &log.pause
     cdef bint asks = h.flags <= PAUSE_END
     cdef bint is_current = o.master != 0 and h.number == o.number and h.sent == o.began
-    if h.flags > PAUSE_ABLE or h.extra > 2 * HANDOVER_LEASES * <uint64_t>SPAN_US_MAX:
+    if h.flags > PAUSE_ABLE or h.extra > (2 * HANDOVER_LEASES << HANDOVER_DOUBLINGS) * <uint64_t>SPAN_US_MAX:
         return False
     if host_owner(&log.machines, h.number) != (id if asks else log.me):
         return False
@@ -101,7 +103,7 @@ cdef uint32_t log_hand_over(Log *log, uint32_t to) noexcept nogil:
     obstacle = handover_least_obstacle(log)
     if obstacle:
         return obstacle
-    o.outcome, o.until = HAND_BEGUN, log.now + HANDOVER_LEASES * log.settings.lease_us
+    o.outcome, o.until = HAND_BEGUN, log.now + (HANDOVER_LEASES << o.doublings) * log.settings.lease_us
     paxos_raise(log, M_LEAVE)
     return HAND_BEGUN
 
@@ -194,6 +196,7 @@ cdef void handover_prepare(Log *log) noexcept nogil:
     elif is_answered and not handover_has_majority(log):
         log_give_up_hand_over(log, HAND_NO_MAJORITY)
     elif log.now >= o.until:
+        o.doublings += o.doublings < HANDOVER_DOUBLINGS
         log_give_up_hand_over(log, HAND_SLOW if is_answered and not handover_successor(log) else HAND_BUSY)
     elif handover_may_release(&log.machines):
         if not o.master or o.number != log.machines.reign.number:   # a boost ends the followers' pause
@@ -214,5 +217,5 @@ cdef void handover_step_down(Log *log) noexcept nogil:
         return
     m.source = handover_successor(log)
     if m.source and paxos_step(log, &m, NULL) == ROW_HANDOVER_RESIGN:
-        o.outcome, o.master, o.is_paused = HAND_RELEASED, 0, False
+        o.outcome, o.master, o.is_paused, o.doublings = HAND_RELEASED, 0, False, 0
         paxos_apply_chosen(log)

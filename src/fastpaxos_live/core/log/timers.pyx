@@ -29,7 +29,7 @@ cdef uint64_t timers_wakeup(Log *log) noexcept nogil:
     elif s.reign.state != REIGN_IDLE:
         at = s.reign.beat
         if s.boost.at < at and log_may_propose(log) and members_are_stable(log) and not (
-            is_stalled or space_is_low(log)
+            is_stalled or space_is_low(log) or s.handover.state == HANDOVER_LEAVING
         ):
             at = s.boost.at
     elif s.election.state == ELECTION_ASKING:

@@ -2,7 +2,8 @@
 
 The master asks all peers to pause: they hold back new requests, and answer when all earlier ones have their replies.
 It holds back those of its own clients, too. When all is quiet, and a voter has all entries, it resigns in favour of
-that one. If that takes too long, all go on as before. To the protocol, a pause only delays requests.
+that one. If that takes too long, all go on as before, and the next attempt gets more time. To the protocol, a pause
+only delays requests.
 """
 
 from dataclasses import dataclass
@@ -11,7 +12,7 @@ from ...codec.frames import Frame
 from ...spec import handover_codes as H
 from ...spec.formats import PAUSE, PAUSE_ABLE, PAUSE_BEGIN, PAUSE_END, PAUSE_QUIET
 from ...spec.levels import LEVEL_HANDOVER
-from ...spec.limits import HANDOVER_LEASES, SPAN_US_MAX
+from ...spec.limits import HANDOVER_DOUBLINGS, HANDOVER_LEASES, SPAN_US_MAX
 from . import machines as M
 from .disk import LogDisk
 from .events import Events
@@ -42,6 +43,7 @@ class HandOverPause:
     is_asked: bool = False  # the master waits for this follower's answer
     # At the master.
     outcome: int = H.HAND_NOT_MASTER  # of the last attempt
+    doublings: int = 0  # of the time for an attempt, by the time-outs since the last success
     to: int = 0  # the successor; 0: the first that is ready
     ask_at: int = 0  # when to ask again those that have not answered
     quiet: int = 0  # those that have answered, as bits ...
@@ -61,7 +63,7 @@ class HandOverPause:
     def on_frame(self, id: int, frame: Frame) -> bool:
         """Take a PAUSE; return False if no replica sends such a frame."""
         asks = frame.flags <= PAUSE_END
-        if frame.flags > PAUSE_ABLE or frame.extra > 2 * HANDOVER_LEASES * SPAN_US_MAX:
+        if frame.flags > PAUSE_ABLE or frame.extra > (2 * HANDOVER_LEASES << HANDOVER_DOUBLINGS) * SPAN_US_MAX:
             return False
         if Questions.owner(frame.number) != (id if asks else self.settings.replica):
             return False
@@ -106,7 +108,8 @@ class HandOverPause:
         self.to, self.master, self.quiet, self.able = to, 0, 0, 0
         if obstacle := self._least_obstacle():
             return obstacle
-        self.outcome, self.until = H.HAND_BEGUN, self.clock.now + HANDOVER_LEASES * self.settings.lease_us
+        self.outcome = H.HAND_BEGUN
+        self.until = self.clock.now + (HANDOVER_LEASES << self.doublings) * self.settings.lease_us
         self.events.raise_event(M.M_LEAVE)
         return H.HAND_BEGUN
 
@@ -162,6 +165,7 @@ class HandOverPause:
         elif is_answered and (self.able & self.members.voters).bit_count() + 1 < self.members.quorum:
             self.give_up(H.HAND_NO_MAJORITY)
         elif now >= self.until:
+            self.doublings = min(self.doublings + 1, HANDOVER_DOUBLINGS)
             self.give_up(H.HAND_SLOW if is_answered and not self._successor() else H.HAND_BUSY)
         elif M.handover_may_release(m):
             if not self.master or self.number != m.reign.number:  # a boost ends the followers' pause
@@ -178,5 +182,5 @@ class HandOverPause:
             return
         successor = self._successor()
         if successor and self.events.raise_event(M.M_RESIGN, source=successor) == M.ROW_HANDOVER_RESIGN:
-            self.outcome, self.master, self.is_paused = H.HAND_RELEASED, 0, False
+            self.outcome, self.master, self.is_paused, self.doublings = H.HAND_RELEASED, 0, False, 0
             self.events.apply_chosen()

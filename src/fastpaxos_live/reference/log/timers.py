@@ -46,6 +46,7 @@ class Timers:
         elif m.reign.state != M.REIGN_IDLE:
             at = m.reign.beat
             is_due = m.boost.at < at and self.events.may_propose() and m.membership.state == M.MEMBERSHIP_STABLE
+            is_due &= m.handover.state != M.HANDOVER_LEAVING
             if is_due and not (self.disk.is_stalled(now) or self.space.is_low()):
                 at = m.boost.at
         elif m.election.state == M.ELECTION_ASKING:
