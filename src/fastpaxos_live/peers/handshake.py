@@ -35,6 +35,7 @@ from ..spec.levels import LEVEL_MEMBERS, RELEASES
 from .notes import Notes, Past, past_lines, past_of
 from .refusals import Refusals
 from .seats import LINES_BYTES_MAX, Membership, Seat, listing, membership_lines, membership_of
+from .secret import Secret
 
 CHANNELS = 2
 NONCE_BYTES = 32
@@ -86,7 +87,7 @@ def handshake_key(cell_id: int, secret: bytes | None) -> bytes:
     """Return the key of the cell's proofs. Without a secret it follows from the cell's id, and protects nothing."""
     if secret is None:
         return sha256(b"cell %d" % cell_id).digest()
-    return digest(secret, b"handshake", "sha256")
+    return Secret.of(secret).key
 
 
 def table_hash_seed(cell_id: int, secret: bytes | None) -> int:
@@ -96,7 +97,7 @@ def table_hash_seed(cell_id: int, secret: bytes | None) -> int:
     """
     if secret is None:
         return cell_id
-    return int.from_bytes(digest(secret, b"table hash", "sha256")[:8], "little")
+    return Secret.of(secret).seed
 
 
 class Terms(NamedTuple):
@@ -107,6 +108,7 @@ class Terms(NamedTuple):
     key: bytes
     settings: Mapping[str, str]  # other settings on which safety depends
     begins_with_all: bool = False  # a new cell needs all its replicas, not a majority; they need not agree on this
+    other_key: bytes | None = None  # a caller may use this one instead, while the secret is changed
 
     def said(self) -> dict[str, str]:
         """Return the terms as a HELLO states them.
@@ -139,13 +141,15 @@ class Hello(NamedTuple):
 class Handshake:
     """One side of the handshake on one connection: it takes received bytes, and returns bytes to send.
 
-    `key` comes from `handshake_key`; `nonce` is random, and must never be used again.
+    `key` comes from `handshake_key`; `nonce` is random, and must never be used again. If a caller proves
+    `other_key`, that is the key of this handshake.
     """
 
-    def __init__(self, key: bytes, own: Hello, nonce: bytes, *, calls: bool) -> None:
+    def __init__(self, key: bytes, own: Hello, nonce: bytes, *, calls: bool, other_key: bytes | None = None) -> None:
         self.peer: Hello | None = None  # set at the end; the Greeter decides whether to accept it
         self.pending = bytearray()  # the bytes of an incomplete frame
         self._key = key
+        self._other_key = other_key
         self._own = own
         self._nonce = nonce
         self._nonces = b""  # the caller's nonce and the other one, once both are known
@@ -222,7 +226,10 @@ class Handshake:
         return short_frame(CHALLENGE, self._nonce)
 
     def _on_proof(self, frame: bytes) -> bytes:
-        self._verify(_short_payload(PROOF, frame), CALLER_PROOF)
+        proof = _short_payload(PROOF, frame)
+        if self._other_key and compare_digest(proof, mac_of(self._other_key, CALLER_PROOF, self._nonces)):
+            self._key = self._other_key
+        self._verify(proof, CALLER_PROOF)
         return self._own_hello(CALLED_HELLO)
 
     def _on_hello(self, frame: bytes) -> bytes:
@@ -339,7 +346,7 @@ class Greeter:
 
     def answer(self, nonce: bytes) -> Handshake:
         """Return the handshake of a connection that another host dialled."""
-        return Handshake(self._terms.key, self._own_hello(), nonce, calls=False)
+        return Handshake(self._terms.key, self._own_hello(), nonce, calls=False, other_key=self._terms.other_key)
 
     def inquires(self) -> bool:
         """Return whether the members may have changed without this replica, so that it should call lower ids."""
