@@ -405,6 +405,17 @@ class CythonEmitter(Emitter):
             self.line("return IGNORED", 1)
             self.line()
             self.line()
+        self.line("cdef inline uint32_t machines_taking(uint32_t type) noexcept nogil:")
+        self.line("# The machines that have a row for this event, a bit each.", 1)
+        branch = "if"
+        for event in self.unit.messages:
+            if mask := sum(1 << i for i, one in enumerate(self.unit.machines.values()) if event in one.events()):
+                self.line(f"{branch} type == M_{constant(event)}:", 1)
+                self.line(f"return {mask}", 2)
+                branch = "elif"
+        self.line("return 0", 1)
+        self.line()
+        self.line()
 
     def names(self) -> None:
         unit = self.unit

@@ -28,8 +28,23 @@ cdef bint integer_parse(const char *text, size_t size, int64_t *number) noexcept
     return True
 
 
-cdef size_t integer_format(int64_t number, char *text) noexcept nogil:
-    # Write at most 20 bytes, and return how many.
+cdef inline size_t integer_format(int64_t number, char *text) noexcept nogil:
+    # Write at most 20 bytes, and return how many. Most numbers are short: lengths of values and of arrays.
+    cdef uint32_t small = <uint32_t>number
+    if <uint64_t>number >= 1000:
+        return integer_format_long(number, text)
+    if small < 10:
+        text[0] = <char>(c'0' + small)
+        return 1
+    if small < 100:
+        text[0], text[1] = <char>(c'0' + small // 10), <char>(c'0' + small % 10)
+        return 2
+    text[0] = <char>(c'0' + small // 100)
+    text[1], text[2] = <char>(c'0' + small // 10 % 10), <char>(c'0' + small % 10)
+    return 3
+
+
+cdef size_t integer_format_long(int64_t number, char *text) noexcept nogil:
     cdef char digits[20]
     cdef uint64_t rest = 0 - <uint64_t>number if number < 0 else <uint64_t>number
     cdef size_t count = 0, size = 0

@@ -340,13 +340,17 @@ cdef inline bint resp_take_usual(RespParser *p, const char *data, size_t size) n
     return True
 
 
-cdef int resp_next(RespParser *p, const char *data, size_t size) noexcept nogil:
+cdef inline int resp_next(RespParser *p, const char *data, size_t size) noexcept nogil:
     # Take the next request from `data`. Unless the result is RESP_BROKEN, the owner drops `consumed` bytes; unless it
     # is RESP_MORE, the owner calls again with the rest. After RESP_BROKEN it must not call again.
-    cdef int state = RESP_GO_ON
-    cdef uint32_t i
     if not p.left and resp_take_usual(p, data, size):
         return RESP_REQUEST
+    return resp_next_in_steps(p, data, size)
+
+
+cdef int resp_next_in_steps(RespParser *p, const char *data, size_t size) noexcept nogil:
+    cdef int state = RESP_GO_ON
+    cdef uint32_t i
     p.consumed = 0
     while state == RESP_GO_ON:
         if not p.left:

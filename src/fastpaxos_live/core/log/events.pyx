@@ -21,12 +21,14 @@ cdef struct Held:    # a message that waits until a group is durable
 
 
 cdef int paxos_step(Log *log, const Message *m, const EventSource *source) noexcept nogil:
-    # Feed the event to every machine, and execute the actions of their rows. Return the last row taken.
+    # Feed the event to every machine with a row for it, and execute their actions. Return the last row taken.
     cdef Out out
     cdef Transition t
-    cdef uint32_t index, i
+    cdef uint32_t index, i, taking = machines_taking(m.type) & ((1 << log.machines_used) - 1)
     cdef int row, last = IGNORED
-    for index in range(log.machines_used):
+    while taking:
+        index = lowest_bit(taking)
+        taking &= taking - 1
         if log.tracing:
             machines_snapshot(&log.machines, t.before)
         out.count = 0

@@ -3,7 +3,7 @@
 
 cdef inline Store *db_next(Databases *all, uint32_t *left) noexcept nogil:
     # Return the first of the databases that are left, and take it from them.
-    cdef Store *s = all.of[db_lowest(left[0])]
+    cdef Store *s = all.of[lowest_bit(left[0])]
     left[0] &= left[0] - 1
     return s
 
@@ -113,7 +113,7 @@ cdef uint64_t db_state_sum(Databases *all) noexcept nogil:
     db_update_digests(&all.shared)
     total = all.of[0].state_sum
     while left:
-        number = db_lowest(left)
+        number = lowest_bit(left)
         s = db_next(all, &left)
         if s.size:
             total += xxh64(&s.state_sum, 8, number)

@@ -24,12 +24,10 @@
 
 cdef extern from *:
     """
-    #define db_lowest(set) ((uint32_t)__builtin_ctz(set))
     #define db_unlikely(condition) __builtin_expect((condition) != 0, 0)
     #define db_prefetch(address) __builtin_prefetch(address, 1)
     """
     uint64_t bits_in_word "__builtin_popcountll"(uint64_t word) noexcept nogil
-    uint32_t db_lowest(uint32_t set) noexcept nogil
     bint db_unlikely(uint32_t condition) noexcept nogil
     void db_prefetch(const void *address) noexcept nogil
 
