@@ -138,6 +138,9 @@ def extension(name: str) -> Extension:
         flags += ["-O0", "-g3", "-DFPL_DEBUG"]
     else:
         flags += ["-O3", "-g" if is_set("FPL_SYMBOLS") else "-g0"]
+        if name == EXTENSIONS["core"]:
+            # The core is one large unit: with GCC's default budget, new code anywhere costs the hot path its inlining.
+            flags.append("--param=inline-unit-growth=80")
     if is_set("FPL_NATIVE"):
         flags.append("-march=native")
     return Extension(

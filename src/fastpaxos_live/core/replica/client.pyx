@@ -318,13 +318,12 @@ cdef void client_empty(Client *c) noexcept nogil:
     buf_leave(&c.output)
 
 
-cdef void client_unref(Client *c) noexcept nogil:
+cdef inline void client_unref(Client *c) noexcept nogil:
     expect(c.refs > 0, b"a client's reference count must be positive")
     c.refs -= 1
-    if c.refs:
-        return
-    client_empty(c)
-    free(c)
+    if not c.refs:
+        client_empty(c)
+        free(c)
 
 
 cdef inline void client_account(ReplicaState *replica, Client *c) noexcept nogil:
