@@ -10,6 +10,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
+from tests.kit.counting import counting
 from tests.kit.programs import require_tool
 from tests.tls.files import EXPIRED, directory_of
 
@@ -152,15 +153,15 @@ def test_a_running_cell_turns_it_on(tmp_path: Path) -> None:
     directory_of(files := tmp_path / "tls", names=("r1", "r2", "r3"))
     env: dict[int, dict[str, str]] = {1: {}}
     with Cell(tmp_path, lease=LONG_LEASE, env=env) as cell:
-        count = 0
         for is_optional in (True, False):
             options = {} if is_optional else {"ssl_ca_certs": str(files / "ca.crt")}
             cell.tls_dir = None if is_optional else files
-            with Client(cell.addresses(), **options) as client:
+            with counting(cell.addresses(), **options) as go_on:
                 for i in cell.ids:
                     env[i] = {"FASTPAXOS_TLS_DIR": str(files), "FASTPAXOS_TLS_OPTIONAL": str(is_optional)}
                     assert cell.stop(i) == 0
                     cell.start(i)
-                    assert client.incr("count") == (count := count + 1)
-                    cell.wait_equal()
+                    cell.wait_counting()
+                    go_on()
+            cell.wait_equal()
         assert {cell.info(i)["tls"] for i in cell.ids} == {"required"}

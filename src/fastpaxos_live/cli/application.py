@@ -25,8 +25,8 @@ from .errors import CommandFailed
 # Modules of this package, each with a function of the same name. Only the requested one is imported: a replica starts
 # in half the time without the dependencies of the simulator and of the other commands' clients.
 COMMANDS = (
-    "up", "init", "cert", "serve", "status", "doctor", "snapshot", "backup", "restore", "export", "import", "replay",
-    "inspect", "verify", "recover", "member", "upgrade", "profile", "bench", "sim", "check",
+    "up", "init", "cert", "secret", "serve", "status", "doctor", "snapshot", "backup", "restore", "export", "import",
+    "replay", "inspect", "verify", "recover", "member", "upgrade", "profile", "bench", "sim", "check",
 )
 
 INTERRUPTED = 130  # what typer returns for a KeyboardInterrupt in a command

@@ -60,8 +60,13 @@ class Secret(bytes):
         """Return the content of its file."""
         others = {"next": self.next, "previous": self.previous}
         lines = [self.hex(), *(f"{role}={other.hex()}" for role, other in others.items() if other)]
-        lines += [f"seed={self.seed:016x}"] * (self.seed != _seed_of(self))
+        lines += [f"seed={self.seed:016x}"] * self.was_changed
         return "\n".join(lines) + "\n"
+
+    @property
+    def was_changed(self) -> bool:
+        """Whether the seed is that of an earlier secret."""
+        return self.seed != _seed_of(self)
 
     @property
     def key(self) -> bytes:

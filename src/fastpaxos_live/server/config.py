@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from .._api import Config
 from ..peers.handshake import LEVEL_1_TERMS, Terms, handshake_key, table_hash_seed
 from ..peers.seats import Seat
+from ..peers.secret import Secret
 from ..spec.formats import VOTER
 from ..spec.limits import MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX, REQUEST_SLACK, SLOTS
 from ..text import Address, InputError, did_you_mean, parse_address, parse_duration, read_text
@@ -278,7 +279,7 @@ def parse_path(text: str, what: str, where: str, base: Path, lenient: bool = Fal
     if not text:
         raise ConfigError(f"{where}: the name of a {what} is missing")
     if "\0" in text:
-        raise ConfigError(f"{where}: {text!r} is not a valid {what} name")
+        raise ConfigError(f"{where}: {_shown(text, where)} is not a valid {what} name")
     try:
         literal = base / Path(text).expanduser()
         # A replica whose directory has a $ in its name must find its data again.
@@ -290,7 +291,16 @@ def parse_path(text: str, what: str, where: str, base: Path, lenient: bool = Fal
             return literal
         raise
     except RuntimeError:
-        raise ConfigError(f"{where}: there is no home directory for {text!r}") from None
+        raise ConfigError(f"{where}: there is no home directory for {_shown(text, where)}") from None
+
+
+def _may_be_password(where: str) -> bool:
+    # It may have been given in the place of its file.
+    return "requirepass" in where.lower()
+
+
+def _shown(text: str, where: str) -> str:
+    return "the value" if _may_be_password(where) else repr(text)
 
 
 def expand_variables(text: str, where: str) -> str:
@@ -300,8 +310,11 @@ def expand_variables(text: str, where: str) -> str:
             return "$"
         name = found[1] or found[2]
         if not name or not os.environ.get(name):
-            problem = f"the variable ${name} is not set" if name else "expected $NAME or ${NAME}"
-            raise ConfigError(f"{where}: {text!r}: {problem}; $$ is a dollar sign")
+            # The name may be the end of a password, unless a path begins with it.
+            is_path = found.start() == 0 and text[found.end() :].startswith("/")
+            variable = f"the variable ${name}" if is_path or not _may_be_password(where) else "a variable in it"
+            problem = f"{variable} is not set" if name else "expected $NAME or ${NAME}"
+            raise ConfigError(f"{where}: {_shown(text, where)}: {problem}; $$ is a dollar sign")
         return os.environ[name]
 
     return re.sub(r"\$(?:\$|(\w+)|\{(\w+)\}|(?=\{))", value, text)
@@ -442,7 +455,8 @@ def cell_terms(cell: CellConfig, secret: bytes | None) -> Terms:
         **LEVEL_1_TERMS,
     }
     names = tuple(replica.name for replica in cell.replicas)
-    return Terms(cell.id, names, handshake_key(cell.id, secret), settings, cell.bootstrap == "all")
+    other_key = None if secret is None else Secret.of(secret).other_key
+    return Terms(cell.id, names, handshake_key(cell.id, secret), settings, cell.bootstrap == "all", other_key)
 
 
 def data_bytes(cell: CellConfig, name: str, memory: int) -> int:

@@ -1,5 +1,6 @@
 """The file with the cell's secret: 64 hex digits, the same on every replica's machine, not readable by other users.
 
+After a change it has further lines (`peers/secret.py`).
 The secret itself never appears in a setting, argument, log line or reply; only values derived from it do.
 """
 
@@ -15,6 +16,7 @@ import structlog
 
 from ...disk.names import META
 from ...peers.handshake import SECRET_BYTES
+from ...peers.secret import Secret
 from ...text import InputError, Stream
 from ...text.hosts import is_loopback
 from ..config import CellConfig, ConfigError
@@ -25,13 +27,18 @@ TEXT_BYTES = 2 * SECRET_BYTES
 FILE_BYTES_MAX = 1024  # with white space around the digits
 
 
-def cell_secret(cell: CellConfig, *, new: bool) -> bytes | None:
+def cell_secret(cell: CellConfig, *, new: bool) -> Secret | None:
     """Return the cell's secret, or None if it has none.
 
     For a new replica, create the file first if it is missing and `may_make_secret`. Raises ConfigError.
     """
-    if cell.secret_value is not None:
-        return cell.secret_value
+    secret = _of_file(cell, new) if cell.secret_value is None else Secret.of(cell.secret_value)
+    if secret is not None and secret.other_key is not None:
+        log.warning("the secret is being changed: two are accepted", last_step="begin" if secret.next else "switch")
+    return secret
+
+
+def _of_file(cell: CellConfig, new: bool) -> Secret | None:
     path = cell.secret
     if path is None:
         log.warning("[cell] secret is not set: any host that reaches the peer port may act as a replica")
@@ -43,11 +50,17 @@ def cell_secret(cell: CellConfig, *, new: bool) -> bytes | None:
     try:
         return read_secret(path)
     except ConfigError as error:
-        text = str(error).replace("[cell] secret", cell.secret_setting, 1)
-        if not os.path.lexists(path):  # the secret itself may have been given as a part of the name
-            text = re.sub(f"[0-9a-fA-F]{{{TEXT_BYTES},}}", "***", text)
+        text = without_digits(str(error).replace("[cell] secret", cell.secret_setting, 1), path)
+        if not os.path.lexists(path):
             text += "; for a new cell, --new creates it" * may_make_secret(cell)
         raise ConfigError(text) from None
+
+
+def without_digits(error: str, path: Path) -> str:
+    """Return an error about the file, without a secret that was given as a part of its name."""
+    if os.path.lexists(path):
+        return error
+    return re.sub(f"[0-9a-f]{{{TEXT_BYTES},}}|(?<=seed=)[0-9a-f]+", "***", error, flags=re.IGNORECASE)
 
 
 def may_make_secret(cell: CellConfig) -> bool:
@@ -60,12 +73,12 @@ def may_make_secret(cell: CellConfig) -> bool:
     return not any(os.path.exists(replica.data / META) for replica in cell.replicas)
 
 
-def secret_of(digits: str) -> bytes | None:
+def secret_of(digits: str) -> Secret | None:
     """Return the secret that a text spells, or None if it is none."""
-    return bytes.fromhex(digits) if re.fullmatch(f"[0-9a-fA-F]{{{TEXT_BYTES}}}", digits) else None
+    return Secret.parse(digits)
 
 
-def read_secret(path: Path) -> bytes:
+def read_secret(path: Path) -> Secret:
     """Return the secret that the file holds. Raises ConfigError."""
     text = read_private(path, "[cell] secret", "secret", FILE_BYTES_MAX)
     try:
@@ -73,7 +86,8 @@ def read_secret(path: Path) -> bytes:
     except InputError:
         digits = ""
     if len(text) > FILE_BYTES_MAX or (secret := secret_of(digits)) is None:
-        raise ConfigError(f"[cell] secret: {path} must hold {TEXT_BYTES} hexadecimal digits and nothing else")
+        more = ", except the lines that `fastpaxos-live secret` wrote, unchanged" * ("=" in digits[TEXT_BYTES:])
+        raise ConfigError(f"[cell] secret: {path} must hold {TEXT_BYTES} hexadecimal digits and nothing else{more}")
     return secret
 
 
