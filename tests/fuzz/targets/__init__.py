@@ -1,6 +1,7 @@
 """All targets, by name."""
 
 from tests.fuzz.target import Target
+from tests.fuzz.targets.access import Logins, Rules
 from tests.fuzz.targets.disk import Directories, Groups
 from tests.fuzz.targets.frames import Frames, Peer, Values
 from tests.fuzz.targets.handshake import Handshakes
@@ -11,5 +12,6 @@ TARGETS: dict[str, Target] = {
     target.name: target
     for target in (
         Resp(), Frames(), Values(), Peer(), Groups(), Directories(), Handshakes(), Configurations(), Specifications(),
+        Rules(), Logins(),
     )
 }  # fmt: skip
