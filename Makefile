@@ -97,7 +97,7 @@ test-long: build
 soak: build
 	$(BIN)/fastpaxos-live sim --soak --jobs $$(nproc) $(ARGS)
 
-# Stop, kill and cut off the processes of real cells, while clients check every reply.
+# Break the processes, links, disks and clocks of real cells, while clients check every reply.
 MINUTES ?= 10
 REPLICAS ?= 3 5
 pauses: build

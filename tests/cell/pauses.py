@@ -1,8 +1,11 @@
-"""Stop, kill and cut off replicas of real cells under load, and check that each reply is right and in time.
+"""Break real cells under load, and check every reply.
 
     python -m tests.cell.pauses --minutes 10 --replicas 3        (`make pauses MINUTES=10 REPLICAS=3`)
 
-The load comes from clients that never wait (pauses_clients.py). Links between replicas can be cut
+There are two parts, each with a cell of its own. "service" checks that transactions are strictly serializable under
+faults of all kinds (pauses_service.py). "deadlines", in this file, checks that each reply is right and in time.
+
+Its load comes from clients that never wait (pauses_clients.py). Links between replicas can be cut
 (bench/systems/relay.py). Strangers and clients that vanish are in pauses_strangers.py. Disturbances happen one after
 the other, each when all replicas serve again.
 """
@@ -16,20 +19,26 @@ import sys
 import tempfile
 import time
 from collections import Counter, deque
-from collections.abc import Coroutine, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Sequence
+from concurrent.futures.process import BrokenProcessPool
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from itertools import product
 from pathlib import Path
 from typing import Any
 
 import uvloop
+from bench.systems import commits
 from bench.systems.relay import Link, LinkedCell, links_of
 from rich.console import Console
 from rich.progress import Progress, TextColumn, TimeElapsedColumn
+from tests.cell import pauses_service as service
+from tests.cell.pauses_checker import Record, check
 from tests.cell.pauses_clients import CLOSE_S, Client, Connection, Kind
 from tests.cell.pauses_history import History, Request, parse
 from tests.cell.pauses_strangers import Goners, Strangers
 from tests.kit import ROOT
+from tests.kit.releases import release_env
 
 from fastpaxos_live.testing import HOST, Closed, request
 
@@ -52,6 +61,9 @@ KINDS = {"stop": 5, "kill": 3, "cut": 3, "cut one link": 1}  # disturbances and 
 LENGTHS = {"stop": (0.3, 3.0), "kill": (0.2, 1.5), "cut": (0.5, 3.0), "cut one link": (0.5, 3.0)}  # seconds
 MASTER_SHARE = 0.7  # share of disturbances that happen to the master
 MGET_KEYS = 100
+SIZES = (3, 5)  # of cells in the service test
+OLD_RELEASE = "11d03f4"
+SHOW_S = 30.0  # between lines of progress, without a terminal
 
 
 @dataclass
@@ -404,36 +416,111 @@ def run(options: Options, directory: Path, show: Any = lambda run: None) -> dict
 
 # --- the command
 @contextmanager
-def _progress(options: Options) -> Iterator[Any]:
-    columns = (TextColumn("{task.description}"), TimeElapsedColumn())
-    with Progress(*columns, console=Console(stderr=True), transient=True) as progress:
+def _progress() -> Iterator[Callable[[str], None]]:
+    """Yield a function that shows a line: in place on a terminal, else now and then. It needs no thread."""
+    console, shown_at = Console(stderr=True), time.monotonic()
+    columns = (TimeElapsedColumn(), TextColumn("{task.description}", markup=False))
+    progress = Progress(*columns, console=console, transient=True, auto_refresh=False, disable=not console.is_terminal)
+    with progress:
         task = progress.add_task("starting")
 
-        def show(run: Run) -> None:
-            wrong = sum(run.history.violations.values())
-            event = run.events[-1]
-            text = f"{options.replicas} replicas, {len(run.events)} disturbances, {run.counts['replies']:,} replies, "
-            progress.update(task, description=text + f"{wrong} violations; last: {event.kind} of r{event.victim}")
+        def show(text: str) -> None:
+            nonlocal shown_at
+            progress.update(task, description=text, refresh=True)
+            if not console.is_terminal and time.monotonic() > shown_at + SHOW_S:
+                shown_at = time.monotonic()
+                print(text, file=sys.stderr, flush=True)
 
         yield show
 
 
+def _deadlines(asked: argparse.Namespace, replicas: int, source: Path) -> dict[str, Any]:
+    options = Options(replicas, asked.minutes * 60, asked.core, not asked.without_strangers, source)
+    options.secret = not asked.without_secret
+    options.kinds = {kind: KINDS[kind] for kind in asked.only if kind in KINDS}
+    with tempfile.TemporaryDirectory(prefix="pauses-", dir=BUILD) as directory, _progress() as show:
+        def tell(run: Run) -> None:
+            wrong, event = sum(run.history.violations.values()), run.events[-1]
+            show(f"{replicas} replicas, {len(run.events)} disturbances, {run.counts['replies']:,} replies, "
+                 f"{wrong} violations; last: {event.kind} of r{event.victim}")
+
+        return run(options, Path(directory), tell)
+
+
+def _service(asked: argparse.Namespace, replicas: int, source: Path) -> dict[str, Any]:
+    options = service.Options(
+        replicas, asked.minutes * 60, asked.operations, asked.seed, asked.rate, asked.core, tuple(asked.only), source)
+    unavailable = {}
+    if "upgrade" in options.kinds:
+        try:
+            options.old_release = release_env(OLD_RELEASE)
+        except commits.CommitError as error:
+            unavailable["upgrade"] = str(error)
+            options.kinds = tuple(kind for kind in options.kinds if kind != "upgrade")
+    try:
+        found = service.run_apart(options, _progress)
+    except BrokenProcessPool:
+        sys.exit(f"pauses: the run was aborted; its logs are in {BUILD}")
+    found["unavailable"] |= unavailable
+    return found
+
+
+def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="python -m tests.cell.pauses", description=(__doc__ or "").partition("\n")[0])
+    add = parser.add_argument
+    add("--part", choices=[*PARTS], nargs="+", help="default: both, or the one that the other options are for")
+    add("--minutes", type=float, default=10.0, help="for each cell")
+    add("--replicas", type=int, nargs="+", default=[3, 5], help="sizes of cells, one after the other")
+    add("--core", choices=("cython", "python"), default="cython")
+    add("--only", choices=service.KINDS, nargs="+", default=service.KINDS, metavar="KIND",
+        help=f"kinds of faults: {', '.join(map(repr, service.KINDS))}")
+    add("--commit", help="build and test this commit instead of the checkout")
+    add("--json", action="store_true", help="print JSON, a line for each cell")
+    add = parser.add_argument_group("service").add_argument
+    add("--operations", type=int, default=0, help="run each cell until so many are done, whatever --minutes says")
+    add("--seed", type=int, help="for faults and requests; default: a new one")
+    add("--rate", type=int, default=service.Options.rate, help="about the most operations in a second")
+    add("--check", type=Path, metavar="HISTORY", help="only check this history.jsonl.gz of an earlier run")
+    add = parser.add_argument_group("deadlines").add_argument
+    add("--without-strangers", action="store_true", help="only the clients connect")
+    add("--without-secret", action="store_true", help="for builds that have no secret")
+    asked = parser.parse_args(arguments)
+    has_deadlines = bool({*asked.only} & {*KINDS})
+    if asked.part is None:
+        is_service = asked.operations or asked.seed is not None or not has_deadlines
+        is_deadlines = asked.commit or asked.without_secret or asked.without_strangers or {*asked.replicas} - {*SIZES}
+        asked.part = ["service"] if is_service else ["deadlines"] if is_deadlines else [*PARTS]
+    if "deadlines" in asked.part and not has_deadlines:
+        parser.error(f"the part deadlines has only these kinds: {', '.join(map(repr, KINDS))}")
+    if "service" in asked.part and {*asked.replicas} - {*SIZES}:
+        parser.error("the part service takes cells of 3 or 5 replicas, and lets them grow by two")
+    if asked.rate <= 0 or asked.operations < 0:
+        parser.error("--rate and --operations must be positive")
+    asked.minutes *= not asked.operations
+    asked.seed = random.randrange(1_000_000) if asked.seed is None else asked.seed
+    return asked
+
+
+def _check(path: Path, as_json: bool) -> int:
+    try:
+        record = Record.load(path)
+    except (OSError, ValueError) as error:
+        sys.exit(f"pauses: {path}: {error}")
+    history = History()
+    for kind, text in check(record):
+        history.violation(kind, text)
+    found = {"violations": dict(history.violations), "examples": history.examples}
+    print(json.dumps(found) if as_json else _text([f"{len(record.transactions):,} operations"], found))
+    return 1 if history.violations else 0
+
+
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command line; return 1 if there were violations."""
-    parser = argparse.ArgumentParser(prog="python -m tests.cell.pauses", description=(__doc__ or "").partition("\n")[0])
-    parser.add_argument("--minutes", type=float, default=10.0, help="for each cell")
-    parser.add_argument("--replicas", type=int, nargs="+", default=[3, 5], help="sizes of cells, one after the other")
-    parser.add_argument("--core", choices=("cython", "python"), default="cython")
-    parser.add_argument("--only", choices=[*KINDS], nargs="+", default=[*KINDS], help="kinds of disturbances")
-    parser.add_argument("--without-strangers", action="store_true", help="only the clients connect")
-    parser.add_argument("--without-secret", action="store_true", help="for builds that have no secret")
-    parser.add_argument("--commit", help="build and test this commit instead of the checkout")
-    parser.add_argument("--json", action="store_true", help="print JSON")
-    asked = parser.parse_args(arguments)
+    asked = _parse(arguments)
+    if asked.check:
+        return _check(asked.check, asked.json)
     source = ROOT / "src"
     if asked.commit:
-        from bench.systems import commits
-
         try:
             source = commits.built(commits.resolve(asked.commit))
         except commits.CommitError as error:
@@ -441,18 +528,17 @@ def main(arguments: Sequence[str] | None = None) -> int:
             return 1
     wrong = 0
     BUILD.mkdir(exist_ok=True)
-    for replicas in asked.replicas:
-        options = Options(replicas, asked.minutes * 60, asked.core, not asked.without_strangers, source)
-        options.secret = not asked.without_secret
-        options.kinds = {kind: KINDS[kind] for kind in asked.only}
-        with tempfile.TemporaryDirectory(prefix="pauses-", dir=BUILD) as directory, _progress(options) as show:
-            found = run(options, Path(directory), show)
-        print(json.dumps(found) if asked.json else _text(found), flush=True)
+    for replicas, part in product(asked.replicas, asked.part):
+        run_part, lines_of = PARTS[part]
+        found = {"part": part} | run_part(asked, replicas, source)
+        print(json.dumps(found) if asked.json else _text(lines_of(found), found), flush=True)
         wrong += len(found["violations"])
+        if found.get("interrupted"):
+            return 1
     return 1 if wrong else 0
 
 
-def _text(found: dict[str, Any]) -> str:
+def _lines(found: dict[str, Any]) -> list[str]:
     lines = [
         f"{found['replicas']} replicas, {found['seconds']:g} s: {found['replies']:,} replies on "
         f"{found['connections']:,} connections, {found['gone']} clients vanished, {found['strangers']:,} strangers",
@@ -461,10 +547,16 @@ def _text(found: dict[str, Any]) -> str:
     if took := found["takeover_s"]:
         times = f"first write after {took['median']:.2f} s (median), {took['most']:.2f} s (most)"
         lines.append(f"takeovers: {found['takeovers']}, {times}")
+    return lines
+
+
+def _text(lines: list[str], found: dict[str, Any]) -> str:
     for kind, count in found["violations"].items():
         lines += [f"{kind}: {count:,}", *(f"    {text}" for text in found["examples"][kind])]
     return "\n".join([*lines, "" if found["violations"] else "no violation"]).rstrip()
 
+
+PARTS = {"deadlines": (_deadlines, _lines), "service": (_service, service.text_of)}
 
 if __name__ == "__main__":
     sys.exit(main())

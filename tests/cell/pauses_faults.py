@@ -1,0 +1,297 @@
+"""What happens to the cell of the service test: faults, and the work of an operator.
+
+Each returns whether it took effect, by what the kernel or the replica shows: a disk that was full for a second, while
+the log still had space in its file, has tested nothing.
+"""
+
+import asyncio
+import json
+import shutil
+import signal
+import time
+from collections.abc import Awaitable, Callable
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from bench.systems.disks import FOREVER_MS, LOGS, SNAPSHOTS, Call, Fault
+from tests.cell.pauses_site import LOOK_S, Replica, Site, Stage
+from tests.cell.pauses_transactions import APP_RULES
+
+DAY_S = 86_400
+# Certificates begin a day before they are made. A clock that is further behind would only refuse all peers.
+CLOCK_ERRORS_S = (-DAY_S // 2, -60, -3, 3, 60, DAY_S, 365 * DAY_S)
+HANGING = tuple(Fault(files, Call.SYNC | Call.WRITE, delay_ms=FOREVER_MS) for files in ("*", LOGS, SNAPSHOTS))
+SLOW_DISKS = tuple(Fault("*", Call.SYNC | Call.WRITE, delay_ms=delay) for delay in (20, 100, 400))
+FILL_S, FILLER_BYTES = 5.0, 50_000
+SPARE_MACHINES = 3  # two to grow, and one to replace
+VOTERS_MIN = 3  # with fewer, one wrong clock may be a majority's
+
+
+# --- faults
+async def _shows(site: Site, replica: Replica, seconds: float, is_so: Callable[[dict[str, str]], bool]) -> bool:
+    """Wait for so long, and return whether INFO of the replica was as expected meanwhile."""
+    async def look() -> None:
+        while not ((info := await site.info(replica)) and is_so(info)):
+            await asyncio.sleep(LOOK_S)
+
+    looking = asyncio.create_task(look())
+    await asyncio.sleep(seconds)
+    return not looking.cancel()
+
+
+async def kill(site: Site, victim: Replica, seconds: float) -> bool:
+    async with victim.power:
+        code = await site.end(victim, signal.SIGKILL)
+        await asyncio.sleep(seconds / 2)
+        if victim in site.replicas:
+            site.start(victim)
+    return code == -signal.SIGKILL
+
+
+async def kill_all(site: Site, victim: Replica, seconds: float) -> bool:
+    return all(await asyncio.gather(*(kill(site, replica, seconds / 2) for replica in site.replicas)))
+
+
+async def stop(site: Site, victim: Replica, seconds: float) -> bool:
+    async with victim.power:
+        if (process := victim.process) is None or process.poll() is not None:
+            return False
+        process.send_signal(signal.SIGSTOP)
+        await asyncio.sleep(seconds)
+        state = Path(f"/proc/{process.pid}/stat").read_text().rpartition(") ")[2][0]
+        process.send_signal(signal.SIGCONT)
+    return state == "T"
+
+
+def _retransmitted(replicas: list[Replica]) -> int:
+    """Return how many TCP segments the machines of these replicas have sent again."""
+    total = 0
+    for replica in replicas:
+        if replica.process is not None and replica.process.poll() is None:
+            lines = Path(f"/proc/{replica.process.pid}/net/snmp").read_text().splitlines()
+            names, values = (line.split() for line in lines if line.startswith("Tcp:"))
+            total += int(values[names.index("RetransSegs")])
+    return total
+
+
+async def _partition(site: Site, these: list[Replica], those: list[Replica], seconds: float, is_mutual: bool) -> bool:
+    """Drop the packets from these replicas to those. Clients still reach them all."""
+    sides = [(these, those), (those, these)][: 1 + is_mutual]
+    drops = [partial(one.machine.drop, [other.machine for other in others]) for side, others in sides for one in side]
+    await asyncio.gather(*(drop(True) for drop in drops))
+    before = {replica: _retransmitted([replica]) for replica in these + those}
+    await asyncio.sleep(seconds)
+    took_effect = any(_retransmitted([replica]) > count for replica, count in before.items())
+    await asyncio.gather(*(drop(False) for drop in drops))
+    return took_effect
+
+
+async def cut(site: Site, victim: Replica, seconds: float) -> bool:
+    others = [replica for replica in site.replicas if replica is not victim]
+    site.chooser.shuffle(others)
+    with_it = site.chooser.randrange(len(site.replicas) // 2)
+    return await _partition(site, [victim, *others[:with_it]], others[with_it:], seconds, True)
+
+
+async def cut_one_link(site: Site, victim: Replica, seconds: float) -> bool:
+    other = site.chooser.choice([replica for replica in site.replicas if replica is not victim])
+    return await _partition(site, [victim], [other], seconds, True)
+
+
+async def cut_one_way(site: Site, victim: Replica, seconds: float) -> bool:
+    sides = [[victim], [replica for replica in site.replicas if replica is not victim]]
+    site.chooser.shuffle(sides)
+    return await _partition(site, *sides, seconds, False)
+
+
+async def slow_link(site: Site, victim: Replica, seconds: float) -> bool:
+    await victim.machine.throttle(True)
+    await asyncio.sleep(2 * seconds)
+    shown = await asyncio.create_subprocess_exec(
+        "tc", "-json", "-statistics", "qdisc", "show", "dev", f"port{victim.machine.number}",
+        stdout=asyncio.subprocess.PIPE)
+    queues = json.loads((await shown.communicate())[0])
+    await victim.machine.throttle(False)
+    return any(queue["overlimits"] for queue in queues)
+
+
+async def full_disk(site: Site, victim: Replica, seconds: float) -> bool:
+    """Take all free space until the replica misses it, and then for so long. Long values hasten that."""
+    took_effect, until = False, site.now() + FILL_S
+    while not took_effect and site.now() < until:
+        await victim.machine.fill(True)  # again: the replica frees some
+        await site.ask(site.chooser.choice(site.replicas), b"SET", b"filler", bytes(FILLER_BYTES))
+        await asyncio.sleep(LOOK_S)
+        took_effect = (await site.info(victim)).get("disk_full") == "1"
+    await asyncio.sleep(seconds)
+    await victim.machine.fill(False)
+    return took_effect
+
+
+async def full_disks(site: Site, victim: Replica, seconds: float) -> bool:
+    found = await asyncio.gather(*(full_disk(site, replica, seconds) for replica in site.replicas))
+    return sum(found) > len(found) // 2
+
+
+async def _strike(faults: tuple[Fault, ...], site: Site, victim: Replica, seconds: float) -> bool:
+    disks, number = site.machines.disks, victim.machine.number
+    assert disks is not None
+    disks.strike(site.chooser.choice(faults), number)
+    await asyncio.gather(asyncio.sleep(1.5 * seconds), site.ask(victim, b"BGSAVE"))
+    disks.release(number)
+    return disks.struck(number) > 0
+
+
+async def wrong_clock(site: Site, victim: Replica, seconds: float) -> bool:
+    clock = victim.machine.clock
+    assert clock is not None
+    clock[0] = error_s = site.chooser.choice(CLOCK_ERRORS_S)
+    took_effect = await _shows(
+        site, victim, 2 * seconds, lambda info: abs(int(info["server_time_usec"]) / 1e6 - error_s - time.time()) < 1)
+    clock[0] = 0
+    return took_effect
+
+
+class Kind(NamedTuple):
+    """A fault. Those of one round break different `things`; `needs` is a key of `Machines.missing`."""
+
+    strike: Callable[[Site, Replica, float], Awaitable[bool]]
+    weight: int
+    thing: str
+    needs: str = ""
+
+
+FAULTS = {
+    "kill": Kind(kill, 4, "life"),
+    "kill all": Kind(kill_all, 1, "life"),
+    "stop": Kind(stop, 4, "time"),
+    "cut": Kind(cut, 4, "links", "network"),
+    "cut one link": Kind(cut_one_link, 2, "links", "network"),
+    "cut one way": Kind(cut_one_way, 2, "links", "network"),
+    "slow link": Kind(slow_link, 2, "bandwidth", "throttle"),
+    "full disk": Kind(full_disk, 4, "space", "space"),
+    "full disks": Kind(full_disks, 2, "space", "space"),
+    "hanging disk": Kind(partial(_strike, HANGING), 4, "disk", "preload"),
+    "slow disk": Kind(partial(_strike, SLOW_DISKS), 2, "disk", "preload"),
+    "wrong clock": Kind(wrong_clock, 3, "clock", "preload"),
+}
+
+
+# --- the operator. Faults begin once `aim` is called, with the replicas that the work is about.
+Aim = Callable[[list[Replica]], None]
+
+
+async def _restart(site: Site, replica: Replica, between: Callable[[], object] = lambda: None) -> bool:
+    async with replica.power:
+        code = await site.end(replica, signal.SIGTERM)
+        if code not in (0, None, -signal.SIGTERM):  # Python takes a moment to install its handlers
+            site.history.violation("dead replica", f"{replica.name} answered SIGTERM with code {code}")
+        between()
+        site.start(replica)
+    return code == 0
+
+
+async def restart(site: Site, victim: Replica, aim: Aim) -> bool:
+    aim([victim])
+    return await _restart(site, victim)
+
+
+async def wipe(site: Site, victim: Replica, aim: Aim) -> bool:
+    def empty() -> None:
+        shutil.rmtree(victim.data)
+        victim.data.mkdir()
+
+    aim([victim])
+    return await _restart(site, victim, empty)
+
+
+async def hand_over(site: Site, victim: Replica, aim: Aim) -> bool:
+    master = await site.master()
+    successor = site.chooser.choice([replica for replica in site.replicas if replica is not master])
+    aim([master, successor])
+    await site.command("member", "transfer", site.addresses(), successor.name)
+    return True
+
+
+async def _change(site: Site, joining: int, leaving: list[Replica], aim: Aim) -> bool:
+    new = [site.add() for _ in range(joining)]
+    for replica in new:
+        site.start(replica)
+    for replica in leaving:
+        replica.is_leaving = True
+    places = [f"{replica.name}={site.address(replica)}" for replica in new]
+    names = [replica.name for replica in leaving]
+    pairs = [word for pair in zip(names, places, strict=False) for word in pair]
+    action, words = ("replace", pairs) if pairs else ("add", places) if new else ("remove", names)
+    aim(new + leaving)
+    result = json.loads(await site.command("member", action, site.addresses(), *words, "--wait=30"))
+
+    async def have_left() -> bool:
+        return all(replica.process is None and not replica.power.locked() for replica in leaving)
+
+    await site.until(have_left, f"the end of {names}, which were removed")
+    for replica in leaving:
+        site.replicas.remove(replica)
+        shutil.rmtree(replica.data)
+    found = {row["name"]: row["standing"] for row in result["members"]}
+    if found != {replica.name: "voter" for replica in site.replicas}:
+        site.history.violation("wrong members", f"{found} after {action} {words}")
+    return True
+
+
+async def replace(site: Site, victim: Replica, aim: Aim) -> bool:
+    return await _change(site, 1, [victim], aim)
+
+
+async def resize(site: Site, victim: Replica, aim: Aim) -> bool:
+    """Add two voters, or remove two: always from or to the first size."""
+    if len(site.replicas) - 2 < max(VOTERS_MIN, len(site.machines.all) - SPARE_MACHINES):
+        return await _change(site, 2, [], aim)
+    other = site.chooser.choice([replica for replica in site.replicas if replica is not victim])
+    return await _change(site, 0, [victim, other], aim)
+
+
+Work = Callable[[Site, Replica, Aim], Awaitable[bool]]
+WORKS: dict[str, tuple[Work, int]] = {
+    "hand-over": (hand_over, 3), "restart": (restart, 1), "wipe": (wipe, 1), "replace": (replace, 3),
+    "resize": (resize, 3),
+}  # fmt: skip
+
+
+async def add_users(site: Site) -> None:
+    """Make the users, and give `default` its password if the cell has begun without."""
+    rules = {"app": [b"on", *APP_RULES], "guest": [b"on", b"+get"], "default": []}
+    for user, words in rules.items():
+        if user == "default":
+            site.has_users = True  # first: the password ends anonymous connections
+        line = b"ACL", b"SETUSER", user.encode(), b">" + site.passwords[user].encode(), *words
+
+        async def set_user(line: tuple[bytes, ...] = line) -> object:
+            return await site.ask(site.chooser.choice(site.replicas), *line)
+
+        await site.until(set_user, f"the user {user}")
+
+
+def upgrade(site: Site) -> list[tuple[str, Work]]:
+    """Return the steps from the old release to TLS and users, as docs/upgrade.md, security.md and tls.md have them."""
+    async def advance(replica: Replica, stage: Stage, site: Site, victim: Replica, aim: Aim) -> bool:
+        site.has_tls = stage is Stage.secure
+        aim([replica])
+        await _restart(site, replica, partial(setattr, replica, "stage", stage))
+        return True
+
+    async def finish(site: Site, victim: Replica, aim: Aim) -> bool:
+        aim([])
+        await site.command("upgrade", "finish", site.addresses())
+        await add_users(site)
+        return True
+
+    def roll(name: str, stage: Stage) -> list[tuple[str, Work]]:
+        order = site.chooser.sample(site.replicas, len(site.replicas))
+        return [(name, partial(advance, replica, stage)) for replica in order]
+
+    return [
+        *roll("upgrade", Stage.new), ("upgrade finish", finish), *roll("allow TLS", Stage.tls_optional),
+        *roll("demand TLS", Stage.secure),
+    ]  # fmt: skip

@@ -1,0 +1,38 @@
+"""The service test passes on this checkout, and finds a planted bug; `make pauses` runs the long form."""
+
+import json
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from tests.cell.pauses import main
+from tests.cell.pauses_faults import FAULTS, WORKS
+from tests.cell.pauses_service import Options, run_apart
+from tests.kit import ROOT
+
+pytestmark = pytest.mark.long
+
+
+def test_each_fault_once() -> None:
+    command = [sys.executable, "-m", "tests.cell.pauses", "--replicas=3", "--operations=10000", "--rate=1000", "--json"]
+    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE)
+    found = json.loads(done.stdout)
+    assert (done.returncode, found["violations"]) == (0, {}), found
+    assert {*found["faults"], *found["unavailable"]} >= {*FAULTS, *WORKS, "upgrade"}
+    assert found["operations"] >= 10_000
+    assert all(found["counts"][what] for what in ("conditions that held", "session retries", "revocations"))
+
+
+def test_followers_that_read_without_a_lease_are_found(tmp_path: Path) -> None:
+    shutil.copytree(ROOT / "src", source := tmp_path / "src")
+    file = source / "fastpaxos_live/reference/log/paxos.py"
+    right = "return M.holder_may_read(self.machines, self.time.now)"
+    assert right in file.read_text()
+    file.write_text(file.read_text().replace(right, "return self.machines.holder.until > 0"))
+    found = run_apart(Options(seconds=40, rate=500, core="python", kinds=("cut",), source=source, kept_in=tmp_path))
+    if found["unavailable"]:
+        pytest.skip(found["unavailable"]["cut"])
+    assert "stale read" in found["violations"], found
+    assert main(["--check", f"{found['kept']}/history.jsonl.gz"]) == 1
