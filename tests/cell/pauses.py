@@ -450,7 +450,7 @@ def _deadlines(asked: argparse.Namespace, replicas: int, source: Path) -> dict[s
 def _service(asked: argparse.Namespace, replicas: int, source: Path) -> dict[str, Any]:
     options = service.Options(
         replicas, asked.minutes * 60, asked.operations, asked.seed, asked.rate, asked.core, tuple(asked.only), source)
-    unavailable = {}
+    options.keeps, unavailable = asked.keep, {}
     if "upgrade" in options.kinds:
         try:
             options.old_release = release_env(OLD_RELEASE)
@@ -480,6 +480,7 @@ def _parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     add("--operations", type=int, default=0, help="run each cell until so many are done, whatever --minutes says")
     add("--seed", type=int, help="for faults and requests; default: a new one")
     add("--rate", type=int, default=service.Options.rate, help="about the most operations in a second")
+    add("--keep", action="store_true", help="keep the history, logs and data in build/ even without a violation")
     add("--check", type=Path, metavar="HISTORY", help="only check this history.jsonl.gz of an earlier run")
     add = parser.add_argument_group("deadlines").add_argument
     add("--without-strangers", action="store_true", help="only the clients connect")

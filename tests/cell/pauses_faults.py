@@ -23,42 +23,57 @@ DAY_S = 86_400
 CLOCK_ERRORS_S = (-DAY_S // 2, -60, -3, 3, 60, DAY_S, 365 * DAY_S)
 HANGING = tuple(Fault(files, Call.SYNC | Call.WRITE, delay_ms=FOREVER_MS) for files in ("*", LOGS, SNAPSHOTS))
 SLOW_DISKS = tuple(Fault("*", Call.SYNC | Call.WRITE, delay_ms=delay) for delay in (20, 100, 400))
-FILL_S, FILLER_BYTES = 5.0, 50_000
+FILL_S, FILLER_BYTES = 5.0, 100_000
 SPARE_MACHINES = 3  # two to grow, and one to replace
 VOTERS_MIN = 3  # with fewer, one wrong clock may be a majority's
 
 
+class Span:
+    """How long a fault lasts: some seconds, or, if it `is_lasting`, until the operator has dealt with it."""
+
+    def __init__(self, seconds: float, is_lasting: bool = False) -> None:
+        self.seconds, self.is_lasting = seconds, is_lasting
+        self.has_begun, self.is_over = asyncio.Event(), asyncio.Event()
+
+    def __str__(self) -> str:
+        return "lasting" if self.is_lasting else f"{self.seconds:.1f} s"
+
+    async def wait(self, factor: float = 1.0) -> None:
+        self.has_begun.set()
+        await (self.is_over.wait() if self.is_lasting else asyncio.sleep(factor * self.seconds))
+
+
 # --- faults
-async def _shows(site: Site, replica: Replica, seconds: float, is_so: Callable[[dict[str, str]], bool]) -> bool:
+async def _shows(site: Site, replica: Replica, span: Span, is_so: Callable[[dict[str, str]], bool]) -> bool:
     """Wait for so long, and return whether INFO of the replica was as expected meanwhile."""
     async def look() -> None:
         while not ((info := await site.info(replica)) and is_so(info)):
             await asyncio.sleep(LOOK_S)
 
     looking = asyncio.create_task(look())
-    await asyncio.sleep(seconds)
+    await span.wait(2)
     return not looking.cancel()
 
 
-async def kill(site: Site, victim: Replica, seconds: float) -> bool:
+async def kill(site: Site, victim: Replica, span: Span) -> bool:
     async with victim.power:
         code = await site.end(victim, signal.SIGKILL)
-        await asyncio.sleep(seconds / 2)
+        await span.wait(0.5)
         if victim in site.replicas:
             site.start(victim)
     return code == -signal.SIGKILL
 
 
-async def kill_all(site: Site, victim: Replica, seconds: float) -> bool:
-    return all(await asyncio.gather(*(kill(site, replica, seconds / 2) for replica in site.replicas)))
+async def kill_all(site: Site, victim: Replica, span: Span) -> bool:
+    return all(await asyncio.gather(*(kill(site, replica, span) for replica in site.replicas)))
 
 
-async def stop(site: Site, victim: Replica, seconds: float) -> bool:
+async def stop(site: Site, victim: Replica, span: Span) -> bool:
     async with victim.power:
         if (process := victim.process) is None or process.poll() is not None:
             return False
         process.send_signal(signal.SIGSTOP)
-        await asyncio.sleep(seconds)
+        await span.wait()
         state = Path(f"/proc/{process.pid}/stat").read_text().rpartition(") ")[2][0]
         process.send_signal(signal.SIGCONT)
     return state == "T"
@@ -75,39 +90,39 @@ def _retransmitted(replicas: list[Replica]) -> int:
     return total
 
 
-async def _partition(site: Site, these: list[Replica], those: list[Replica], seconds: float, is_mutual: bool) -> bool:
+async def _partition(site: Site, these: list[Replica], those: list[Replica], span: Span, is_mutual: bool) -> bool:
     """Drop the packets from these replicas to those. Clients still reach them all."""
     sides = [(these, those), (those, these)][: 1 + is_mutual]
     drops = [partial(one.machine.drop, [other.machine for other in others]) for side, others in sides for one in side]
     await asyncio.gather(*(drop(True) for drop in drops))
     before = {replica: _retransmitted([replica]) for replica in these + those}
-    await asyncio.sleep(seconds)
+    await span.wait()
     took_effect = any(_retransmitted([replica]) > count for replica, count in before.items())
     await asyncio.gather(*(drop(False) for drop in drops))
     return took_effect
 
 
-async def cut(site: Site, victim: Replica, seconds: float) -> bool:
+async def cut(site: Site, victim: Replica, span: Span) -> bool:
     others = [replica for replica in site.replicas if replica is not victim]
     site.chooser.shuffle(others)
-    with_it = site.chooser.randrange(len(site.replicas) // 2)
-    return await _partition(site, [victim, *others[:with_it]], others[with_it:], seconds, True)
+    with_it = 0 if span.is_lasting else site.chooser.randrange(len(site.replicas) // 2)
+    return await _partition(site, [victim, *others[:with_it]], others[with_it:], span, True)
 
 
-async def cut_one_link(site: Site, victim: Replica, seconds: float) -> bool:
+async def cut_one_link(site: Site, victim: Replica, span: Span) -> bool:
     other = site.chooser.choice([replica for replica in site.replicas if replica is not victim])
-    return await _partition(site, [victim], [other], seconds, True)
+    return await _partition(site, [victim], [other], span, True)
 
 
-async def cut_one_way(site: Site, victim: Replica, seconds: float) -> bool:
+async def cut_one_way(site: Site, victim: Replica, span: Span) -> bool:
     sides = [[victim], [replica for replica in site.replicas if replica is not victim]]
     site.chooser.shuffle(sides)
-    return await _partition(site, *sides, seconds, False)
+    return await _partition(site, *sides, span, False)
 
 
-async def slow_link(site: Site, victim: Replica, seconds: float) -> bool:
+async def slow_link(site: Site, victim: Replica, span: Span) -> bool:
     await victim.machine.throttle(True)
-    await asyncio.sleep(2 * seconds)
+    await span.wait(2)
     shown = await asyncio.create_subprocess_exec(
         "tc", "-json", "-statistics", "qdisc", "show", "dev", f"port{victim.machine.number}",
         stdout=asyncio.subprocess.PIPE)
@@ -116,39 +131,42 @@ async def slow_link(site: Site, victim: Replica, seconds: float) -> bool:
     return any(queue["overlimits"] for queue in queues)
 
 
-async def full_disk(site: Site, victim: Replica, seconds: float) -> bool:
-    """Take all free space until the replica misses it, and then for so long. Long values hasten that."""
-    took_effect, until = False, site.now() + FILL_S
-    while not took_effect and site.now() < until:
-        await victim.machine.fill(True)  # again: the replica frees some
-        await site.ask(site.chooser.choice(site.replicas), b"SET", b"filler", bytes(FILLER_BYTES))
+async def full_disk(site: Site, victim: Replica, span: Span) -> bool:
+    """Take all free space, also what the replica frees. The span begins when it misses that; long values hasten it."""
+    took_effect, until, waiting = False, site.now() + FILL_S, None
+    while waiting is None or not waiting.done():
+        await victim.machine.fill(True)
+        if (await site.info(victim)).get("disk_full") == "1":
+            took_effect = True
+        else:
+            await site.ask(site.chooser.choice(site.replicas), b"SET", b"filler", bytes(FILLER_BYTES))
+        if waiting is None and (took_effect or site.now() > until):
+            waiting = asyncio.create_task(span.wait(2))
         await asyncio.sleep(LOOK_S)
-        took_effect = (await site.info(victim)).get("disk_full") == "1"
-    await asyncio.sleep(seconds)
     await victim.machine.fill(False)
     return took_effect
 
 
-async def full_disks(site: Site, victim: Replica, seconds: float) -> bool:
-    found = await asyncio.gather(*(full_disk(site, replica, seconds) for replica in site.replicas))
+async def full_disks(site: Site, victim: Replica, span: Span) -> bool:
+    found = await asyncio.gather(*(full_disk(site, replica, span) for replica in site.replicas))
     return sum(found) > len(found) // 2
 
 
-async def _strike(faults: tuple[Fault, ...], site: Site, victim: Replica, seconds: float) -> bool:
+async def _strike(faults: tuple[Fault, ...], site: Site, victim: Replica, span: Span) -> bool:
     disks, number = site.machines.disks, victim.machine.number
     assert disks is not None
     disks.strike(site.chooser.choice(faults), number)
-    await asyncio.gather(asyncio.sleep(1.5 * seconds), site.ask(victim, b"BGSAVE"))
+    await asyncio.gather(span.wait(1.5), site.ask(victim, b"BGSAVE"))
     disks.release(number)
     return disks.struck(number) > 0
 
 
-async def wrong_clock(site: Site, victim: Replica, seconds: float) -> bool:
+async def wrong_clock(site: Site, victim: Replica, span: Span) -> bool:
     clock = victim.machine.clock
     assert clock is not None
     clock[0] = error_s = site.chooser.choice(CLOCK_ERRORS_S)
     took_effect = await _shows(
-        site, victim, 2 * seconds, lambda info: abs(int(info["server_time_usec"]) / 1e6 - error_s - time.time()) < 1)
+        site, victim, span, lambda info: abs(int(info["server_time_usec"]) / 1e6 - error_s - time.time()) < 1)
     clock[0] = 0
     return took_effect
 
@@ -156,7 +174,7 @@ async def wrong_clock(site: Site, victim: Replica, seconds: float) -> bool:
 class Kind(NamedTuple):
     """A fault. Those of one round break different `things`; `needs` is a key of `Machines.missing`."""
 
-    strike: Callable[[Site, Replica, float], Awaitable[bool]]
+    strike: Callable[[Site, Replica, Span], Awaitable[bool]]
     weight: int
     thing: str
     needs: str = ""
@@ -176,10 +194,15 @@ FAULTS = {
     "slow disk": Kind(partial(_strike, SLOW_DISKS), 2, "disk", "preload"),
     "wrong clock": Kind(wrong_clock, 3, "clock", "preload"),
 }
+LASTING = ("kill", "stop", "cut", "full disk", "hanging disk", "slow disk")  # reasons to replace or remove a replica
 
 
-# --- the operator. Faults begin once `aim` is called, with the replicas that the work is about.
-Aim = Callable[[list[Replica]], None]
+# --- the operator
+class Aim(NamedTuple):
+    """How a piece of work tells its round that it begins, and with which replicas; and that it is done."""
+
+    begin: Callable[[list[Replica]], None]
+    end: Callable[[], None]
 
 
 async def _restart(site: Site, replica: Replica, between: Callable[[], object] = lambda: None) -> bool:
@@ -193,7 +216,7 @@ async def _restart(site: Site, replica: Replica, between: Callable[[], object] =
 
 
 async def restart(site: Site, victim: Replica, aim: Aim) -> bool:
-    aim([victim])
+    aim.begin([victim])
     return await _restart(site, victim)
 
 
@@ -202,14 +225,14 @@ async def wipe(site: Site, victim: Replica, aim: Aim) -> bool:
         shutil.rmtree(victim.data)
         victim.data.mkdir()
 
-    aim([victim])
+    aim.begin([victim])
     return await _restart(site, victim, empty)
 
 
 async def hand_over(site: Site, victim: Replica, aim: Aim) -> bool:
     master = await site.master()
     successor = site.chooser.choice([replica for replica in site.replicas if replica is not master])
-    aim([master, successor])
+    aim.begin([master, successor])
     await site.command("member", "transfer", site.addresses(), successor.name)
     return True
 
@@ -224,8 +247,9 @@ async def _change(site: Site, joining: int, leaving: list[Replica], aim: Aim) ->
     names = [replica.name for replica in leaving]
     pairs = [word for pair in zip(names, places, strict=False) for word in pair]
     action, words = ("replace", pairs) if pairs else ("add", places) if new else ("remove", names)
-    aim(new + leaving)
+    aim.begin(new + leaving)
     result = json.loads(await site.command("member", action, site.addresses(), *words, "--wait=30"))
+    aim.end()
 
     async def have_left() -> bool:
         return all(replica.process is None and not replica.power.locked() for replica in leaving)
@@ -277,12 +301,12 @@ def upgrade(site: Site) -> list[tuple[str, Work]]:
     """Return the steps from the old release to TLS and users, as docs/upgrade.md, security.md and tls.md have them."""
     async def advance(replica: Replica, stage: Stage, site: Site, victim: Replica, aim: Aim) -> bool:
         site.has_tls = stage is Stage.secure
-        aim([replica])
+        aim.begin([replica])
         await _restart(site, replica, partial(setattr, replica, "stage", stage))
         return True
 
     async def finish(site: Site, victim: Replica, aim: Aim) -> bool:
-        aim([])
+        aim.begin([])
         await site.command("upgrade", "finish", site.addresses())
         await add_users(site)
         return True

@@ -25,7 +25,7 @@ from typing import Any
 
 import uvloop
 from tests.cell.pauses_checker import Outcome, check
-from tests.cell.pauses_faults import FAULTS, SPARE_MACHINES, WORKS, Work, add_users, upgrade
+from tests.cell.pauses_faults import FAULTS, LASTING, SPARE_MACHINES, WORKS, Aim, Span, Work, add_users, upgrade
 from tests.cell.pauses_machines import SPEEDS_PPM, Machines, enter_namespaces
 from tests.cell.pauses_site import Replica, Site, Stage, Stuck
 from tests.cell.pauses_transactions import Load
@@ -36,6 +36,7 @@ FAULT_S = (0.3, 3.0)
 BEGINS_WITHIN_S = 2.0
 FAULTS_AT_ONCE = (1, 1, 2, 2, 3)
 WORK_SHARE = 0.7  # of rounds
+LASTING_SHARE = 0.5  # of changes of members
 CANARY_S = 7 * 86_400  # the life of a key that a wrong clock must not end
 SHOW_S = 1.0
 ALARMS = ("Traceback", "Exception ignored", "never awaited", "never retrieved")  # in the log of a replica
@@ -60,6 +61,7 @@ class Options:
     source: Path = ROOT / "src"
     old_release: dict[str, str] = field(default_factory=dict)  # its variables; needed for "upgrade"
     kept_in: Path = ROOT / "build"
+    keeps: bool = False  # the history, logs and data, even without a violation
 
 
 class Run:
@@ -76,6 +78,7 @@ class Run:
         self.took_effect: Counter[str] = Counter()
         self.unavailable: dict[str, str] = {}
         self.rounds = 0
+        self.recoveries_s: list[float] = []  # from the end of a round until the cell is whole
         self.is_interrupted = False
         self._doing = "starting"
         self._local_reads: dict[tuple[str, str], int] = {}  # by replica and run of its process
@@ -162,24 +165,29 @@ class Run:
         site.note(f"--- {self._doing}")
         master = await site.master()
         site.note(f"the master is {master.name}")
-
-        async def strike(name: str, victim: Replica, after_s: float, seconds: float) -> None:
-            await asyncio.sleep(after_s)
-            if victim in site.replicas:
-                await self._count(name, f"{victim.name}, {seconds:.1f} s", FAULTS[name].strike(site, victim, seconds))
-
+        victim = chooser.choice([master, chooser.choice(site.replicas)])
+        lasting = Span(0, is_lasting=True)
         async with asyncio.TaskGroup() as tasks:
-            def aim(involved: list[Replica]) -> None:
+            def begin(involved: list[Replica]) -> None:
                 for name in faults:
-                    victim = chooser.choice(chooser.choice([[master], involved or [master], site.replicas]))
-                    times = chooser.uniform(0, BEGINS_WITHIN_S), chooser.uniform(*FAULT_S)
-                    tasks.create_task(strike(name, victim, *times))
+                    other = chooser.choice(chooser.choice([[master], involved or [master], site.replicas]))
+                    span = Span(chooser.uniform(*FAULT_S))
+                    tasks.create_task(self._strike(name, other, span, chooser.uniform(0, BEGINS_WITHIN_S)))
 
             if work is None:
-                aim([])
-            else:
-                victim = chooser.choice([master, chooser.choice(site.replicas)])
-                await self._count(work[0], victim.name, work[1](site, victim, aim))
+                return begin([])
+            if work[0] in ("replace", "resize") and {*faults} & {*LASTING} and chooser.random() < LASTING_SHARE:
+                # The victim stays broken until the change is done. It is the only fault, so the cell must manage.
+                name, faults = next(name for name in faults if name in LASTING), []
+                tasks.create_task(self._strike(name, victim, lasting))
+                await lasting.has_begun.wait()
+                site.counts["changes with a lasting fault"] += 1
+            await self._count(work[0], victim.name, work[1](site, victim, Aim(begin, lasting.is_over.set)))
+
+    async def _strike(self, name: str, victim: Replica, span: Span, after_s: float = 0.0) -> None:
+        await asyncio.sleep(after_s)
+        if victim in self.site.replicas:
+            await self._count(name, f"{victim.name}, {span}", FAULTS[name].strike(self.site, victim, span))
 
     async def _count(self, name: str, details: str, action: Awaitable[bool]) -> None:
         self.site.note(f"{name} ({details}) begins")
@@ -202,8 +210,11 @@ class Run:
                 site.history.violation("early expiry", f"a key with {CANARY_S} s to live is gone at {replica.name}")
             return found is not None
 
+        began = site.now()
         for replica in site.replicas:
             await site.until(lambda replica=replica: is_whole(replica), f"{replica.name} to be ready")
+        self.recoveries_s.append(site.now() - began)
+        site.note(f"the cell is whole after {self.recoveries_s[-1]:.1f} s")
         await asyncio.sleep(self.chooser.uniform(0.2, 1.2))
 
     # --- the end
@@ -240,6 +251,7 @@ class Run:
             "unknown": outcomes[Outcome.unknown],
             "counts": dict(sorted(self.site.counts.items())) | {"reads by followers": sum(self._local_reads.values())},
             "rounds": self.rounds,
+            "longest_recovery_s": round(max(self.recoveries_s, default=0), 1),
             "faults": {name: {"tried": n, "took_effect": self.took_effect[name]} for name, n in self.tried.items()},
             "unavailable": self.unavailable,
             "interrupted": self.is_interrupted,
@@ -269,22 +281,22 @@ def _in_child(options: Options, progress: Progress) -> dict[str, Any]:
 def _run(options: Options, no_namespaces: str, show: Show) -> dict[str, Any]:
     options.kept_in.mkdir(exist_ok=True)
     directory = Path(tempfile.mkdtemp(prefix=f"service-{options.seed}-", dir=options.kept_in))
-    made, is_sound = Run(options, directory, no_namespaces, show), False
+    made, is_kept = Run(options, directory, no_namespaces, show), True
     try:
         uvloop.run(made.run())
         found = made.judge()
-        is_sound = not found["violations"]
+        is_kept = options.keeps or bool(found["violations"])
     finally:
-        if not is_sound:
+        if is_kept:
             show(f"saving the history in {directory}")
             made.load.record.save(directory / "history.jsonl.gz")
             for replica in made.site.replicas:
                 if replica.data.exists():
                     shutil.copytree(replica.data, directory / f"data-{replica.name}")
         made.machines.unmount()
-    if is_sound:
+    if not is_kept:
         shutil.rmtree(directory)
-    return found | {"kept": None if is_sound else str(directory)}
+    return found | {"kept": str(directory) if is_kept else None}
 
 
 def text_of(found: dict[str, Any]) -> list[str]:
@@ -296,6 +308,7 @@ def text_of(found: dict[str, Any]) -> list[str]:
         f"checked in {found['check_seconds']:g} s",
         "clients: " + ", ".join(f"{count:,} x {name}" for name, count in found["counts"].items()),
         "faults (took effect/tried): " + ", ".join(faults),
+        f"after a round, the cell was whole again within {found['longest_recovery_s']:g} s",
         *(f"NOT TESTED: {name}: {why}" for name, why in found["unavailable"].items()),
         *["interrupted: the run is shorter than was asked"] * found["interrupted"],
         *[f"history, logs and data are in {found['kept']}"] * bool(found["kept"]),
