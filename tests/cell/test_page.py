@@ -86,6 +86,17 @@ def test_the_page_follows_a_cell_through_its_failures(browser: Browser, tmp_path
         assert browser.errors() == []
 
 
+def test_the_page_over_tls_with_a_user(browser: Browser, tmp_path: Path) -> None:
+    with Cell(tmp_path, lease=LONG_LEASE, password="top-Passw0rd", tls=True) as cell:
+        client = cell.client(master := cell.master())
+        client.execute_command("ACL", "SETUSER", "viewer", "on", f">{PASSWORD}", "+info")
+        browser.open(f"https://viewer:{PASSWORD}@{HOST}:{cell.admin_ports[master]}/")
+        wait_for(browser, "#detail", f"r{master} is the master, and 1 replica may fail")
+        wait_for(browser, "#stages li", r"^clients \d+\.\d%")
+        check_layouts(browser, tmp_path, "tls")
+        assert browser.errors() == []
+
+
 def test_a_follower_with_the_python_core_and_texts_that_look_like_markup(browser: Browser, tmp_path: Path) -> None:
     with Cell(tmp_path, core="python", lease=LONG_LEASE) as cell:
         follower = next(i for i in cell.ids if i != cell.master())

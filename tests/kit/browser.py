@@ -30,6 +30,7 @@ class Browser:
         flags = [*FLAGS, f"--user-data-dir={profile}", *["--no-sandbox"] * (os.geteuid() == 0)]  # root can't have one
         wanted = {
             "goog:chromeOptions": {"binary": require_tool("chromium"), "args": flags},
+            "acceptInsecureCerts": True,  # a test's CA is in no store
             "goog:loggingPrefs": {"browser": "ALL"},
         }
         self._path += "/" + self._post("", capabilities={"alwaysMatch": wanted})["sessionId"]
