@@ -5,7 +5,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from importlib import import_module
-from socket import IPPROTO_TCP, TCP_NOTSENT_LOWAT, socket
+from socket import IPPROTO_TCP, socket
 from typing import Any, NamedTuple, Protocol
 
 from ..._api import MemoryFault, ReplicaDriver, SnapshotFrame
@@ -22,6 +22,7 @@ LINGER_S = 10.0  # how long a closing connection may take to read its last reply
 # second. That also holds while it waits for a reply: only sending one would tell it from a dead client. Redis does not
 # wait for half-closed clients at all. A reply that CLIENT REPLY discards counts as read.
 GONE_S = 0.7
+TCP_NOTSENT_LOWAT = 25  # of linux/tcp.h; a Python that was built with old headers, as conda's, lacks the name
 
 EdgeFailed = Fatal
 
