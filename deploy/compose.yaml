@@ -27,7 +27,7 @@ services:
     profiles: [init]
     command: [init, --out, /etc/fastpaxos, --data, /var/lib/fastpaxos, r1=r1, r2=r2, r3=r3]
     volumes: ["cell:/etc/fastpaxos"]
-  # Nothing is encrypted, so the ports are published to this machine only. The password's variable is for `exec`.
+  # Without TLS, the ports are published to this machine only. The password's variable is for `exec`.
   # /tmp is for the copy that `backup` checks before it writes to a pipe; a tmpfs would count as memory.
   r1:
     <<: *replica
