@@ -188,7 +188,8 @@ class Load:
         if text.startswith(b"UNKNOWN"):
             wire.close()
             return Outcome.unknown
-        if not text.startswith(NOT_DONE) and (wire.user or b"NOAUTH" not in text):  # the cell gets its password
+        lacks_login = not wire.user and (b"NOAUTH" in text or b"unauthenticated" in text)  # the password has come
+        if not text.startswith(NOT_DONE) and not lacks_login:
             raise Wrong
         return Outcome.refused
 
