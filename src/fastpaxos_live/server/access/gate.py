@@ -29,7 +29,7 @@ def configured_login(password: bytes | None) -> int:
 class Refusal:
     """An entry of ACL LOG."""
 
-    reason: str  # "auth", "command" or "key"
+    reason: str  # "auth", "command", "key" or "channel"
     context: str  # "toplevel" or "multi"
     subject: bytes  # the command or the key
     user: bytes

@@ -13,6 +13,7 @@ from ...spec.commands import COMMANDS
 DEFAULT = b"default"
 ALL_CATEGORIES = (1 << 32) - 1  # with those that a later version adds
 READ_WRITE = spec.KEY_READ | spec.KEY_WRITE
+CHANNELS = spec.KEY_CHANNEL | spec.KEY_PATTERN
 BLANKS = re.compile(rb"[\s\0]")
 
 SYNTAX = "Syntax error"
@@ -97,13 +98,17 @@ class Selector(Struct, array_like=True):
         return b" ".join(filter(None, (self.keys_text(), reset, self.channels_text(), *self.commands)))
 
     def is_free(self) -> bool:
-        """Return whether it allows every command on every key."""
-        return self.keys is None and all(rule.startswith(b"+") for rule in self.commands)
+        """Return whether it allows every command on every key and channel."""
+        return self.keys is None and self.channels is None and all(rule.startswith(b"+") for rule in self.commands)
 
     def rules(self) -> list[Rule]:
         """Return it as the cores read it."""
         keys = {b"": READ_WRITE | spec.KEYS_ALL} if self.keys is None else self.keys
-        return [*(Rule(spec.RULE_KEYS, uses, text) for text, uses in keys.items()), *map(_compiled, self.commands)]
+        rules = [Rule(spec.RULE_KEYS, uses, text) for text, uses in keys.items()]
+        if self.channels is None:
+            rules.append(Rule(spec.RULE_KEYS, CHANNELS | spec.KEYS_ALL))
+        rules += [Rule(spec.RULE_KEYS, CHANNELS, text) for text in self.channels or ()]
+        return [*rules, *map(_compiled, self.commands)]
 
 
 def _check_target(target: str, *, allows: bool) -> None:
