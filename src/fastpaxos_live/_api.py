@@ -5,7 +5,7 @@ never calls the driver. Everything is single-threaded.
 """
 
 from collections.abc import Callable
-from typing import NamedTuple, Protocol, TypedDict
+from typing import Any, NamedTuple, Protocol, TypedDict
 
 # Why a connection was ended; `drain_complaints` returns indexes of this tuple.
 COMPLAINTS = (
@@ -58,6 +58,7 @@ class Config(TypedDict, total=False):
     replay_work_max: int  # `apply_work` after which `feed_log` returns, though more groups follow (absent or 0: never)
     fetch_bytes: int  # of the log in one read for catch-up (absent: FETCH_BYTES)
     login: int  # of the default user with the replica's `requirepass` (absent: LOGIN_ANONYMOUS, no password)
+    interpreter: dict[str, Any]  # arguments for that of scripts (absent: none, and it is deterministic)
     level_max: int  # the highest level that the replica supports; less than LEVEL_MAX acts as an older program
     # The level that its directory has recorded. Absent: the driver ignores `level_wanted`, and a new cell stays at 1.
     level_stored: int
@@ -340,6 +341,7 @@ class Denial(NamedTuple):
     database: int
     in_multi: bool
     age_us: int
+    in_script: bool = False
 
 
 class ClientInfo(NamedTuple):

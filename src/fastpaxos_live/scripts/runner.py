@@ -48,18 +48,19 @@ class ScriptView:
         return self._workspace.is_memory_full
 
 
-def new_engine() -> Engine:
+def new_engine(**options: Any) -> Engine:
     """Return an interpreter. Only a master that gets a script pays for its import."""
     from .lua.engine import LuaEngine
 
-    return LuaEngine()
+    return LuaEngine(**options)
 
 
 class Runner:
     """The requests of one workspace."""
 
-    def __init__(self, workspace: Workspace) -> None:
-        self._workspace, self._view = workspace, ScriptView(workspace)
+    def __init__(self, workspace: Workspace, options: Mapping[str, Any]) -> None:
+        """`options` are those of the interpreter."""
+        self._workspace, self._view, self._options = workspace, ScriptView(workspace), options
         self._engine: Engine | None = None
 
     def run_words(self, words: list[bytes]) -> bytes:
@@ -88,7 +89,7 @@ class Runner:
 
     def _script(self, words: list[bytes]) -> bytes:
         if self._engine is None:
-            self._engine = new_engine()
+            self._engine = new_engine(**self._options)
         workspace = self._workspace
         reply, stands, cost = self._engine.run(words, self._view)
         is_exceeded = workspace.is_exceeded

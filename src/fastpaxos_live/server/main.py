@@ -52,6 +52,7 @@ from .memory import give_back, settle
 from .monitors import FullMemory, SlowDisk
 from .restart import STOPS, Restart
 from .runtime import AsyncioRuntime
+from .scripts import interpreter_options
 from .signals import Stopped, StopRequest, on_hangup, survive_signals
 from .site import site_of
 from .sockets import Binding, Listener, address_text, raise_file_limit
@@ -298,6 +299,7 @@ class Process:
     def _recover(self, config: CellConfig, secret: bytes | None, stop: StopRequest, core: str) -> Started[Replica]:
         def make_replica(own: Config) -> Replica:
             settings = replica_config(config, self.me.name, secrets.randbits(64), secret=secret)
+            settings["interpreter"] = interpreter_options()
             replica: Replica = load_core(core).Replica(settings | own | {"replay_work_max": REPLAY_WORK_MAX})
             return replica
 

@@ -14,6 +14,7 @@ from fastpaxos_live.codec.rdb import seal
 from fastpaxos_live.codec.reply import bulk
 from fastpaxos_live.scripts import catalog, runner
 from fastpaxos_live.spec import errors
+from fastpaxos_live.spec.limits import SCRIPTED
 from fastpaxos_live.testing import request
 
 ANY = "return redis.pcall(unpack(ARGV))"
@@ -44,6 +45,11 @@ def say(client: Connection, *lines: str) -> list[str]:
 def agree(cell: Guarded) -> None:
     cell.settle()
     assert len({cell[id].status()["state_sum"] for id in cell.ids if id not in cell.down}) == 1
+
+
+@pytest.fixture(params=["cython", pytest.param("python", marks=pytest.mark.long)])
+def core(request: pytest.FixtureRequest) -> str:
+    return request.param
 
 
 @pytest.fixture
@@ -255,8 +261,17 @@ def test_the_master_checks_each_call(cell: Guarded, where: str) -> None:
     assert say(client, script(ADD, "1 b"), "FUNCTION LIST", "FUNCTION FLUSH") == ["1", "[]", "-NOPERM"]
     assert client.ask(script(ANY, "0 GET a")) == errors.ERR_SCRIPT_KEY
     assert client.ask(script(ANY, "0 DEL b")) == errors.ERR_SCRIPT_COMMAND
+    assert b"$3\r\nlua\r\n" in cell.connect(cell.serving).ask("ACL LOG 1")
     assert say(client, "MULTI", script(ANY, "0 DEL b"), "FUNCTION LIST", "EXEC")[3] == "[-ERR []]"
     assert client.ask(script(ANY, "0 SET b 1").replace("EVAL", "EVAL_RO")) == errors.ERR_SCRIPT_WRITE
+
+
+def test_the_tap_shows_the_commands_of_a_script(cell: Guarded) -> None:
+    client, master = cell.connect(cell.serving, "SELECT 3"), cell[cell.serving]
+    master.tap_all(True)
+    client.ask(script(LOCK, "1 k"))
+    shown = [(one.conn == SCRIPTED, one.database, one.arguments[0]) for one in master.drain_tapped()]
+    assert shown == [(True, 3, b"GET"), (True, 3, b"SET"), (False, 3, b"EVAL")]
 
 
 def test_a_cell_of_level_1_has_no_scripts_and_no_functions(core: str) -> None:

@@ -26,6 +26,7 @@ cdef class Replica(LogInterface):
             self.set_address(id, address)
         self.state.access.users.configured = config.get("login", LOGIN_ANONYMOUS)
         replica_init(&self.state)
+        workspace_init(&self.state, config.get("interpreter", {}))
         self.state.dbs.shared.feed.bytes_max = config.get("feed_bytes", FEED_BYTES)
         texts_from_config(self.log, config)
 
@@ -187,7 +188,7 @@ cdef class Replica(LogInterface):
             buf_take(noted, sizeof(Denial))
             denials.append(_api.Denial(
                 one.conn, one.user, one.reason, one.command.decode("latin-1"), one.key[:one.key_size], one.database,
-                one.in_multi, self.state.now - one.at))
+                one.in_multi, self.state.now - one.at, one.in_script))
         return denials
 
     def mute_client(self, uint32_t conn, int how):

@@ -10,6 +10,7 @@ cdef struct Denial:              # for ACL LOG: see _api.Denial
     int reason                   # DENIED_COMMAND, DENIED_KEY or DENIED_CHANNEL
     uint32_t database            # of the connection
     bint in_multi                # the request is a part of a transaction
+    bint in_script               # ... or a command of a script
     uint64_t at                  # when
     char command[48]             # in lower case, with its subcommand
     uint32_t key_size            # of ...
@@ -164,6 +165,8 @@ cdef const char *access_check_call(ReplicaState *replica, Client *c, const RespR
         return ERR_COST if reason else NULL
     if notes:
         access_note(replica, c, reason, False, &denial)
+        denial.in_script = True
+        memcpy(replica.access.denials.data + replica.access.denials.end - sizeof(Denial), &denial, sizeof(Denial))
     return REPLY_ERR_SCRIPT_KEY if reason == DENIED_KEY else REPLY_ERR_SCRIPT_COMMAND
 
 

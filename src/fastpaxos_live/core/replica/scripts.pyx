@@ -14,7 +14,7 @@ cdef struct Scripts:
     Buf held_back    # ... and with a write that must not delay these
     int phase        # a value of Phase
     uint32_t ran     # requests in the open batch
-    void *workspace  # a reference to the Workspace; NULL: there was no script yet
+    void *workspace  # a reference to the Workspace
 
 
 cdef void scripts_free(Scripts *scripts) noexcept nogil:

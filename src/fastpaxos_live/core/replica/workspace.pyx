@@ -6,16 +6,21 @@ cdef extern from *:
     void Py_DECREF(object)
 
 
+cdef void workspace_init(ReplicaState *replica, object options) noexcept:
+    # `options` are those of the interpreter.
+    cdef Workspace workspace = Workspace()
+    workspace.replica, workspace.options = replica, options
+    Py_INCREF(workspace)
+    replica.scripts.workspace = <void *>workspace
+
+
 cdef void workspace_run(ReplicaState *replica, Client *c, Buf *out) noexcept with gil:
     # Run the client's request, which is or contains OP_SCRIPT, and add its reply to `out`.
-    cdef Workspace workspace
+    cdef Workspace workspace = <Workspace>replica.scripts.workspace
     cdef bytes reply
-    if replica.scripts.workspace == NULL:
-        workspace = Workspace()
-        workspace.attach(replica)
-        Py_INCREF(workspace)
-        replica.scripts.workspace = <void *>workspace
-    workspace = <Workspace>replica.scripts.workspace
+    if workspace.scratch is None:
+        workspace.scratch = Scratch()
+        workspace.scratch.attach(&replica.dbs)
     if not replica.scripts.ran:
         workspace.open(replica_master_ms(replica))
     reply = workspace.run(c)
@@ -35,7 +40,7 @@ cdef class Workspace:
     """That of one replica. Between `open` and `close` it belongs to one batch, and during `run` to one request."""
     cdef ReplicaState *replica
     cdef Scratch scratch
-    cdef object runner
+    cdef object options, runner
     cdef uint8_t is_barred[RESP_ROWS + 1]   # by command: its flags have "noscript"
     cdef readonly uint64_t time_ms          # of the batch, ...
     cdef uint64_t cost                      # ... and the cost of its requests that have ended
@@ -63,17 +68,13 @@ cdef class Workspace:
         buf_trim(&self.op, keep)
         buf_trim(&self.reply, keep)
 
-    cdef void attach(self, ReplicaState *replica) noexcept:
-        self.replica, self.scratch = replica, Scratch()
-        self.scratch.attach(&replica.dbs)
-
     cdef int load(self) except -1:
         from .scripts.runner import Runner
         from .spec.commands import COMMANDS
         for name, command in COMMANDS.items():
             word = name.encode()
             self.is_barred[1 + (resp_named(word) - resp_commands)] = "noscript" in command.flags.split()
-        self.runner = Runner(self)
+        self.runner = Runner(self, self.options)
         return 0
 
     cdef void open(self, uint64_t time_ms) noexcept:
@@ -227,6 +228,8 @@ cdef class Workspace:
         if error != NULL:
             count_request(&self.replica.counts, self.command, True, True)
             return <bytes>error
+        if self.replica.tap.shows_all:
+            self.show()
         if kind == RESP_CALL:
             seconds, micros = b"%d" % (self.time_ms // 1000), b"%d" % (self.time_ms % 1000 * 1000)
             reply = b"*2\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n" % (len(seconds), seconds, len(micros), micros)
@@ -237,6 +240,15 @@ cdef class Workspace:
             reply = self.execute_at(self.op.data, resp)
         count_request(&self.replica.counts, self.command, reply is not None and reply.startswith(b"-"), False)
         return reply
+
+    cdef void show(self) noexcept:
+        # Give the present command to the tap, as if it were the request of a connection.
+        cdef uint64_t size = 0
+        cdef Client c
+        memset(&c, 0, sizeof(Client))
+        c.id, c.database, c.command = <uint32_t>SCRIPTED, self.selected, self.command
+        c.parser, c.input, c.transaction = self.parser, self.words, TRANSACTION_OUTSIDE
+        tap_record(&self.replica.tap.shown, &c, 0, 0xFFFFFFFFU, 0xFFFFFFFFU, &size)
 
     cdef int encode(self, list args, int resp) except -2:
         # Return the kind of the command. Its operation is in `op`, or its reply in `reply`.

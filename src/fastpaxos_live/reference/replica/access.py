@@ -129,9 +129,9 @@ class Access:
 
     def check_call(self, client: Client, args: list[bytes], notes: bool) -> bytes:
         """Return the error if the user may not give this command to a script, else nothing. `notes`: for ACL LOG."""
-        denials = self.denials
-        self.denials = denials if notes else deque()
+        denials, self.denials = self.denials, deque()
         error = self._error(client, demands_in(args, nested=False), in_multi=False)
+        denials += (denial._replace(in_script=True) for denial in self.denials if notes)
         self.denials = denials
         return _IN_SCRIPTS.get(error, error and ERR_SCRIPT_COMMAND)
 

@@ -12,7 +12,6 @@ from ...spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX
 from ...spec.operations import SCRIPTS_COST_MAX
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
-from .access import Access
 from .admission import Admission
 from .batch import Batches
 from .client import SCRIPT_HOOK, Client, Scheduler, is_exec
@@ -29,10 +28,10 @@ class Scripts:
 
     def __init__(
         self, config: dict, clock: Clock, log: PaxosLog, dbs: Databases, scheduler: Scheduler, batches: Batches,
-        admission: Admission, access: Access,
+        admission: Admission, new_workspace: Callable[[], Workspace],
     ) -> None:
         self.config, self.clock, self.log, self.dbs, self.scheduler = config, clock, log, dbs, scheduler
-        self.batches, self.admission, self.access = batches, admission, access
+        self.batches, self.admission, self.new_workspace = batches, admission, new_workspace
         self.waiting: deque[Client] = deque()  # clients with a script ...
         self.held_back: deque[Client] = deque()  # ... and with a write that must not delay these
         self.phase = GATHERING
@@ -88,7 +87,7 @@ class Scripts:
     def _run(self, client: Client) -> None:
         batch, first = self.batches.open, len(self.batches.open.body)
         if self.workspace is None:
-            self.workspace = Workspace(self.dbs, self.config.get("hash_seed", self.config["cell_id"]), self.access)
+            self.workspace = self.new_workspace()
         if not self.ran:
             self.workspace.open(batch, self.clock.master_ms())
         self.ran += 1

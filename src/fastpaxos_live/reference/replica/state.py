@@ -5,6 +5,7 @@ Each part gets the parts that it uses, which are made before it. A SET takes thi
 """
 
 from collections import deque
+from functools import partial
 
 from ...codec.frames import Frame, value_header, value_level
 from ...spec.formats import COMPARE, PUBLISHED, STREAM_WATCHES
@@ -32,6 +33,7 @@ from .scripts import Scripts
 from .tap import Tap
 from .transaction import Transactions
 from .watchers import Watchers
+from .workspace import Workspace
 
 APPLIED_MAX = 4096
 RETRY_US = 1000  # before another try after a full channel
@@ -59,10 +61,11 @@ class ReplicaState:
         self.reads = Reads(config, clock, log, dbs, clients, scheduler, replies, batches, forwarding, admission)
         transactions = Transactions(clock, log, dbs, scheduler, replies, batches, forwarding, admission)
         self.access = Access(config, clock, log, dbs, clients, scheduler, self.limits)
-        self.scripts = Scripts(config, clock, log, dbs, scheduler, batches, admission, self.access)
         self.follower_reads = FollowerReads(config, clock, log, dbs, scheduler, replies, admission)
         self.tap = Tap(clock, log, clients, scheduler, batches)
         self.postponing = Postponing(config, clock, log, clients, scheduler, forwarding)
+        workspace = partial(Workspace, config, dbs, self.access, self.tap, self.pushes)  # made for the first script
+        self.scripts = Scripts(config, clock, log, dbs, scheduler, batches, admission, workspace)
         self.requests = Requests(
             log, dbs, clients, scheduler, replies, forwarding, admission, self.reads, self.follower_reads, transactions,
             self.access, self.tap, self.postponing)

@@ -3,12 +3,14 @@
 `scripts/interface.py` documents the methods that the runner uses. The runner is imported with the first script.
 """
 
+from ..._api import Tapped
 from ...codec.ops import is_read, op_code, op_database, op_decode, op_has, op_place, op_places, op_size
 from ...codec.reply import OK, array, bulk
 from ...spec import errors
 from ...spec import operations as spec
 from ...spec.commands import COMMANDS as ROWS
 from ...spec.formats import FAULT_SUM
+from ...spec.limits import SCRIPTED
 from ..commands.apply import run
 from ..commands.bounds import cost
 from ..commands.dispatch import COMMANDS, encode
@@ -18,16 +20,18 @@ from ..store.databases import Databases
 from .access import Access
 from .admission import ERR_MEMORY
 from .client import Batch, Client
+from .tap import Tap
 
 
 class Workspace:
     """That of one replica. Between `open` and `close` it belongs to one batch, and during `run` to one request."""
 
-    def __init__(self, dbs: Databases, seed: int, access: Access) -> None:
+    def __init__(self, config: dict, dbs: Databases, access: Access, tap: Tap) -> None:
         from ...scripts.runner import Runner
 
-        self._dbs, self._access, self._scratch = dbs, access, Scratch(dbs, seed)
-        self._runner = Runner(self)
+        self._dbs, self._access, self._tap = dbs, access, tap
+        self._scratch = Scratch(dbs, config.get("hash_seed", config["cell_id"]))
+        self._runner = Runner(self, config.get("interpreter", {}))
         self.time_ms = self.cost = 0  # of the batch; `cost` is that of its requests that have ended
         self.resp, self.database, self.is_memory_full, self.is_exceeded = 2, 0, False, False
         self._spent = self._first = self._count = 0  # of the request: its cost, and where its writes begin
@@ -148,6 +152,8 @@ class Workspace:
         if error := self._refusal(args, notes=True) or self._bar(name, encoded):
             counts.request(name if name in ROWS else "", True, True)
             return error
+        if self._tap.shows_all:
+            self._tap.shown.append(Tapped(SCRIPTED, 0, self._selected, False, b"", list(args)))
         reply: bytes | None = data
         if kind == CALL:
             reply = array([bulk(b"%d" % (self.time_ms // 1000)), bulk(b"%d" % (self.time_ms % 1000 * 1000))])

@@ -75,7 +75,8 @@ def collect_denials(context: Context) -> None:
         client, is_key = context.clients.get(denial.conn), denial.reason != spec.DENIED_COMMAND
         line = "" if client is None else client.line(now, (denial.command, 0, denial.database, -1)).rstrip()
         _add(context, Refusal(
-            REASONS[denial.reason], "multi" if denial.in_multi else "toplevel",
+            REASONS[denial.reason],
+            "lua" if denial.in_script else "multi" if denial.in_multi else "toplevel",
             denial.key if is_key else denial.command.encode(), context.gate.name_of(denial.user), line,
             now - denial.age_us / 1e6))
 

@@ -467,7 +467,7 @@ class Request:
 
     def __str__(self) -> str:
         """Describe the request for an explanation."""
-        text = b" ".join(word[:40] for word in self.words())
+        text = b" ".join(word[:40] for word in replace(self, script=b"").words()) + b" in Lua" * bool(self.script)
         end = "" if self.answered == FOREVER else f", answered {self.answered / 1e6:.6f} {self.reply!r:.200}"
         where = f" in database {self.database}" if self.database else ""
         return f"{text.decode('latin-1')!r}{where} of client {self.client}, asked {self.asked / 1e6:.6f}{end}"

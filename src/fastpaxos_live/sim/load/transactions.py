@@ -51,6 +51,7 @@ class Transactions:
         if not only_reads:
             self.forms += [self._transfer, self._transfer, self._compare_and_set, self._compare_and_set, self._guard]
             self.forms += [self._watch, self._watch]
+            self.forms += [self._renew] * 2 * (scripts > 0)
         if only_watches:
             self.share, self.forms = 1.0, [self._watch]
 
@@ -161,6 +162,11 @@ class Transactions:
         shown = self.new(Kind.EPOCH, ())
         test = replace(shown, kind=Kind.IF_EPOCH, number=self.epoch)
         return self._multiop([test], [self.new(Kind.APPEND, (self._key(),)), shown], [shown])
+
+    def _renew(self) -> Request:
+        # A script must see its own deletion, and the time of its batch.
+        keys = (self._key(),)
+        return self._multiop((), [self.new(kind, keys) for kind in (Kind.PTTL, Kind.DEL, Kind.GET, Kind.SET_PX)], ())
 
     def _mix(self) -> Request:
         tests = [self._test() for _ in range(self.random.randint(0, 2))]

@@ -411,7 +411,7 @@ def scripts_plan(random: Random) -> Plan:
     """Draw a plan in which many requests are scripts, also in sessions and transactions, among any faults."""
     draw = random.choices(
         (failover_plan, watches_plan, restart_plan, snapshots_plan, clocks_plan, lossy_plan, open_loop_plan,
-         hand_over_plan, runbook_plan, upgrade_plan, disk_full_plan, memory_plan), (6, 1, *[1] * 10))[0]
+         hand_over_plan, runbook_plan, upgrade_plan, disk_full_plan, memory_plan), (5, 3, *[1] * 10))[0]
     plan = draw(random)
     return replace(
         plan, readers=min(plan.readers, 1), scripts=0.7, sessions=random.choice((0.0, 0.7)),
