@@ -921,12 +921,12 @@ class ReplicaDriver(LogInterface, ReplicaTools, Protocol):
 
     def checks(self) -> Checks: ...
 
+    def get(self, key: bytes, database: int = 0) -> bytes | None:
+        """Return the stored value, without regard to lease, order or checksum."""
+
 
 class ReplicaTesting(Protocol):
     """What only tests and the simulator call: inspection without guarantees, and fault injection."""
-
-    def get(self, key: bytes, database: int = 0) -> bytes | None:
-        """Return the stored value, without regard to lease, order or checksum."""
 
     def drain_changes(self, most: int) -> list[Change]:
         """Return up to `most` changes since `listen_to_changes`, each once. EVENT_LOST stands for dropped ones."""

@@ -42,7 +42,7 @@ MAY_IMPORT = {
     "disk": BOTTOM | {"disk", "peers"},
     "peers": BOTTOM | {"peers"},
     "host": BOTTOM | {"disk", "host", "peers"},
-    "server": BOTTOM | {"disk", "host", "peers", "server", "text", "__init__"},
+    "server": BOTTOM | {"disk", "host", "peers", "scripts", "server", "text", "__init__"},
     "sim": BOTTOM | {"disk", "host", "mutants", "peers", "sim", "smc", "spec", "__init__"},
     "client": {"login", "multiop", "spec", "text", "watch"},
     "login": {"text"},

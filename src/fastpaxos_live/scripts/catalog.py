@@ -9,11 +9,11 @@ of an entry; but the next master may be a later program, so this layout is a par
 | `#` and a number | the SHA-1 of the script that EVAL stored with that number |
 | `usage` | a `_Usage` |
 | `libraries` | for each one the lengths of its name and code, and both |
-| `digest` | the SHA-1 of that value |
+| `digest` | the numbers of libraries and of functions, and the SHA-1 of that value |
 """
 
 import struct
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from hashlib import sha1
 from typing import NamedTuple
 
@@ -25,7 +25,7 @@ from .interface import Workspace
 ERR_SCRIPTS = b"-ERR loaded scripts may take %d bytes in all: SCRIPT FLUSH removes them\r\n" % SCRIPTS_BYTES_MAX
 ERR_LIBRARIES = b"-ERR libraries may take %d bytes in all: FUNCTION DELETE removes one\r\n" % LIBRARIES_BYTES_MAX
 
-_USAGE, _LENGTHS = struct.Struct("<4Q"), struct.Struct("<2I")
+_USAGE, _LENGTHS = struct.Struct("<5Q"), struct.Struct("<2I")
 _LOADED, _EVALUATED = b"L", b"E"
 _SHA_DIGITS = 40
 
@@ -35,6 +35,7 @@ class _Usage(NamedTuple):
     evaluated: int = 0  # bytes of the others, ...
     first: int = 0  # ... which have the numbers from this ...
     end: int = 0  # ... to before that
+    scripts: int = 0  # of both kinds
 
 
 class Catalog:
@@ -61,19 +62,19 @@ class Catalog:
         if old is not None and (not is_loaded or old.startswith(_LOADED)):
             return b""
         packed, size = self._get(b"usage"), len(source) + STORED_SCRIPT_BYTES
-        loaded, evaluated, first, end = _Usage(*_USAGE.unpack(packed)) if packed else _Usage()
+        loaded, evaluated, first, end, scripts = _Usage(*_USAGE.unpack(packed)) if packed else _Usage()
         if is_loaded and loaded + size > SCRIPTS_BYTES_MAX:
             return ERR_SCRIPTS
         if is_loaded:
             loaded, evaluated = loaded + size, evaluated - (0 if old is None else size)
         else:
             while first < end and (end - first >= EVALUATED_MAX or evaluated + size > SCRIPTS_BYTES_MAX):
-                evaluated -= self._evict(first)
-                first += 1
+                freed = self._evict(first)
+                evaluated, first, scripts = evaluated - freed, first + 1, scripts - (freed > 0)
             self._change(CATALOG_PUT, b"#%d" % end, sha)
             evaluated, end = evaluated + size, end + 1
         self._change(CATALOG_PUT, sha, (_LOADED if is_loaded else _EVALUATED) + source)
-        self._change(CATALOG_PUT, b"usage", _USAGE.pack(loaded, max(evaluated, 0), first, end))
+        self._change(CATALOG_PUT, b"usage", _USAGE.pack(loaded, max(evaluated, 0), first, end, scripts + (old is None)))
         return b""
 
     def _evict(self, number: int) -> int:
@@ -87,10 +88,11 @@ class Catalog:
         return len(value) - 1 + STORED_SCRIPT_BYTES
 
     def flush_scripts(self) -> None:
-        libraries = self.libraries()
+        kept = {key: self._get(key) for key in (b"libraries", b"digest")}
         self._change(CATALOG_CLEAR)
-        if libraries:
-            self.store_libraries(libraries)
+        for key, value in kept.items():
+            if value:
+                self._change(CATALOG_PUT, key, value)
 
     # --- libraries
     def libraries(self) -> Mapping[bytes, bytes]:
@@ -100,14 +102,31 @@ class Catalog:
             self._digest, self._libraries = packed and digest, _unpack(packed or b"")
         return self._libraries
 
-    def store_libraries(self, libraries: Mapping[bytes, bytes]) -> bytes:
+    def store_libraries(self, libraries: Mapping[bytes, bytes], functions: int = 0) -> bytes:
         packed = b"".join(_LENGTHS.pack(len(name), len(code)) + name + code for name, code in libraries.items())
         if len(packed) > LIBRARIES_BYTES_MAX:
             return ERR_LIBRARIES
-        how = CATALOG_PUT if packed else CATALOG_DELETE
+        how, digest = CATALOG_PUT if packed else CATALOG_DELETE, sha1(packed, usedforsecurity=False).digest()
         self._change(how, b"libraries", packed)
-        self._change(how, b"digest", sha1(packed, usedforsecurity=False).digest())
+        self._change(how, b"digest", _LENGTHS.pack(len(libraries), functions) + digest)
         return b""
+
+
+class Counts(NamedTuple):
+    """How much is stored."""
+
+    scripts: int
+    libraries: int
+    functions: int
+
+
+NOTHING = Counts(0, 0, 0)
+
+
+def counts_of(get: Callable[[bytes, int], bytes | None]) -> Counts:
+    """Return the counts at any replica; `get` gives the value of a key in a database."""
+    usage, digest = get(b"usage", SCRIPTS_AT), get(b"digest", SCRIPTS_AT)
+    return Counts(_Usage(*_USAGE.unpack(usage)).scripts if usage else 0, *_LENGTHS.unpack_from(digest or bytes(8)))
 
 
 def _unpack(packed: bytes) -> dict[bytes, bytes]:

@@ -56,8 +56,8 @@ class View(Protocol):
     def libraries(self) -> Mapping[bytes, bytes]:
         """Return the code of each library by its name. While they are unchanged, this is usually the same object."""
 
-    def store_libraries(self, libraries: Mapping[bytes, bytes]) -> bytes:
-        """Replace all libraries. Return an error reply if there is no room, else nothing."""
+    def store_libraries(self, libraries: Mapping[bytes, bytes], functions: int = 0) -> bytes:
+        """Replace all libraries, which have that many functions. Return an error reply if there is no room."""
 
 
 class Outcome(NamedTuple):

@@ -73,6 +73,7 @@ ERR_SCRIPT_COMMAND = b"-ERR The user executing the script can't run this command
 ERR_SCRIPT_KEY = (
     b"-ERR The user executing the script can't access at least one of the keys mentioned in the command arguments\r\n"
 )
+ERR_SCRIPT_CHANNEL = b"-ERR The user executing the script can't publish to the channel mentioned in the command\r\n"
 ERR_NO_AUTH = b"-NOAUTH Authentication required.\r\n"
 ERR_KEY_DENIED = b"-NOPERM this user has no permissions to access one of the keys used as arguments\r\n"
 ERR_CHANNEL_DENIED = b"-NOPERM this user has no permissions to access one of the channels used as arguments\r\n"

@@ -1,6 +1,7 @@
 """Scripts in a cell, on both cores: what they see, what enters the log, and what happens when that fails."""
 
 import random
+import re
 from hashlib import sha1
 
 import pytest
@@ -9,6 +10,7 @@ from tests.compat.redis_server.witness import Reader
 from tests.core.commands.test_multiop import told
 from tests.core.replica.test_later_commands import old_cell
 from tests.core.replica.test_transactions import talk
+from tests.pushes.talking import Talking
 
 from fastpaxos_live.codec.rdb import seal
 from fastpaxos_live.codec.reply import bulk
@@ -251,6 +253,7 @@ def test_the_stored_scripts_are_bounded(cell: Guarded, monkeypatch: pytest.Monke
     client, sources = cell.connect(cell.serving), [f"return {number}" for number in range(6)]
     say(client, script(sources[0]), f"SCRIPT LOAD {word(sources[0])}", *map(script, sources[1:]))
     assert say(client, "SCRIPT EXISTS " + " ".join(map(sha, sources))) == ["[1 0 0 1 1 1]"]
+    assert b"number_of_cached_scripts:4\r\n" in client.ask("INFO memory")
     assert say(client, *(f"SCRIPT LOAD {word(source)}" for source in sources[1:5]))[2:] == [sha(sources[3]), "-ERR"]
 
 
@@ -270,8 +273,22 @@ def test_the_tap_shows_the_commands_of_a_script(cell: Guarded) -> None:
     client, master = cell.connect(cell.serving, "SELECT 3"), cell[cell.serving]
     master.tap_all(True)
     client.ask(script(LOCK, "1 k"))
-    shown = [(one.conn == SCRIPTED, one.database, one.arguments[0]) for one in master.drain_tapped()]
+    shown = [(one.conn == SCRIPTED, one.database, one.arguments[0]) for one in master.drain_tap()]
     assert shown == [(True, 3, b"GET"), (True, 3, b"SET"), (False, 3, b"EVAL")]
+
+
+def test_a_message_is_sent_once_if_its_script_stands(core: str) -> None:
+    cell = Talking(core)
+    cell.open("listener", cell.other)
+    cell.open("sender", cell.follower)
+    cell.ask("listener", "SUBSCRIBE c")
+    sends = "return(redis.call('PUBLISH','c','m'))"
+    [session] = re.findall(r"\d+-\d+", cell.ask("sender", "FPL.SESSION OPEN").decode())
+    assert [cell.ask("sender", f"FPL.SESSION {session} 1 EVAL {sends} 0") for _ in range(2)] == [b":1\r\n"] * 2
+    assert cell.ask("sender", f"EVAL_RO {sends} 0").startswith(errors.ERR_SCRIPT_WRITE[:-2])
+    undone = cell.ask("sender", f"MULTI; EVAL {sends} 0; FPL.CURSOR; EXEC")
+    assert undone.endswith(runner.ERR_BESIDE)
+    assert cell.heard("listener") == b"*3\r\n" + bulk(b"message") + bulk(b"c") + bulk(b"m")
 
 
 def test_a_cell_of_level_1_has_no_scripts_and_no_functions(core: str) -> None:

@@ -167,6 +167,8 @@ cdef const char *access_check_call(ReplicaState *replica, Client *c, const RespR
         access_note(replica, c, reason, False, &denial)
         denial.in_script = True
         memcpy(replica.access.denials.data + replica.access.denials.end - sizeof(Denial), &denial, sizeof(Denial))
+    if reason == DENIED_CHANNEL:
+        return REPLY_ERR_SCRIPT_CHANNEL
     return REPLY_ERR_SCRIPT_KEY if reason == DENIED_KEY else REPLY_ERR_SCRIPT_COMMAND
 
 

@@ -126,7 +126,8 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     bint is_postponed       # it waits for the end of CLIENT PAUSE
     bint is_tapped          # the driver is shown all requests of the connection
     # Its scripts (scripts.pyx).
-    uint8_t is_script       # the request that is being executed has one
+    uint8_t is_script       # the request that is being executed has one, ...
+    uint8_t has_read        # ... and it may have read keys, which CLIENT TRACKING must note
     uint8_t awaits_script   # it is in Scripts.waiting, ...
     uint8_t is_held_back    # ... or in Scripts.held_back
     # Its reads at a follower (follower_reads.pyx).

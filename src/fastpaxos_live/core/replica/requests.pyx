@@ -250,7 +250,7 @@ cdef bint replica_execute_newer(ReplicaState *replica, Client *c) noexcept nogil
     c.kind, c.is_script = plain, is_script
     done = replica_execute(replica, c)
     c.kind, c.is_script = RESP_NEWER, False
-    if done and is_script and c.marks and replica_serving(replica):   # it has run, and its writes are still to come
+    if done and is_script and c.marks and c.has_read and replica_serving(replica):   # its writes come later
         pushes_note_operation(replica, c, c.data.data, False)
     return done
 

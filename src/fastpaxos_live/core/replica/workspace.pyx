@@ -98,7 +98,7 @@ cdef class Workspace:
         cdef bytes reply
         self.client, self.resp, self.is_memory_full = c, c.resp, replica_is_over_memory(self.replica)
         self.first, self.count = buf_size(&self.replica.open.body), self.replica.open.count
-        self.database = db_op_database(op)
+        self.database, c.has_read = db_op_database(op), db_op_code(op) != OP_SCRIPT
         shared.time_ms = self.time_ms   # hides what will have expired
         try:
             if self.runner is None:
@@ -153,9 +153,21 @@ cdef class Workspace:
         if self.is_exceeded or not self.charge(self.scratch.prepare(op, SCRIPT_COST_MAX - self.spent)):
             return None
         reply = self.on_copies_at(op, resp)
+        if reply is not None and PUBLISHES[db_op_code(op)]:
+            return self.publish(op)
         if reply is not None and not READS[db_op_code(op)]:
             self.add(op)
         return reply
+
+    cdef bytes publish(self, const char *op):
+        # As a part of a write, the message is sent when that is applied.
+        cdef Buf *body = &self.replica.open.body
+        cdef size_t at = buf_size(body)
+        db_op_add(body, OP_MULTIOP, 0, 1 << PARTS_COUNT_BITS, b"", 0, op, db_op_size(op))
+        self.replica.open.count += 1
+        self.replay(body.data + at)
+        self.charge(COST_PUBLISH)
+        return b":%d\r\n" % pushes_count(self.replica, op)
 
     def record(self, bytes write):
         self.add(write)
@@ -236,6 +248,7 @@ cdef class Workspace:
         elif kind == RESP_SELECT:
             self.selected, reply = <uint8_t>self.op.data[0], <bytes>REPLY_OK
         elif kind != RESP_REPLY:
+            self.client.has_read |= kind == RESP_READ and not PUBLISHES[db_op_code(self.op.data)]
             self.may_grow |= kind == RESP_WRITE   # as in Redis, a script that has written is not stopped half-way
             reply = self.execute_at(self.op.data, resp)
         count_request(&self.replica.counts, self.command, reply is not None and reply.startswith(b"-"), False)
@@ -296,7 +309,7 @@ cdef class Workspace:
             return REPLY_ERR_SCRIPT_BARRED
         if kind < RESP_REPLY and (not PARTS[db_op_code(self.op.data)] or SCRIPTS[db_op_code(self.op.data)]):
             return REPLY_ERR_SCRIPT_BARRED
-        if kind == RESP_WRITE and self.is_read_only:
+        if self.is_read_only and (kind == RESP_WRITE or (kind == RESP_READ and PUBLISHES[db_op_code(self.op.data)])):
             return REPLY_ERR_SCRIPT_WRITE
         if kind != RESP_WRITE or self.may_grow:
             return NULL

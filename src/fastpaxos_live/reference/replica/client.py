@@ -156,7 +156,8 @@ class Client:
     is_postponed: bool = False  # it waits for the end of CLIENT PAUSE
     is_tapped: bool = False  # the driver is shown all requests of the connection
     # Its scripts (scripts.py).
-    is_script: bool = False  # the request that is being executed has one
+    is_script: bool = False  # the request that is being executed has one, ...
+    has_read: bool = False  # ... and it may have read keys, which CLIENT TRACKING must note
     awaits_script: bool = False  # it is in `Scripts.waiting`, ...
     is_held_back: bool = False  # ... or in `Scripts.held_back`
     # Its reads at a follower (follower_reads.py).

@@ -226,7 +226,7 @@ class Requests:
         client.kind, client.is_script = plain, is_script
         done = self._execute(client)
         client.kind, client.is_script = NEWER, False
-        if done and is_script and client.marks and self.log.serving():  # it has run, and its writes are still to come
+        if done and is_script and client.marks and client.has_read and self.log.serving():  # its writes come later
             self.replies.pushes.note_operation(client, client.data, is_executed=False)
         return done
 

@@ -4,8 +4,8 @@
 """
 
 from ..._api import Tapped
-from ...codec.ops import is_read, op_code, op_database, op_decode, op_has, op_place, op_places, op_size
-from ...codec.reply import OK, array, bulk
+from ...codec.ops import is_read, op_code, op_database, op_decode, op_encode, op_has, op_place, op_places, op_size
+from ...codec.reply import OK, array, bulk, integer
 from ...spec import errors
 from ...spec import operations as spec
 from ...spec.commands import COMMANDS as ROWS
@@ -14,22 +14,23 @@ from ...spec.limits import SCRIPTED
 from ..commands.apply import run
 from ..commands.bounds import cost
 from ..commands.dispatch import COMMANDS, encode
-from ..commands.request import CALL, REPLY, SELECT, WRITE, Encoded
+from ..commands.request import CALL, READ, REPLY, SELECT, WRITE, Encoded
 from ..commands.scratch import Scratch
 from ..store.databases import Databases
 from .access import Access
 from .admission import ERR_MEMORY
 from .client import Batch, Client
+from .pushes import Pushes
 from .tap import Tap
 
 
 class Workspace:
     """That of one replica. Between `open` and `close` it belongs to one batch, and during `run` to one request."""
 
-    def __init__(self, config: dict, dbs: Databases, access: Access, tap: Tap) -> None:
+    def __init__(self, config: dict, dbs: Databases, access: Access, tap: Tap, pushes: Pushes) -> None:
         from ...scripts.runner import Runner
 
-        self._dbs, self._access, self._tap = dbs, access, tap
+        self._dbs, self._access, self._tap, self._pushes = dbs, access, tap, pushes
         self._scratch = Scratch(dbs, config.get("hash_seed", config["cell_id"]))
         self._runner = Runner(self, config.get("interpreter", {}))
         self.time_ms = self.cost = 0  # of the batch; `cost` is that of its requests that have ended
@@ -53,7 +54,7 @@ class Workspace:
         """Run a request that is or contains OP_SCRIPT; return its reply."""
         self._client, self.resp, self.is_memory_full = client, client.resp, is_memory_full
         self._first, self._count = len(self._batch.body), self._batch.count
-        self.database = op_database(operation, 0)
+        self.database, client.has_read = op_database(operation, 0), op_code(operation, 0) != spec.OP_SCRIPT
         shared = self._dbs.shared
         log_time, shared.time_ms = shared.time_ms, self.time_ms  # hides what will have expired
         if op_code(operation, 0) == spec.OP_SCRIPT:
@@ -97,6 +98,10 @@ class Workspace:
         if self.is_exceeded or not self.charge(self._scratch.prepare(operation, spec.SCRIPT_COST_MAX - self._spent)):
             return None
         reply = self.on_copies(operation, resp)
+        if reply is not None and opcode in spec.PUBLISHES:  # as a part of a write, it is sent when that is applied
+            self.record(op_encode(spec.OP_MULTIOP, 0, 1 << spec.PARTS_COUNT_BITS, [(b"", operation)]))
+            self.charge(spec.COST_PUBLISH)
+            return integer(self._pushes.count(op_decode(operation, 0).items[0][0], operation[17]))
         if reply is not None and not is_read(opcode):
             self._log(operation)
         return reply
@@ -160,6 +165,7 @@ class Workspace:
         elif kind == SELECT:
             self._selected, reply = data[0], OK
         elif kind != REPLY:
+            self._client.has_read |= kind == READ and op_code(data, 0) not in spec.PUBLISHES
             self._may_grow |= kind == WRITE  # as in Redis: a script that has begun to write is not stopped half-way
             reply = self.execute(op_place(data, self._selected), resp)
         counts.request(name, reply is not None and reply.startswith(b"-"), False)
@@ -188,6 +194,6 @@ class Workspace:
             return errors.ERR_SCRIPT_BARRED
         if kind < REPLY and (op_code(data, 0) not in spec.PARTS or op_code(data, 0) in spec.SCRIPTS):
             return errors.ERR_SCRIPT_BARRED
-        if kind == WRITE and self._is_read_only:
+        if self._is_read_only and (kind == WRITE or kind == READ and op_code(data, 0) in spec.PUBLISHES):
             return errors.ERR_SCRIPT_WRITE
         return ERR_MEMORY if kind == WRITE and not self._may_grow and op_has(data, spec.NEEDS_MEMORY) else b""

@@ -22,6 +22,7 @@ from ..._api import Counts as CoreCounts
 from ...host.pushes.hub import NO_PUSHES, PushCounts
 from ...host.saving import Saving
 from ...host.tolerance import Assessment
+from ...scripts import catalog
 from ...spec.commands import COMMANDS
 from ...spec.formats import LEARNER, RETURNING, VOTER
 from ..config import CellConfig, ReplicaConfig
@@ -97,6 +98,7 @@ class View:
     assess: Callable[[], Assessment] | None = None  # that of the host
     certificate_days: int | None = None
     pushes: PushCounts = NO_PUSHES
+    stored: catalog.Counts = catalog.NOTHING
 
     @cached_property
     def assessment(self) -> Assessment:
@@ -128,6 +130,7 @@ def view_of(context: Context) -> View:
         replica.checks(), replica.memory(), context.readiness.why_not(status), replica.levels(),
         failover=(context.failover.state(), context.failover.error), assess=context.readiness.assess,
         certificate_days=context.certificates.days_left if context.certificates else None, pushes=context.hub.counts(),
+        stored=catalog.counts_of(replica.get),
     )  # fmt: skip
 
 
@@ -365,6 +368,9 @@ memory_section = Section(
           metric="redis_mem_not_counted_for_eviction_bytes"),
     Field("mem_clients_normal", lambda v: v.memory["clients"], "Memory for clients.",
           metric="redis_mem_clients_normal"),
+    Field("number_of_cached_scripts", lambda v: v.stored.scripts, AS_IN_REDIS),
+    Field("number_of_functions", lambda v: v.stored.functions, AS_IN_REDIS),
+    Field("number_of_libraries", lambda v: v.stored.libraries, AS_IN_REDIS),
     Field("mem_fragmentation_ratio", lambda v: f"{v.resident / v.memory['used']:.2f}",
           "`used_memory_rss` divided by `used_memory`. With little data it is high, because of the program itself.",
           metric="redis_mem_fragmentation_ratio"),
