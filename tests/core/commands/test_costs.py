@@ -66,7 +66,7 @@ def executed(core: str, text: str, replicas: int = 1) -> tuple[bytes, int]:
 def test_each_command_on_data_is_timed() -> None:
     timed = {command.split()[0].lower() for case in cases() for command in case.commands.split("; ")}
     on_data = {name for name, command in COMMANDS.items() if {"write", "readonly"} & set(command.flags.split())}
-    wrappers = {"fpl.multiop", "fpl.session"}  # they only contain other commands
+    wrappers = {"fpl.multiop", "fpl.session", "eval_ro", "evalsha_ro", "fcall_ro"}  # they only contain other commands
     assert on_data - timed <= wrappers, "add a request for each new command to tests/kit/costs.py"
 
 

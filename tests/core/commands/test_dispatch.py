@@ -69,7 +69,7 @@ def test_replies(make, line: bytes, reply: bytes) -> None:
 
 @PROBES
 @pytest.mark.parametrize(
-    "line", [b"hello 3", b"CONFIG", b"Client ID", b"FPL.CELL", b"fpl.anything x", b"WAIT 1 1", b"EVAL x 0"]
+    "line", [b"hello 3", b"CONFIG", b"Client ID", b"FPL.CELL", b"fpl.anything x", b"WAIT 1 1", b"SCRIPT KILL"]
 )
 def test_calls(make, line: bytes) -> None:
     assert make(1, 1000, 2).encode(line + b"\n") == (CALL, b"")

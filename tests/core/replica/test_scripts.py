@@ -10,6 +10,7 @@ from tests.compat.redis_server.witness import Reader
 from tests.core.commands.test_multiop import told
 from tests.core.replica.test_later_commands import old_cell
 from tests.core.replica.test_transactions import talk
+from tests.kit.cells import Cell
 from tests.pushes.talking import Talking
 
 from fastpaxos_live.codec.rdb import seal
@@ -272,7 +273,8 @@ def test_the_master_checks_each_call(cell: Guarded, where: str) -> None:
 def test_the_tap_shows_the_commands_of_a_script(cell: Guarded) -> None:
     client, master = cell.connect(cell.serving, "SELECT 3"), cell[cell.serving]
     master.tap_all(True)
-    client.ask(script(LOCK, "1 k"))
+    client.send(script(LOCK, "1 k"))
+    Cell.step(cell)  # without the driver, which would take them
     shown = [(one.conn == SCRIPTED, one.database, one.arguments[0]) for one in master.drain_tap()]
     assert shown == [(True, 3, b"GET"), (True, 3, b"SET"), (False, 3, b"EVAL")]
 
@@ -282,7 +284,7 @@ def test_a_message_is_sent_once_if_its_script_stands(core: str) -> None:
     cell.open("listener", cell.other)
     cell.open("sender", cell.follower)
     cell.ask("listener", "SUBSCRIBE c")
-    sends = "return(redis.call('PUBLISH','c','m'))"
+    sends = "return(redis.call([[PUBLISH]],[[c]],[[m]]))"
     [session] = re.findall(r"\d+-\d+", cell.ask("sender", "FPL.SESSION OPEN").decode())
     assert [cell.ask("sender", f"FPL.SESSION {session} 1 EVAL {sends} 0") for _ in range(2)] == [b":1\r\n"] * 2
     assert cell.ask("sender", f"EVAL_RO {sends} 0").startswith(errors.ERR_SCRIPT_WRITE[:-2])

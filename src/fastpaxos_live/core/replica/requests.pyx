@@ -153,6 +153,7 @@ cdef bint replica_take_other(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef inline void replica_mark_newer(ReplicaState *replica, Client *c) noexcept nogil:
     cdef uint32_t level = log_level(&replica.log)
+    debug_expect(c.kind != RESP_NOTHING, b"only a parsed request is marked")
     if level < LEVEL_MAX and c.kind <= RESP_WRITE and db_op_level(c.data.data) > level:
         c.kind = RESP_NEWER
     elif c.kind == RESP_WRITE and db_op_has(c.data.data, SCRIPTS):
