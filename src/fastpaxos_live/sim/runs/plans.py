@@ -691,7 +691,8 @@ def runbook_plan(random: Random) -> Plan:
 
 def feed_plan(random: Random) -> Plan:
     """Draw a plan in which clients follow the changes, while replicas start from snapshots and cells are restored."""
-    return _with_watchers(random, runbook_plan(random))
+    plan = _with_watchers(random, runbook_plan(random))
+    return replace(plan, watchers=4, snapshot_us=100_000, faults=plan.faults | {"crash": 300_000})
 
 
 def upgrade_plan(random: Random) -> Plan:
