@@ -74,7 +74,7 @@ def _strings(texts: dict[str, str]) -> list[str]:
 
 def _event_tables() -> str:
     names = [operations.NAMES.get(opcode, "") for opcode in range(256)]
-    arrays = [
+    arrays: list[tuple[str, str, list[object]]] = [
         ("char *", "EVENT_NAMES", list(map(json.dumps, events.NAMES))),
         ("char ", "EVENT_CLASSES", [ord(letter or "\0") for letter in events.CLASSES]),
         ("uint8_t ", "EVENT_OF_WRITTEN", [events.WRITTEN.get(name, events.EVENT_SET) for name in names]),

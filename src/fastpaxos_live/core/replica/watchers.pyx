@@ -138,6 +138,7 @@ cdef void watcher_reply(ReplicaState *replica, Watcher *w) noexcept nogil:
 
 cdef bint watcher_waits(ReplicaState *replica, const Watcher *w, uint64_t us) noexcept nogil:
     # Whether the call may still wait. The end of the input may mean that the client is gone.
+    debug_expect(w.began_at <= replica.now, b"a call must have begun before it waits")
     if replica.now >= w.began_at + us or w.client.receiving == RECEIVING_ENDED:
         return False
     replica.watchers.due_at = u64_min(replica.watchers.due_at, w.began_at + us)
@@ -201,6 +202,7 @@ cdef bint watcher_may_read(ReplicaState *replica, const Client *c, const Change 
     # The rights are the present ones: they may have changed while the call waited.
     cdef Demand *demand = &replica.access.demand
     cdef int reason
+    debug_expect(replica.watchers.error == NULL, b"a search must end at its first error")
     if not c.is_guarded:
         return True
     if c.grant == NULL:
