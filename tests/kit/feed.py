@@ -17,6 +17,7 @@ class Watched(Cell):
     def __init__(self, core: str, replicas: int = 3, **more: Any) -> None:
         super().__init__(core, replicas, **{"level_stored": LEVEL_MAX, **more})
         self.heard: dict[tuple[int, int], bytes] = {}
+        self._changes: dict[int, list[Change]] = {}
 
     def ready(self) -> "Watched":
         super().ready()
@@ -31,6 +32,11 @@ class Watched(Cell):
                 else:
                     replica.answer(conn, b"-ERR only a server answers this\r\n")
         super().step(us)
+
+    def finish_disk(self, me: int) -> None:
+        # A cell of one applies its entries here. The next turn would make notices of the changes, without versions.
+        super().finish_disk(me)
+        self._changes.setdefault(me, []).extend(self.replicas[me].drain_changes(1 << 30))
 
     def hear(self, me: int, client: int, data: bytes) -> None:
         self.heard[me, client] = self.heard.get((me, client), b"") + data
@@ -52,4 +58,4 @@ class Watched(Cell):
         return self.raw(me)
 
     def changes(self, me: int) -> list[Change]:
-        return self.replicas[me].drain_changes(1 << 30)
+        return self._changes.pop(me, [])
