@@ -82,11 +82,11 @@ cdef int describe_error(State *lua) noexcept nogil:
     else:
         lua_pushfstring(lua, "ERR %s: %p", type_name(lua, 1), lua_topointer(lua, 1))
     lua_rawseti(lua, 2, 1)
-    for level in range(1, 3):
+    for level in range(1, 4):
         if not lua_getstack(lua, level, &frame):
             break
         lua_getinfo(lua, "Sl", &frame)
-        if frame.kind[0] != c'C' or level == 2:
+        if frame.kind[0] != c'C':
             lua_pushlstring(lua, frame.source, min(strlen(frame.source), <size_t>SOURCE_BYTES_MAX))
             lua_pushfstring(lua, ":%d", frame.line)
             lua_concat(lua, 2)
@@ -247,9 +247,10 @@ cdef class Interpreter:
         cdef Job job
         self.box.blocks.before = self.box.blocks.after = &self.box.blocks
         self.box.owner, self.box.memory_max = <void *>self, memory_max
-        self.steps_max, self.seconds_max, self.clock, self.log = steps_max, seconds_max, clock, log
+        self.steps_max, self.seconds_max, self.log = steps_max, seconds_max, log
         seed_random(&self.box, <uint32_t>seed)
         self.perform(do_open, &job)
+        self.clock = clock
 
     def __dealloc__(self):
         if self.box.blocks.after != NULL:
@@ -296,12 +297,13 @@ cdef class Interpreter:
         cdef Sandbox *box = &self.box
         cdef bytes output
         if box.exceeded == WITHIN:
-            box.steps, box.hooks, self.deadline = self.steps_max, 0, 0
+            self.deadline = 0
+            grant(box, self.steps_max)
             is_done(box, work, job)
             self.steps += self.steps_max - max(box.steps, 0)
         if box.exceeded == WITHIN:
             output = PyBytes_FromStringAndSize(box.output, box.size)
-            box.steps = self.steps_max
+            grant(box, self.steps_max)
             if is_done(box, do_tidy, job):
                 return output
         free_blocks(box)

@@ -35,8 +35,13 @@ cdef struct Frame:  # lua_Debug
     int line  # that runs
     char rest[128]  # more than Lua has after it
 
+cdef struct Unread:
+    const char *at  # the next byte of an input
+    const char *end  # of that input
+
 ctypedef int (*Function)(State *) noexcept nogil
 ctypedef void (*Hook)(State *, Frame *) noexcept nogil
+ctypedef const char *(*Reader)(State *, void *, size_t *) noexcept nogil
 ctypedef void *(*Allocator)(void *, void *, size_t, size_t) noexcept nogil
 
 cdef int (*luaL_argerror)(State *, int, const char *) noexcept nogil
@@ -48,7 +53,6 @@ cdef int (*luaL_checkoption)(State *, int, const char *, const char **) noexcept
 cdef void (*luaL_checkstack)(State *, int, const char *) noexcept nogil
 cdef void (*luaL_checktype)(State *, int, int) noexcept nogil
 cdef int (*luaL_error)(State *, const char *, ...) noexcept nogil
-cdef int (*luaL_loadbuffer)(State *, const char *, size_t, const char *) noexcept nogil
 cdef ssize_t (*luaL_optinteger)(State *, int, ssize_t) noexcept nogil
 cdef const char *(*luaL_optlstring)(State *, int, const char *, size_t *) noexcept nogil
 cdef int (*luaL_ref)(State *, int) noexcept nogil
@@ -72,6 +76,7 @@ cdef int (*lua_iscfunction)(State *, int) noexcept nogil
 cdef int (*lua_isnumber)(State *, int) noexcept nogil
 cdef int (*lua_isstring)(State *, int) noexcept nogil
 cdef int (*lua_lessthan)(State *, int, int) noexcept nogil
+cdef int (*lua_load)(State *, Reader, void *, const char *) noexcept nogil
 cdef State *(*lua_newstate)(Allocator, void *) noexcept nogil
 cdef void *(*lua_newuserdata)(State *, size_t) noexcept nogil
 cdef int (*lua_next)(State *, int) noexcept nogil
@@ -113,7 +118,7 @@ cdef int (*luaopen_table)(State *) noexcept nogil
 cdef int bind(void *library, void *pointer, bytes name) except -1:
     cdef void *found = dlsym(library, name)
     if found == NULL:
-        raise ImportError(f"this build of lupa does not export {name.decode()}")
+        raise ImportError(f"this build of lupa does not export {name.decode()}: install the one from PyPI")
     memcpy(pointer, &found, sizeof(found))
     return 0
 
@@ -128,7 +133,6 @@ cdef int bind_auxiliary(void *library) except -1:
     bind(library, &luaL_checkstack, b"luaL_checkstack")
     bind(library, &luaL_checktype, b"luaL_checktype")
     bind(library, &luaL_error, b"luaL_error")
-    bind(library, &luaL_loadbuffer, b"luaL_loadbuffer")
     bind(library, &luaL_optinteger, b"luaL_optinteger")
     bind(library, &luaL_optlstring, b"luaL_optlstring")
     bind(library, &luaL_ref, b"luaL_ref")
@@ -160,6 +164,7 @@ cdef int bind_basic(void *library) except -1:
     bind(library, &lua_isnumber, b"lua_isnumber")
     bind(library, &lua_isstring, b"lua_isstring")
     bind(library, &lua_lessthan, b"lua_lessthan")
+    bind(library, &lua_load, b"lua_load")
     bind(library, &lua_newstate, b"lua_newstate")
     bind(library, &lua_newuserdata, b"lua_newuserdata")
     bind(library, &lua_next, b"lua_next")

@@ -13,10 +13,12 @@ cpdef enum Limit:
 
 cdef enum:
     HOOK_STEPS = 128  # instructions between two calls of the hook
-    BLOCK_STEPS = 12  # to allocate a block, and to collect it
+    BLOCK_STEPS = 24  # to allocate a block, and to collect it
+    CALL_STEPS = 16  # to call a function from C
+    PRINT_STEPS = 60  # to print a number that is no integer
     STEP_BYTES = 32  # allocated or copied in one step
-    CLOCK_HOOKS = 32  # calls of the hook for each look at the clock, ...
-    CLOCK_BYTES = 2 << 20  # ... unless there is memory for strings that take long to compare
+    CLOCK_STEPS = 4096  # between two looks at the clock; fewer for each ...
+    CLOCK_BYTES = 1 << 20  # ... so much memory, which may be strings that take long to compare
     STACK_BYTES_MIN = 720  # of a Lua stack, whose slots have ...
     SLOT_BYTES = 16  # ... this size
     SPARE_BYTES_MAX = 8192  # twice the slots that a function can have
@@ -43,11 +45,11 @@ cdef struct Sandbox:
     jmp_buf escape  # where a run ends that exceeds a limit
     Limit exceeded  # which one
     int64_t steps  # that are left
+    int64_t check_at  # with fewer, the limits are checked
     size_t memory  # bytes in all blocks
     size_t memory_max  # their limit
     size_t memory_kept  # after the last full collection
     Block blocks  # the head of their ring
-    unsigned hooks  # calls of the hook in this run
     char *output  # a stack of the texts that C functions are building; at the end, the result of the run
     size_t size  # bytes in it
     size_t room  # bytes of its block
@@ -72,19 +74,26 @@ cdef void escape(Sandbox *box, Limit limit) noexcept nogil:
     longjmp(box.escape, 1)
 
 
-cdef inline void charge(Sandbox *box, int64_t steps) noexcept nogil:
-    box.steps -= steps
+cdef void check_limits(Sandbox *box) noexcept nogil:
     if box.steps < 0:
         escape(box, STEPS)
+    if is_late(box):
+        escape(box, TIME)
+    box.check_at = max(box.steps - <int64_t>(CLOCK_STEPS // (1 + box.memory // CLOCK_BYTES)), 0)
+
+
+cdef inline void charge(Sandbox *box, int64_t steps) noexcept nogil:
+    box.steps -= steps
+    if box.steps < box.check_at:
+        check_limits(box)
+
+
+cdef inline void grant(Sandbox *box, int64_t steps) noexcept nogil:
+    box.steps, box.check_at = steps, max(steps - CLOCK_STEPS, 0)
 
 
 cdef void count_instructions(State *lua, Frame *frame) noexcept nogil:
-    cdef Sandbox *box = sandbox_of(lua)
-    charge(box, HOOK_STEPS)
-    box.hooks += 1
-    if box.hooks % CLOCK_HOOKS == 0 or box.memory > CLOCK_BYTES:
-        if is_late(box):
-            escape(box, TIME)
+    charge(sandbox_of(lua), HOOK_STEPS)
 
 
 cdef int panic(State *lua) noexcept nogil:

@@ -3,10 +3,6 @@
 cdef enum:
     PACK_DEPTH_MAX = 16  # a table that is nested deeper becomes nil
 
-cdef struct Packed:
-    const char *at  # the next byte to read
-    const char *end  # of the input
-
 
 cdef void pack_tagged(Sandbox *box, int tag, uint64_t value, size_t size) noexcept nogil:
     put_byte(box, tag)
@@ -111,19 +107,21 @@ cdef int cmsgpack_pack(State *lua) noexcept nogil:
     return push_output(lua, box, start)
 
 
-cdef const char *take_bytes(State *lua, Packed *packed, size_t size) noexcept nogil:
+cdef const char *take_bytes(State *lua, Unread *packed, size_t size) noexcept nogil:
     if size > <size_t>(packed.end - packed.at):
         luaL_error(lua, "Missing bytes in input.")
     packed.at += size
     return packed.at - size
 
 
-cdef inline uint64_t take_integer(State *lua, Packed *packed, size_t size) noexcept nogil:
+cdef inline uint64_t take_integer(State *lua, Unread *packed, size_t size) noexcept nogil:
     return integer_at(take_bytes(lua, packed, size), size, True)
 
 
-cdef void unpack_table(State *lua, Packed *packed, size_t count, bint is_map) noexcept nogil:
+cdef void unpack_table(State *lua, Unread *packed, size_t count, bint is_map) noexcept nogil:
     cdef size_t i
+    if not is_map:
+        luaL_checkstack(lua, 4, "in function mp_decode_to_lua_array")
     lua_createtable(lua, 0, 0)
     for i in range(count):
         if not is_map:
@@ -134,7 +132,7 @@ cdef void unpack_table(State *lua, Packed *packed, size_t count, bint is_map) no
         lua_rawset(lua, -3)
 
 
-cdef void unpack_value(State *lua, Packed *packed) noexcept nogil:
+cdef void unpack_value(State *lua, Unread *packed) noexcept nogil:
     cdef int tag = <int>take_integer(lua, packed, 1), unused
     cdef size_t size
     charge(sandbox_of(lua), 2 * FIELD_STEPS)
@@ -173,7 +171,7 @@ cdef int unpack_values(State *lua, int limit, int offset) noexcept nogil:
         return luaL_error(lua, "Invalid request to unpack with offset of %d and limit of %d.", offset, <int>size)
     if <size_t>offset > size:
         return luaL_error(lua, "Start offset %d greater than input length %d.", offset, <int>size)
-    cdef Packed packed = Packed(data + offset, data + size)
+    cdef Unread packed = Unread(data + offset, data + size)
     lua_settop(lua, 1)
     while packed.at < packed.end and (is_all or count < limit):
         unpack_value(lua, &packed)

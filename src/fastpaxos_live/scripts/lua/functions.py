@@ -33,6 +33,11 @@ def _check_functions(library: Library, others: list[Library]) -> None:
                 raise Refused(b"ERR Function %b already exists" % library.functions[key].name)
 
 
+def _store(view: View, libraries: list[Library]) -> bytes:
+    functions = sum(len(library.functions) for library in libraries)
+    return view.store_libraries({library.name: library.code for library in libraries}, functions)
+
+
 def _add(compiled: Compiled, view: View, codes: list[bytes], policy: bytes) -> bytes:
     """Store all of these libraries or none. Return the view's error, or nothing."""
     old = {} if policy == b"FLUSH" else compiled.libraries(view.libraries())
@@ -55,7 +60,7 @@ def _add(compiled: Compiled, view: View, codes: list[bytes], policy: bytes) -> b
         for library in new.values():
             compiled.release(library)
         raise
-    refusal = view.store_libraries({library.name: library.code for library in libraries})
+    refusal = _store(view, libraries)
     for library in new.values():
         (compiled.release if refusal else compiled.keep)(library)
     return refusal
@@ -92,7 +97,8 @@ def function_delete(compiled: Compiled, args: list[bytes], view: View) -> bytes:
     stored = view.libraries()
     if args[2] not in stored:
         raise Refused(b"ERR Library not found")
-    return view.store_libraries({name: code for name, code in stored.items() if name != args[2]}) or OK
+    others = compiled.libraries({name: code for name, code in stored.items() if name != args[2]})
+    return _store(view, list(others.values())) or OK
 
 
 def function_flush(compiled: Compiled, args: list[bytes], view: View) -> bytes:

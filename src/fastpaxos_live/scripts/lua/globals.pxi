@@ -23,7 +23,7 @@ cdef void add_library(State *lua, const char *name) noexcept nogil:
 cdef void open_libraries(State *lua, Sandbox *box) noexcept nogil:
     # Pushes a table with all of them.
     open_base(lua)
-    lua_getfield(lua, -1, "coroutine")
+    open_coroutine(lua)
     add_library(lua, "coroutine")
     open_string(lua)
     add_library(lua, "string")

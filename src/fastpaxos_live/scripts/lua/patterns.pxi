@@ -347,7 +347,7 @@ cdef void put_template(Matcher *m, const char *start, const char *end) noexcept 
 
 cdef void put_replacement(Matcher *m, const char *start, const char *end) noexcept nogil:
     cdef size_t size = m.box.size
-    charge(m.box, 8)
+    charge(m.box, CALL_STEPS)
     if lua_type(m.lua, 3) == FUNCTION:
         lua_pushvalue(m.lua, 3)
         lua_call(m.lua, push_captures(m, start, end), 1)

@@ -2,7 +2,6 @@
 
 cdef enum:
     NUMBER_BYTES = 40  # more than any number as text
-    PRINT_STEPS = 40  # to print or read a number that is no integer
 
 
 cdef const char *push_aggregate(State *lua, char kind, int count, const char *at, const char *end) noexcept nogil:

@@ -4,9 +4,10 @@
 
 cdef enum:
     RESULTS_MAX = 8000  # of a C function, in Lua
-    COMPARE_STEPS = 8
+    COROUTINE_STEPS = 2 * HOOK_STEPS  # the hook does not see the first instructions of one
     FIELD_STEPS = 4  # to visit a field of a table
     COLLECT_STEP_BYTES = 8  # of memory that a collection visits in one step
+    SOURCE_PIECE_BYTES = 1024
     GC_DEFAULT = 200  # per cent, for both the pause and the speed
     RANDOM_MAX = 0x7FFFFFFF
 
@@ -56,6 +57,7 @@ cdef int base_pcall(State *lua) noexcept nogil:
     cdef size_t size = box.size
     cdef bint failed = lua_pcall(lua, lua_gettop(lua) - 1, ALL_RESULTS, 0) if lua_gettop(lua) else original(lua)
     box.size = size
+    charge(box, CALL_STEPS + (PRINT_STEPS if failed else 0))
     if failed and lua_type(lua, 1) == TABLE:
         raw_field(lua, 1, "err")
         if lua_isstring(lua, 2):
@@ -86,15 +88,23 @@ cdef int base_collectgarbage(State *lua) noexcept nogil:
     return original(lua)
 
 
+cdef const char *read_source(State *lua, void *source, size_t *size) noexcept nogil:
+    # In pieces, so that the limits are checked: the parser takes quadratic time for a long chain of `elseif`.
+    cdef Unread *unread = <Unread *>source
+    size[0] = min(unread.end - unread.at, SOURCE_PIECE_BYTES)
+    charge(sandbox_of(lua), 2 * size[0])
+    unread.at += size[0]
+    return unread.at - size[0]
+
+
 cdef int load_source(State *lua, const char *source, size_t size, const char *name) noexcept nogil:
     # Pushes a function, or else an error and returns nonzero. Lua does not verify bytecode, so it is never loaded.
-    cdef int failed
-    charge(sandbox_of(lua), 2 * size)
     lua_pushstring(lua, name)  # the parser does not keep its name from the collector (CVE-2025-49844)
     if size and source[0] == 27:
-        size = 1
-        source = "\1"  # a syntax error, as in Redis
-    failed = luaL_loadbuffer(lua, source, size, name)
+        size = 2
+        source = " \033"  # a syntax error, as in Redis
+    cdef Unread unread = Unread(source, source + size)
+    cdef int failed = lua_load(lua, read_source, &unread, name)
     lua_remove(lua, -2)
     return failed
 
@@ -122,7 +132,7 @@ cdef int base_load(State *lua) noexcept nogil:
     luaL_checktype(lua, 1, FUNCTION)
     while size:
         before = box.size
-        charge(box, COMPARE_STEPS)
+        charge(box, CALL_STEPS + PRINT_STEPS)
         lua_pushvalue(lua, 1)
         failed = lua_pcall(lua, 0, 1, 0)
         box.size = before
@@ -150,6 +160,16 @@ cdef int scanning(State *lua) noexcept nogil:
     return original(lua)
 
 
+cdef int printing(State *lua) noexcept nogil:
+    charge(sandbox_of(lua), PRINT_STEPS * lua_gettop(lua))
+    return scanning(lua)
+
+
+cdef int creating(State *lua) noexcept nogil:
+    charge(sandbox_of(lua), COROUTINE_STEPS)
+    return original(lua)
+
+
 cdef int string_rep(State *lua) noexcept nogil:
     cdef Sandbox *box = sandbox_of(lua)
     cdef size_t size, start = box.size, done
@@ -157,6 +177,7 @@ cdef int string_rep(State *lua) noexcept nogil:
     cdef size_t total = size * max(<int>luaL_checkinteger(lua, 2), 0)
     if total > box.memory_max:
         escape(box, MEMORY)
+    charge(box, CALL_STEPS)
     cdef char *to = extend(box, total)
     done = min(size, total)
     memcpy(to, text, done)
@@ -205,7 +226,7 @@ cdef int over_fields(State *lua) noexcept nogil:
 cdef int compare(State *lua) noexcept nogil:
     # Its upvalue is a C function, or nil for `<`.
     cdef size_t size = lua_objlen(lua, 1) if lua_type(lua, 1) == STRING else 0
-    charge(sandbox_of(lua), COMPARE_STEPS + size // STEP_BYTES)
+    charge(sandbox_of(lua), CALL_STEPS + size // STEP_BYTES)
     if lua_type(lua, UPVALUE) == NIL:
         lua_pushboolean(lua, lua_lessthan(lua, 1, 2))
     else:
@@ -263,6 +284,7 @@ cdef void open_base(State *lua) noexcept nogil:
     wrap(lua, "getmetatable", base_getmetatable)
     wrap(lua, "pcall", base_pcall)
     wrap(lua, "unpack", base_unpack)
+    wrap(lua, "tostring", printing)
     wrap(lua, "tonumber", scanning)
     wrap(lua, "collectgarbage", base_collectgarbage)
     set_function(lua, "load", base_load)
@@ -285,7 +307,13 @@ cdef void open_string(State *lua) noexcept nogil:
     wrap(lua, "lower", scanning)
     wrap(lua, "upper", scanning)
     wrap(lua, "reverse", scanning)
-    wrap(lua, "format", scanning)
+    wrap(lua, "format", printing)
+
+
+cdef void open_coroutine(State *lua) noexcept nogil:
+    lua_getfield(lua, -1, "coroutine")  # it comes with the globals
+    wrap(lua, "create", creating)
+    wrap(lua, "wrap", creating)
 
 
 cdef void open_table(State *lua) noexcept nogil:

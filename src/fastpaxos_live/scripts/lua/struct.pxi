@@ -69,14 +69,19 @@ cdef bint next_field(State *lua, Layout *layout, size_t offset, bint is_lenient)
     return True
 
 
+cdef uint64_t as_unsigned(double number) noexcept nogil:
+    # What a cast gives on x86-64, on every processor.
+    if number >= 9223372036854775808.0:
+        return <uint64_t>number if number < 18446744073709551616.0 else 0
+    return <uint64_t>truncated(number)
+
+
 cdef int struct_pack(State *lua) noexcept nogil:
     cdef Sandbox *box = sandbox_of(lua)
     cdef Layout layout
     cdef size_t start = box.size, size
     cdef int index = 1
     cdef const char *text
-    cdef double number
-    cdef uint64_t bits
     begin_layout(lua, &layout)
     lua_pushnil(lua)  # in Redis, the first missing value is a nil
     while next_field(lua, &layout, box.size - start, False):
@@ -92,12 +97,7 @@ cdef int struct_pack(State *lua) noexcept nogil:
         elif layout.kind == c'f' or layout.kind == c'd':
             put_real(box, luaL_checknumber(lua, index), layout.size, layout.is_big_endian)
         else:
-            number = luaL_checknumber(lua, index)
-            if number >= 9223372036854775808.0:
-                bits = <uint64_t>number if number < 18446744073709551616.0 else 0
-            else:
-                bits = <uint64_t>truncated(number)
-            put_integer(box, bits, layout.size, layout.is_big_endian)
+            put_integer(box, as_unsigned(luaL_checknumber(lua, index)), layout.size, layout.is_big_endian)
     return push_output(lua, box, start)
 
 
@@ -122,15 +122,17 @@ cdef int struct_unpack(State *lua) noexcept nogil:
     if at == 0:
         luaL_argerror(lua, 3, "offset must be 1 or greater")
     at -= 1
+    if at > size and layout.rest[0]:
+        luaL_argerror(lua, 2, "data string too short")
     while next_field(lua, &layout, at, False):
-        if at > size or layout.padding + layout.size > size - at:
+        if layout.padding + layout.size > size - at:
             luaL_argerror(lua, 2, "data string too short")
         at += layout.padding
         luaL_checkstack(lua, 2, "too many results")
         if layout.kind == c'c' and layout.size == 0:
             if count == 0 or not lua_isnumber(lua, -1):
                 luaL_error(lua, "format 'c0' needs a previous size")
-            layout.size = <size_t>truncated(lua_tonumber(lua, -1))
+            layout.size = as_unsigned(lua_tonumber(lua, -1))
             pop(lua, 1)
             count -= 1
             if layout.size > size - at:
