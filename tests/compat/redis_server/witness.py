@@ -137,7 +137,7 @@ class Reader:
             return Set(self.next() for _ in range(int(line[1:])))
         if kind == b"%":
             return Map([self.next() for _ in range(2 * int(line[1:]))])
-        assert kind in (b"+", b"-", b":", b"#", b","), line
+        assert kind in (b"+", b"-", b":", b"#", b",", b"("), line
         return Line(line)
 
 
