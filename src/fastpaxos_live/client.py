@@ -162,7 +162,7 @@ def refusal(name: str) -> redis.RedisError:
 def is_write(name: str | bytes) -> bool:
     """Return whether this command may change data."""
     command = COMMANDS.get(name_of(name))
-    return command is not None and "write" in command.flags.split()
+    return name_of(name) in ("eval", "evalsha", "fcall") or (command is not None and "write" in command.flags.split())
 
 
 class Following:
