@@ -40,6 +40,7 @@ from .runs import quick as quick_run
 from .runs import reads as reads_run
 from .runs import recovery, sweep, table1, workloads
 from .runs import scale as scale_run
+from .runs import scripts as scripts_run
 from .runs import snapshot as snapshot_run
 from .runs import tls as tls_run
 from .runs.hotpath import HotpathError
@@ -197,6 +198,12 @@ def quick(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, second
 def reads(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, seconds: Seconds = None) -> None:
     """Compare GET at a follower and at the master, and SET with and without reads at every replica."""
     _run(lambda console: reads_run.run(rounds or 3, seconds or 0.7, console), reads_run.show, as_json, out)
+
+
+@app.command()
+def scripts(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, seconds: Seconds = None) -> None:
+    """Compare a cell and Redis with a Lua script of two calls on one key."""
+    _run(lambda console: scripts_run.run(rounds or 3, seconds or 1.0, console), scripts_run.show, as_json, out)
 
 
 @app.command()
