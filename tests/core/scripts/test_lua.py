@@ -172,7 +172,8 @@ def test_settings_end_with_their_script() -> None:
 
 def test_equal_requests_have_equal_outcomes() -> None:
     request = [b"EVAL", b"local t = {} for i = 1, 999 do t[i] = 'x' .. math.random(99) end return t", b"0"]
-    assert LuaEngine().run(request, View()) == LuaEngine().run(request, View())
+    engines = [LuaEngine() for _ in range(20)]  # at different addresses
+    assert len({lua.run(request, View()) for lua in engines}) == 1
 
 
 def test_old_scripts_are_released(monkeypatch: pytest.MonkeyPatch) -> None:
