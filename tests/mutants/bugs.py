@@ -10,6 +10,7 @@ from fastpaxos_live.mutants import (
     in_levels,
     in_log,
     in_members,
+    in_pushes,
     in_replica,
     in_scripts,
     in_store,
@@ -47,6 +48,7 @@ CONNECTION_PLAN_OF = {
     "a read overtakes those that batches owe": "failover",
     "a request is passed on while batches owe replies": "open_loop",
     "a write is done while the master owes replies": "failover",
+    "a push overtakes the replies of another replica": "pushes",
     "replies without a lease leave at the end": "open_loop",
     "the database changes though the transaction was not executed": "open_loop",
     "the database does not change with the transaction": "open_loop",
@@ -77,7 +79,7 @@ RAISES = {"one promise is a majority": "IndexError"}
 AROUND = tuple(
     one for part in (
         in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels, in_follower_reads, in_health, in_members,
-        in_scripts, in_feed)
+        in_scripts, in_feed, in_pushes)
     for one in part.MUTANTS)
 
 # Names that bugs had in a release: `sim --mutant` takes them, too.

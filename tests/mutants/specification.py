@@ -272,6 +272,13 @@ CONNECTION_MUTANTS = (
         "        when(c.quiet())",
     ),
     SpecMutant(
+        "a push overtakes the replies of another replica", "connection",
+        '| calling", m: Push):\n'
+        "        when(c.quiet())",
+        '| calling", m: Push):\n'
+        "        when(not owed())",
+    ),
+    SpecMutant(
         "a request is passed on while batches owe replies", "connection",
         "m: Pass):\n"
         "        when(not owed())",

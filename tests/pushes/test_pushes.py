@@ -75,6 +75,19 @@ def test_a_master_that_is_cut_off_sends_nothing_of_a_transaction(cell: Talking, 
     assert cell.heard("master") == b""
 
 
+def test_late_messages_of_an_earlier_master_are_dropped(cell: Talking) -> None:
+    old = cell.serving
+    cell.ask("follower", "SUBSCRIBE c")
+    cell.stuck.add((old, cell.follower, 1))
+    assert cell.ask("other", "PUBLISH c 1") == b":1\r\n"
+    cell.cut |= {(old, peer, 0) for peer in (cell.follower, cell.other)}
+    cell.idle(200)
+    assert cell.ask("other", "PUBLISH c 2") == b":1\r\n"
+    cell.stuck.clear()
+    cell.idle()
+    assert cell.heard("follower") == message(b"c", b"2")
+
+
 def test_a_message_is_sent_although_its_publisher_has_gone(cell: Talking) -> None:
     cell.ask("follower", "SUBSCRIBE c")
     cell.send("master", "MULTI; SET k 1; PUBLISH c 1; EXEC; PUBLISH c 2")

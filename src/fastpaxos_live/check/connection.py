@@ -172,7 +172,7 @@ class World:
             raise Violation("a push comes inside a reply")
         if self.answered != self.push_after:
             raise Violation("a push overtakes a reply, or waits for that of a later request")
-        self.push_after, self.kept, self.omitted = -1, True, False
+        self.push_after = -1
 
     def outstanding(self) -> int:
         return len(self.open) + sum(map(len, self.flights)) + len(self.unsent) + len(self.sent)

@@ -39,6 +39,7 @@ from .memory import Memory
 from .network import Connection
 from .outbound import Cell, Outbound
 from .program import Program
+from .pushes import Pushes
 from .replay import Replay
 from .runtime import NOTES_US as NOTES_US
 from .runtime import VirtualRuntime, small_limits
@@ -64,6 +65,7 @@ class Node:
     host: Host
     runtime: VirtualRuntime
     saving: Saving
+    pushes: Pushes
     _told: Membership | None = None  # by the operator
     founders: int  # `Config.replicas`
 
@@ -387,6 +389,7 @@ class Node:
         def keep_free(size: int) -> None:
             started.storage.headroom = size
 
+        self.pushes = Pushes(host, started.replica.made, host.data_dir.meta.replica_id)
         started.replica.trace_rows(world.trace.with_rows)
         host.start(host.store(self.saving, keep_free), self.lease_us)
         return started
@@ -909,6 +912,7 @@ class Node:
             self.undrained.pop(link.id, None)
             self._event(t.CLOSE_CLIENT, link.id)
             self.replica.close_client(link.id)
+            self.pushes.hub.forget(link.id)
 
     def _on_client_reads(self, link: Link) -> None:
         if self.undrained.get(link.id) is link:
@@ -962,6 +966,8 @@ class Node:
         reads = replica.drain_reads()
         if reads:
             outputs.append((self.writer.read, reads))
+        if replica.has_notices():
+            self.pushes.hub.poll()
         clients: Iterable[int] = replica.drain_clients()
         if self.drainable:
             drainable, self.drainable = self.drainable, []
@@ -969,7 +975,8 @@ class Node:
         for id in clients:
             self._drain_client(id, outputs)
         while calls := replica.drain_calls():
-            self._on_call(*calls[0])
+            if not self.pushes.take(*calls[0], self.links[calls[0].conn].resp):
+                self._on_call(*calls[0])
         for _, what in replica.drain_complaints():
             raise Violation(f"replica {self.id} ended a connection of a simulated client: {COMPLAINTS[what]}")
         if not outputs:

@@ -112,6 +112,7 @@ class Plan:
     watchers: int = field(default=0, repr=False)  # clients of `sim/load/watchers.py`; other draws depend on the repr
     feed_bytes: int = field(default=16 << 20, repr=False)  # for the changes at each replica
     heavy_us: int = 0  # mean pause of the client of `sim/load/heavy.py`; 0: there is no such client
+    pushes_us: int = field(default=0, repr=False)  # mean pause of the clients of `sim/load/pushes.py`; 0: none
     watches: bool = False  # clients send nothing but WATCH, GET, and a transaction
     zeros: bool = False  # long values are zeros, as a sector is that was never written
     # Open-loop clients and slow readers: `sim/load/open_loop.py`.

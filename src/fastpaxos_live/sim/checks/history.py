@@ -35,6 +35,7 @@ from ...spec.formats import ACCEPT, EPOCH, HEADER_BYTES, LEARN
 from ...spec.limits import SHOWN_AHEAD_MS
 from ...spec.operations import OP_CURSOR, OP_STOPCHANGES
 from .invariants import Violation
+from .messages import messages_in
 from .model import Entry, Model
 from .requests import EPOCH_PLACE, FOREVER, OK, Kind, Request, database_of, without_tests
 from .scripts import run_entry
@@ -132,6 +133,7 @@ class Log:
         self.told = [0]  # the time from which a write counts the time left
         self.states: dict[bytes, Places] = {}  # by key: Entry or None
         self.writes: dict[bytes, Places] = {}  # by operation: its replies
+        self.published: dict[bytes, int] = {}  # by message: when a replica first applied its transaction
         self.last = 0  # place
         for instance, value in enumerate(self.values, 1):
             self._replay(value)
@@ -153,7 +155,9 @@ class Log:
             self.states[key].add(self.last, None)
         for operation, reply, changed in run_entry(model, model.operations(header, value)):
             self.last += 1
-            if op_decode(operation, 0).opcode not in (OP_CURSOR, OP_STOPCHANGES):  # feed.py checks these
+            if messages := messages_in(operation):
+                self.published |= dict.fromkeys(messages, self.applied_at[len(self.starts) - 1])
+            elif op_decode(operation, 0).opcode not in (OP_CURSOR, OP_STOPCHANGES):  # feed.py checks these
                 self.writes.setdefault(without_tests(operation), Places([], [])).add(self.last, reply)
             for key in changed:
                 self._changed(key, model.entries.get(key))

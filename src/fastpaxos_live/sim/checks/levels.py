@@ -18,12 +18,14 @@ from ...disk.names import META, snapshot_instance
 from ...spec import operations
 from ...spec.formats import (
     ACCEPT,
+    AUDIENCE,
     ENTRY,
     FACTS,
     HEADER_BYTES,
     LEARN,
     MEMBERS,
     OPERATIONS,
+    PUBLISHED,
     RELEASE,
     STREAM_DATA,
     VALUE_BYTES,
@@ -35,10 +37,11 @@ from .trace import frames_of
 FORMAT_LEVELS = {4: 1, 5: 2}
 SNAPSHOT_LEVELS = {2: 1, 3: 2}
 FIELD_LEVELS = {"end": 2}  # of meta.json
-OPCODE_LEVELS = {36: 2, 53: 2, 54: 2, 55: 2, 56: 2}
+OPCODE_LEVELS = {36: 2, 53: 2, 54: 2, 55: 2, 56: 2, 58: 2}
 COMMAND_LEVELS = {b"DELIFEQ": 2, b"EVAL": 2, b"EVAL_RO": 2, b"EVALSHA": 2, b"EVALSHA_RO": 2}
 RELEASE_LEVEL = 2
 FACTS_LEVEL = 2
+PUSHES_LEVEL = 2
 PARTS_LEVEL = 2  # of requests that are forwarded in several frames
 
 _VALUE = Struct("<24xII")  # of a value's header: count, kind
@@ -88,6 +91,8 @@ def level_of_frames(data: bytes) -> int:
             level = max(level, PARTS_LEVEL)
         elif kind == FACTS:
             level = max(level, FACTS_LEVEL)
+        elif kind in (PUBLISHED, AUDIENCE):
+            level = max(level, PUSHES_LEVEL)
         elif kind == RELEASE:
             level = max(level, RELEASE_LEVEL)
     return level

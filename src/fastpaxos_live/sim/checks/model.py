@@ -315,6 +315,7 @@ def _rehashed_bytes(parts: list[bytes]) -> int:
 
 _ON_DATABASES = {operations.OP_MOVE, operations.OP_FLUSH, operations.OP_SWAPDB}
 _RUN: dict[int, Callable[[Model, int, int, Items], object]] = {
+    operations.OP_PUBLISH: Model._literal,  # `messages.py` judges its effect
     operations.OP_SET: Model._set,
     operations.OP_SETNX: Model._setnx,
     operations.OP_MSET: Model._mset,

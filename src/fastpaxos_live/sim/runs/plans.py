@@ -41,6 +41,7 @@ HAND_OVER_SHARE = 0.3  # ... in which an operator asks for hand-overs
 MEMBERS_SHARE = 0.25  # ... in which the members change
 SCRIPTS_SHARE = 0.25  # ... in which clients send scripts
 WATCHERS_SHARE = 0.4  # ... in which clients follow the changes
+PUSHES_SHARE = 0.25  # ... in which clients publish, subscribe and cache
 ALWAYS_NEW_SHARE = 0.25  # ... in which each start has --new
 DRIFT_SMALL_PPM = 200  # the drift of quartz clocks
 
@@ -66,6 +67,8 @@ def draw_plan(random: Random) -> Plan:
         plan = _with_upgrade(operator, plan, 500_000)
     if operator.random() < ALWAYS_NEW_SHARE:
         plan = _with_new(plan)
+    if Random(f"pushes {plan!r}").random() < PUSHES_SHARE:
+        plan = replace(plan, pushes_us=40_000)
     return _with_changes(operator, plan) if operator.random() < MEMBERS_SHARE else plan
 
 
@@ -416,6 +419,12 @@ def scripts_plan(random: Random) -> Plan:
     return replace(
         plan, readers=min(plan.readers, 1), scripts=0.7, sessions=random.choice((0.0, 0.7)),
         think_us=max(plan.think_us, 20_000))
+
+
+def pushes_plan(random: Random) -> Plan:
+    """Draw a plan with publishers, subscribers and caching clients, among changes of master and late frames."""
+    plan = random.choice((failover_plan, failover_plan, lossy_plan, hand_over_plan, restart_plan))(random)
+    return replace(plan, clients=min(plan.clients, 3), readers=0, pushes_us=random.choice((8000, 20_000)))
 
 
 def memory_plan(random: Random) -> Plan:
@@ -770,6 +779,7 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     large_cell_plan, open_loop_plan, partitions_plan, bulk_plan, backpressure_plan, malformed_plan, busy_plan,
     bit_rot_plan, disk_full_plan, duel_plan, disconnect_plan, vm_pause_plan, rollback_plan, torn_blocks_plan,
     torn_tail_plan, snapshots_plan, compaction_plan, memory_plan, divergence_plan, memory_full_plan, sessions_plan,
+    pushes_plan,
     watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, heavy_plan, bootstrap_plan,
     members_plan, changes_plan,
     sub_leases_plan, masked_plan, scripts_plan, feed_plan,

@@ -31,6 +31,7 @@ from ..checks.history import Clocks, Log, applied_values, check_answers, check_s
 from ..checks.invariants import CellCheck, ReplicaView, Violation
 from ..checks.levels import LevelCheck
 from ..checks.linear import GaveUp, check_history
+from ..checks.messages import Messages
 from ..checks.model import Model
 from ..checks.outcome import Happened, Outcome
 from ..checks.progress import Progress
@@ -44,6 +45,7 @@ from ..faults.schedule import Schedule
 from ..faults.upgrade import ask_to_finish, may_finish, upgrade_outdated
 from ..load.heavy import HeavyClient
 from ..load.open_loop import new_client
+from ..load.pushes import pushed_clients
 from ..load.selection import possible
 from ..load.steady import SteadyClient
 from ..load.watchers import Watcher
@@ -138,6 +140,8 @@ class Simulation:
         self.clients += [SteadyClient(self, self.plan.clients + 1)] if self.plan.steady_us else []
         self.clients += [HeavyClient(self, len(self.clients) + 1)] if self.plan.heavy_us else []
         self.watchers = [Watcher(self, len(self.clients) + id) for id in range(1, self.plan.watchers + 1)]
+        self.messages = Messages()
+        self.pushed = pushed_clients(self, len(self.clients) + 1, self.messages)
         self.faults = Schedule(self, takes)
         self.note_fault: Callable[[str, str], None] = self.faults.note
 
@@ -250,6 +254,8 @@ class Simulation:
             self.after(int(self.random.random() * (LATE_LEASES * self.plan.lease_us if is_late else 5000)), node.start)
         for client in (*self.clients, *self.watchers):
             self.after(int(self.random.random() * self.plan.lease_us), client.start)
+        for pushed in self.pushed:
+            self.after(self.plan.lease_us, pushed.start)
         self.faults.start()
         tolerance = ToleranceCheck(self)
         tolerance.start()
@@ -387,6 +393,7 @@ class Simulation:
         problem = check_answers(history, log, self._clocks()) or check_scans(history, log)
         if problem := problem or self._check_state(log.model) or self._check_feed(log) or self._search(history):
             raise Violation(problem)
+        self.messages.check_log(log.published)
         for backup in self.backups:
             check_backup(self, backup, log)
 

@@ -1,0 +1,230 @@
+"""Clients that publish, subscribe, and cache the keys that the other clients write.
+
+They change no key, so they are not in the history, and the end of a run waits for none of them.
+Each stays with a replica until its connection ends or stalls.
+"""
+
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from random import Random
+from typing import TYPE_CHECKING, Any
+
+from ..cell.link import Error, Link, decode, encode
+from ..checks.invariants import Violation
+from ..checks.messages import Messages, Published
+from ..checks.requests import Request
+
+if TYPE_CHECKING:
+    from ..cell.world import World
+
+CHANNEL, PATTERN = b"news", b"n*s"
+NO_KEY = b"never"  # to delete it makes a transaction a write
+SCRIPT = b"return redis.call('PUBLISH', ARGV[1], ARGV[2])"
+PATIENCE_LEASES = 8  # for a reply
+
+Reader = Callable[[Any], None]
+
+
+class Pushed:
+    """What the three kinds of clients share: a connection with pipelined requests."""
+
+    def __init__(self, world: "World", id: int, messages: Messages) -> None:
+        self.world, self.id, self.messages = world, id, messages
+        self.random = Random(f"{world.seed} pushes {id}")
+        self.link: Any = None  # a Link while connected
+        self.asked: deque[Request] = deque()  # of the history
+        self.resp = 3
+        self.connection = 0  # counts them
+        self.readers: deque[Reader] = deque()  # of the replies that it waits for
+        self._buffer = bytearray()
+        self._heard_at = 0
+
+    def start(self) -> None:
+        """Take a step, and schedule the next one."""
+        world = self.world
+        if self.readers and world.now > self._heard_at + PATIENCE_LEASES * world.plan.lease_us:
+            self.leave()
+        if self.link is None:
+            self._connect()
+        elif not self.readers:
+            self.step()
+        if world.now < max(world.load_until, world.end) or world.plan.steady_us:
+            world.after(1 + int(self.random.expovariate(1 / world.plan.pushes_us)), self.start)
+
+    def _connect(self) -> None:
+        node = self.world.nodes[self.random.randint(1, self.world.plan.replicas)]
+        if node.replica is not None:
+            self.connection += 1
+            self.link = Link(self, node, resp=self.resp)
+            self.link.post("open_client", self.link)
+            self.begin()
+
+    def leave(self) -> None:
+        """Close the connection."""
+        if self.link is not None:
+            self.link.post("close_client", self.link)
+            self.on_closed(self.link)
+
+    def ask(self, *requests: tuple[tuple[bytes, ...], Reader]) -> None:
+        """Send requests, each with the function that takes its reply."""
+        self._heard_at = self.world.now
+        self.readers += [reader for _, reader in requests]
+        self.link.send(b"".join(encode(*words) for words, _ in requests))
+
+    def on_closed(self, link: Link) -> None:
+        if link is self.link:
+            self.link = None
+            self.readers.clear()
+            self._buffer.clear()
+
+    def on_data(self, link: Link, data: bytes) -> None:
+        if link is not self.link:
+            return
+        buffer = self._buffer
+        buffer += data
+        while buffer:
+            is_push = buffer[0] == ord(">")
+            if (decoded := decode(b"*" + buffer[1:] if is_push else buffer, 0, self.resp)) is None:
+                return
+            del buffer[: decoded[1]]
+            if not self.take_push(decoded[0], is_push):
+                if not self.readers:
+                    raise Violation(f"client {self.id} gets a reply to no request: {decoded[0]!r:.80}")
+                self._heard_at = self.world.now
+                self.readers.popleft()(decoded[0])
+
+    def must(self, reply: object) -> None:
+        """Take the reply to a request without which the connection is of no use."""
+        if isinstance(reply, Error):
+            self.leave()
+
+    def begin(self) -> None:
+        """Send the first requests of a connection."""
+
+    def step(self) -> None:
+        """Do something, when all requests are answered."""
+
+    def take_push(self, value: Any, is_push: bool) -> bool:
+        """Take a value if it is no reply."""
+        return False
+
+
+def _ignore(reply: object) -> None:
+    pass
+
+
+class Publisher(Pushed):
+    """Sends pipelines of messages: alone, in transactions with and without a write, and from scripts."""
+
+    _number = 0
+
+    def step(self) -> None:
+        self.ask(*(request for _ in range(self.random.randint(1, 4)) for request in self._requests()))
+
+    def _requests(self) -> list[tuple[tuple[bytes, ...], Reader]]:
+        self._number += 1
+        form, text = self.random.randrange(6), b"%d.%d" % (self.id, self._number)
+        message = Published(text, (self.id, self.connection), self._number, self.world.now, is_logged=form >= 3)
+        self.messages.ask(message)
+        publish, reader = (b"PUBLISH", CHANNEL, text), partial(self._on_reply, message)
+        if form < 2:
+            return [(publish, reader)]
+        if form == 5:
+            return [((b"EVAL", SCRIPT, b"0", CHANNEL, text), reader)]
+        queued = [(b"MULTI",), *([(b"DEL", NO_KEY)] if message.is_logged else []), publish]
+        return [*((words, _ignore) for words in queued), ((b"EXEC",), reader)]
+
+    def _on_reply(self, message: Published, reply: object) -> None:
+        if not isinstance(reply, Error):
+            message.is_sure = self.world.is_settled(message.asked)
+            self.world.count("published")
+        elif not reply.startswith(b"UNKNOWN"):
+            self.messages.refuse(message)
+
+
+class Subscriber(Pushed):
+    """Subscribes to the channel and to a pattern, and now and then ends one of the two."""
+
+    def __init__(self, world: "World", id: int, messages: Messages) -> None:
+        super().__init__(world, id, messages)
+        self.resp = self.random.choice((2, 3))
+        self._since: dict[bytes, int] = {}  # by subscription: when it was confirmed
+        self._last: dict[bytes, dict[tuple[int, int], int]] = {}
+
+    def begin(self) -> None:
+        self._since, self._last = {}, {CHANNEL: {}, PATTERN: {}}
+        self._toggle(CHANNEL)
+
+    def step(self) -> None:
+        if self.random.random() < 0.1:
+            self._toggle(self.random.choice((CHANNEL, PATTERN)))
+
+    def _toggle(self, name: bytes) -> None:
+        command = b"P" * (name == PATTERN) + b"UN" * (name in self._since) + b"SUBSCRIBE"
+        self.ask(((command, name), partial(self._on_confirmed, name)))
+
+    def _on_confirmed(self, name: bytes, reply: object) -> None:
+        if self._since.pop(name, None) is None:
+            self._since[name] = self.world.now
+        self.must(reply)
+
+    def take_push(self, value: Any, is_push: bool) -> bool:
+        if not isinstance(value, list) or value[0] not in (b"message", b"pmessage"):
+            return False
+        if value[1] not in self._since:
+            raise Violation(f"client {self.id} gets a message without a confirmed subscription: {value!r:.80}")
+        self.messages.receive(value[-1], self.world.now, self._since[value[1]], self._last[value[1]])
+        self.world.count("message_received")
+        return True
+
+
+class Cacher(Pushed):
+    """Keeps what it has read until it is invalidated, and compares that with its replica when nothing is under way."""
+
+    def __init__(self, world: "World", id: int, messages: Messages) -> None:
+        super().__init__(world, id, messages)
+        self._options = self.random.choice(((), (), (b"BCAST",), (b"OPTIN",)))
+        self._cache: dict[bytes, tuple[bytes | None, int]] = {}  # the value, and an instance that has it
+        self._keys = [b"%b%d" % (letter, number) for letter in (b"r", b"c") for number in range(world.plan.keys)]
+
+    def begin(self) -> None:
+        self._cache.clear()
+        self.ask(((b"CLIENT", b"TRACKING", b"ON", *self._options), self.must))
+
+    def step(self) -> None:
+        self._check()
+        missing = [key for key in self._keys if key not in self._cache]
+        opting = [((b"CLIENT", b"CACHING", b"YES"), self.must)] if b"OPTIN" in self._options else []
+        for key in self.random.sample(missing, min(len(missing), 3)):
+            self.ask(*opting, ((b"GET", key), partial(self._on_value, key)))
+
+    def _on_value(self, key: bytes, reply: bytes | None) -> None:
+        if not isinstance(reply, Error):
+            self._cache[key] = reply, max(self.world.check.values, default=0)
+
+    def take_push(self, value: Any, is_push: bool) -> bool:
+        if is_push:
+            for key in [*self._cache] if value[1] is None else value[1]:
+                self._cache.pop(key, None)
+            self.world.count("invalidated")
+        return is_push
+
+    def _check(self) -> None:
+        link, node = self.link, self.link.node
+        if link.dead or link.ended or not link.silent or node.in_turn or node.halted or node.memory.values:
+            return
+        if node.links.get(link.id) is not link or node.replica.has_notices() or node.replica.push(link.id, b""):
+            return
+        applied = node.replica.glance().applied
+        for key, (value, instance) in self._cache.items():
+            if instance <= applied and node.replica.get(key) != value:
+                raise Violation(
+                    f"client {self.id} keeps {value!r:.40} for {key!r}, and replica {node.id}, which has "
+                    f"{node.replica.get(key)!r:.40}, owes it no invalidation")
+
+
+def pushed_clients(world: "World", first_id: int, messages: Messages) -> list[Pushed]:
+    """Return the clients of a plan with pushes."""
+    kinds = (Publisher, Publisher, Subscriber, Subscriber, Cacher, Cacher) if world.plan.pushes_us else ()
+    return [kind(world, id, messages) for id, kind in enumerate(kinds, first_id)]
