@@ -168,6 +168,13 @@ def test_client_list_shows_what_a_connection_listens_to(cell: Talking) -> None:
     assert cell.ask("at master", "CLIENT KILL TYPE pubsub; PUBLISH a m") == b":1\r\n:0\r\n"
 
 
+def test_a_transaction_fails_whose_user_has_lost_the_channel(cell: Talking) -> None:
+    cell.ask("master", "ACL SETUSER u on nopass +@all ~* &c")
+    cell.ask("follower", "AUTH u x; MULTI; PUBLISH c m")
+    cell.ask("master", "ACL SETUSER u resetchannels")
+    assert cell.ask("follower", "EXEC").startswith(b"-EXECABORT Transaction discarded because of: NOPERM")
+
+
 def test_a_subscriber_is_never_idle(cell: Talking) -> None:
     cell.ask("master", "CONFIG SET timeout 1; SUBSCRIBE c")
     cell.idle(250)

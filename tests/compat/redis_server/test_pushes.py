@@ -82,6 +82,8 @@ def test_a_conversation(talking: Talking, redis: Redis, port: int, title: str, p
                 talking.send(name, text.format_map(ids))
             witnesses.settle()
             talking.idle(10 + 3 * text.count(";"))
+            talking.settle()
+            talking.idle(1)
             for each in [*witnesses.sockets]:
                 heard = talking.heard(each) + CLOSED * talking.is_closed(each)
                 expected = without_ids(witnesses.heard(each), witnesses.ids)

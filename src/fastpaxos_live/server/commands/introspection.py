@@ -187,7 +187,7 @@ def argument(one: Argument, use: int | None) -> dict[str, object]:
     if one.token:
         entry["token"] = one.token
     flags = [Simple(flag) for flag in ("optional", "multiple") if getattr(one, flag)]
-    if one.multiple and one.token and one.type == "block":
+    if one.multiple and one.token and (one.type == "block" or one.token in ("PREFIX", "PROMOTE", "REMOVE")):
         flags.append(Simple("multiple_token"))
     if flags:
         entry["flags"] = frozenset(flags)
