@@ -3,6 +3,7 @@
 import time
 from collections.abc import Callable, Iterable
 from functools import partial
+from math import inf
 
 from ..access.users import DEFAULT
 from .access import WRONG_PASSWORD as WRONG_PASSWORD
@@ -237,11 +238,19 @@ def _subscribing(kind: bytes) -> tuple[bool, ...]:
     return (False,) if is_normal(kind) else (True,) if option(kind) == b"PUBSUB" else ()
 
 
+def _age(value: bytes) -> int:
+    if (seconds := parse_integer(value)) is None:
+        raise CommandError("ERR maxage is not an integer or out of range")
+    if seconds <= 0:
+        raise CommandError("ERR maxage should be greater than 0")
+    return seconds
+
+
 def clients_to_kill(context: Context, client: Client, options: Args) -> list[Client]:
     """Return the clients that fit all options of CLIENT KILL. Raises CommandError."""
     fields: dict[str, object] = {}
     wanted: tuple[bool, ...] = (False, True)
-    skip_me = True
+    skip_me, born_before = True, inf
     for at in range(0, len(options), 2):
         if at + 1 == len(options):
             raise CommandError(SYNTAX)
@@ -261,6 +270,8 @@ def clients_to_kill(context: Context, client: Client, options: Args) -> list[Cli
                 fields["address"] = text(value)
             case b"LADDR":
                 fields["local"] = text(value)
+            case b"MAXAGE":
+                born_before = time.monotonic() - _age(value)
             case b"SKIPME" if option(value) in (b"YES", b"NO"):
                 skip_me = option(value) == b"YES"
             case _:
@@ -269,6 +280,7 @@ def clients_to_kill(context: Context, client: Client, options: Args) -> list[Cli
         one
         for one in context.numbered.values()
         if is_subscriber(context, one) in wanted
+        and one.since <= born_before
         and not (skip_me and one is client)
         and all(getattr(one, name) == value for name, value in fields.items())
     ]

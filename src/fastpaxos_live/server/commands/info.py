@@ -30,7 +30,7 @@ from ..logging import lines_dropped
 from .cluster import shard_id
 from .context import Context, Counters
 
-VERSION_OF_REDIS = "7.2.5"  # the version whose commands and texts this program follows
+VERSION_OF_REDIS = "7.4.0"  # whose commands and texts this program follows; redis-py caches only with this one
 UNKNOWN = "unknown"  # for fields that this replica can't know
 STATM_BYTES_MAX = 256
 AS_IN_REDIS = "As in Redis."
