@@ -12,6 +12,7 @@ from fastpaxos_live.spec.syntax import Argument, parse
 
 EVERY = [sub for command in COMMANDS.values() for sub in command.subcommands or [command]]
 GUARDED = [command for command in EVERY if "no_auth" not in command.flags]
+ON_CHANNELS = {command.name for command in EVERY if command.group == "pubsub"}
 DATA = "SET k hidden"
 SPECIAL = {
     "fpl.multiop": "FPL.MULTIOP IF VALUE k = x", "fpl.session": "FPL.SESSION OPEN", "debug": "DEBUG POPULATE 3",
@@ -63,7 +64,7 @@ def test_without_a_user_or_without_rights(core: str, where: str, login: str, cod
 
 
 def test_each_right_allows_only_its_own_command(core: str) -> None:
-    cell, admin = prepared(core, "~*")
+    cell, admin = prepared(core, "~* &*")
     client = cell.connect(cell.serving, "AUTH u pw")
     for command in GUARDED:
         if COMMANDS[command.name.partition("|")[0]].core:
@@ -79,11 +80,11 @@ def on_keys() -> list[str]:
     """Return requests for all commands with keys, each with `k` in one of its places."""
     lines = []
     for pattern in (*ON_KEYS, *ON_MANY):
-        if ";" not in pattern and "{k}" in pattern and not pattern.startswith("DEBUG"):
+        if ";" not in pattern and "{k}" in pattern and not pattern.startswith(("DEBUG", "PUBLISH", "SPUBLISH")):
             line = pattern.format(k="k", n="own", far=1, dump="x").replace("one", "own")
             lines += [line, line.replace(" k", " own", 1)] if line.count(" k") > 1 else [line]
     named = {line.split()[0].lower() for line in lines}
-    lines += [sample(command) for command in EVERY if command.keys[0] and command.name not in named]
+    lines += [sample(command) for command in EVERY if command.keys[0] and command.name not in named | ON_CHANNELS]
     return [*lines, "COPY own k", "RENAME own k", "BITOP AND k own"]
 
 

@@ -37,6 +37,7 @@ cdef void pushes_free(Pushes *pushes) noexcept nogil:
 cdef inline void pushes_end_turn(ReplicaState *replica) noexcept nogil:
     # Messages go before the replies to their publishers, on the same channel.
     cdef Log *log = &replica.log
+    debug_expect(replica.pushes.announced <= log_applied(log), b"only an applied entry is announced")
     pushes_take_changes(replica, NOBODY_ID)
     pushes_send(replica)
     if replica.pushes.announces and log_serving(log):
@@ -92,6 +93,7 @@ cdef void pushes_divert(Client *c) noexcept nogil:
 cdef void pushes_follow_caching(Client *c) noexcept nogil:
     # Relate the request that was just taken to CLIENT CACHING. A transaction counts as one.
     cdef bint is_operation
+    debug_expect(not c.caching or c.marks & MARK_TRACKED, b"only a tracked connection sends CLIENT CACHING")
     if c.transaction != TRANSACTION_OUTSIDE:
         return
     if c.caching == CACHING_NEXT:
@@ -105,6 +107,7 @@ cdef void pushes_follow_caching(Client *c) noexcept nogil:
 cdef void pushes_note_operation(ReplicaState *replica, Client *c, const char *op, bint is_executed) noexcept nogil:
     # Note an operation of a marked connection. Before one is executed, call pushes_take_changes.
     cdef Notice notice = Notice(NOTICE_OPERATION, c.id, c.caching, 0, 0, <uint32_t>db_op_size(op))
+    debug_expect(not c.peer, b"only a local client has marks")
     if c.marks & MARK_TRACKED:
         pushes_take_changes(replica, c.id if is_executed else <uint32_t>NOBODY_ID)
         pushes_add(&replica.pushes, &notice, NULL, op)
@@ -168,6 +171,7 @@ cdef void pushes_send(ReplicaState *replica) noexcept nogil:
     cdef Head h
     if not buf_size(outbox):
         return
+    debug_expect(log_level(&replica.log) >= LEVEL_MESSAGES, b"messages are sent only from their level on")
     replica.pushes.serial += 1
     for peer in range(1, REPLICAS_MAX + 1):
         if log_is_open(&replica.log, peer, 1):

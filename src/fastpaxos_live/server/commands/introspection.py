@@ -172,8 +172,9 @@ def document(command: Command) -> dict[str, object]:
         parts = parse(command.syntax)
         uses = command.key_flags.count("|")
         keys = [sum(before.type == "key" for before in parts[:at]) for at in range(len(parts))]
+        has_keys = command.key_flags not in ("", "not_key")
         entry["arguments"] = [
-            argument(one, min(key, uses) if command.key_flags else None) for one, key in zip(parts, keys, strict=True)
+            argument(one, min(key, uses) if has_keys else None) for one, key in zip(parts, keys, strict=True)
         ]
     return entry
 
