@@ -133,7 +133,7 @@ cdef int64_t pushes_count(ReplicaState *replica, const char *op) noexcept nogil:
         db_item(op + OP_BYTES, &item)
         with gil:
             receivers, work = (<object>replica.pushes.count_receivers)(item.key[:item.key_size], db_op_flags(op))
-        replica_charge(replica, work)
+        replica.work += work   # it shortens the turn, but is the driver's effort
     return receivers
 
 

@@ -105,7 +105,7 @@ class Pushes:
     def count(self, channel: bytes, flags: int) -> int:
         """Return how many subscriptions in the cell a message to this channel has."""
         receivers, work = self.count_receivers(channel, flags) if self.count_receivers else (0, 0)
-        self.scheduler.charge(work)
+        self.scheduler.spent += work  # it shortens the turn, but is the driver's effort
         return receivers
 
     def publish(self, channel: bytes, message: bytes, flags: int) -> int:
