@@ -975,8 +975,9 @@ class Node:
         for id in clients:
             self._drain_client(id, outputs)
         while calls := replica.drain_calls():
-            if not self.pushes.take(*calls[0], self.links[calls[0].conn].resp):
-                self._on_call(*calls[0])
+            [(id, args)] = calls
+            if not self.pushes.take(id, args, self.links[id].resp):
+                self._on_call(id, args)
         for _, what in replica.drain_complaints():
             raise Violation(f"replica {self.id} ended a connection of a simulated client: {COMPLAINTS[what]}")
         if not outputs:

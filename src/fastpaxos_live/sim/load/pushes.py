@@ -49,7 +49,7 @@ class Pushed:
             self._connect()
         elif not self.readers:
             self.step()
-        if world.now < max(world.load_until, world.end) or world.plan.steady_us:
+        if world.now < world.load_until:
             world.after(1 + int(self.random.expovariate(1 / world.plan.pushes_us)), self.start)
 
     def _connect(self) -> None:
