@@ -34,6 +34,7 @@ def test_they_outlast_restarts_and_a_restore(tmp_path: Path, capsys: Capture) ->
         cell.kill(*cell.ids)
         cell.start()
         assert uses(cell.client(cell.wait_ready()), sha) == [5, 6]
+        cell.client(cell.master()).set("end", "1")  # its entry records that the one before is chosen
         cell.wait_equal()
         for i in cell.ids:
             assert cell.stop(i) == 0
