@@ -171,7 +171,7 @@ def test_a_refused_bgsave_has_no_effect(solo: Solo) -> None:
         ("FUNCTION FLUSH soon", "-ERR FUNCTION FLUSH only supports SYNC|ASYNC option"),
         ("FUNCTION LIST", "*0"),
         ("FUNCTION LIST LIBRARYNAME", "-ERR library name argument was not given"),
-        ("FUNCTION LOAD x", "-ERR unknown subcommand 'LOAD'. Try FUNCTION HELP."),
+        ("FUNCTION RUN x", "-ERR unknown subcommand 'RUN'. Try FUNCTION HELP."),
         ("RESET", "+RESET"),
         ("QUIT", "+OK"),
     ],

@@ -208,9 +208,7 @@ MULTIOP_PLAIN = 1  # MULTIOP: reply as EXEC does: only what the operations reply
 CATALOG_PUT = 0
 CATALOG_DELETE = 1
 CATALOG_CLEAR = 2
-SCRIPT_DUMP = 1  # SCRIPT: FUNCTION DUMP, ...
-SCRIPT_FLUSH = 2  # ... FLUSH ...
-SCRIPT_LIST = 3  # ... and LIST, which level 1 has, too
+SCRIPT_FORMER = 1  # SCRIPT: it is FUNCTION DUMP, FLUSH or LIST, which level 1 has, too
 SCRIPT_CHANGES = 4  # it changes libraries, so its user needs the category "write"
 SCRIPT_READS = 8  # it is one of the _RO forms
 

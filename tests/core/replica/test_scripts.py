@@ -298,5 +298,5 @@ def test_a_cell_of_level_1_has_no_scripts_and_no_functions(core: str) -> None:
     cell.upgrade(*cell.others(cell.master()), cell.master())
     for me in (cell.master(), cell.place("follower")):
         assert {cell.ask(me, line) for line in (b"EVAL return 0", b"SCRIPT LOAD x", b"FCALL f 0")} == {errors.ERR_LEVEL}
-        assert talk(cell, me, "FUNCTION LIST", "FUNCTION FLUSH") == ["[]", "OK"]
+        assert talk(cell, me, "FUNCTION LIST", "FUNCTION FLUSH", "FUNCTION LIST x") == ["[]", "OK", "-ERR"]
         assert cell.ask(me, b"FUNCTION DUMP") == bulk(seal(b""))

@@ -21,11 +21,11 @@ cdef int resp_function(const RespRequest *q, const RespCommand *row) noexcept no
     cdef RespName name
     resp_word(q, 1, &name)
     if resp_is(&name, b"FLUSH"):
-        flags |= SCRIPT_FLUSH
+        flags |= SCRIPT_FORMER
     elif resp_is(&name, b"LIST"):
-        flags = SCRIPT_LIST
+        flags = SCRIPT_FORMER
     elif resp_is(&name, b"DUMP"):
-        flags, fits = SCRIPT_DUMP, q.argc == 2
+        flags, fits = SCRIPT_FORMER, q.argc == 2
     elif flags:
         fits = q.argc == 3 if resp_is(&name, b"DELETE") else q.argc > 2
     else:
@@ -39,21 +39,6 @@ cdef bint resp_changes_libraries(const char *word, size_t size) noexcept nogil:
     resp_name(word, size, &name)
     return resp_is(&name, b"LOAD") or resp_is(&name, b"DELETE") or resp_is(&name, b"FLUSH") or (
         resp_is(&name, b"RESTORE"))
-
-
-cdef const char *db_former_reply(const char *op, size_t *size) noexcept nogil:
-    # Return the reply of a cell of level 1, which has no functions. Its size is 0 if that lacks this command.
-    cdef int what = db_op_flags(op) & ~SCRIPT_CHANGES if db_op_code(op) == OP_SCRIPT else 0
-    cdef const char *reply = b""
-    if what == SCRIPT_DUMP:
-        size[0] = 17
-        return b"$10\r\n\n\000]\233\\@\017\177\242\332\r\n"   # the version of RDB, and its checksum
-    if what == SCRIPT_FLUSH:
-        reply = REPLY_OK
-    elif what == SCRIPT_LIST:
-        reply = b"*0\r\n"
-    size[0] = strlen(reply)
-    return reply
 
 
 cdef void db_run_script(DbCall *call) noexcept nogil:

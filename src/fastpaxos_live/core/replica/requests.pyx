@@ -231,8 +231,6 @@ cdef bint replica_execute_newer(ReplicaState *replica, Client *c) noexcept nogil
     cdef int plain = resp_plain_kind(db_op_code(c.data.data))
     cdef LevelVerdict verdict = LEVEL_PASSED_ON
     cdef bint done, is_script = db_op_has(c.data.data, SCRIPTS)
-    cdef size_t size = 0
-    cdef const char *former = db_former_reply(c.data.data, &size)
     debug_expect(level > 1, b"only an operation of a later level is newer")
     if level > log_level(&replica.log):
         verdict = admit_level(replica, c, level)
@@ -241,8 +239,8 @@ cdef bint replica_execute_newer(ReplicaState *replica, Client *c) noexcept nogil
         return replica_execute(replica, c)
     if verdict == LEVEL_AWAITED:
         return replica_wait(replica, c)
-    if verdict == LEVEL_LACKING and size:
-        return replica_reply(replica, c, former, size)
+    if verdict == LEVEL_LACKING and db_op_code(c.data.data) == OP_SCRIPT and db_op_flags(c.data.data) & SCRIPT_FORMER:
+        return workspace_reply_former(replica, c)
     if verdict == LEVEL_LACKING:
         done = replica_refuse(replica, c, REPLY_ERR_EXEC_LEVEL if client_is_exec(c) else REPLY_ERR_LEVEL)
         if done and client_is_exec(c):

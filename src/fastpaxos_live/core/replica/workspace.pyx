@@ -27,6 +27,17 @@ cdef void workspace_run(ReplicaState *replica, Client *c, Buf *out) noexcept wit
     buf_add(out, <const char *>reply, len(reply))
 
 
+cdef bint workspace_reply_former(ReplicaState *replica, Client *c) noexcept with gil:
+    # Reply as a cell of level 1 does. Return False if the request has to wait.
+    cdef bytes reply = REPLY_ERR_LEVEL
+    try:
+        from .scripts.former import former_reply
+        reply = former_reply(workspace_words(c.data.data))
+    except Exception:   # such as a failed import, while no file can be opened
+        pass
+    return replica_reply(replica, c, reply, len(reply))
+
+
 cdef uint64_t workspace_cost(void *workspace) noexcept with gil:
     return (<Workspace>workspace).cost
 

@@ -3,9 +3,8 @@
 OP_SCRIPT only carries a request to the master, which runs it and logs its writes instead (replica/scripts.py).
 """
 
-from ...codec.ops import Operation, op_code
-from ...codec.rdb import seal
-from ...codec.reply import OK, bulk
+from ...codec.ops import Operation
+from ...codec.reply import OK
 from ...spec.errors import ERR_OPERATION
 from ...spec.limits import SCRIPTS_AT
 from ...spec.operations import (
@@ -13,9 +12,7 @@ from ...spec.operations import (
     CATALOG_DELETE,
     OP_SCRIPT,
     SCRIPT_CHANGES,
-    SCRIPT_DUMP,
-    SCRIPT_FLUSH,
-    SCRIPT_LIST,
+    SCRIPT_FORMER,
 )
 from .call import Call
 from .request import Command, Encoded, Request, encode_call, on_keys
@@ -23,10 +20,9 @@ from .request import Command, Encoded, Request, encode_call, on_keys
 # The subcommands that the master runs: their arity, and the flags of their operation.
 _SCRIPT = {b"EXISTS": (-3, 0), b"FLUSH": (-2, 0), b"LOAD": (3, 0)}
 _FUNCTION = {
-    b"DELETE": (3, SCRIPT_CHANGES), b"DUMP": (2, SCRIPT_DUMP), b"FLUSH": (-2, SCRIPT_CHANGES | SCRIPT_FLUSH),
-    b"LIST": (-2, SCRIPT_LIST), b"LOAD": (-3, SCRIPT_CHANGES), b"RESTORE": (-3, SCRIPT_CHANGES), b"STATS": (2, 0),
+    b"DELETE": (3, SCRIPT_CHANGES), b"DUMP": (2, SCRIPT_FORMER), b"FLUSH": (-2, SCRIPT_CHANGES | SCRIPT_FORMER),
+    b"LIST": (-2, SCRIPT_FORMER), b"LOAD": (-3, SCRIPT_CHANGES), b"RESTORE": (-3, SCRIPT_CHANGES), b"STATS": (2, 0),
 }  # fmt: skip
-_FORMER = {SCRIPT_DUMP: bulk(seal(b"")), SCRIPT_FLUSH: OK, SCRIPT_LIST: b"*0\r\n"}
 
 
 def encode_eval(request: Request) -> Encoded:
@@ -46,11 +42,6 @@ def _subcommand(request: Request, known: dict[bytes, tuple[int, int]]) -> Encode
     if not arity or not Command(arity, encode_call).fits(len(request.args)):
         return encode_call(request)
     return on_keys(OP_SCRIPT, flags, 0, request.args)
-
-
-def former_reply(operation: bytes) -> bytes:
-    """Return the reply of a cell of level 1, which has no functions, or nothing if it lacks this command."""
-    return _FORMER.get(operation[17] & ~SCRIPT_CHANGES, b"") if op_code(operation, 0) == OP_SCRIPT else b""
 
 
 def run_script(call: Call) -> bytes:

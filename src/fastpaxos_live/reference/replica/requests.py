@@ -29,7 +29,6 @@ from ..commands.request import (
     WRITE,
     plain_kind,
 )
-from ..commands.scripts import former_reply
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
@@ -44,6 +43,7 @@ from .replies import Replies
 from .stopping import stopping_error
 from .tap import Tap
 from .transaction import Transactions
+from .workspace import former_reply
 
 ERR_NOT_HERE = b"-ERR this command is not forwarded\r\n"
 

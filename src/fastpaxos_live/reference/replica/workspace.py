@@ -24,6 +24,15 @@ from .pushes import Pushes
 from .tap import Tap
 
 
+def former_reply(operation: bytes) -> bytes:
+    """Return the reply of a cell of level 1, or nothing if that lacks this command."""
+    if op_code(operation, 0) != spec.OP_SCRIPT or not operation[17] & spec.SCRIPT_FORMER:
+        return b""
+    from ...scripts import former
+
+    return former.former_reply([word for word, _ in op_decode(operation, 0).items])
+
+
 class Workspace:
     """That of one replica. Between `open` and `close` it belongs to one batch, and during `run` to one request."""
 
