@@ -65,3 +65,15 @@ def test_a_lack_of_threads_ends_no_task(monkeypatch):
     bed.advance(2)
     assert written and asked
     assert len(refused) == 2 and not any(job.is_wanted for job in refused)  # a thread pool may have queued them
+
+
+def test_notes_that_cannot_be_written_are_logged_once_for_each_outage() -> None:
+    def write(generation, _):
+        if generation not in (3, 4):
+            raise OSError("full")
+
+    data_dir = SimpleNamespace(directory=Disk("disk", 512), keep_notes=write)
+    bed, pasts = Bed(None, data_dir, notes_s=1.0), (Past(generation, (), 1, ()) for generation in count())
+    bed.context.spawn(keep_notes, bed.context, SimpleNamespace(past=pasts.__next__))
+    bed.advance(9.5)
+    assert bed.logged == ["the notes about the peers' disks can't be written"] * 2

@@ -24,7 +24,7 @@ def load_notes(context: Context, *, was_used: bool = False) -> Notes:
 
 async def keep_notes(context: Context, notes: Notes) -> None:
     """Write the notes now and then if they have changed, and when the host stops."""
-    kept, is_last = None, False
+    kept, is_last, has_failed = None, False, False
     while not is_last:
         is_last = await context.stopping.wait(context.limits.notes_s)
         past = notes.past()
@@ -32,8 +32,11 @@ async def keep_notes(context: Context, notes: Notes) -> None:
             continue
         try:
             await context.run(context.data_dir.keep_notes, past.generation, dict(past.notes))
+            has_failed = False
         except (OSError, RuntimeError) as error:  # such as a full disk: older notes are better than none
-            context.log.warning("the notes about the peers' disks can't be written", reason=reason_of(error))
+            if not has_failed:
+                context.log.warning("the notes about the peers' disks can't be written", reason=reason_of(error))
+            has_failed = True
         kept = past
 
 
