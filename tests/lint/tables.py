@@ -164,7 +164,8 @@ def connection() -> str:
 
 def scopes() -> str:
     """Return the scopes of the model check."""
-    return table(("scope", "explores"), [(scope.name, scope.text) for scope in SCOPES])
+    rows = [(scope.name, scope.text, str(scope.limits.get("steps", "all"))) for scope in SCOPES]
+    return table(("scope", "explores", "steps"), rows)
 
 
 def plans() -> str:

@@ -57,6 +57,7 @@ def test_an_interrupt_ends_an_exploration(arguments: list[str]) -> None:
     [
         (SMALL, 100_438), (scope("two in flight, marks"), 368_535),
         (scope("one to three"), 209_461), (scope("lease and a removal"), 1713),
+        pytest.param(scope("a change taken over"), 47_770, marks=pytest.mark.long),
         pytest.param(scope("add or remove"), 243_258, marks=pytest.mark.long),
         pytest.param(scope("a lost promise"), 826_538, marks=pytest.mark.long),
         pytest.param(scope("boost"), 541_234, marks=pytest.mark.long),
@@ -108,7 +109,18 @@ def test_an_impossible_opening_is_refused() -> None:
 
 def test_a_limit_ends_an_exploration() -> None:
     found = run.explore(scope("one instance"), 0.05)
-    assert not found.complete and found.violation == ""
+    assert not found.complete and not found.finished and found.violation == ""
+
+
+def test_a_bounded_scope_has_all_executions_of_its_steps() -> None:
+    number = next(i for i, known in enumerate(MUTANTS, 1) if known.mutant.name == "one promise is a majority")
+    steps = run.explore(SMALL, mutant=number).depth
+    short, enough = (
+        run.explore(Scope("", "", {**SMALL.limits, "steps": each}, bounded=True), mutant=number)
+        for each in (steps - 1, steps))
+    assert short.finished and not short.complete and short.depth == steps - 1 and short.violation == ""
+    assert enough.violation and not enough.finished
+    assert all(one.bounded == ("steps" in one.limits) for one in SCOPES)
 
 
 SLOW = {"lease and reads", "lease and reads, other settings"}  # scopes that take long

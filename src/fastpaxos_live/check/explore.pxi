@@ -435,6 +435,7 @@ cdef class Explorer:
     cdef uint8_t packed[STATE_BYTES_MAX]
     cdef Bounds limits
     cdef tuple opening             # steps that were taken before the exploration begins
+    cdef uint32_t steps            # the longest execution that is explored; 0: any
     cdef readonly uint64_t states
     cdef readonly uint64_t transitions
     cdef readonly uint64_t discarded     # steps beyond the bounds of the world
@@ -444,12 +445,13 @@ cdef class Explorer:
     cdef uint32_t last
 
     def __init__(self, dict limits):
-        """Set the bounds of the world: `limits` has the fields of Bounds, and the number of a mutant (0: none)."""
+        """Set the bounds of the world: `limits` is that of a Scope, with the number of a mutant (0: none)."""
         global bounds, mutant, renamings_count
         mutant = limits.get("mutant", 0)
         defaults = dict(replicas=3, alike_end=limits.get("replicas", 3), teach=0xFF, beaters=REPLICAS_MAX, sweep=1)
         bounds = self.limits = {**<object>self.limits, **defaults, "window": 1, **limits}   # the others are 0
         self.opening = limits.get("opening", ())
+        self.steps = limits.get("steps", 0)
         renamings_count = 0
         if bounds.alike:
             others = range(bounds.alike_end + 1, bounds.replicas + 1)
@@ -510,6 +512,9 @@ cdef class Explorer:
         head[1] = <uint32_t>self.states
         self.last = <uint32_t>self.states
         self.states += 1
+        if self.steps and self.depth == self.steps:
+            self.discarded += 1
+            return 1
         if not bytes_add(&self.coming, head, 8) or not bytes_add(&self.coming, self.packed, size):
             return -1
         return 1

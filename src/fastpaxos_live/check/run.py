@@ -23,7 +23,10 @@ T = TypeVar("T")
 
 @dataclass(slots=True)
 class Found:
-    """The result for one scope. It is not complete if steps led out of the scope's bounds."""
+    """The result for one scope. It is not complete if steps led out of the scope's bounds.
+
+    It is `finished` if it is complete, or has explored all executions of a bounded scope's number of steps.
+    """
 
     name: str
     states: int
@@ -35,6 +38,7 @@ class Found:
     violation: str
     chart: str
     rows: dict[str, int] = field(default_factory=dict)
+    finished: bool = False
 
 
 def explore(scope: Scope, seconds: float = SECONDS_MAX, mutant: int = 0, forget: bool = True) -> Found:
@@ -44,12 +48,14 @@ def explore(scope: Scope, seconds: float = SECONDS_MAX, mutant: int = 0, forget:
     module: Any = import_module("..mutants._explore" if mutant else "._explore", __package__)
     explorer = module.Explorer({**scope.limits, "mutant": mutant, "sweep": int(forget)})
     begun = monotonic()
-    explorer.run(seconds)
+    depths: list[int] = []  # that were explored to their end
+    explorer.run(seconds, report=lambda depth, states, transitions: depths.append(depth))
     took = monotonic() - begun
+    finished = explorer.complete or not explorer.violation and scope.limits.get("steps") in depths
     text = chart(explorer.replay(explorer.way())) if explorer.violation else ""
     return Found(
         scope.name, explorer.states, explorer.transitions, explorer.depth, explorer.complete, scope.bounded,
-        round(took, 2), explorer.violation or "", text, explorer.rows(),
+        round(took, 2), explorer.violation or "", text, explorer.rows(), finished,
     )  # fmt: skip
 
 
@@ -61,7 +67,7 @@ def explore_connection(unit: Unit, seconds: float = SECONDS_MAX) -> Found:
     return Found(
         ONE_CONNECTION.name, len(exploration.came), exploration.transitions, exploration.depth, exploration.complete,
         ONE_CONNECTION.bounded, round(monotonic() - begun, 2), exploration.violation, exploration.chart,
-        exploration.rows,
+        exploration.rows, exploration.complete,
     )  # fmt: skip
 
 

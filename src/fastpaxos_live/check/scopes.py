@@ -47,6 +47,11 @@ NEW_DISK = (
     ("deliver", 1, "Ack"), ("deliver", 4, "Propose"), ("teach", 5, 1),
 )  # fmt: skip
 PROPOSED = (("request", 1, 0), ("deliver", 2, "Enlist"), ("deliver", 1, "Enlisted"), ("tick", 1, 0))
+# Replica 3 is elected with the promise of replica 1, which shows it the change.
+TAKEN_OVER = (
+    *PROPOSED, ("stand", 3, 0), ("deliver", 1, "Propose"), ("deliver", 3, "Entry"), ("deliver", 3, "Promise"),
+    ("teach", 3, 1),
+)  # fmt: skip
 # Replicas 4 and 5 choose their own removal, and only the master knows it.
 REMOVAL = (
     *PROPOSED, ("deliver", 4, "Accept"), ("deliver", 1, "Ack"), ("deliver", 5, "Accept"), ("deliver", 1, "Ack"),
@@ -78,7 +83,7 @@ class Scope:
 
     `limits` has the fields of Bounds in world.pxi, and perhaps the `opening`: steps that were taken before the
     exploration begins. It is {} for a connection, whose limits are in connection.py. A bounded scope is too large to be
-    explored completely.
+    explored completely: its limit `steps` is the length of the executions that are explored.
     """
 
     name: str
@@ -196,12 +201,11 @@ SCOPES = (
     Scope(
         "sub-lease and restart, wide", "as sub-lease and restart, with a second write",
         {**SUB_LEASE, "ticks": 1, "borrows": 2, "submits": 2, "instances": 3, "crashes": 1, "opening": RESTARTED},
-        bounded=True,
     ),
     Scope(
         "sub-leases, wide", "six ticks, two requests, a write, a boost, an election, a restart",
         {**SUB_LEASE, "ticks": 6, "beats": 2, "borrows": 2, "submits": 1, "boosts": 1, "coordinators": 2, "stands": 1,
-         "crashes": 1, "instances": 3, "rounds": 3, "teach": 0xFF, "opening": LENT}, bounded=True,
+         "crashes": 1, "instances": 3, "rounds": 3, "teach": 0xFF, "opening": LENT, "steps": 10}, bounded=True,
     ),
     Scope(
         "four replicas", "four replicas of which two are interchangeable, two elections",
@@ -210,7 +214,6 @@ SCOPES = (
     Scope(
         "five replicas, wide", "five replicas of which three are interchangeable, two elections",
         {"replicas": 5, "alike": 3, "instances": 1, "rounds": 2, "coordinators": 2, "stands": 2, "crashes": 0},
-        bounded=True,
     ),
     Scope(
         "rebuild of three", "one of three loses its disk, another is elected",
@@ -242,11 +245,11 @@ SCOPES = (
     Scope(
         "a change taken over", "a voter takes over its own replacement, and the new voter runs for election",
         {**REPLACE, "one": voters(1, 2, 4), "coordinators": 3, "stands": 2, "rounds": 4, "submits": 0, "ordered": 1,
-         "opening": (*PROPOSED, ("stand", 3, 0))},
+         "opening": TAKEN_OVER},
     ),
     Scope(
         "a replacement, wide", "a replacement, two elections, a write and a crash",
-        {**REPLACE, "coordinators": 3, "stands": 2, "rounds": 4, "crashes": 1, "ordered": 1}, bounded=True,
+        {**REPLACE, "coordinators": 3, "stands": 2, "rounds": 4, "crashes": 1, "ordered": 1, "steps": 12}, bounded=True,
     ),
     Scope(
         "lease and a removal", "two of five are removed and still answer; a lease, an election",
@@ -262,7 +265,7 @@ SCOPES = (
     ),
     Scope(
         "rebuild of five, wide", "one of five loses its disk, another is elected; two are interchangeable",
-        FIVE, bounded=True,
+        {**FIVE, "steps": 16}, bounded=True,
     ),
     Scope(
         "a lost promise", "a master of five names a new disk, and a candidate has the promise of the old one",
@@ -270,22 +273,22 @@ SCOPES = (
     ),
     Scope(
         "one instance, wide", "two coordinators, one instance, three elections in up to three rounds, two crashes",
-        {"instances": 1, "rounds": 3, "coordinators": 2, "stands": 3, "crashes": 2}, bounded=True,
+        {"instances": 1, "rounds": 3, "coordinators": 2, "stands": 3, "crashes": 2, "steps": 20}, bounded=True,
     ),
     Scope(
         "two in flight, wide", "two in flight with a heartbeat and a crash",
         {"instances": 3, "rounds": 2, "coordinators": 2, "stands": 1, "crashes": 1, "submits": 2, "window": 2,
-         "founded": 1, "beats": 1}, bounded=True,
+         "founded": 1, "beats": 1, "steps": 17}, bounded=True,
     ),
     Scope(
         "boost, wide", "a boost, two elections and a crash",
         {"instances": 3, "rounds": 3, "coordinators": 2, "stands": 2, "crashes": 1, "submits": 1, "founded": 1,
-         "boosts": 1}, bounded=True,
+         "boosts": 1, "steps": 16}, bounded=True,
     ),
     Scope(
         "held reads, wide", "six ticks, held reads, a restart",
         {"instances": 2, "rounds": 2, "coordinators": 2, "stands": 1, "crashes": 1, "beats": 9, "ticks": 6,
-         "reads": 1, **TIME}, bounded=True,
+         "reads": 1, **TIME, "steps": 16}, bounded=True,
     ),
     ONE_CONNECTION,
 )  # fmt: skip

@@ -20,13 +20,13 @@ from .errors import CommandFailed, from_source_tree
 def check(
     scope: Annotated[list[str] | None, typer.Option(metavar="NAME", help="Explore this scope only.")] = None,
     mutants: Annotated[bool, typer.Option("--mutants", help="Plant known bugs: is each found?")] = False,
-    seconds: Annotated[float, seconds_option("For each bounded scope.", 0.1)] = 30.0,
+    seconds: Annotated[float | None, seconds_option("End each bounded scope after this time.", 0.1)] = None,
     jobs: Annotated[int, typer.Option(min=1, help="Worker processes.")] = 2,
     rows: Annotated[bool, typer.Option("--rows", help="Count each state machine transition.")] = False,
     charts: Annotated[bool, typer.Option("--charts", help="Print a counterexample for each bug.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
 ) -> None:
-    """Explore the protocol's state machines in small scopes: exhaustively, or for a time if bounded."""
+    """Explore the protocol's state machines in small scopes: exhaustively, or to a number of steps if bounded."""
     if not find_spec("..check._explore", __package__):
         raise CommandFailed("the model checker is not compiled: run `make build`")
     if mutants:
@@ -40,11 +40,11 @@ def check(
     found: list[Found] = []
     with Progress(console=Console(stderr=True), transient=True) as progress:
         task = progress.add_task("scopes", total=len(wanted))
-        for one in run.explore_all(wanted, seconds, jobs):
+        for one in run.explore_all(wanted, seconds or run.SECONDS_MAX, jobs):
             found.append(one)
             progress.advance(task)
     bad = [one for one in found if one.violation]
-    cut = [one for one in found if not one.complete and not one.bounded and not one.violation]
+    cut = [one for one in found if not one.finished and not (one.bounded and seconds) and not one.violation]
     if as_json:
         print(json.dumps({"violations": len(bad), "scopes": [asdict(one) for one in found]}, indent=2))
     else:
@@ -61,7 +61,7 @@ def _print(found: list[Found], rows: bool) -> None:
     for one in found:
         table.add_row(
             one.name, f"{one.states:,}", f"{one.transitions:,}", str(one.depth), f"{one.seconds:.1f}",
-            "VIOLATION" if one.violation else "completely" if one.complete else "bounded",
+            "VIOLATION" if one.violation else "completely" if one.complete else "bounded" if one.finished else "partly",
         )  # fmt: skip
     console.print(table)
     for one in found:
