@@ -73,6 +73,13 @@ def test_the_steps_keep_their_order_and_may_be_repeated(tmp_path: Path, capsys: 
     assert FIRST.hex() not in asked(capsys, "secret", "begin", FIRST.hex(), code=2)
 
 
+def test_the_password_beside_it_is_left_alone(tmp_path: Path, capsys: Capture) -> None:
+    (file := tmp_path / "password").write_text(FIRST.text())  # `init` draws both alike
+    file.chmod(0o600)
+    assert "not its secret" in asked(capsys, "secret", "begin", file, code=2)
+    assert file.read_text() == FIRST.text()
+
+
 def test_a_variable_or_a_file_of_windows_has_the_same_lines(tmp_path: Path) -> None:
     (config := tmp_path / "cell.toml").write_text(TEXT)
     text = two_changes()[2].text()
@@ -101,6 +108,7 @@ def test_a_cell_changes_it_under_load(tmp_path: Path, capsys: Capture) -> None:
                     assert cell.stop(i) == 0
                     cell.start(i)
                     asked(capsys, "status", "--check", "--wait", "1m", cell.addresses())
+                    assert cell.client(i).info().get("secret_step") == (None if step is Step.FINISH else step)
                     go_on()
                     cursor, found = client.scan(cursor, match="key *", count=10)
                     seen += found

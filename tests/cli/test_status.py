@@ -235,6 +235,15 @@ def test_a_rebuild_that_can_never_end_names_the_way_out() -> None:
     assert hints(info(1, "master"), second, third) == ""  # after `recover`
 
 
+def test_a_replica_that_was_forgotten_in_a_change_of_the_secret_is_named() -> None:
+    """Its peers can call it, so nothing else shows that the old secret still opens its port."""
+    result = report("test", MEMBERS, [info(1, "master"), info(2), info(3, secret_step="begin")])
+    (hint,) = result["hints"]
+    assert result["problems"] == [] and "r1, r2: one secret; r3: after `begin`" in hint
+    (check,) = (check for check in diagnosis(result)["checks"] if check["name"] == "secret")
+    assert (check["result"], check["findings"][0]["text"]) == ("failed", hint)
+
+
 NEW = {"fastpaxos_version": "0.2.0", "level": 2, "level_needed": 2, "level_supported": 2, "instance_applied": 10}
 
 
@@ -295,4 +304,4 @@ def test_a_learner_is_listed_and_neither_counts_nor_degrades() -> None:
 def test_each_documented_cause_belongs_to_a_check_of_the_doctor() -> None:
     table = (ROOT / "docs/health.md").read_text().partition("| severity | kind |")[2].partition("\n\n")[0]
     kinds = {kind for row in table.splitlines()[2:] for kind in re.findall("`(.*?)`", row.split("|")[2])}
-    assert kinds == CHECK_OF.keys() - {"no_master", "replica"}  # which only show from outside
+    assert kinds == CHECK_OF.keys() - {"no_master", "replica", "secret"}  # which only show from outside

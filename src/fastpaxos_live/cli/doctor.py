@@ -14,7 +14,7 @@ from ..spec.levels import LEVEL_FACTS
 from . import health
 from .errors import CommandFailed
 from .query import Asker, Survey
-from .status import ADDRESS, DEFAULT, NO_MASTER, TOLERATES, look, text, title
+from .status import ADDRESS, DEFAULT, NO_MASTER, TOLERATES, TWO_SECRETS, look, text, title
 from .terminal import output
 
 OK, FAILED, UNKNOWN = "ok", "failed", "unknown"
@@ -33,11 +33,12 @@ CHECKS = {
               "disk_full disk_stalled disk_overdue slow_disk volatile"),
     "clocks": ("the clocks agree in time and rate", "clock_offset clock_drift"),
     "versions": ("all run one version, and no upgrade is unfinished", "version"),
+    "secret": ("no change of the secret is unfinished", "secret"),
     "state": ("the replicas have the same data", "diverged"),
 }  # fmt: skip
 """By name: what the check asks for, and the kinds of causes that belong to it."""
 CHECK_OF = {kind: name for name, (_, kinds) in CHECKS.items() for kind in kinds.split()}
-NEED_ALL = ("links", "hosts", "disks", "clocks", "versions", "state")  # can't pass while a voter is silent ...
+NEED_ALL = ("links", "hosts", "disks", "clocks", "versions", "secret", "state")  # can't pass if a voter is silent ...
 NEED_FACTS = ("hosts", "clocks")  # ... or unless a master has the facts of all
 
 Finding = dict[str, Any]
@@ -104,7 +105,8 @@ def findings(report: health.Report) -> list[Finding]:
         elif problem not in told and not (problem.startswith(TOLERATES) and ":" in problem):
             found.append(finding("replica", PROBLEM, problem))
     for hint in report["hints"]:
-        found.append(finding("version" if "upgrade" in hint else "no_majority", WARNING, hint))
+        kind = "secret" if hint.startswith(TWO_SECRETS) else "version" if "upgrade" in hint else "no_majority"
+        found.append(finding(kind, WARNING, hint))
     if {row["level_supported"] for row in report["replicas"]} - {None} == {1}:
         found.append(finding("version", WARNING, "the replicas are too old to report causes", "upgrade them"))
     return found

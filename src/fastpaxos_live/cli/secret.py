@@ -17,6 +17,7 @@ from ..server.access.secret import read_secret, without_digits
 from ..text import InputError, escape
 from .errors import CommandFailed
 from .files import sync
+from .init import PASSWORD_FILE
 
 
 class Step(StrEnum):
@@ -39,6 +40,8 @@ def secret(
 
     Each step rewrites FILE. Copy that to all machines, and restart one replica after the other, before the next step.
     """
+    if file.name == PASSWORD_FILE:  # it looks like a secret, and no replica would start after the step
+        raise InputError(f"{file} is the cell's password, not its secret: `ACL SETUSER default` changes that")
     try:
         before = read_secret(file)
     except InputError as error:
@@ -50,13 +53,13 @@ def secret(
         print(json.dumps({"file": str(file), "changed": after is not before, "next_step": then}, indent=2))
         return
     done = f"{file} has had this step already." if after is before else f"Rewrote {file}."
-    end = f"Then run `secret {then}`." if then else "Then the old secret opens nothing."
+    end = f"Then run `secret {then}`." if then else "Then the old secret opens nothing: `doctor` checks that."
     print(escape(f"{done} Copy it to all machines, and restart one replica after the other. {end}"))
 
 
 def after_step(now: Secret, step: Step) -> Secret:
     """Return the secret after a step; the same object if that was its last step. Raises CommandFailed."""
-    last = Step.BEGIN if now.next else Step.SWITCH if now.previous else Step.FINISH
+    last = Step(now.step or Step.FINISH)
     if step is last and (step is not Step.FINISH or now.was_changed):
         return now
     if step is not (due := _THEN.get(last, Step.BEGIN)):

@@ -26,6 +26,7 @@ from .terminal import number_text, output
 DEFAULT = "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003"  # the default addresses of `up`
 LAG_INSTANCES = 1000  # a replica that lags the master by more than this is a problem
 TOLERATES, NO_MASTER = "tolerates", "no master"  # how two problems begin
+TWO_SECRETS = "the old secret still works, since its change is unfinished"  # how a hint begins
 # The causes that a replica knows of itself, also at a level at which it can't tell its peers.
 FIRST_HAND = {
     "stopping", "disk_stalled", "disk_full", "disk_overdue", "rebuilding", "slow_disk", "diverged", "volatile",
@@ -113,7 +114,9 @@ def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -
         "level": max((row["level"] for row in rows if row["level"]), default=None),
         "problems": problems,
         "causes": causes,
-        "hints": hints(rows, has_master=master is not None) + loss_hints([info for _, info in voters], master),
+        "hints": [
+            *hints(rows, has_master=master is not None), *loss_hints([info for _, info in voters], master),
+            *secret_hints([info for info in answers if info])],
         "replicas": rows,
     }
 
@@ -192,6 +195,17 @@ def hints(rows: Sequence[dict[str, Any]], *, has_master: bool) -> list[str]:
     if has_master and len(up) == len(rows) and max(row["level_needed"] for row in up) < up[0]["level_supported"]:
         return [f"the upgrade is not finished: run `fastpaxos-live upgrade finish {address}`, which ends rollback"]
     return []
+
+
+def secret_hints(infos: Sequence[Info]) -> list[str]:
+    """Return which replica is at which step of a change of the secret. One that was forgotten may still connect."""
+    names: dict[str, list[str]] = {}
+    for info in infos:
+        names.setdefault(info.get("secret_step", ""), []).append(str(info["replica"]))
+    if not any(names):
+        return []
+    steps = (f"{', '.join(some)}: {f'after `{step}`' if step else 'one secret'}" for step, some in names.items())
+    return [f"{TWO_SECRETS} ({'; '.join(steps)}): restart each replica with the current file before the next step"]
 
 
 def loss_hints(infos: Sequence[Info | None], master: Info | None) -> list[str]:

@@ -69,6 +69,11 @@ class Secret(bytes):
         return self.seed != _seed_of(self)
 
     @property
+    def step(self) -> str | None:
+        """The last step of a change that is under way."""
+        return "begin" if self.next else "switch" if self.previous else None
+
+    @property
     def key(self) -> bytes:
         """The key of the proofs in a handshake."""
         return self._key_of(self)

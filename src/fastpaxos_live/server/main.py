@@ -29,6 +29,7 @@ from ..host.exits import AGAIN, STAY_DOWN, Fatal, LogDiverged, Moved, Removed
 from ..host.host import Host
 from ..host.limits import HostLimits
 from ..peers.seats import Membership, Seat
+from ..peers.secret import Secret
 from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX
 from ..text import escape
 from .access.changes import Loopback, UserChanges
@@ -250,6 +251,7 @@ class Process:
         self._config, self._replica = config, replica
         self.commands.context.roster = host.roster
         self.commands.context.certificates = certificates
+        self.commands.context.secret_step = None if secret is None else Secret.of(secret).step
         host.roster.subscribe(self._follow)
         host.following.watch_own(self._on_own_seat)
         self._follow()

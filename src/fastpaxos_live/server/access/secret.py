@@ -33,8 +33,8 @@ def cell_secret(cell: CellConfig, *, new: bool) -> Secret | None:
     For a new replica, create the file first if it is missing and `may_make_secret`. Raises ConfigError.
     """
     secret = _of_file(cell, new) if cell.secret_value is None else Secret.of(cell.secret_value)
-    if secret is not None and secret.other_key is not None:
-        log.warning("the secret is being changed: two are accepted", last_step="begin" if secret.next else "switch")
+    if secret is not None and secret.step is not None:
+        log.warning("the secret is being changed: two are accepted", last_step=secret.step)
     return secret
 
 

@@ -164,6 +164,7 @@ class Context:
         self.cell = cell  # replaced, like `me`, when the members change
         self.roster: Roster | None = None  # the process sets it
         self.certificates: Certificates | None = None  # with TLS
+        self.secret_step: str | None = None  # while the secret is being changed
         self.me = cell.replica(name)
         self.settings = Settings(cell, self.me, replica)
         assert cell.password_file is None or cell.password, "a replica must have read its password"

@@ -95,6 +95,7 @@ class View:
     failover: tuple[str, str] = ("no-failover", "")  # its state, and why the last one failed
     assess: Callable[[], Assessment] | None = None  # that of the host
     certificate_days: int | None = None
+    secret_step: str | None = None
 
     @cached_property
     def assessment(self) -> Assessment:
@@ -126,6 +127,7 @@ def view_of(context: Context) -> View:
         replica.checks(), replica.memory(), context.readiness.why_not(status), replica.levels(),
         failover=(context.failover.state(), context.failover.error), assess=context.readiness.assess,
         certificate_days=context.certificates.days_left if context.certificates else None,
+        secret_step=context.secret_step,
     )  # fmt: skip
 
 
@@ -319,6 +321,8 @@ server_section = Section(
     Field("tls_certificate_days_left", lambda v: v.certificate_days,
           "Whole days until this replica's certificate or its CA expires; only with TLS.",
           metric="fastpaxos_tls_certificate_left_seconds"),
+    Field("secret_step", lambda v: v.secret_step,
+          "Only while this replica accepts [two secrets](security.md#changing-the-secret): `begin` or `switch`."),
     Field("server_time_usec", lambda _: time.time_ns() // 1000, AS_IN_REDIS),
     Field("uptime_in_seconds", lambda v: v.uptime_s, AS_IN_REDIS, metric="redis_uptime_in_seconds"),
     Field("uptime_in_days", lambda v: v.uptime_s // 86400, AS_IN_REDIS),
