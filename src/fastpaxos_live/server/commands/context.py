@@ -166,6 +166,7 @@ class Context:
         self.cell = cell  # replaced, like `me`, when the members change
         self.roster: Roster | None = None  # the process sets it
         self.certificates: Certificates | None = None  # with TLS
+        self.secret_step: str | None = None  # while the secret is being changed
         self.me = cell.replica(name)
         self.hub = Hub(Driver(replica, self.me.id, touch, later, time.monotonic, lambda: randbits(64), log))
         self.settings = Settings(cell, self.me, replica, self.hub)

@@ -99,6 +99,7 @@ class View:
     certificate_days: int | None = None
     pushes: PushCounts = NO_PUSHES
     stored: catalog.Counts = catalog.NOTHING
+    secret_step: str | None = None
 
     @cached_property
     def assessment(self) -> Assessment:
@@ -131,6 +132,7 @@ def view_of(context: Context) -> View:
         failover=(context.failover.state(), context.failover.error), assess=context.readiness.assess,
         certificate_days=context.certificates.days_left if context.certificates else None, pushes=context.hub.counts(),
         stored=catalog.counts_of(replica.get),
+        secret_step=context.secret_step,
     )  # fmt: skip
 
 
@@ -324,6 +326,8 @@ server_section = Section(
     Field("tls_certificate_days_left", lambda v: v.certificate_days,
           "Whole days until this replica's certificate or its CA expires; only with TLS.",
           metric="fastpaxos_tls_certificate_left_seconds"),
+    Field("secret_step", lambda v: v.secret_step,
+          "Only while this replica accepts [two secrets](security.md#changing-the-secret): `begin` or `switch`."),
     Field("server_time_usec", lambda _: time.time_ns() // 1000, AS_IN_REDIS),
     Field("uptime_in_seconds", lambda v: v.uptime_s, AS_IN_REDIS, metric="redis_uptime_in_seconds"),
     Field("uptime_in_days", lambda v: v.uptime_s // 86400, AS_IN_REDIS),
