@@ -330,6 +330,16 @@ class Notice(NamedTuple):
     data: bytes  # the message, or the operation
 
 
+class Buffers(NamedTuple):
+    """The bytes that a replica holds for a connection."""
+
+    input: int  # with the current request
+    arguments: int  # of that request
+    transaction: int
+    output: int
+    total: int
+
+
 class Denial(NamedTuple):
     """A request that its user may not make."""
 
@@ -708,7 +718,7 @@ class LogMember(LogInterface, Protocol):
 
 
 class ReplicaTools(Protocol):
-    """The tap of requests, their times, and CLIENT PAUSE. All are off until the driver turns them on.
+    """What operators' tools need. The tap of requests, their times and CLIENT PAUSE are off until a driver asks.
 
     The tap omits unknown commands, and those of `drain_calls`. When that returns TAPPED, the driver must call both
     drains here, and answer nothing.
@@ -737,6 +747,11 @@ class ReplicaTools(Protocol):
 
         Forwarded ones are postponed only while this replica is the master, and does not hand over.
         """
+
+    def limit_clients(self, each: int, all: int) -> None:
+        """Replace `client_bytes_max` and `clients_bytes_max`."""
+
+    def client_buffers(self, conn: int) -> Buffers: ...
 
     def postponed(self) -> list[int]:
         """Return the connections that wait for the end of the pause."""

@@ -29,11 +29,15 @@ For asyncio it is `await lock.execute(cell)`.
 """
 
 from collections.abc import Awaitable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Self, overload
 
 import redis
 import redis.asyncio
+from redis.exceptions import MovedError, RedisClusterException
+
+REDIRECTS_MAX = 8  # attempts of a cluster client
 
 Word = bytes | str | int | float
 """A part of a command, which is sent as redis-py does."""
@@ -163,9 +167,11 @@ class MultiOp:
         return words
 
     @overload
-    def execute(self, client: redis.Redis, raise_on_error: bool = True) -> Outcome: ...
+    def execute(self, client: redis.Redis | redis.RedisCluster, raise_on_error: bool = True) -> Outcome: ...
     @overload
-    def execute(self, client: redis.asyncio.Redis, raise_on_error: bool = True) -> Awaitable[Outcome]: ...
+    def execute(
+        self, client: redis.asyncio.Redis | redis.asyncio.RedisCluster, raise_on_error: bool = True
+    ) -> Awaitable[Outcome]: ...
     def execute(self, client: Any, raise_on_error: bool = True) -> Outcome | Awaitable[Outcome]:
         """Execute this MultiOp, and return its outcome; it may be executed again.
 
@@ -176,10 +182,11 @@ class MultiOp:
         if isinstance(client, redis.client.Pipeline | redis.asyncio.client.Pipeline):
             raise TypeError("a MultiOp can't be a part of a pipeline: execute it with the client")
         if isinstance(client, redis.RedisCluster | redis.asyncio.RedisCluster):
-            # It finds no key to choose a replica by. Sent to "all primaries", the request may be executed twice.
-            raise TypeError("a cluster client can't send a MultiOp: use fastpaxos_live.client, or redis.Redis")
-        reply = client.execute_command(*self.request())
-        if isinstance(client, redis.asyncio.Redis):
+            send = _send_to_master if isinstance(client, redis.RedisCluster) else _send_to_master_async
+            reply = send(client, self.request())
+        else:
+            reply = client.execute_command(*self.request())
+        if isinstance(client, redis.asyncio.Redis | redis.asyncio.RedisCluster):
             return self._later(reply, raise_on_error)
         return self._outcome(reply, raise_on_error)
 
@@ -192,6 +199,31 @@ class MultiOp:
         if raise_on_error:
             raise_first(self._then if passed else self._otherwise, replies)
         return Outcome(passed, tests, replies)
+
+
+def _send_to_master(client: Any, request: list[Word]) -> Any:
+    # A cluster client finds no key to route the request by, and would repeat it after a lost connection. So it only
+    # names the master here. Nothing was done after MOVED, and the next request finds the new master after a loss.
+    for left in reversed(range(REDIRECTS_MAX)):
+        try:
+            return client.get_redis_connection(client.get_node_from_key("")).execute_command(*request)
+        except (MovedError, redis.ConnectionError, redis.TimeoutError) as error:
+            with suppress(RedisClusterException):
+                client.nodes_manager.initialize()
+            if not left or not isinstance(error, MovedError):
+                raise
+
+
+async def _send_to_master_async(client: Any, request: list[Word]) -> Any:
+    await client.initialize()
+    for left in reversed(range(REDIRECTS_MAX)):
+        try:
+            return await client.get_node_from_key("").execute_command(*request)
+        except (MovedError, redis.ConnectionError, redis.TimeoutError) as error:
+            with suppress(RedisClusterException):
+                await client.nodes_manager.initialize()
+            if not left or not isinstance(error, MovedError):
+                raise
 
 
 def split(command: Sequence[Any]) -> tuple[Any, ...]:

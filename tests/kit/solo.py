@@ -55,8 +55,9 @@ class Solo:
         reply = b""
         for _ in range(TURNS_MAX):
             self.turn()
-            for caller, args in self.replica.drain_calls():
-                self.replica.answer(caller, *self.commands.handle(caller, args))
+            while calls := self.replica.drain_calls():
+                if (answer := self.commands.handle(*calls[0])) is not None:
+                    self.replica.answer(calls[0].conn, *answer)
             out = self.replica.drain_client(conn)
             if not out and reply:
                 break

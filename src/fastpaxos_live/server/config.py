@@ -46,7 +46,7 @@ UNPROTECTED = (
 )
 
 READS = {"lease": False, "quorum": True, "everywhere": False}
-REDIRECTS = {"auto": 0, "moved": 1, "forward": 2}
+REDIRECTS = {"auto": 0, "moved": 1, "forward": 2, "standalone": 2}
 
 
 ConfigError = InputError  # the configuration can't be used
@@ -99,7 +99,7 @@ class CellConfig:
     replicas: tuple[ReplicaConfig, ...]
     fsync: FsyncPolicy
     core: str | None  # "cython", "python", or None: FASTPAXOS_CORE decides
-    redirect: str  # "auto", "moved" or "forward"
+    redirect: str  # a key of REDIRECTS
     reads: str = "lease"  # or "quorum"
     align: int = 64  # write groups of the log begin at multiples of this
     secret: Path | None = None  # file with the secret, absolute
@@ -126,6 +126,11 @@ class CellConfig:
     def may_be_public(self) -> bool:
         """Whether replicas may listen beyond loopback: both clients and peers are authenticated, or `insecure`."""
         return self.insecure or bool((self.password_file or self.password) and (self.secret or self.secret_value))
+
+    @property
+    def is_standalone(self) -> bool:
+        """Whether each replica shows itself to clients as a single server, not as a node of a cluster."""
+        return self.redirect == "standalone"
 
     @property
     def quorum(self) -> int:

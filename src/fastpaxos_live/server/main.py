@@ -237,6 +237,8 @@ class Process:
         self.commands = Commands(replica, config, me.name, lambda: self.edge.touch(), self.loop.call_later)
         self.commands.context.host = host.context
         host.on_audience = self.commands.context.hub.audience.on_frame
+        self.commands.context.stop = stop.ask
+        self.commands.context.tools.spikes.profile = lambda: self.edge.profile()
         self.commands.context.counters.memory_faults = host.faults.known
         self.readiness, gate = self.commands.context.readiness, self.commands.context.gate
         self.commands.context.user_changes = UserChanges(gate, Loopback(self._on_own), self.loop.call_later)

@@ -102,10 +102,11 @@ class _Cell(Struct, frozen=True):
     fsync: Annotated[str, Meta(description='`"always"`, `"interval:MS"` (1 to 60000) or `"never"`.')] = "always"
     core: Annotated[Literal["cython", "python"] | None, Meta(
         description='`"cython"` or `"python"`. Without it FASTPAXOS_CORE decides, or else `"cython"`.')] = None
-    redirect: Annotated[Literal["auto", "moved", "forward"], Meta(
+    redirect: Annotated[Literal["auto", "moved", "forward", "standalone"], Meta(
         description='What a follower does with requests. `"moved"` answers MOVED, `"forward"` forwards them, `"auto"` '
         "answers MOVED only to connections that sent CLUSTER, READONLY or READWRITE. Requests without keys, and reads "
-        "after READONLY, never get MOVED.")] = "auto"
+        'after READONLY, never get MOVED. `"standalone"` forwards, and makes each replica '
+        "[look like a single server](clients.md#looking-like-one-server).")] = "auto"
     reads: Annotated[Literal["lease", "quorum", "everywhere"], Meta(
         description='`"lease"`: the master answers reads alone while its lease lasts, which relies on clock rates. '
         '`"quorum"`: it first checks with a majority, which adds a round trip; for machines with unreliable clocks, or '

@@ -44,6 +44,11 @@ class StopRequest:
             self._on_signal(arrived.si_signo, None)
         return self.count
 
+    def ask(self, is_hurried: bool) -> None:
+        """Act as after a signal, or after two."""
+        while self.count <= is_hurried:
+            self._on_signal(signal.SIGTERM, None)
+
     def check(self) -> None:
         """Raise Stopped if a signal has arrived."""
         if self.poll():

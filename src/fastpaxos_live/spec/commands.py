@@ -22,6 +22,8 @@ SUM = "request_policy:multi_shard response_policy:agg_sum"
 ALL = "request_policy:all_shards response_policy:all_succeeded"
 UNORDERED = "nondeterministic_output_order"
 VARYING = "nondeterministic_output"
+EACH_NODE = "request_policy:all_nodes response_policy:all_succeeded"
+BY_NODE = f"{VARYING} request_policy:all_nodes response_policy:special"
 
 TIMES = "EX seconds|PX milliseconds|EXAT unix-time-seconds|PXAT unix-time-milliseconds"
 
@@ -327,8 +329,12 @@ GROUPS["generic"] = [
         "unlink", "key...", DELETE, "4.0.0", "Deletes keys.", Core("keys", OP_DEL), "O(A)", key_flags="RM delete",
         tips=SUM),
     Command(
-        "wait", "numreplicas timeout", "blocking", "3.0.0",
+        "wait", "numreplicas timeout", "noscript", "3.0.0",
         "Returns how many other replicas are known to have the earlier writes.", acl="@connection",
+        tips="request_policy:all_shards response_policy:agg_min"),
+    Command(
+        "waitaof", "numlocal:integer numreplicas timeout", "noscript", "7.2.0",
+        "Returns how many disks are known to have synced the earlier writes.", acl="@connection",
         tips="request_policy:all_shards response_policy:agg_min"),
 ]
 
@@ -383,7 +389,7 @@ GROUPS["server"] = [
         Command(
             "set", "<parameter value>...", ADMIN, "2.0.0",
             "Changes a few settings; of all others it accepts only the present value.",
-            tips="request_policy:all_nodes response_policy:all_succeeded")),
+            tips=EACH_NODE)),
     Command(
         "debug", "subcommand [arg...]", "admin noscript loading stale", "1.0.0",
         "Answers test programs that were written for Redis; SLEEP delays only the reply.", Core("debug"),
@@ -404,17 +410,42 @@ GROUPS["server"] = [
         "lastsave", "", "loading stale fast", "1.0.0", "Returns when this replica took its last snapshot.",
         acl="@admin @dangerous", tips=VARYING),
     container(
+        "latency", "2.8.13", "Shows the latency spikes of this replica, and the times of commands.",
+        Command("doctor", "", ADMIN, "2.8.13", "Describes the spikes, with advice.", tips=BY_NODE),
+        Command("graph", "event", ADMIN, "2.8.13", "Draws the spikes of an event.", tips=BY_NODE),
+        Command(
+            "histogram", "[command...]", ADMIN, "7.0.0", "Returns the distribution of each command's times.",
+            tips=BY_NODE),
+        Command("history", "event", ADMIN, "2.8.13", "Returns the spikes of an event.", tips=BY_NODE),
+        Command("latest", "", ADMIN, "2.8.13", "Returns the last and the highest spike of each event.", tips=BY_NODE),
+        Command("reset", "[event...]", ADMIN, "2.8.13", "Forgets the spikes of some events, or all.", tips=EACH_NODE),
+        help_since="2.8.13"),
+    container(
         "memory", "4.0.0", "Shows how much memory a key takes.",
         Command(
             "usage", "key [SAMPLES count:integer]", "readonly", "4.0.0",
             "Returns how many bytes of memory a key takes, with its value.", Core("memory"), key_flags="RO"),
         core=Core("memory"), help_since="4.0.0", complexity="O(1)"),
+    Command("monitor", "", ADMIN, "1.0.0", "Shows each request that this replica gets."),
     Command(
         "role", "", CONNECTION, "2.8.12", "Returns the role of this replica, and the other replicas.",
         acl="@admin @dangerous"),
     Command(
         "save", "", "admin noscript no_async_loading no_multi", "1.0.0",
         "Takes a snapshot at this replica, and waits for it.", acl="@dangerous"),
+    Command(
+        "shutdown", "[nosave_save=NOSAVE|SAVE] [NOW] [FORCE] [ABORT]", f"{ADMIN} no_multi allow_busy", "1.0.0",
+        "Stops this replica, as SIGTERM does."),
+    container(
+        "slowlog", "2.2.12", "Shows the slow requests of this replica's clients.",
+        Command(
+            "get", "[count:integer]", "admin loading stale", "2.2.12", "Returns the newest entries.",
+            tips=f"request_policy:all_nodes {VARYING}"),
+        Command(
+            "len", "", "admin loading stale", "2.2.12", "Returns the number of entries.",
+            tips=f"request_policy:all_nodes response_policy:agg_sum {VARYING}"),
+        Command("reset", "", "admin loading stale", "2.2.12", "Forgets all entries.", tips=EACH_NODE),
+        help_since="6.2.0"),
     Command(
         "failover", "[target=TO host port:integer [FORCE]] [ABORT] [TIMEOUT milliseconds]", "admin noscript stale",
         "6.2.0", "Begins to hand the mastership over to another replica, at the master.", acl="@dangerous"),
@@ -566,8 +597,10 @@ GROUPS["connection"] = [
         Command(
             "list", "[TYPE <NORMAL|MASTER|REPLICA|PUBSUB>] [id=ID client-id...]", ADMIN, "2.4.0",
             "Describes all connections of this replica.", tips=VARYING),
-        Command("no-evict", "<enabled=ON|OFF>", ADMIN, "7.0.0", "Has no effect: no client is ever evicted."),
+        Command("no-evict", "<enabled=ON|OFF>", ADMIN, "7.0.0", "Only sets the flag in CLIENT LIST."),
         Command("no-touch", "<enabled=ON|OFF>", DESCRIBING, "7.2.0", "Has no effect: accesses are not recorded."),
+        Command(
+            "pause", "timeout [mode=WRITE|ALL]", ADMIN, "2.9.50", "Postpones the requests that this replica gets."),
         Command(
             "reply", "<ON|OFF|SKIP>", DESCRIBING, "3.2.0", "Drops the replies to this connection, or the next one."),
         Command(
@@ -579,6 +612,10 @@ GROUPS["connection"] = [
             "<status=ON|OFF> [REDIRECT client-id] [PREFIX prefix]... [BCAST] [OPTIN] [OPTOUT] [NOLOOP]", DESCRIBING,
             "6.0.0", "Tells the connection when keys that it may have cached change."),
         Command("trackinginfo", "", DESCRIBING, "6.2.0", "Describes how this connection is tracked."),
+        Command(
+            "unblock", "client-id:integer [timeout_error=TIMEOUT|ERROR]", ADMIN, "5.0.0",
+            "Returns 0: no request can be unblocked."),
+        Command("unpause", "", ADMIN, "6.2.0", "Ends CLIENT PAUSE."),
         acl=""),
     Command("echo", "message", "loading stale fast", "1.0.0", "Returns its argument.", Core("echo")),
     Command(
@@ -665,5 +702,4 @@ HINTS = {
     "LPUSH RPUSH LPOP RPOP LRANGE SADD SPOP HSET ZADD ZPOPMIN XADD": (
         "values are strings: encode other types in them; redis-benchmark needs -t set,get,incr,mset"
     ),
-    "MONITOR SLOWLOG LATENCY": "requests are not recorded: use INFO, and fastpaxos-live profile",
 }

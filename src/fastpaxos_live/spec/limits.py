@@ -171,3 +171,4 @@ TIMED_BYTES_MAX = 128  # ... and of an argument
 PAUSE_NONE = 0  # the modes of CLIENT PAUSE, the strictest last
 PAUSE_WRITE = 1
 PAUSE_ALL = 2
+SHEBANG_BYTES_MAX = 256  # of a script's first line, in which a pause looks for the flag no-writes

@@ -89,9 +89,10 @@ def test_each_client(ours: Client, cell: Cell, client: str, at: str) -> None:
 
 
 @pytest.mark.parametrize(("run", "kind"), [(run_sync, redis.RedisCluster), (run_asyncio, redis.asyncio.RedisCluster)])
-def test_a_client_of_clusters_is_refused(cell: Cell, run: Callable[..., Outcome], kind: type) -> None:
-    with pytest.raises(TypeError, match="use fastpaxos_live.client"):
-        run(lambda port: kind(HOST, port), cell, cell.ports[1], MultiOp().then("INCR", "n"))
+def test_a_client_of_clusters(ours: Client, cell: Cell, run: Callable[..., Outcome], kind: type) -> None:
+    ours.delete("n", "m")
+    asked = MultiOp().then("INCR", "n").then("INCR", "m")  # of two slots
+    assert run(lambda port: kind(HOST, port), cell, cell.ports[1], asked).replies == [1, 1]
 
 
 def test_an_error_among_the_replies_names_its_command(ours: Client) -> None:

@@ -229,9 +229,7 @@ ESSENCES: dict[bytes, Callable[[Any], object]] = {
     b"lastsave": lambda reply: reply.text[:1],
     b"role": lambda reply: reply[0],
     b"time": lambda reply: [text.isdigit() for text in reply],
-    b"info": lambda reply: [
-        line for line in reply.split(b"\r\n") if line[:1] == b"#" and line not in (*OURS, b"# Latencystats")
-    ],
+    b"info": lambda reply: [line for line in reply.split(b"\r\n") if line[:1] == b"#" and line not in OURS],
 }
 
 

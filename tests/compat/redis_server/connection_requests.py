@@ -36,6 +36,7 @@ WORDS = {
     ],
     "client|no-evict": [b"ON", b"OFF", b"MAYBE", b"on\0"],
     "client|reply": [b"ON", b"on", b"x", b"on\0"],
+    "client|unblock": [b"99999999", b"x", b"", b"TIMEOUT", b"error", b"error\0"],
     "client|setname": [b"", b"me", b"a b", b"tab\t", b"\xff", b"new\nline", b"n" * 64],
     "cluster|info": [],
     "cluster|keyslot": [b"foo", b"{a}b", b"", b"{}a", b"a{b}c{d}", b"\xff\0"],
@@ -65,20 +66,24 @@ WORDS = {
         b"server", b"CLIENTS", b"memory", b"persistence", b"stats", b"replication", b"cpu", b"cluster", b"keyspace",
         b"nosuch", b"all", b"default", b"everything", b"commandstats", b"errorstats",
     ],
+    "latency|graph": [b"command", b"", b"x\0y"],
+    "latency|history": [b"command", b""],
+    "latency|reset": [b"command", b""],
     "select": [*INTEGERS, b"4294967296", b"-2147483648", b"2147483647", b"-2147483649", b"15"],
     "wait": [b"0", b"0", b"x", b"-1", b"", b"9223372036854775808", b"1.5"],
 }  # fmt: skip
 CLUSTER = ["cluster|info", "cluster|keyslot", "cluster|myid", "cluster|nodes", "cluster|shards", "cluster|slots"]
 CLUSTER += ["readonly", "readwrite", "cluster", "hello", "reset", "select", "command|info", "info", "client|id"]
-NO_PLAIN = {"readonly", "readwrite", "cluster", "quit"}  # other than on a standalone server
+# These would stop the comparison, or their replies depend on times: test_tools.py has them.
+TOOLS = {"client|pause", "latency|doctor", "latency|histogram", "monitor", "shutdown", "slowlog|get", "slowlog|len"}
+NO_PLAIN = TOOLS | {"readonly", "readwrite", "cluster", "quit"}  # other than on a standalone server
 # A witness of 7.0 has no such command, or has it with another arity or other flags.
-LATER_OTHERWISE = {"command|getkeys", "command|getkeysandflags", "wait"}
+LATER_OTHERWISE = {"command|getkeys", "command|getkeysandflags"}
 OWN = NOT_REDIS | {sub.name for name in NOT_REDIS for sub in COMMANDS[name].subcommands}
-OF_7_2 = {"client|setinfo", "client|no-touch", "cluster|myshardid"} | LATER_OTHERWISE | OWN
+OF_7_2 = {"client|setinfo", "client|no-touch", "cluster|myshardid", "waitaof"} | LATER_OTHERWISE | OWN
 ONLY_7_2 = OF_7_2 - LATER_OTHERWISE
 OTHERS = [  # commands that don't exist; all leave a witness unchanged
-    b"LLEN nosuch", b"MEMORY DOCTOR", b"SLOWLOG LEN", b"LATENCY LATEST",
-    b"BGSAVE nosuch", b"LOLWUT",
+    b"LLEN nosuch", b"MEMORY DOCTOR", b"BGSAVE nosuch", b"LOLWUT",
 ]  # fmt: skip
 SAMPLES = [  # (of a cluster, at a follower, request): together they show each row of the table
     (cluster, follower, line.split(b" "))
@@ -97,6 +102,7 @@ SAMPLES = [  # (of a cluster, at a follower, request): together they show each r
         (False, False, b"CONFIG HELP"),
         (False, False, b"COMMAND GETKEYS nosuch"),
         (False, False, b"WAIT 0 0"),
+        (False, False, b"WAITAOF 0 0 0"),
         (False, False, b"CONFIG SET maxmemory-policy volatile-ttl"),
         (False, False, b"SET a " + b"x" * 3000),
         (False, False, b"LCS a a"),

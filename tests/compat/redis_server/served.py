@@ -23,8 +23,8 @@ def cell_of(replicas: int) -> CellConfig:
 class Served(Cell):
     """A cell whose clients may connect to any replica; its time is near that of the real clock."""
 
-    def __init__(self, core: str) -> None:
-        super().__init__(core)
+    def __init__(self, core: str, **settings: int) -> None:
+        super().__init__(core, **settings)
         wall = int(time.time() * 1000) - self.now // 1000
         self.wall_ms = dict.fromkeys(self.ids, wall)
         cell = cell_of(len(self.ids))

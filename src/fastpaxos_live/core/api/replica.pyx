@@ -293,6 +293,13 @@ cdef class Replica(LogInterface):
     def pause_clients(self, uint8_t mode):
         postpone_pause(&self.state, mode)
 
+    def limit_clients(self, uint64_t each, uint64_t all):
+        self.state.settings.client_bytes_max = each
+        self.state.settings.clients_bytes_max = all
+
+    def client_buffers(self, uint32_t conn):
+        return client_buffers(self.client(conn))
+
     def postponed(self) -> list:
         cdef Clients *clients = &self.state.clients
         return [id for id in range(clients.capacity) if client_is_postponed(clients.items[id])]

@@ -1,4 +1,4 @@
-# The records of the tap as Python has them; `_api.ReplicaTools` documents the methods that return them.
+# Records for operators' tools, as Python has them; `_api.ReplicaTools` documents the methods that return them.
 
 cdef list tap_arguments(const TapRecord *r, list whole_sizes):
     cdef const char *at = <const char *>(r + 1)
@@ -38,3 +38,14 @@ cdef list tap_drain_timed(Buf *records):
         buf_take(records, r.size)
     buf_rest(records, IDLE_BYTES)
     return timed
+
+
+cdef object client_buffers(const Client *c):
+    cdef const Queue *q = &c.queue
+    cdef uint64_t arguments = 0
+    cdef uint32_t i
+    if c.command and (c.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING):
+        for i in range(c.parser.argc):
+            arguments += c.parser.args[i].size
+    queued = buf_size(&q.op) + buf_size(&q.commands) + buf_size(&q.watched) + buf_size(&q.recalled)
+    return new_record(_api.Buffers, (buf_size(&c.input), arguments, queued, buf_size(&c.output), client_bytes(c)))

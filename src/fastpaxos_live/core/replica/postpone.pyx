@@ -25,12 +25,53 @@ cdef bint postpone_takes(ReplicaState *replica, Client *c) noexcept nogil:
     if replica.postponing.mode == PAUSE_ALL:
         c.is_postponed = not client_is_malformed(c)
     else:
-        c.is_postponed = (
-            (c.kind == RESP_WRITE or c.kind == RESP_DEPART or c.kind == RESP_NEWER)
-            and resp_plain_kind(db_op_code(c.data.data)) != RESP_READ)
+        c.is_postponed = c.kind in (RESP_READ, RESP_WRITE, RESP_DEPART, RESP_NEWER) and postpone_may_write(c.data.data)
     if c.is_postponed and c.peer:
         replica.postponing.has_forwarded = True
     return c.is_postponed
+
+
+cdef bint postpone_may_write(const char *op) noexcept nogil:
+    # As in Redis, messages count as writes, while users and the cache of scripts don't.
+    cdef Parts parts
+    cdef const char *part
+    cdef uint8_t opcode
+    db_parts(op, &parts)
+    while parts.next != parts.end:
+        part = db_next_part(&parts)
+        opcode = db_op_code(part)
+        if opcode == OP_SCRIPT:
+            if postpone_script_may_write(part):
+                return True
+        elif PUBLISHES[opcode] or (WRITES[opcode] and opcode != OP_USERS):
+            return True
+    return False
+
+
+cdef bint postpone_script_may_write(const char *op) noexcept nogil:
+    cdef Item item
+    cdef RespName name
+    cdef const char *next = db_item(op + OP_BYTES, &item)
+    cdef size_t at, size
+    if not resp_name(item.key, item.key_size, &name):
+        return True
+    if resp_is(&name, b"SCRIPT") or resp_is(&name, b"FUNCTION"):
+        return db_op_flags(op) & SCRIPT_CHANGES != 0
+    if db_op_flags(op) & SCRIPT_READS:
+        return False
+    if not resp_is(&name, b"EVAL") or db_op_count(op) < 2:
+        return True
+    db_item(next, &item)
+    size = u64_min(item.key_size, SHEBANG_BYTES_MAX)
+    if size < 2 or memcmp(item.key, b"#!", 2):
+        return True
+    # Anywhere else than among the flags, this word makes the script invalid.
+    for at in range(size):
+        if item.key[at] == c'\n':
+            break
+        if at + 9 <= size and not memcmp(item.key + at, b"no-writes", 9):
+            return False
+    return True
 
 
 cdef void postpone_turn(ReplicaState *replica) noexcept nogil:

@@ -63,7 +63,7 @@ cdef bint transaction_is_barred(const Client *c) noexcept nogil:
     # Whether this is a command that Redis refuses after MULTI.
     cdef RespName name
     resp_name(resp_arg(&c.parser, c.input.data + c.input.start, 0), c.parser.args[0].size, &name)
-    return resp_is(&name, b"SHUTDOWN") or resp_is(&name, b"SYNC") or resp_is(&name, b"PSYNC")
+    return resp_is(&name, b"SYNC") or resp_is(&name, b"PSYNC")
 
 
 cdef void transaction_leave(Client *c) noexcept nogil:

@@ -1,6 +1,8 @@
 """The reference core's `_api.ReplicaTools`."""
 
-from ..._api import Tapped, Timed
+from ..._api import Buffers, Tapped, Timed
+from ..commands.request import NOTHING
+from ..replica import connection as machine
 from ..replica.state import ReplicaState
 
 
@@ -27,6 +29,17 @@ class ReplicaTools(ReplicaState):
 
     def pause_clients(self, mode: int) -> None:
         self.postponing.pause(mode)
+
+    def limit_clients(self, each: int, all: int) -> None:
+        self.limits.client_bytes_max, self.limits.clients_bytes_max = each, all
+
+    def client_buffers(self, conn: int) -> Buffers:
+        client = self.clients.local[conn]
+        has_request = client.kind != NOTHING or client.connection == machine.CONNECTION_CALLING
+        arguments = sum(map(len, client.parser.args)) if has_request and client.command else 0
+        return Buffers(
+            len(client.input) + client.consumed * has_request, arguments, client.queue.size(), len(client.output),
+            client.size())
 
     def postponed(self) -> list[int]:
         return self.postponing.postponed()

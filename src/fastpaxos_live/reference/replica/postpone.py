@@ -4,9 +4,10 @@ The master also postpones what other replicas forward, and keeps their streams f
 go when it hands over, since the hand-over waits for them, and the next master would execute them anyway.
 """
 
-from ...codec.ops import is_read, op_code
-from ...spec.limits import PAUSE_ALL, PAUSE_NONE
-from ..commands.request import DEPART, NEWER, WRITE
+from ...codec.ops import op_decode, op_parts
+from ...spec.limits import PAUSE_ALL, PAUSE_NONE, SHEBANG_BYTES_MAX
+from ...spec.operations import OP_SCRIPT, OP_USERS, PUBLISHES, SCRIPT_CHANGES, SCRIPT_READS, WRITES
+from ..commands.request import DEPART, NEWER, READ, WRITE
 from ..log.paxos import PaxosLog
 from . import connection as machine
 from .client import Client, Clients, Scheduler, is_malformed
@@ -40,7 +41,8 @@ class Postponing:
         if self.mode == PAUSE_ALL:
             client.is_postponed = not is_malformed(client)
         else:
-            client.is_postponed = client.kind in (WRITE, DEPART, NEWER) and not is_read(op_code(client.data, 0))
+            client.is_postponed = client.kind in (READ, WRITE, DEPART, NEWER) and any(
+                map(_may_write, op_parts(client.data)))
         self.has_forwarded |= client.is_postponed and client.peer > 0
         return client.is_postponed
 
@@ -67,6 +69,20 @@ class Postponing:
 
     def postponed(self) -> list[int]:
         return [client.id for client in _postponed([self.clients.local])]
+
+
+def _may_write(part: bytes) -> bool:
+    # As in Redis, messages count as writes, while users and the cache of scripts don't.
+    opcode, flags, _, items = op_decode(part, 0)
+    if opcode != OP_SCRIPT:
+        return opcode in PUBLISHES or opcode in WRITES and opcode != OP_USERS
+    name = items[0][0].upper()
+    if name in (b"SCRIPT", b"FUNCTION"):
+        return flags & SCRIPT_CHANGES > 0
+    source = items[1][0] if name == b"EVAL" and len(items) > 1 else b""
+    first_line = source[:SHEBANG_BYTES_MAX].partition(b"\n")[0]
+    # Anywhere else than among the flags, this word makes the script invalid.
+    return not (flags & SCRIPT_READS or first_line.startswith(b"#!") and b"no-writes" in first_line)
 
 
 def _postponed(tables: list[dict[int, Client]]) -> list[Client]:

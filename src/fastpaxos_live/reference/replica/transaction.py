@@ -43,7 +43,7 @@ from .clock import Clock
 from .forward import FORWARDED_EXEC, Forwarding
 from .replies import Replies
 
-BARRED = (b"SHUTDOWN", b"SYNC", b"PSYNC")  # commands that Redis refuses after MULTI
+BARRED = (b"SYNC", b"PSYNC")  # commands that Redis refuses after MULTI
 
 QUEUED = b"+QUEUED\r\n"
 ERR_NESTED = b"-ERR MULTI calls can not be nested\r\n"

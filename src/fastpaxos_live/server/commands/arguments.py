@@ -36,6 +36,16 @@ def parse_integer(argument: bytes) -> int | None:
     return number if b"%d" % number == argument and -(1 << 63) <= number < 1 << 63 else None
 
 
+def parse_timeout_ms(argument: bytes) -> int:
+    """Parse a timeout. Raises CommandError."""
+    ms = parse_integer(argument)
+    if ms is None:
+        raise CommandError("ERR timeout is not an integer or out of range")
+    if ms < 0:
+        raise CommandError("ERR timeout is negative")
+    return ms
+
+
 def parse_name(argument: bytes, what: str) -> str:
     """Decode a name without spaces or control characters. Raises CommandError."""
     if argument.translate(None, NAME_BYTES):

@@ -13,6 +13,7 @@ from .context import Args, Client, Context
 from .info import VERSION_OF_REDIS
 from .pubsub import described, is_subscriber
 from .reply import OK, CommandError, NotQueued, Simple, Verbatim
+from .tools import with_state
 
 NO_PASSWORD = (
     "ERR AUTH <password> called without any password configured for the default user. "
@@ -63,8 +64,8 @@ def _hello(context: Context, client: Client, args: Args) -> object:
         "version": VERSION_OF_REDIS,
         "proto": resp,
         "id": client.id,
-        "mode": "cluster",
-        "role": "master" if context.replica.status()["role"] == "master" else "replica",
+        "mode": "standalone" if context.cell.is_standalone else "cluster",
+        "role": "master" if context.cell.is_standalone or context.replica.status()["role"] == "master" else "replica",
         "modules": [],
     }
 
@@ -92,7 +93,10 @@ def quit(context: Context, client: Client, args: Args) -> object:
 
 def reset(context: Context, client: Client, args: Args) -> object:
     client.resp, client.redirect, client.readonly, client.name = 2, False, False, ""
+    client.switches = ""
+    context.set_monitor(client, False)
     context.hub.reset(client.conn)
+    context.tools.end_transaction(client.conn, is_executed=False)
     log_in(context, client)
     context.update_core(client)
     context.replica.select_client(client.conn, 0)
@@ -176,21 +180,32 @@ def _refuse_in_transaction(context: Context, client: Client) -> None:
 
 def _lines(context: Context, clients: Iterable[Client]) -> str:
     lines, now, seen = [], time.monotonic(), context.replica.client_seen
+    postponed = set(context.tools.pause.postponed())
+    buffers, monitors = context.replica.client_buffers, context.tools.monitors.conns
     for client in clients:
         try:
-            lines.append(described(context, client, client.line(now, seen(client.conn))))
+            line = described(context, client, client.line(now, seen(client.conn)))
+            if buffers(client.conn).total or client.switches or client.conn in monitors:  # a postponed one has buffers
+                line = with_state(context, client, line, postponed)
+            lines.append(line)
         except KeyError:  # it is gone, but `on_close` has not run yet
             continue
     return "".join(lines)
 
 
 def client_no_evict(context: Context, client: Client, args: Args) -> object:
-    if option(args[2]) not in (b"ON", b"OFF"):
+    return _switch(client, "e", args[2])
+
+
+def client_no_touch(context: Context, client: Client, args: Args) -> object:
+    return _switch(client, "T", args[2])
+
+
+def _switch(client: Client, flag: str, word: bytes) -> object:
+    if option(word) not in (b"ON", b"OFF"):
         raise CommandError(SYNTAX)
+    client.switches = client.switches.replace(flag, "") + flag * (option(word) == b"ON")
     return OK
-
-
-client_no_touch = client_no_evict
 
 
 def readonly(context: Context, client: Client, args: Args) -> object:

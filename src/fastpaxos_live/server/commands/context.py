@@ -18,6 +18,7 @@ from ...host.pushes.driver import Driver
 from ...host.pushes.hub import Hub
 from ...host.roster import Roster
 from ...host.saving import Saving
+from ...spec.pushes import MARK_LISTENS
 from ...spec.rights import LOGIN_ANONYMOUS
 from ..access.changes import UserChanges
 from ..access.gate import Gate
@@ -25,6 +26,7 @@ from ..config import CellConfig
 from ..logging import RateLimit
 from ..readiness import Readiness
 from ..tls.certificates import Certificates
+from ..tools.tools import Tools
 from .reply import LATER, CommandError, encode, encode_error
 from .settings import Settings
 
@@ -77,6 +79,7 @@ class Client:
     tail: str = ""
     login: int = LOGIN_ANONYMOUS
     user: str = "default"
+    switches: str = ""  # the flags of CLIENT NO-EVICT and NO-TOUCH
 
     def rename(self) -> None:
         """Rebuild the cached parts of `line`. Call this when any field except `last` has changed."""
@@ -181,6 +184,18 @@ class Context:
         self.failures = RateLimit("suppressed messages about failed requests")
         self.clients: dict[int, Client] = {}
         self.numbered: dict[int, Client] = {}  # the same clients, by CLIENT ID, until they are killed
+        self.tools = Tools(replica, self.clients, self._address_of, self.hub.outlets.push, touch, later)
+        self.tools.configure(self.settings.values)
+        self.stop: Callable[[bool], None]  # as a signal does, or with True as two; the process sets it
+        self.shutdowns: dict[int, Client] = {}  # by CLIENT ID: their SHUTDOWN waits for a snapshot
+
+    def _address_of(self, id: int) -> str:
+        return str((self.cell.by_id(id) or self.me).client)
+
+    def set_monitor(self, client: Client, on: bool) -> None:
+        if on != (client.conn in self.tools.monitors.conns):
+            self.tools.set_monitor(client.conn, on)
+            self.hub.mark(client.conn, MARK_LISTENS, on)
 
     def follow(self, cell: CellConfig) -> None:
         """Take the cell with its new members."""
@@ -200,6 +215,7 @@ class Context:
     def answer(self, client: Client, value: object) -> None:
         """Answer a request whose handler returned LATER, unless its client is gone."""
         if self.clients.get(client.conn) is client:
+            self.tools.end(client)
             failed = isinstance(value, CommandError)
             self.counters.failed_calls[client.last] += failed
             reply = encode_error(str(value)) if failed else encode(value, client.resp)

@@ -12,7 +12,7 @@ from types import FunctionType
 
 import structlog
 
-from ..._api import ReplicaDriver
+from ..._api import TAPPED, ReplicaDriver
 from ...codec.reply import unknown
 from ...spec.commands import COMMANDS, HINTS, Command
 from ..config import CellConfig
@@ -28,6 +28,8 @@ from . import (
     pubsub,
     scripting,
     server,
+    shutdown,
+    tools,
     tracking,
     upgrade,
     users,
@@ -48,7 +50,7 @@ HANDLERS: dict[str, Handler] = {
     name: one
     for group in (
         connection, introspection, server, debug, scripting, cluster, upgrade, failover, members, joining, users,
-        feed, pubsub, tracking)
+        feed, pubsub, tracking, tools, shutdown)
     for name, one in vars(group).items()
     if isinstance(one, FunctionType) and one.__module__ == group.__name__
 }
@@ -113,6 +115,7 @@ class Commands:
     def on_close(self, conn: int) -> None:
         """Forget a connection that is gone."""
         collect_denials(self.context)
+        self.context.tools.forget(conn)
         self.context.hub.forget(conn)
         if (client := self.context.clients.pop(conn, None)) is not None:
             self.context.numbered.pop(client.id, None)
@@ -124,6 +127,9 @@ class Commands:
 
         None: the reply comes later.
         """
+        self.context.tools.drain()
+        if conn == TAPPED:
+            return None
         client = self.context.clients[conn]
         counters = self.context.counters
         try:
@@ -137,8 +143,7 @@ class Commands:
                 self.context, client, command
             ):
                 raise NoCommand(denied, command.name)
-            counters.calls[command.name] += 1
-            value = handler(command)(self.context, client, args)
+            value = self._execute(client, command, args)
             return None if value is LATER else (encode(value, client.resp), client.ends, False)
         except NoCommand as error:
             if error.command:
@@ -149,6 +154,20 @@ class Commands:
             return encode_error(str(error)), False, isinstance(error, NotQueued)
         except Exception:  # a bug here, or a lack of resources: only this request fails
             return encode_error(str(self.context.failed(client))), False, False
+
+    def _execute(self, client: Client, command: Command, args: Args) -> object:
+        context, value = self.context, None
+        context.tools.begin(client, command.name, args)
+        try:
+            if command.group == "cluster" and context.cell.is_standalone:
+                raise CommandError("ERR This instance has cluster support disabled")
+            value = handler(command)(context, client, args)
+            return value
+        finally:
+            context.counters.calls[command.name] += 1  # afterwards, as in Redis: CONFIG RESETSTAT counts
+            context.tools.show(client, command.name, args)
+            if value is not LATER or "blocking" in command.flags:  # to wait for others is not slow
+                context.tools.end(client)
 
 
 def handler(command: Command) -> Handler:

@@ -27,6 +27,7 @@ from ...spec.commands import COMMANDS
 from ...spec.formats import LEARNER, RETURNING, VOTER
 from ..config import CellConfig, ReplicaConfig
 from ..logging import lines_dropped
+from ..tools.tools import Tools
 from .cluster import shard_id
 from .context import Context, Counters
 
@@ -100,6 +101,7 @@ class View:
     pushes: PushCounts = NO_PUSHES
     stored: catalog.Counts = catalog.NOTHING
     secret_step: str | None = None
+    tools: Tools | None = None
 
     @cached_property
     def assessment(self) -> Assessment:
@@ -131,8 +133,7 @@ def view_of(context: Context) -> View:
         replica.checks(), replica.memory(), context.readiness.why_not(status), replica.levels(),
         failover=(context.failover.state(), context.failover.error), assess=context.readiness.assess,
         certificate_days=context.certificates.days_left if context.certificates else None, pushes=context.hub.counts(),
-        stored=catalog.counts_of(replica.get),
-        secret_step=context.secret_step,
+        stored=catalog.counts_of(replica.get), secret_step=context.secret_step, tools=context.tools,
     )  # fmt: skip
 
 
@@ -238,7 +239,7 @@ def _by(label: str, name: str, values: Callable[[View], Mapping[str, float]]) ->
 
 
 def _by_command(name: str, column: int) -> Series:
-    return _by("cmd", name, lambda v: {command: row[column] for command, row in _calls(v).items()})
+    return _by("cmd", name, lambda v: {command: row[column] for command, row in command_calls(v).items()})
 
 
 def _by_database(name: str, column: int) -> Series:
@@ -246,12 +247,36 @@ def _by_database(name: str, column: int) -> Series:
 
 
 def _commandstats(view: View) -> Fields:
-    return {f"cmdstat_{name}": _commandstat(*row) for name, row in _calls(view).items()}
+    return {
+        f"cmdstat_{name}": _commandstat(*row, _mean_us(view, name)) for name, row in command_calls(view).items()}
 
 
-def _calls(view: View) -> dict[str, list[int]]:
-    # The duration of single commands isn't measured. The core counts all requests that Python answers as well, but not
-    # by their subcommands. DEBUG is answered by both.
+def _mean_us(view: View, command: str) -> float:
+    return view.tools.timings[command].mean_us() if view.tools and command in view.tools.timings else 0.0
+
+
+def _seconds(view: View) -> dict[str, float]:
+    return {name: row[0] * _mean_us(view, name) / 1e6 for name, row in command_calls(view).items()}
+
+
+def _latencystats(view: View) -> Fields:
+    if (tools := view.tools) is None or not tools.is_tracking:
+        return {}
+    return {
+        f"latency_percentiles_usec_{name}": ",".join(
+            f"p{percent}={timing.percentile_us(float(percent)):.3f}" for percent in tools.percentiles)
+        for name, timing in sorted(tools.timings.items())
+        if timing.histogram
+    }
+
+
+def _mode(view: View) -> str:
+    return "standalone" if view.cell.is_standalone else "cluster"
+
+
+def command_calls(view: View) -> dict[str, list[int]]:
+    """Return the calls, rejected calls and failed calls of each command."""
+    # The core counts all requests that Python answers as well, but not by their subcommands. DEBUG is answered by both.
     counts, python = view.counts, view.counters
     answered = python.calls.keys() | python.rejected_calls.keys()
     names = {name for name in (*counts["calls"], *counts["rejected"], *counts["failed"]) if name} - CONTAINERS
@@ -262,8 +287,9 @@ def _calls(view: View) -> dict[str, list[int]]:
     return {name: [count.get(name, 0) for count in lines[name]] for name in sorted(lines)}
 
 
-def _commandstat(calls: int, rejected: int, failed: int) -> str:
-    return f"calls={calls},usec=0,usec_per_call=0.00,rejected_calls={rejected},failed_calls={failed}"
+def _commandstat(calls: int, rejected: int, failed: int, mean_us: float = 0.0) -> str:
+    times = f"usec={round(calls * mean_us)},usec_per_call={mean_us:.2f}"
+    return f"calls={calls},{times},rejected_calls={rejected},failed_calls={failed}"
 
 
 def _keyspace(view: View) -> Fields:
@@ -295,7 +321,7 @@ def _count_causes(view: View) -> Counter[tuple[str, ...]]:
 
 def _instance(view: View) -> dict[tuple[str, ...], float]:
     role = "master" if view.is_master else "slave"
-    return {(role, VERSION_OF_REDIS, "cluster", str(view.me.client.port), view.counters.run_id): 1}
+    return {(role, VERSION_OF_REDIS, _mode(view), str(view.me.client.port), view.counters.run_id): 1}
 
 
 def _known(number: int | None) -> object:
@@ -312,7 +338,7 @@ server_section = Section(
           series=(Series("redis_instance_info", ("role", "redis_version", "redis_mode", "tcp_port", "run_id"),
                          _instance),)),
     Field("redis_build_id", lambda _: __version__, "This program's version."),
-    Field("redis_mode", lambda _: "cluster", "Always `cluster`: a cell looks like a Redis Cluster of one shard."),
+    Field("redis_mode", _mode, "`cluster`, of one shard; or [`standalone`](clients.md#looking-like-one-server)."),
     Field("fastpaxos_version", lambda _: __version__, "This program's version."),
     Field("level_supported", lambda v: v.levels.supported, "The highest level that this program supports.",
           metric="fastpaxos_level_supported"),
@@ -331,6 +357,7 @@ server_section = Section(
     Field("server_time_usec", lambda _: time.time_ns() // 1000, AS_IN_REDIS),
     Field("uptime_in_seconds", lambda v: v.uptime_s, AS_IN_REDIS, metric="redis_uptime_in_seconds"),
     Field("uptime_in_days", lambda v: v.uptime_s // 86400, AS_IN_REDIS),
+    *_constants(hz=10, configured_hz=10),
     Field("config_file", lambda v: v.cell.path, AS_IN_REDIS),
     Field("log_lines_dropped", lambda _: lines_dropped(), "Log lines dropped because stderr was blocked.",
           metric="fastpaxos_log_lines_dropped_total"),
@@ -340,9 +367,11 @@ clients_section = Section(
     Field("connected_clients", lambda v: v.status["clients"], "Clients connected here, even if they are forwarded.",
           metric="redis_connected_clients"),
     Field("maxclients", lambda v: v.cell.limits.clients_max, "`[limits] clients_max`.", metric="redis_max_clients"),
-    *_constants(blocked_clients=0, clients_in_timeout_table=0),
+    *_constants(clients_in_timeout_table=0),
     Field("tracking_clients", lambda v: v.pushes.tracked, AS_IN_REDIS, metric="redis_tracking_clients"),
     Field("pubsub_clients", lambda v: v.pushes.subscribers, AS_IN_REDIS, metric="redis_pubsub_clients"),
+    Field("blocked_clients", lambda v: len(v.tools.pause.postponed()) if v.tools else 0,
+          "Clients connected here whose requests CLIENT PAUSE has postponed.", metric="redis_blocked_clients"),
 )  # fmt: skip
 memory_section = Section(
     "Memory",
@@ -379,6 +408,7 @@ memory_section = Section(
           "`used_memory_rss` divided by `used_memory`. With little data it is high, because of the program itself.",
           metric="redis_mem_fragmentation_ratio"),
     Field("mem_fragmentation_bytes", lambda v: v.resident - v.memory["used"], AS_IN_REDIS),
+    *_constants(active_defrag_running=0, lazyfree_pending_objects=0, lazyfreed_objects=0),
 )  # fmt: skip
 persistence_section = Section(
     "Persistence",
@@ -456,7 +486,8 @@ stats_section = Section(
 )  # fmt: skip
 replication_section = Section(
     "Replication",
-    Field("role", lambda v: "master" if v.is_master else "slave", "`master` or `slave`."),
+    Field("role", lambda v: "master" if v.is_master or v.cell.is_standalone else "slave",
+          "`master` or `slave`; always `master` if `redis_mode` is `standalone`."),
     *_of_follower(
         Field("master_host", lambda v: v.master and v.master.client.host, "The master's host, if one is known."),
         Field("master_port", lambda v: v.master and v.master.client.port, "The master's port, if one is known."),
@@ -498,10 +529,16 @@ commandstats_section = Section(
     "Commandstats",
     Field("cmdstat_X", _commandstats,
           "`calls` by clients connected here, also within MULTI; `rejected_calls` with a wrong number of arguments; "
-          "`failed_calls`, counted where the reply is made; `usec` is always 0. Plain INFO omits this section.",
+          "`failed_calls`, counted where the reply is made; `usec` is estimated from "
+          "[samples](tools.md#times-of-requests). Plain INFO omits this section.",
           series=(_by_command("redis_commands_total", 0), _by_command("redis_commands_rejected_calls_total", 1),
-                  _by_command("redis_commands_failed_calls_total", 2))),
+                  _by_command("redis_commands_failed_calls_total", 2),
+                  _by("cmd", "redis_commands_duration_seconds_total", _seconds))),
 )  # fmt: skip
+latencystats_section = Section(
+    "Latencystats",
+    Field("latency_percentiles_usec_X", _latencystats, "Percentiles of these samples. Plain INFO omits this section."),
+)
 errorstats_section = Section(
     "Errorstats",
     Field("errorstat_X",
@@ -509,7 +546,7 @@ errorstats_section = Section(
           "Error replies with this code, also within the replies to EXEC and FPL.MULTIOP.",
           series=(_by("err", "redis_errors_total", lambda v: v.counts["errors"]),)),
 )  # fmt: skip
-cluster_section = Section("Cluster", *_constants(cluster_enabled=1))
+cluster_section = Section("Cluster", Field("cluster_enabled", lambda v: int(not v.cell.is_standalone), AS_IN_REDIS))
 keyspace_section = Section(
     "Keyspace",
     Field("dbN", _keyspace, "The keys of each database that is not empty, and those with an expiry time.",
@@ -629,13 +666,13 @@ SECTIONS = {
     section.title.lower(): section
     for section in (
         server_section, clients_section, memory_section, persistence_section, stats_section, replication_section,
-        cpu_section, modules_section, commandstats_section, errorstats_section, cluster_section, keyspace_section,
-        cell_section, replica_section,
+        cpu_section, modules_section, commandstats_section, errorstats_section, latencystats_section, cluster_section,
+        keyspace_section, cell_section, replica_section,
     )
 }  # fmt: skip
 ALIASES = {field.name: field.alias for section in SECTIONS.values() for field in section.fields if field.alias}
 ALL = {"all", "everything"}
-NOT_BY_DEFAULT = {"commandstats"}
+NOT_BY_DEFAULT = {"commandstats", "latencystats"}
 
 
 def info_text(view: View, sections: list[str]) -> str:

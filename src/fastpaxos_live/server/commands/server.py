@@ -2,11 +2,12 @@
 
 from time import time_ns
 
-from .arguments import BAD_INTEGER, SYNTAX, matcher, parse_integer, text
+from .arguments import BAD_INTEGER, SYNTAX, matcher, parse_integer, parse_timeout_ms, text
 from .cluster import Cluster
 from .context import Args, Client, Context
 from .info import info_text, view_of
 from .reply import LATER, OK, CommandError, Simple, Verbatim
+from .settings import HIDDEN
 
 PATTERNS_MAX = 16  # in one request
 GLOB_BYTES = frozenset(b"*?[")  # a name of CONFIG GET with one of these is a pattern
@@ -21,7 +22,7 @@ def config_get(context: Context, client: Client, args: Args) -> object:
     return {
         plain.get(name, name): value
         for name, value in context.settings.values.items()
-        if name in plain or any(match(name.encode()) for match in patterns)
+        if name in plain or name not in HIDDEN and any(match(name.encode()) for match in patterns)
     }
 
 
@@ -29,11 +30,13 @@ def config_set(context: Context, client: Client, args: Args) -> object:
     if len(args) % 2:
         raise CommandError(SYNTAX)
     context.settings.set([(text(name), text(value)) for name, value in zip(args[2::2], args[3::2], strict=True)])
+    context.tools.configure(context.settings.values)
     return OK
 
 
 def config_resetstat(context: Context, client: Client, args: Args) -> object:
     context.counters.reset(context.replica.counts())
+    context.tools.reset()
     return OK
 
 
@@ -103,6 +106,8 @@ def lastsave(context: Context, client: Client, args: Args) -> object:
 def role(context: Context, client: Client, args: Args) -> object:
     status = context.replica.status()
     offset = status["instance_applied"]
+    if context.cell.is_standalone:
+        return ["master", offset, []]
     if status["role"] == "master":
         return [
             "master",
@@ -120,11 +125,20 @@ def role(context: Context, client: Client, args: Args) -> object:
 
 def wait(context: Context, client: Client, args: Args) -> object:
     # This reply follows the replies to all earlier writes, and a majority has each of those writes.
-    replicas, timeout_ms = parse_integer(args[1]), parse_integer(args[2])
-    if replicas is None:
+    if parse_integer(args[1]) is None:
         raise CommandError(BAD_INTEGER)
-    if timeout_ms is None:
-        raise CommandError("ERR timeout is not an integer or out of range")
-    if timeout_ms < 0:
-        raise CommandError("ERR timeout is negative")
+    parse_timeout_ms(args[2])
     return context.replica.status()["quorum"] - 1
+
+
+def waitaof(context: Context, client: Client, args: Args) -> object:
+    # The same, for synced copies. The first number stands for one of them, as the local one does in Redis.
+    local, replicas = parse_integer(args[1]), parse_integer(args[2])
+    if local is None:
+        raise CommandError(BAD_INTEGER)
+    if local not in (0, 1):
+        raise CommandError("ERR value is out of range, value must between 0 and 1")
+    if replicas is None or replicas < 0:
+        raise CommandError("ERR value is out of range, must be positive")
+    parse_timeout_ms(args[3])
+    return [1, context.replica.status()["quorum"] - 1] if context.cell.fsync.kind == "always" else [0, 0]

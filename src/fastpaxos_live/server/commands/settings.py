@@ -11,6 +11,7 @@ from ...host.pushes.outlets import SUBSCRIBER_LIMIT, BufferLimit
 from ...host.pushes.tracking import KEYS_MAX
 from ...spec.limits import DATABASES_MAX, INSTANCE_MAX
 from ..config import CellConfig, ReplicaConfig
+from ..memory import SHARE, memory_bytes
 from .arguments import parse_integer
 from .reply import CommandError, encode_text
 
@@ -20,6 +21,8 @@ UNITS = {"": 1, "b": 1, "k": 1000, "kb": 1 << 10, "m": 1000**2, "mb": 1 << 20, "
 BUFFERS = "client-output-buffer-limit"
 BUFFER_LIMITS = "normal 0 0 0 slave 268435456 67108864 60 pubsub {} {} {}".format(*SUBSCRIBER_LIMIT)  # only pubsub acts
 IS_IMMUTABLE = "can't set immutable config"
+PERCENTILES_MAX = 16  # INFO computes each for each command
+CLIENTS_BYTES_MIN = 128 << 10  # as in Redis, a lower `maxmemory-clients` counts as this
 
 
 class Setting(NamedTuple):
@@ -83,6 +86,38 @@ def _save(value: str) -> str:
     return " ".join(map(str, numbers))
 
 
+def _percentiles(value: str) -> str:
+    words = value.split(" ") if value else []
+    if not all(re.fullmatch(r"[-+]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][-+]?[0-9]+)?", word) for word in words):
+        raise ValueError("Invalid latency-tracking-info-percentiles parameters")
+    if not all(0 <= float(word) <= 100 for word in words):
+        raise ValueError("latency-tracking-info-percentiles parameters should sit between [0.0,100.0]")
+    if len(words) > PERCENTILES_MAX:
+        raise ValueError(f"at most {PERCENTILES_MAX} percentiles")
+    return " ".join(f"{float(word):f}".rstrip("0").rstrip(".") for word in words)
+
+
+def _memory_or_percent(value: str) -> str:
+    if re.fullmatch("[0-9]{1,18}%", value):
+        if int(value[:-1]) > 100:
+            raise ValueError("percentage argument must be less or equal to 100")
+        return f"{int(value[:-1])}%" if int(value[:-1]) else "0"
+    try:
+        return _memory(0).read(value)
+    except ValueError:
+        raise ValueError("argument must be a memory or percent value") from None
+
+
+def _followers(cell: CellConfig) -> Setting:
+    # A write always needs a majority, so any number up to that holds.
+    def read(value: str) -> str:
+        if int(number := _integer(0, 0, INT_MAX).read(value)) >= cell.quorum:
+            raise ValueError(IS_IMMUTABLE)
+        return number
+
+    return Setting("0", read)
+
+
 def _fsync(policy: str) -> Setting:
     # Redis's policies that promise no more than the cell does.
     known = list(FSYNC.values())
@@ -119,6 +154,13 @@ EFFECTIVE = {
     "tracking-table-max-keys": _integer(KEYS_MAX),
     "timeout": _integer(0, 0, INT_MAX),
     "maxmemory": _memory(0, INSTANCE_MAX),  # initially the limit that the replica has
+    "maxmemory-clients": Setting("0", _memory_or_percent),
+    "client-query-buffer-limit": _memory(0, least=1 << 20),  # initially that of the cell
+    "latency-monitor-threshold": _integer(0),
+    "latency-tracking": _flag("yes"),
+    "latency-tracking-info-percentiles": Setting("50 99 99.9", _percentiles),
+    "slowlog-log-slower-than": _integer(10000, -1),
+    "slowlog-max-len": _integer(128),
 }
 # Programs that were written for Redis change these, but they have no effect here. Each is about values of another type,
 # about work that this program does in its own way, or about safety: a write is always in the log before its reply.
@@ -141,8 +183,6 @@ WITHOUT_EFFECT = {
     "crash-memcheck-enabled": _flag("yes"),
     "dynamic-hz": _flag("yes"),
     "hz": _integer(10, 0, INT_MAX),
-    "latency-monitor-threshold": _integer(0),
-    "latency-tracking": _flag("yes"),
     "lazyfree-lazy-eviction": _flag("no"),
     "lazyfree-lazy-expire": _flag("no"),
     "lazyfree-lazy-server-del": _flag("no"),
@@ -153,8 +193,9 @@ WITHOUT_EFFECT = {
     "loglevel": _choice("notice", "debug", "verbose", "notice", "warning"),
     "maxmemory-eviction-tenacity": _integer(10, 0, 100),
     "maxmemory-samples": _integer(5, 1, INT_MAX),
-    "slowlog-log-slower-than": _integer(10000, -1),
-    "slowlog-max-len": _integer(128),
+    "masterauth": Setting("", str),
+    "masteruser": Setting("", str),
+    "min-replicas-max-lag": _integer(10, 0, INT_MAX),
     "repl-backlog-size": _memory(1 << 20, least=1),
     "repl-backlog-ttl": _integer(3600),
     "repl-disable-tcp-nodelay": _flag("no"),
@@ -182,6 +223,9 @@ WITHOUT_EFFECT = {
 OLD_NAMES = {name.replace("listpack", "ziplist"): name for name in WITHOUT_EFFECT if "listpack" in name}
 OLD_NAMES |= {name.replace("replica-", "slave-"): name for name in WITHOUT_EFFECT if "replica-" in name}
 OLD_NAMES["lua-time-limit"] = "busy-reply-threshold"
+OLD_NAMES |= {f"min-slaves-{end}": f"min-replicas-{end}" for end in ("to-write", "max-lag")}
+OLD_NAMES["slave-read-only"] = "replica-read-only"
+HIDDEN = frozenset(("key-load-delay", "rdb-key-save-delay"))  # no pattern matches these
 IMMUTABLE = frozenset(  # settings that Redis itself can't change while it runs, also those that aren't shown here
     (
         "aclfile always-show-logo aof_rewrite_cpulist appenddirname appendfilename bgsave_cpulist bio_cpulist "
@@ -201,22 +245,28 @@ class Settings:
         policy = FSYNC[cell.fsync.kind]
         self._mutable = {**EFFECTIVE, **WITHOUT_EFFECT, "appendfsync": _fsync(policy)}
         self._mutable[BUFFERS] = Setting(BUFFER_LIMITS, lambda value: _buffer_limits(value, self.values[BUFFERS]))
+        self._mutable["min-replicas-to-write"] = _followers(cell)
+        self._clients_bytes = cell.limits.clients_bytes_max or memory_bytes() // SHARE
         self.values: dict[str, str] = {
             "bind": me.client.host,
-            "cluster-enabled": "yes",
+            "cluster-enabled": "no" if cell.is_standalone else "yes",
             "databases": str(DATABASES_MAX),
             "dir": str(me.data),
             "maxclients": str(cell.limits.clients_max),
             "maxmemory-policy": "noeviction",
             "port": str(me.client.port),
             "proto-max-bulk-len": str(cell.limits.value_bytes_max),
+            "replica-read-only": "no" if cell.is_standalone else "yes",
+            "replicaof": "",
             "requirepass": "",
+            "slaveof": "",
         }
         self._change({name: setting.initial for name, setting in self._mutable.items()})
         self._change({"maxmemory": str(replica.memory()["limit"])})
         self._change({"notify-keyspace-events": normalized(cell.keyspace_events)})
         if hub is not None:
             hub.keyspace.choose(cell.keyspace_events)
+        self._change({"client-query-buffer-limit": str(cell.limits.client_bytes_max)})
 
     def _change(self, values: dict[str, str]) -> None:
         self.values |= values
@@ -255,6 +305,13 @@ class Settings:
             for letters in (value for name, value in pairs if name.lower() == "notify-keyspace-events"):
                 self._hub.choose_events(letters)
             self._hub.limit_tracking(int(self.values["tracking-table-max-keys"]))
+        if changed.keys() & {"maxmemory", "maxmemory-clients", "client-query-buffer-limit"}:
+            self._replica.limit_clients(int(self.values["client-query-buffer-limit"]), self._clients_bytes_max())
+
+    def _clients_bytes_max(self) -> int:
+        value = self.values["maxmemory-clients"]
+        size = int(self.values["maxmemory"]) * int(value[:-1]) // 100 if value.endswith("%") else int(value)
+        return max(size, CLIENTS_BYTES_MIN) if size else self._clients_bytes
 
 
 def _refused(name: str, why: str) -> CommandError:

@@ -1,0 +1,1 @@
+"""What Redis's tools ask of a replica: MONITOR, the slow log, latencies and CLIENT PAUSE."""
