@@ -247,8 +247,7 @@ def _by_database(name: str, column: int) -> Series:
 
 
 def _commandstats(view: View) -> Fields:
-    return {
-        f"cmdstat_{name}": _commandstat(*row, _mean_us(view, name)) for name, row in command_calls(view).items()}
+    return {f"cmdstat_{name}": _commandstat(_mean_us(view, name), *row) for name, row in command_calls(view).items()}
 
 
 def _mean_us(view: View, command: str) -> float:
@@ -287,7 +286,7 @@ def command_calls(view: View) -> dict[str, list[int]]:
     return {name: [count.get(name, 0) for count in lines[name]] for name in sorted(lines)}
 
 
-def _commandstat(calls: int, rejected: int, failed: int, mean_us: float = 0.0) -> str:
+def _commandstat(mean_us: float, calls: int, rejected: int, failed: int) -> str:
     times = f"usec={round(calls * mean_us)},usec_per_call={mean_us:.2f}"
     return f"calls={calls},{times},rejected_calls={rejected},failed_calls={failed}"
 

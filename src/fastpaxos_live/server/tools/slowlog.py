@@ -7,7 +7,7 @@ from typing import NamedTuple
 from ...spec.limits import TIMED_ARGUMENTS_MAX, TIMED_BYTES_MAX
 
 ENTRIES_MAX = 10_000  # whatever `slowlog-max-len` is; an entry has up to 5 KiB
-REPLY_ARGUMENTS_MAX = 40_000  # in the entries of one reply, which holds up the replica while it is made
+REPLY_ARGUMENTS_MAX = 15_000  # in the entries of one reply, which holds up the replica while it is made
 
 
 class Entry(NamedTuple):

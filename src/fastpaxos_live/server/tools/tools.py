@@ -5,14 +5,19 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple, Protocol
 
+import structlog
+
 from ..._api import ReplicaDriver, Tapped, Timed
 from ...spec.limits import INSTANCE_MAX, SCRIPTED
+from ..logging import RateLimit
 from .monitor import Monitors
 from .pause import ClientPause
 from .requests import FLAGS, is_refusal, redacted
 from .slowlog import SlowLog, shortened
 from .spikes import Spikes
 from .timings import Timing
+
+log = structlog.get_logger()
 
 SAMPLE_US = 20_000  # between two samples of a command
 EVERY_US = 1000  # with `slowlog-log-slower-than` up to this, every request is timed
@@ -55,6 +60,7 @@ class Tools:
         self._slow_us = INSTANCE_MAX
         self._sampled: dict[str, int] = {}  # by command: its calls at its last sample
         self._begun: dict[int, Begun] = {}  # by connection
+        self._failures = RateLimit("suppressed messages about failed tools")
 
     def configure(self, settings: Mapping[str, str]) -> None:
         """Take the values of CONFIG GET."""
@@ -98,7 +104,14 @@ class Tools:
 
     # --- requests that the core answers
     def drain(self) -> None:
-        """Take what the core's tap has."""
+        """Take what the core's tap has. Raises nothing: a bug in a tool must not end the replica."""
+        try:
+            self._drain()
+        except Exception:
+            if self._failures.allows():
+                log.exception("a tool failed to record requests")
+
+    def _drain(self) -> None:
         scripted: list[Tapped] = []  # the commands of a script come before its request, in the same drain
         for request in self._replica.drain_tap():
             if request.conn == SCRIPTED:
