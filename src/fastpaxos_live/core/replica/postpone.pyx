@@ -17,6 +17,7 @@ cdef void postpone_pause(ReplicaState *replica, uint8_t mode) noexcept nogil:
 
 cdef bint postpone_takes(ReplicaState *replica, Client *c) noexcept nogil:
     # Whether the client's request has to wait for the end of the pause.
+    debug_expect(c.kind != RESP_NOTHING, b"only a parsed request can be postponed")
     c.is_postponed = False
     if (not postpone_takes_forwarded(replica)) if c.peer else c.packs:
         return False
@@ -78,6 +79,7 @@ cdef void postpone_turn(ReplicaState *replica) noexcept nogil:
     cdef uint32_t peer, id
     if not replica.postponing.has_forwarded:
         return
+    debug_expect(replica.postponing.mode != PAUSE_NONE, b"no request stays postponed after the pause")
     if not postpone_takes_forwarded(replica):
         postpone_resume_forwarded(replica)
     elif replica.now >= replica.postponing.keep_alive_at:
@@ -109,6 +111,7 @@ cdef void postpone_resume(ReplicaState *replica, Clients *clients) noexcept nogi
     for id in range(clients.capacity):
         c = clients.items[id]
         if client_is_postponed(c):
+            debug_expect(c.kind != RESP_NOTHING, b"a postponed client must have its request")
             c.is_postponed = False
             c.stuck_at = replica.now
             c.waiting_since = 0

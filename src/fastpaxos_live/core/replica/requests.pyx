@@ -72,6 +72,7 @@ cdef inline uint64_t replica_scanned_bytes(ReplicaState *replica, Client *c) noe
 cdef inline uint64_t replica_charge_request(ReplicaState *replica, Client *c, size_t replied) noexcept nogil:
     cdef uint64_t work = WORK_REQUEST + <uint64_t>WORK_ARGUMENT * c.parser.argc + replied
     work += u64_max(c.consume, buf_size(&c.data) if c.kind == RESP_WRITE else 0)   # RESTORE may unpack more than came
+    debug_expect(c.consume <= buf_size(&c.input), b"a charged request must be within the input")
     replica_charge(replica, work)
     replica.heaviest = u64_max(replica.heaviest, work)
     return work

@@ -61,6 +61,7 @@ cdef void tap_begin_period(ReplicaState *replica) noexcept nogil:
 
 cdef void tap_mark(Tap *tap, Client *c, bint on) noexcept nogil:
     if c.is_tapped != on:
+        debug_expect(on or tap.marked > 0, b"a marked connection must have been counted")
         c.is_tapped = on
         tap.marked += 1 if on else -1
         tap_arm(tap)

@@ -7,7 +7,6 @@ from .cluster import Cluster
 from .context import Args, Client, Context
 from .info import info_text, view_of
 from .reply import LATER, OK, CommandError, Simple, Verbatim
-from .settings import HIDDEN
 
 PATTERNS_MAX = 16  # in one request
 GLOB_BYTES = frozenset(b"*?[")  # a name of CONFIG GET with one of these is a pattern
@@ -22,7 +21,7 @@ def config_get(context: Context, client: Client, args: Args) -> object:
     return {
         plain.get(name, name): value
         for name, value in context.settings.values.items()
-        if name in plain or name not in HIDDEN and any(match(name.encode()) for match in patterns)
+        if name in plain or any(match(name.encode()) for match in patterns)
     }
 
 

@@ -225,7 +225,6 @@ OLD_NAMES |= {name.replace("replica-", "slave-"): name for name in WITHOUT_EFFEC
 OLD_NAMES["lua-time-limit"] = "busy-reply-threshold"
 OLD_NAMES |= {f"min-slaves-{end}": f"min-replicas-{end}" for end in ("to-write", "max-lag")}
 OLD_NAMES["slave-read-only"] = "replica-read-only"
-HIDDEN = frozenset(("key-load-delay", "rdb-key-save-delay"))  # no pattern matches these
 IMMUTABLE = frozenset(  # settings that Redis itself can't change while it runs, also those that aren't shown here
     (
         "aclfile always-show-logo aof_rewrite_cpulist appenddirname appendfilename bgsave_cpulist bio_cpulist "
