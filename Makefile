@@ -84,7 +84,8 @@ test-long: build
 	$(BIN)/python -m pytest --durations=10 -m long --numprocesses $$(nproc) --dist worksteal \
 		tests/core tests/spec tests/disk tests/host tests/server tests/cli tests/client tests/fuzz tests/sim tests/mutants \
 		tests/lint
-	$(BIN)/python -m pytest --durations=10 -m long tests/bench tests/compat tests/access tests/tls tests/cell $(wildcard tests/deploy)
+	$(BIN)/python -m pytest --durations=10 -m long tests/bench tests/compat tests/access tests/tls tests/pushes \
+		tests/cell $(wildcard tests/deploy)
 	$(BIN)/fastpaxos-live check
 	$(BIN)/fastpaxos-live check --mutants
 	$(MAKE) asan

@@ -17,8 +17,8 @@ cdef enum:
     RESP_UNWATCH = 9
     RESP_WATCH = 10
     RESP_DEPART = 11   # a transaction that ends in another database than it began in
-    RESP_NEWER = 12    # a read or a write above the level that the cell is known to have, or one with a script;
-                       # from an encoder: perhaps
+    # A read or a write above the level that the cell is known to have, or one with a script. From an encoder: perhaps.
+    RESP_NEWER = 12
 
     SHOWN_BYTES_MAX = 128
 

@@ -129,6 +129,7 @@ cdef int64_t pushes_count(ReplicaState *replica, const char *op) noexcept nogil:
     cdef int64_t receivers = 0
     cdef uint64_t work = 0
     cdef Item item
+    debug_expect(db_op_code(op) == OP_PUBLISH, b"only a message has receivers")
     if replica.pushes.count_receivers != NULL:
         db_item(op + OP_BYTES, &item)
         with gil:

@@ -271,7 +271,7 @@ cdef class Workspace:
         cdef Client c
         memset(&c, 0, sizeof(Client))
         c.id, c.database, c.command = <uint32_t>SCRIPTED, self.selected, self.command
-        c.parser, c.input, c.transaction = self.parser, self.words, TRANSACTION_OUTSIDE
+        c.parser, c.input = self.parser, self.words
         tap_record(&self.replica.tap.shown, &c, 0, 0xFFFFFFFFU, 0xFFFFFFFFU, &size)
 
     cdef int encode(self, list args, int resp) except -2:

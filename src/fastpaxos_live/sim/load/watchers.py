@@ -103,9 +103,9 @@ class Watcher:
         self.done = self._goal is not None and self.cursor is not None and self.cursor >= self._goal
 
     def _refused(self, error: Error) -> None:
-        word = error.partition(b" ")[0]
-        is_low = LOW_LEVEL in error and not self.world.levels.is_born_latest
-        if self._words[0] == b"FPL.CHANGES" and (word in (b"TRIMMED", b"NOHISTORY") or LOW_LEVEL in error):
+        word, lacks_level = error.partition(b" ")[0], LOW_LEVEL in bytes(error)
+        is_low = lacks_level and not self.world.levels.is_born_latest
+        if self._words[0] == b"FPL.CHANGES" and (word in (b"TRIMMED", b"NOHISTORY") or lacks_level):
             self.world.count_reply(word.decode())
             if word != b"TRIMMED":
                 self._note(None)

@@ -43,6 +43,7 @@ from ..faults.permanent import PERIODS, PERMANENT, draw_broken, pairs_cut, start
 from ..faults.runbook import check_backup, restore
 from ..faults.schedule import Schedule
 from ..faults.upgrade import ask_to_finish, may_finish, upgrade_outdated
+from ..load.clients import Client
 from ..load.heavy import HeavyClient
 from ..load.open_loop import new_client
 from ..load.pushes import pushed_clients
@@ -252,7 +253,7 @@ class Simulation:
         for node in self.nodes[1:]:
             is_late = self.plan.always_new and self.random.random() < 0.3
             self.after(int(self.random.random() * (LATE_LEASES * self.plan.lease_us if is_late else 5000)), node.start)
-        for client in (*self.clients, *self.watchers):
+        for client in self._askers():
             self.after(int(self.random.random() * self.plan.lease_us), client.start)
         for pushed in self.pushed:
             self.after(self.plan.lease_us, pushed.start)
@@ -347,8 +348,11 @@ class Simulation:
         if changes > CHANGES_MAX:
             raise Violation(f"the mastership changed {changes} times since {settled / 1e6:.6f}, without a fault")
 
+    def _askers(self) -> list[Client | Watcher]:
+        return [*self.clients, *self.watchers]
+
     def _problem(self) -> str | None:
-        for client in (*self.clients, *self.watchers):
+        for client in self._askers():
             if not client.done:
                 return f"client {client.id} waits for answers"
         if problem := self.members.problem():
