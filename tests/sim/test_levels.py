@@ -9,11 +9,13 @@ from fastpaxos_live.codec import ops
 from fastpaxos_live.codec.frames import Member, frame_encode, members_encode, value_encode
 from fastpaxos_live.disk.names import META, snapshot_name
 from fastpaxos_live.sim.cell.disk import Disk
+from fastpaxos_live.sim.cell.node import Node
 from fastpaxos_live.sim.checks.invariants import Violation
 from fastpaxos_live.sim.checks.levels import OPCODE_LEVELS, LevelCheck, check_files, level_of_frames, level_of_value
 from fastpaxos_live.sim.runs.case import Case, run_case
 from fastpaxos_live.spec import operations
 from fastpaxos_live.spec.formats import ACCEPT, OPERATIONS, STREAM_DATA
+from fastpaxos_live.spec.levels import LEVEL_MAX
 
 SET = ops.op_encode(operations.OP_SET, 0, 0, [(b"k", b"v")])
 DELIFEQ = ops.op_encode(operations.OP_DELIFEQ, 0, 0, [(b"k", b"v")])
@@ -77,6 +79,29 @@ def test_the_log_must_state_the_level(values: list[bytes], problem: str) -> None
     check.applied(1, 2, 2)
     with pytest.raises(Violation, match=problem):
         check.check_log(values)
+
+
+def test_a_master_that_is_deposed_in_its_first_turn_may_found_the_cell(monkeypatch: pytest.MonkeyPatch) -> None:
+    world, end = Case(0, plan="compaction", seconds=2, only=(), settings=(("clients", 1),)).world(), Node._end
+    stalled: list[Node] = []
+    after: list[tuple[bool, int]] = []
+
+    def end_late(node: Node) -> None:
+        end(node, node.boot_us(), node.wall_ms())
+        after.append((node.serving, node.program.needed))
+
+    def stall_the_first_master(node: Node, boot: int, wall: int) -> None:
+        if stalled or not node.replica.glance().serving:
+            end(node, boot, wall)
+        else:
+            stalled.append(node)
+            for other in world.nodes[1:]:
+                other.pause(5 * world.plan.lease_us)  # or the next master would found the cell first
+            world.after(4 * world.plan.lease_us, end_late, node)
+
+    monkeypatch.setattr(Node, "_end", stall_the_first_master)
+    assert world.run().violation is None
+    assert after == [(False, LEVEL_MAX)]
 
 
 @pytest.mark.long

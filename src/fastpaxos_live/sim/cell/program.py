@@ -70,15 +70,19 @@ class Program:
         if level != self.level:
             self.level, self.level_since = level, world.now
         applied = world.check.views[node.id].applied
-        if self.needed > world.levels.allowed and self._founds_cell(applied):
+        if self.needed > world.levels.allowed and self._is_master_in_turn(has_applied) and self._founds_cell(applied):
             world.levels.allowed = self.supported
             world.levels.is_born_latest = world.plan.program_level == LEVEL_MAX
         world.levels.needs(node.id, self.needed, self.supported)
         world.levels.applied(node.id, applied, self.level)
 
+    def _is_master_in_turn(self, has_applied: bool) -> bool:
+        # A mastership begins when its epoch is applied. If that turn stalls, the mastership may also end in it.
+        return self._node.serving or has_applied and self._node.replica.status()["elections"] > 0
+
     def _founds_cell(self, applied: int) -> bool:
         world = self._world
-        if not self._node.serving or min(self.met.values(), default=self.supported) < self.supported:
+        if min(self.met.values(), default=self.supported) < self.supported:
             return False
         checksums = {instance: world.check.values[instance] for instance in range(1, applied + 1)}
         return not any(map(is_data, applied_values(world.written, checksums)))
