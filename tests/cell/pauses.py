@@ -516,7 +516,7 @@ def _check(path: Path, as_json: bool) -> int:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the command line; return 1 if there were violations."""
+    """Run the command line; return 1 if there were violations, or a kind of fault never took effect."""
     asked = _parse(arguments)
     if asked.check:
         return _check(asked.check, asked.json)
@@ -533,7 +533,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         run_part, lines_of = PARTS[part]
         found = {"part": part} | run_part(asked, replicas, source)
         print(json.dumps(found) if asked.json else _text(lines_of(found), found), flush=True)
-        wrong += len(found["violations"])
+        wrong += len(found["violations"]) + len(found.get("without_effect", ()))
         if found.get("interrupted"):
             return 1
     return 1 if wrong else 0

@@ -52,7 +52,10 @@ async def _shows(site: Site, replica: Replica, span: Span, is_so: Callable[[dict
 
     looking = asyncio.create_task(look())
     await span.wait(2)
-    return not looking.cancel()
+    if looking.cancel():
+        return False
+    looking.result()  # an exception is a bug in this harness, and no effect
+    return True
 
 
 async def kill(site: Site, victim: Replica, span: Span) -> bool:
@@ -234,7 +237,7 @@ async def hand_over(site: Site, victim: Replica, aim: Aim) -> bool:
     successor = site.chooser.choice([replica for replica in site.replicas if replica is not master])
     aim.begin([master, successor])
     await site.command("member", "transfer", site.addresses(), successor.name)
-    return True
+    return (await site.info(successor)).get("serving") == "1"
 
 
 async def _change(site: Site, joining: int, leaving: list[Replica], aim: Aim) -> bool:

@@ -35,6 +35,7 @@ KINDS = (*FAULTS, *WORKS, "upgrade")
 FAULT_S = (0.3, 3.0)
 BEGINS_WITHIN_S = 2.0
 FAULTS_AT_ONCE = (1, 1, 2, 2, 3)
+TRIES = 6  # a kind is drawn again until it takes effect; after so many tries without, the run fails
 WORK_SHARE = 0.7  # of rounds
 LASTING_SHARE = 0.5  # of changes of members
 CANARY_S = 7 * 86_400  # the life of a key that a wrong clock must not end
@@ -49,7 +50,7 @@ SILENT: Progress = partial(nullcontext, str)
 
 @dataclass
 class Options:
-    """Settings of a run. No round begins after `seconds` and `operations`, once each kind has had its turn."""
+    """Settings of a run. No round begins after `seconds` and `operations`, once each kind has taken effect."""
 
     replicas: int = 3
     seconds: float = 0.0
@@ -138,25 +139,28 @@ class Run:
 
     # --- rounds
     def _course(self) -> Iterator[tuple[tuple[str, Work] | None, list[str]]]:
-        """Yield the work and the faults of each round. Kinds that have not had a turn come first."""
+        """Yield the work and the faults of each round. Kinds that have not taken effect yet come first."""
         options, chooser = self.options, self.chooser
         faults = {name: FAULTS[name].weight for name in FAULTS if name in {*options.kinds} - {*self.unavailable}}
         works = {name: weight for name, (_, weight) in WORKS.items() if name in options.kinds}
         steps = upgrade(self.site) if "upgrade" in options.kinds else []
 
         def draw(weights: dict[str, int]) -> str:
-            weights = {name: weight for name, weight in weights.items() if not self.tried[name]} or weights
+            weights = {name: weight for name, weight in weights.items() if self._is_due(name)} or weights
             return chooser.choices([*weights], [*weights.values()])[0]
 
         while not self.is_interrupted and not self.site.history.violations:
             is_enough = self.site.now() >= options.seconds and self.load.done >= options.operations
-            if is_enough and not steps and all(self.tried[name] for name in (*faults, *works)):
+            if is_enough and not steps and not any(map(self._is_due, (*faults, *works))):
                 return
             work = steps.pop(0) if steps else None
             if work is None and works and (is_enough or not faults or chooser.random() < WORK_SHARE):
                 work = (name := draw(works)), WORKS[name][0]
             drawn = [draw(faults) for _ in range(chooser.choice(FAULTS_AT_ONCE) if faults else 0)]
             yield work, [*{FAULTS[name].thing: name for name in drawn}.values()]
+
+    def _is_due(self, name: str) -> bool:
+        return not self.took_effect[name] and self.tried[name] < TRIES
 
     async def _round(self, work: tuple[str, Work] | None, faults: list[str]) -> None:
         site, chooser = self.site, self.chooser
@@ -253,6 +257,7 @@ class Run:
             "rounds": self.rounds,
             "longest_recovery_s": round(max(self.recoveries_s, default=0), 1),
             "faults": {name: {"tried": n, "took_effect": self.took_effect[name]} for name, n in self.tried.items()},
+            "without_effect": [name for name in self.tried if not self.took_effect[name]],
             "unavailable": self.unavailable,
             "interrupted": self.is_interrupted,
             "violations": dict(history.violations),
@@ -310,6 +315,7 @@ def text_of(found: dict[str, Any]) -> list[str]:
         "faults (took effect/tried): " + ", ".join(faults),
         f"after a round, the cell was whole again within {found['longest_recovery_s']:g} s",
         *(f"NOT TESTED: {name}: {why}" for name, why in found["unavailable"].items()),
+        *(f"NOT TESTED: {name}: it never took effect" for name in found["without_effect"]),
         *["interrupted: the run is shorter than was asked"] * found["interrupted"],
         *[f"history, logs and data are in {found['kept']}"] * bool(found["kept"]),
     ]

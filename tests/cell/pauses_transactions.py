@@ -308,9 +308,19 @@ class Load:
                 if await site.ask(self._chooser.choice(site.replicas), *words) is None:
                     continue  # it may still take effect, so this key proves nothing
                 revoked, given = given, key
-                if (await wire.ask(b"GET", revoked))[0] != b"-":
-                    site.history.violation("revoked right", f"{wire.replica.name} let guest read {revoked!r}")
-                site.counts["revocations"] += 1
+                if revoked:
+                    await self._check_rights(wire, revoked, given)
+
+    async def _check_rights(self, wire: Wire, revoked: bytes, given: bytes) -> None:
+        """Count a revocation only if the right is denied by name, and the same connection may read its new key."""
+        site, (kind, text) = self._site, await wire.ask(b"GET", revoked)
+        if kind != b"-":
+            site.history.violation("revoked right", f"{wire.replica.name} let guest read {revoked!r}")
+        elif text.startswith(b"NOPERM"):
+            # A denial here is no violation: an earlier SETUSER without a reply may have taken effect since.
+            site.counts["revocations"] += await wire.ask(b"GET", given) == (b"$", None)
+        elif not text.startswith((*NOT_DONE, b"UNKNOWN")):
+            site.history.violation("wrong reply", f"{wire.replica.name} answered guest's GET with {text!r:.200}")
 
     async def audit(self, replica: Replica) -> None:
         """Read every key at this replica, so that the record shows each write that is lost. Raise Stuck."""

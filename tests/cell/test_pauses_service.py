@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from tests.cell.pauses import main
 from tests.cell.pauses_faults import FAULTS, WORKS
-from tests.cell.pauses_service import Options, run_apart
+from tests.cell.pauses_service import TRIES, Options, run_apart
 from tests.kit import ROOT
 
 pytestmark = pytest.mark.long
@@ -19,10 +19,23 @@ def test_each_fault_once() -> None:
     command = [sys.executable, "-m", "tests.cell.pauses", "--replicas=3", "--operations=10000", "--rate=1000", "--json"]
     done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE)
     found = json.loads(done.stdout)
-    assert (done.returncode, found["violations"]) == (0, {}), found
+    assert (done.returncode, found["violations"], found["without_effect"]) == (0, {}, []), found
     assert {*found["faults"], *found["unavailable"]} >= {*FAULTS, *WORKS, "upgrade"}
     assert found["operations"] >= 10_000
-    assert all(found["counts"][what] for what in ("conditions that held", "session retries", "revocations"))
+    for what in ("conditions that held", "session retries", "revocations", "reads by followers"):
+        assert found["counts"][what], what
+
+
+def test_a_fault_that_never_takes_effect_fails_the_run(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    async def nothing(*_: object) -> bool:
+        return False
+
+    monkeypatch.setitem(FAULTS, "stop", FAULTS["stop"]._replace(strike=nothing))
+    assert main(["--replicas=3", "--operations=1", "--rate=200", "--only=stop"]) == 1
+    shown = capsys.readouterr().out
+    assert all(text in shown for text in (f"stop 0/{TRIES}", "NOT TESTED: stop", "no violation")), shown
 
 
 def test_followers_that_read_without_a_lease_are_found(tmp_path: Path) -> None:
