@@ -41,7 +41,7 @@ MUTANTS = (
     Mutant(
         "take frames from an outdated program", "reference/log/arrival",
         "if self.members.levels.is_too_old(id):", "if False:",
-        "upgrade",
+        "outdated",
     ),
     Mutant(
         "take an entry above the program's level", "reference/log/arrival",

@@ -121,6 +121,24 @@ def _disturb(ctx: FaultContext, master: "Node") -> str:
     return f", and replica {node.id} {how}" if how else ""
 
 
+def hidden_rollback(ctx: FaultContext) -> str | None:
+    """Upgrade all replicas, and finish. Just then one is rolled back, and reaches only the other followers.
+
+    They accept it before they learn of the level. The master would turn it away before it has sent them anything.
+    """
+    if ctx.world.levels.allowed > OLDER:
+        return None
+    master = ctx.master()
+    if master is None or not ctx.others(master) or not may_finish(master) or ask_to_finish(ctx.world, master):
+        return upgrade(ctx)
+    ctx.world.count("finish_accepted")
+    node = ctx.random.choice(ctx.others(master))
+    master.pause(ctx.leases(0.5, 0.7))
+    ctx.cut(both_ways(node, [master]), ctx.leases(2, 6))
+    node.crash()
+    return f"at replica {master.id}, and replica {node.id} is rolled back{_downgrade(ctx, node)}"
+
+
 def upgrade_outdated(world: "World") -> None:
     """Upgrade the replicas that a finish has left behind, as the faults end. The caller starts them."""
     for node in world.nodes[1:]:
@@ -130,4 +148,4 @@ def upgrade_outdated(world: "World") -> None:
                 node.crash()
 
 
-KINDS: tuple[Fault, ...] = (upgrade, downgrade, finish)
+KINDS: tuple[Fault, ...] = (upgrade, downgrade, finish, hidden_rollback)

@@ -30,7 +30,7 @@ NOT_IN_SWARM = frozenset((
     "malformed", "all_full", "isolate_master", "vm_pause", "disk_rollback", "rollback_election", "rot_end",
     "rot_snapshot", "power_in_takeover", "flip", "flip_sum", "outage", "sigterm", "recover", "backup",
     "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority", "change_members", "disturb_change",
-    "oversleep", "removed_returns", "cut_followers", "hang_follower", "stall_holder",
+    "oversleep", "removed_returns", "cut_followers", "hang_follower", "stall_holder", "hidden_rollback",
 ))  # fmt: skip
 NOT_IN_BASIC = frozenset(("disk_hang", "wall_wrong"))
 DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
@@ -391,6 +391,14 @@ def compaction_plan(random: Random) -> Plan:
     )  # fmt: skip
 
 
+def lost_snapshot_plan(random: Random) -> Plan:
+    """Draw a plan in which replicas start with a compacted log, and their only snapshot is damaged."""
+    return replace(
+        runbook_plan(random), replicas=3, segment_bytes=2048, snapshot_us=300_000, snapshots_kept=1,
+        faults={"crash": 300_000, "rot_snapshot": 200_000},
+    )  # fmt: skip
+
+
 def sessions_plan(random: Random) -> Plan:
     """Draw a plan in which most writes belong to sessions, while masters, snapshots or clocks change."""
     draw = random.choice((failover_plan, restart_plan, snapshots_plan, clocks_plan))
@@ -678,6 +686,14 @@ def upgrade_plan(random: Random) -> Plan:
     return _with_upgrade(random, replace(plan, faults=faults, snapshots_kept=random.choice((1, 2))), 200_000)
 
 
+def outdated_plan(random: Random) -> Plan:
+    """Draw a plan in which an older program is connected to followers when they learn of a higher level."""
+    return replace(
+        runbook_plan(random), replicas=random.choice((3, 3, 5)), program_level=LEVEL_MAX - 1,
+        faults={"hidden_rollback": 200_000, "crash": 1_500_000, "reset": 800_000},
+    )  # fmt: skip
+
+
 def heavy_plan(random: Random) -> Plan:
     """Draw a plan like `upgrade`, with long transactions that only the newer level executes."""
     plan = replace(runbook_plan(random), replicas=3, clients=2, heavy_us=1_200_000, segment_bytes=256 << 10)
@@ -745,5 +761,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     torn_tail_plan, snapshots_plan, compaction_plan, memory_plan, divergence_plan, memory_full_plan, sessions_plan,
     watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, heavy_plan, bootstrap_plan,
     members_plan, changes_plan,
-    sub_leases_plan, masked_plan,
+    sub_leases_plan, masked_plan, lost_snapshot_plan, outdated_plan,
 ))  # fmt: skip
