@@ -83,6 +83,20 @@ def test_scripts_and_writes_share_batches(cell: Guarded) -> None:
     agree(cell)
 
 
+def test_scripts_that_fill_batches_starve_no_write_and_are_not_starved(core: str) -> None:
+    cell, value = Guarded(core, redirect=2, batch_bytes=1000), "x" * 1200
+    long = [script(ANY, f"0 SET k {value}"), f"SET k {value}"]
+    for many, one in (long, long[::-1]):
+        busy, other = cell.connect(cell.serving), cell.connect(cell.serving)
+        busy.send(*[many] * 20)
+        busy.reply()
+        before = cell[cell.serving].glance().applied
+        other.must(one)
+        assert cell[cell.serving].glance().applied - before < 10
+        assert [told(busy.reply().decode()) for _ in range(19)] == ["OK"] * 19
+    agree(cell)
+
+
 def commands(seed: int) -> list[str]:
     draw = random.Random(seed)
     forms = (

@@ -14,6 +14,7 @@ cdef struct Scripts:
     Buf held_back    # ... and with a write that must not delay these
     int phase        # a value of Phase
     uint32_t ran     # requests in the open batch
+    bint yields      # the last ones left no room for the writes, so these get the next batch
     void *workspace  # a reference to the Workspace
 
 
@@ -76,8 +77,12 @@ cdef inline bint scripts_may_run(ReplicaState *replica) noexcept nogil:
 
 cdef bint scripts_fill_batch(ReplicaState *replica) noexcept nogil:
     # Whether the open batch takes no more scripts.
+    return workspace_cost(replica.scripts.workspace) > SCRIPTS_COST_MAX or scripts_leave_no_room(replica)
+
+
+cdef bint scripts_leave_no_room(const ReplicaState *replica) noexcept nogil:
     cdef const Batch *b = replica.open
-    if workspace_cost(replica.scripts.workspace) > SCRIPTS_COST_MAX or b.reply_bytes > BATCH_REPLIES_MAX:
+    if b.reply_bytes > BATCH_REPLIES_MAX:
         return True
     return buf_size(&b.body) - VALUE_BYTES >= replica.settings.batch_bytes or replica_may_exceed_memory(replica)
 
@@ -140,8 +145,10 @@ cdef bint scripts_fill(ReplicaState *replica) noexcept nogil:
     if not scripts_may_run(replica):
         return log_is_late(&replica.log)   # entries that only advance the log time must not delay the scripts, either
     replica.work = 0
-    with gil:   # once for all of them
-        scripts_run_waiting(replica)
+    if not scripts.yields or not buf_size(&scripts.held_back):
+        with gil:   # once for all of them
+            scripts_run_waiting(replica)
+    scripts.yields = scripts.ran and scripts_leave_no_room(replica)
     scripts.phase, replica.work = JOINING, 0
     while buf_size(&scripts.held_back) and not replica_is_busy(replica):
         c = client_pop(&scripts.held_back)

@@ -36,6 +36,7 @@ class Scripts:
         self.held_back: deque[Client] = deque()  # ... and with a write that must not delay these
         self.phase = GATHERING
         self.ran = 0  # requests in the open batch
+        self.yields = False  # the last ones left no room for the writes, so these get the next batch
         self.workspace: Workspace | None = None
         admission.with_scripts = self.take
 
@@ -78,9 +79,12 @@ class Scripts:
         return self.log.may_propose() and self.log.applied() == self.log.proposed() and not self.log.is_late()
 
     def _is_batch_full(self) -> bool:
-        batch = self.batches.open
         assert self.workspace is not None
-        if self.workspace.cost > SCRIPTS_COST_MAX or batch.reply_bytes > BATCH_REPLIES_MAX:
+        return self.workspace.cost > SCRIPTS_COST_MAX or self._leave_no_room()
+
+    def _leave_no_room(self) -> bool:
+        batch = self.batches.open
+        if batch.reply_bytes > BATCH_REPLIES_MAX:
             return True
         return len(batch.body) >= self.config["batch_bytes"] or self.admission.may_exceed_memory()
 
@@ -118,7 +122,9 @@ class Scripts:
         if not self._is_drained():
             return self.log.is_late()  # entries that only advance the log time must not delay the scripts, either
         spent, self.scheduler.spent = self.scheduler.spent, 0
-        self._run_scripts(run)
+        if not self.yields or not self.held_back:
+            self._run_scripts(run)
+        self.yields = self.ran > 0 and self._leave_no_room()
         self.phase, self.scheduler.spent = JOINING, 0
         while self.held_back and not self.scheduler.is_busy():
             client = self.held_back.popleft()
