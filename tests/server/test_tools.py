@@ -14,6 +14,7 @@ from fastpaxos_live.server.tools.monitor import LINE_BYTES_MAX, quoted
 from fastpaxos_live.server.tools.spikes import Spikes
 from fastpaxos_live.server.tools.tools import SAMPLE_US
 from fastpaxos_live.spec.levels import LEVEL_MAX
+from fastpaxos_live.spec.limits import CALL_ARGUMENTS_MAX
 from fastpaxos_live.testing import request
 
 OK = b"+OK\r\n"
@@ -211,3 +212,22 @@ def test_a_standalone_follower_looks_like_a_single_server(served: Served) -> Non
     assert b"standalone" in far.ask("HELLO 2") and far.ask("ROLE").startswith(b"*3\r\n$6\r\nmaster")
     assert far.ask("CLUSTER NODES ; READONLY") == b"-ERR This instance has cluster support disabled\r\n" * 2
     assert far.ask("SELECT 1 ; MSET a 1 b 2 ; WAITAOF 1 1 0") == OK * 2 + b"*2\r\n:1\r\n:1\r\n"
+
+
+def test_requests_that_are_refused_for_their_form_show_no_password(served: Served) -> None:
+    monitor, client = at_master(served), at_master(served)
+    assert monitor.ask("MONITOR") == client.ask("CONFIG SET slowlog-log-slower-than 0") == OK
+    for line in (
+        "ACL SETUSER u >sesame" + " ~a" * CALL_ARGUMENTS_MAX, "FPL.SESSION 1-1 1 ACL SETUSER u >sesame",
+        "FPL.MULTIOP THEN 2 AUTH sesame",
+    ):
+        assert client.ask(line).startswith(b"-ERR this command")
+    assert client.ask("SET k public") == OK
+    for shown in (monitor.read(), client.ask("SLOWLOG GET")):
+        assert b"public" in shown and b"sesame" not in shown
+
+
+def test_a_monitor_keeps_its_protocol_when_it_subscribes(served: Served) -> None:
+    monitor = at_master(served)
+    assert monitor.ask("HELLO 3 ; MONITOR").endswith(OK)
+    assert b">3\r\n$9\r\nsubscribe\r\n" in monitor.ask("SUBSCRIBE c")

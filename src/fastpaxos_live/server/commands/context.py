@@ -195,7 +195,7 @@ class Context:
     def set_monitor(self, client: Client, on: bool) -> None:
         if on != (client.conn in self.tools.monitors.conns):
             self.tools.set_monitor(client.conn, on)
-            self.hub.mark(client.conn, MARK_LISTENS, on)
+            self.hub.outlets.mark(self.hub.outlets.of(client.conn, client.resp), MARK_LISTENS, on)
 
     def follow(self, cell: CellConfig) -> None:
         """Take the cell with its new members."""

@@ -6,7 +6,7 @@ REDACTED = b"(redacted)"
 SECRET_SETTINGS = frozenset(b"requirepass masterauth masteruser tls-key-file-pass tls-client-key-file-pass".split())
 REFUSALS = (
     b"-NOAUTH", b"-NOPERM", b"-OOM", b"-MOVED", b"-TRYAGAIN", b"-CLUSTERDOWN", b"-ERR wrong number of arguments",
-    b"-ERR Command not allowed inside",
+    b"-ERR Command not allowed inside", b"-ERR this command takes at most", b"-ERR this command is not allowed",
 )  # fmt: skip
 FLAGS = {one.name: frozenset(one.flags.split()) for each in COMMANDS.values() for one in (each, *each.subcommands)}
 
