@@ -14,9 +14,9 @@ replica begins to answer it.
 
 A pipeline is one request as well, and executed at one moment (FPL.MULTIOP). There is no WATCH: `fastpaxos_live.multiop`
 has tests of values and versions. If a pipeline or a MultiOp has a write, it can't have commands to which replicas may
-reply differently: `ttl`, `pttl`, `object`, `scan`, `keys` and `randomkey` are errors. Use `pexpiretime` instead of
-`ttl`. A command with wrong arguments makes the whole pipeline raise an error, and nothing is executed. So does one that
-is not about data, such as `time`, `wait` or `info`.
+reply differently: `ttl`, `pttl`, `object`, `scan`, `keys`, `randomkey` and `publish` are errors. Use `pexpiretime`
+instead of `ttl`, and publish with a script. A command with wrong arguments makes the whole pipeline raise an error, and
+nothing is executed. So does one that is not about data, such as `time`, `wait` or `info`.
 
 `watch` returns every change of the matching keys, in order, whichever replicas die meanwhile.
 
@@ -57,6 +57,7 @@ from .login import Login, Trust
 from .multiop import MultiOp, raise_first, split
 from .spec.commands import COMMANDS
 from .spec.limits import SESSION_MS
+from .subscribers import roaming, roaming_async, subscriber_options
 from .text import Address, InputError, parse_address, parse_addresses, parse_url
 from .text.addresses import names_tls
 from .watch import LOST, AsyncWatch, Watch
@@ -89,7 +90,12 @@ OF_CONNECTION = {
     "reset": "make another client",
     "multi": "use a pipeline",
     "watch": "fastpaxos_live.multiop tests values and versions",
+    "client tracking": "use redis.Redis for one replica",
+    "monitor": "use redis.Redis for one replica",
+    "shutdown": "use redis.Redis for one replica",  # it has no reply, so its retries would stop all replicas
+    **dict.fromkeys(("subscribe", "psubscribe", "ssubscribe"), "use pubsub()"),
 }
+UNFLAGGED_WRITES = {"eval", "evalsha", "fcall", "function load", "function delete", "function restore"}
 
 Stack = list[Any]
 """The commands of a pipeline, each with its options for redis-py."""
@@ -162,7 +168,7 @@ def refusal(name: str) -> redis.RedisError:
 def is_write(name: str | bytes) -> bool:
     """Return whether this command may change data."""
     command = COMMANDS.get(name_of(name))
-    return name_of(name) in ("eval", "evalsha", "fcall") or (command is not None and "write" in command.flags.split())
+    return name_of(name) in UNFLAGGED_WRITES or (command is not None and "write" in command.flags.split())
 
 
 class Following:
@@ -224,6 +230,15 @@ class Following:
             self._replicas[address, forwards] = replica
         return self._replicas[address, forwards]
 
+    def _subscribers(self, is_async: bool) -> Any:
+        # Returns the client for `pubsub`. It keeps to the given addresses, at which no other cell answers.
+        if ("", True) not in self._replicas:
+            replica = self._kind(**subscriber_options(self._options, self._retry_s, is_async))
+            pool, subclass = replica.connection_pool, roaming_async if is_async else roaming
+            pool.connection_class = subclass(pool.connection_class, [*map(parse_address, self._given)])
+            self._replicas["", True] = replica
+        return self._replicas["", True]
+
     def _leave(self, address: str) -> None:
         # Chooses the next replica, unless another request has done so.
         if self._address != address:
@@ -284,10 +299,10 @@ class Following:
     ) -> Generator[Attempt, Any, Any]:
         words = split(args)
         name = name_of(words[0])
-        full_name = " ".join(map(name_of, words[:2])) if name == "client" else name
+        full_name = " ".join(map(name_of, words[:2])) if name in ("client", "function") else name
         if full_name in OF_CONNECTION:
             raise refusal(full_name)
-        if not is_write(name):
+        if not is_write(full_name if full_name in UNFLAGGED_WRITES else name):
             return (yield from self._repeated(args, options, deadline))
         while True:
             session = yield from self._session(deadline)
@@ -385,7 +400,12 @@ class Following:
 def taken(pipeline: Any) -> Stack:
     """Return the commands of a pipeline, and reset it."""
     stack, pipeline.command_stack, pipeline.explicit_transaction = pipeline.command_stack, [], False
-    return stack
+    sources = {script.sha: script.script for script in pipeline.scripts}  # which the cell may not have yet
+    pipeline.scripts = set()
+    return [
+        (("EVAL", sources[args[1]], *args[2:]) if args[0] == "EVALSHA" and args[1] in sources else args, options)
+        for args, options in stack
+    ]
 
 
 def sent(stack: Stack) -> list[Any]:
@@ -485,6 +505,10 @@ class Client(Following, redis.Redis):
         """Return the changes of the keys that match, from this call on, or after `cursor`."""
         begins = self.execute_command("FPL.CURSOR") if cursor is None else cursor
         return Watch(lambda args: self._attempt(self._changes(args)), pattern, begins, self._options["socket_timeout"])
+
+    def pubsub(self, **options: Any) -> Any:
+        """Return redis-py's subscriber. If its replica dies, it subscribes at another one."""
+        return self._subscribers(is_async=False).pubsub(**options)
 
     def pipeline(self, transaction: bool = True, shard_hint: Any = None) -> "Pipeline":
         """Return a pipeline, which is always a transaction."""
@@ -617,6 +641,10 @@ class AsyncClient(Following, redis.asyncio.Redis):  # type: ignore[misc]  # redi
         begins = await self.execute_command("FPL.CURSOR") if cursor is None else cursor
         timeout = self._options["socket_timeout"]
         return AsyncWatch(lambda args: self._attempt(self._changes(args)), pattern, begins, timeout)
+
+    def pubsub(self, **options: Any) -> Any:
+        """Return redis-py's subscriber. If its replica dies, it subscribes at another one."""
+        return self._subscribers(is_async=True).pubsub(**options)
 
     def pipeline(self, transaction: bool = True, shard_hint: Any = None) -> "AsyncPipeline":
         """Return a pipeline, which is always a transaction."""

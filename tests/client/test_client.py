@@ -302,3 +302,33 @@ def test_the_next_write_overtakes_a_cancelled_one() -> None:
 
     asyncio.run(main())
     assert replicas.asked[1:] == ["FPL.SESSION s 1 SET k old", "FPL.SESSION s 2 SET k new"]
+
+
+@pytest.mark.parametrize("words", [
+    ("SHUTDOWN",), ("MONITOR",), ("SUBSCRIBE", "a"), ("PSUBSCRIBE", "*"), ("SSUBSCRIBE", "a"),
+    ("CLIENT TRACKING", "ON"),
+])  # fmt: skip
+def test_no_command_takes_a_connection_or_a_replica_away(words: tuple[Any, ...]) -> None:
+    """SHUTDOWN has no reply, so its retries would stop one replica after the other."""
+    replicas = Replicas(REFUSED, REFUSED, "OK")
+    with pytest.raises(redis.RedisError, match="there is no"):
+        replicas.client(Client).execute_command(*words)
+    assert not replicas.asked
+
+
+@pytest.mark.parametrize("change", ["FUNCTION LOAD", "FUNCTION DELETE", "FUNCTION RESTORE"])
+def test_a_library_is_changed_once(change: str) -> None:
+    """Or the retry would fail, because the library exists, or is gone."""
+    replicas = Replicas("s", SLOW, "OK")
+    replicas.client(Client).execute_command(change, "x")
+    assert replicas.asked[1:] == [f"FPL.SESSION s 1 {change} x"] * 2
+
+
+def test_a_pipeline_has_the_source_of_a_registered_script() -> None:
+    """Otherwise it could fail with NOSCRIPT, and the other commands would be executed."""
+    replicas = Replicas("s", [[], [7]])
+    client = replicas.client(Client)
+    pipeline = client.pipeline()
+    client.register_script("return 7")(client=pipeline)
+    assert pipeline.execute() == [7]
+    assert replicas.asked[-1].endswith("EVAL return 7 0")

@@ -44,10 +44,11 @@ MAY_IMPORT = {
     "host": BOTTOM | {"disk", "host", "peers"},
     "server": BOTTOM | {"disk", "host", "peers", "scripts", "server", "text", "__init__"},
     "sim": BOTTOM | {"disk", "host", "mutants", "peers", "sim", "smc", "spec", "__init__"},
-    "client": {"login", "multiop", "spec", "text", "watch"},
+    "client": {"login", "multiop", "spec", "subscribers", "text", "watch"},
     "login": {"text"},
     "text": {"text"},
     "multiop": set(),
+    "subscribers": {"text"},
     "watch": set(),
     "testing": set(),
 }
