@@ -31,7 +31,7 @@ def subscriber_options(options: dict[str, Any], retry_s: float, is_async: bool) 
 def roaming(kind: Any, addresses: Sequence[Address]) -> Any:
     """Return a subclass of a class of connections that tries all these addresses."""
 
-    class Roaming(kind):  # type: ignore[misc]
+    class Roaming(kind):
         def _connect(self) -> Any:
             for address in addresses:
                 self.host, self.port = address
@@ -47,7 +47,7 @@ def roaming(kind: Any, addresses: Sequence[Address]) -> Any:
 def roaming_async(kind: Any, addresses: Sequence[Address]) -> Any:
     """Do the same for asyncio."""
 
-    class Roaming(kind):  # type: ignore[misc]
+    class Roaming(kind):
         async def _connect(self) -> Any:
             for address in addresses:
                 self.host, self.port = address
