@@ -4,6 +4,7 @@ import asyncio
 from pathlib import Path
 
 import pytest
+import redis
 from tests.cell.test_sessions import addresses
 
 from fastpaxos_live.client import AsyncClient, Client
@@ -34,3 +35,6 @@ def test_subscribers_leave_a_dead_replica(tmp_path: Path) -> None:
         with client.pubsub() as late:
             late.subscribe("news")
             assert late.get_message(timeout=WAIT_S)["type"] == "subscribe"
+        with Client(*addresses(cell), username="nobody", password="x", retry_timeout=float("inf")) as stranger:
+            with pytest.raises(redis.AuthenticationError):
+                stranger.pubsub().subscribe("news")
