@@ -16,25 +16,34 @@ PAUSE_S = 0.1  # after no replica has answered
 RETRIES_MAX = 1 << 30  # `retry_timeout` may be infinite
 
 
+def _unless_denied(fail: Any) -> Any:
+    def failed(error: Exception, *rest: Any) -> Any:
+        if isinstance(error, redis.AuthenticationError):  # for redis-py it is an error of the connection
+            raise error
+        return fail(error, *rest)
+
+    return failed
+
+
+class _Retry(redis.retry.Retry):
+    def call_with_retry(self, do: Any, fail: Any, *more: Any, **named: Any) -> Any:
+        return super().call_with_retry(do, _unless_denied(fail), *more, **named)
+
+
+class _AsyncRetry(redis.asyncio.retry.Retry):
+    async def call_with_retry(self, do: Any, fail: Any, *more: Any, **named: Any) -> Any:
+        return await super().call_with_retry(do, _unless_denied(fail), *more, **named)
+
+
 def subscriber_options(options: dict[str, Any], retry_s: float, is_async: bool) -> dict[str, Any]:
     """Return redis-py's options for subscribers, from those for requests."""
-    kind: Any = redis.asyncio.retry.Retry if is_async else redis.retry.Retry
-
-    class Retry(kind):
-        def call_with_retry(self, do: Any, fail: Any, *more: Any, **named: Any) -> Any:
-            def failed(error: Exception, *rest: Any) -> Any:
-                if isinstance(error, redis.AuthenticationError):  # for redis-py it is an error of the connection
-                    raise error
-                return fail(error, *rest)
-
-            return super().call_with_retry(do, failed, *more, **named)
-
+    retry = _AsyncRetry if is_async else _Retry
     return {
         "socket_keepalive": True,
         **options,
         "socket_timeout": None,  # a channel may be silent for any time
         "redis_connect_func": None,
-        "retry": Retry(ConstantBackoff(PAUSE_S), int(min(retry_s / PAUSE_S, RETRIES_MAX))),
+        "retry": retry(ConstantBackoff(PAUSE_S), int(min(retry_s / PAUSE_S, RETRIES_MAX))),
     }
 
 
