@@ -114,8 +114,10 @@ class Stage(Cell):
     def step(self, us: int = 1000) -> None:
         super().step(us)
         for me, replica in self.replicas.items():
-            for conn, args in replica.drain_calls():
-                replica.answer(conn, *self.commands[me].handle(conn, args))
+            while calls := replica.drain_calls():
+                for conn, args in calls:
+                    if (answer := self.commands[me].handle(conn, args)) is not None:
+                        replica.answer(conn, *answer)
             for _, row, _, _ in replica.drain_rows():
                 if self.shown & {row, row.partition(".")[0]}:
                     self.lines.append(f"r{me} {row}")

@@ -67,7 +67,8 @@ def test_each_command_on_data_is_timed() -> None:
     timed = {command.split()[0].lower() for case in cases() for command in case.commands.split("; ")}
     on_data = {name for name, command in COMMANDS.items() if {"write", "readonly"} & set(command.flags.split())}
     wrappers = {"fpl.multiop", "fpl.session", "eval_ro", "evalsha_ro", "fcall_ro"}  # they only contain other commands
-    assert on_data - timed <= wrappers, "add a request for each new command to tests/kit/costs.py"
+    stepwise = {"fpl.changes"}  # its search is spread over turns
+    assert on_data - timed <= wrappers | stepwise, "add a request for each new command to tests/kit/costs.py"
 
 
 @BOTH_IN_THE_LONG_RUN

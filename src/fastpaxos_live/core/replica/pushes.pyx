@@ -110,7 +110,7 @@ cdef void pushes_note_operation(ReplicaState *replica, Client *c, const char *op
     debug_expect(not c.peer, b"only a local client has marks")
     if c.marks & MARK_TRACKED:
         pushes_take_changes(replica, c.id if is_executed else <uint32_t>NOBODY_ID)
-        pushes_add(&replica.pushes, &notice, NULL, op)
+        pushes_add(&replica.pushes, &notice, b"", op)
         c.caching = CACHING_NONE
 
 

@@ -37,7 +37,7 @@ from .trace import frames_of
 FORMAT_LEVELS = {4: 1, 5: 2}
 SNAPSHOT_LEVELS = {2: 1, 3: 2}
 FIELD_LEVELS = {"end": 2}  # of meta.json
-OPCODE_LEVELS = {36: 2, 53: 2, 54: 2, 55: 2, 56: 2, 58: 2}
+OPCODE_LEVELS = {36: 2, 53: 2, 54: 2, 55: 2, 56: 2, 58: 2, 60: 2, 61: 2}
 COMMAND_LEVELS = {b"DELIFEQ": 2, b"EVAL": 2, b"EVAL_RO": 2, b"EVALSHA": 2, b"EVALSHA_RO": 2}
 RELEASE_LEVEL = 2
 FACTS_LEVEL = 2
