@@ -142,6 +142,7 @@ def test_only_the_newest_builds_stay(repository: Repository) -> None:
     assert {path.name for path in repository.builds.iterdir()} == {made[0], *made[3:]}
 
 
+@pytest.mark.long
 def test_what_only_the_commit_depends_on_is_installed_beside_it(
     repository: Repository, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -191,6 +192,7 @@ def test_a_checkout_against_a_copy_of_itself(tmp_path: Path) -> None:
     against.show(result, Console(quiet=True))
 
 
+@pytest.mark.long
 def test_another_program_is_noticed(tmp_path: Path) -> None:
     (tmp_path / "fastpaxos_live").mkdir()  # nothing to import: the replicas run the checkout's package
     program = against.Program("that", tmp_path)

@@ -125,7 +125,7 @@ def test_what_etcd_is_sent(size: int) -> None:
 # --- failover, duels, churn
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize(("fault", "times"), [("kill", 1), ("kill", 2), ("stop", 2), ("cut", 2), ("hang", 2)])
 def test_failover(tmp_path: Path, fault: str, times: int) -> None:
     result = result_of(tmp_path, "failover", "--times", str(times), "--fault", fault)
@@ -297,6 +297,7 @@ def test_quick(tmp_path: Path) -> None:
         assert row["compiled_to_reference"] == rates["compiled"] / rates["reference"]
 
 
+@pytest.mark.long
 def test_parts_on_both_cores(tmp_path: Path) -> None:
     result = result_of(tmp_path, "hotpath", "--seconds", "0.001", "-k", "test_resp_parse or test_store_get")
     parts = {"RESP parse to operation, SET", "RESP parse to operation, GET", "store get"}

@@ -122,6 +122,7 @@ def test_each_axis_is_varied_alone() -> None:
     ]  # fmt: skip
 
 
+@pytest.mark.long
 def test_time_is_all_gaps_or_none() -> None:
     stalled_ns = build.module("clocked").stalled_ns
     # Any two readings of the clock have a gap between them, however small.

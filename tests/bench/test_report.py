@@ -189,6 +189,7 @@ def bench(*args: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, timeout=100, cwd=ROOT)
 
 
+@pytest.mark.long
 def test_the_command(tmp_path: Path) -> None:
     file = write(tmp_path, "quick", rows_of(1)["quick"])
     done = bench(str(file), "--out", str(tmp_path / "out"))

@@ -50,6 +50,7 @@ def test_import_and_export(cell: Cell, tmp_path: Path, capsys: Capture) -> None:
         assert state_of(cell.ports[3]) == state
 
 
+@pytest.mark.long
 def test_replay_of_each_database(cell: Cell, capsys: Capture) -> None:
     connect(cell.ports[1], db=9).set("past", "nine")
     connect(cell.ports[1], db=8).set("end", 1)

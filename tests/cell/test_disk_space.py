@@ -58,6 +58,7 @@ class Writer:
             wait_until(self.write, "space for a write")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("core", CORES)
 def test_a_disk_that_the_log_has_filled_is_freed(tmp_path: Path, core: str) -> None:
     disks = Disks(tmp_path, 1)

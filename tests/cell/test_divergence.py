@@ -21,7 +21,7 @@ def incarnation(path: Path) -> int:
         directory.close()
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_a_majority_that_forgot_acknowledged_writes(tmp_path: Path, core: str) -> None:
     with Cell(tmp_path, core=core) as cell:

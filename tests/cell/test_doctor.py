@@ -90,6 +90,7 @@ def test_the_misspelled_replica_of_the_paper(
         cell.kill()
 
 
+@pytest.mark.long
 def test_from_a_sound_cell_to_none_and_back(tmp_path: Path, capsys: Capture) -> None:
     def numbers(*ids: int) -> set[object]:
         return {cell.info(i)["failures_tolerated"] for i in ids}

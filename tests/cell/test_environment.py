@@ -55,6 +55,7 @@ def serving(cell: Cell, *options: str) -> Iterator[subprocess.Popen[bytes]]:
             process.kill()
 
 
+@pytest.mark.long
 def test_a_replica_serves_and_ends_although_its_log_is_not_read(tmp_path: Path) -> None:
     cell = Cell(tmp_path, replicas=1, fsync="never")
     with serving(cell, "--log-level", "debug") as process, cell.client(1) as client:

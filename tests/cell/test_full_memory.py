@@ -84,6 +84,7 @@ def test_clients_with_sessions_can_free_memory(tmp_path: Path, core: str, replic
             assert client.set("more", "1")
 
 
+@pytest.mark.long
 def test_many_writers_at_once_stay_near_the_limit(tmp_path: Path, core: str) -> None:
     with Cell(tmp_path, replicas=1, core=core, limits={"memory_bytes_max": LIMIT}) as cell:
         port = cell.ports[cell.wait_ready()]

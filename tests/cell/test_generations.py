@@ -15,6 +15,7 @@ def is_whole(cell):
     return all(cell.info(i)["voting"] for i in cell.ids)
 
 
+@pytest.mark.long
 def test_a_backup_wins_with_a_majority_only(tmp_path, capsys):
     def restore(i):
         asked(capsys, "restore", backup, "--config", cell.config, "--name", f"r{i}", "--discard-newer")

@@ -13,6 +13,7 @@ PIPELINE = request(b"GET", b"missing") + request(b"SET", b"k", b"v")
 DATA_SEGMENTS_IN_AT = 152  # in struct tcp_info
 
 
+@pytest.mark.long
 def test_reads_before_a_write_share_its_packet(cell):
     with Connection(cell.ports[cell.wait_ready()]) as connection:
         for _ in range(50):

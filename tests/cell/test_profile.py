@@ -10,6 +10,7 @@ from tests.kit.programs import assert_one_line, run
 from fastpaxos_live.testing import HOST, Cell, connect, free_ports
 
 
+@pytest.mark.long
 def test_stages_of_a_cell_under_load_add_up(cell: Cell) -> None:
     master = cell.wait_ready()
     if cell.core == "python":

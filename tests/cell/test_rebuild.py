@@ -345,6 +345,7 @@ def test_no_acknowledged_write_is_lost_whatever_happens_to_one_disk(tmp_path: Pa
         assert len(writer.done) > 100 * rounds and missing == []
 
 
+@pytest.mark.long
 def test_recover_resumes_from_the_remaining_log(tmp_path: Path) -> None:
     with Cell(tmp_path) as cell:
         wait_whole(cell)

@@ -200,6 +200,7 @@ def test_each_write_command_has_a_load() -> None:
         assert name.upper() in [request[0] for request in load(Turn("key 0", 0, bytes(100), b"", b""))]
 
 
+@pytest.mark.long
 def test_all_write_commands_in_turn(tmp_path: Path) -> None:
     observe(tmp_path, [*LOADS], [100_000] * 10 + [MIB] * 2, rounds=len(LOADS))
 

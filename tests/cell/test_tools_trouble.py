@@ -314,7 +314,7 @@ def test_the_latest_deadline_of_a_redis_server(
     assert target.client(1).pexpiretime("key") == (1 << 63) - 1
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize("field", ["client", "admin"])
 def test_no_backup_of_another_cell(
     target: Cell, capsys: Capture, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, field: str

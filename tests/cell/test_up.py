@@ -186,6 +186,7 @@ def test_status_and_a_killed_replica_comes_back(start: Any) -> None:
         assert client.set("key", 1)
 
 
+@pytest.mark.long
 def test_the_live_table_on_a_terminal(tmp_path: Path) -> None:
     port = ports_of_up()
     with Terminal(command("up", "--port", port, "--data", tmp_path / "data")) as terminal:

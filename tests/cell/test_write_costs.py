@@ -26,6 +26,7 @@ def write(client: Connection, count: int) -> None:
         assert client.ask(b"SET", b"%d" % (number % 2), bytes([number]) * MIB) == b"+OK"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("replicas", [1, pytest.param(3, marks=pytest.mark.long)])
 def test_large_values_reuse_memory_and_are_written_once(tmp_path: Path, replicas: int) -> None:
     count = 64

@@ -103,7 +103,7 @@ def without_a_master(cell: Cell, stack: ExitStack, client: Connection, me: int) 
 STATES = [idle, mid_request, full, lingering, in_flight, forwarded, without_a_master]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize("how", ["FIN", pytest.param("RST", marks=pytest.mark.long)])
 @pytest.mark.parametrize("state", STATES, ids=lambda state: state.__name__)
 def test_a_client_that_is_gone(cell: Cell, state, how: str) -> None:

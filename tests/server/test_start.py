@@ -82,6 +82,7 @@ def test_a_corrupt_log(tmp_path: Path) -> None:
         assert log.read_bytes() == data, "a corrupt log is evidence: nothing may change it"
 
 
+@pytest.mark.long
 def test_a_cell_that_is_made_smaller(tmp_path: Path) -> None:
     """Two of three may lack a write that the third one and a replica that was taken out have."""
     with Cell(tmp_path) as cell:

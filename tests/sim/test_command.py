@@ -60,6 +60,7 @@ def test_a_good_campaign(capsys: pytest.CaptureFixture[str]) -> None:
     assert {*result["faults"], *result["faults_never"]} >= {*FAULTS, *COUNTED}
 
 
+@pytest.mark.long
 def test_seconds_without_an_answer_are_not_active() -> None:
     """The last second is one: by then clients have sent all their requests."""
     outcome = Case(1, seconds=10.0).world().run()
@@ -96,6 +97,7 @@ def test_too_little_traffic(capsys: pytest.CaptureFixture[str]) -> None:
     ran(capsys, 0, *large, "--min-faults", "0")
 
 
+@pytest.mark.long
 def test_a_bad_run_is_reported_in_full(capsys: pytest.CaptureFixture[str], failing_seed: int) -> None:
     result, said = ran(capsys, 1, *BAD, "--seconds", "6", "--seed", str(failing_seed))
     assert result["violations"] == len(result["failed"]) == 1
@@ -175,6 +177,7 @@ def soaked(folder: Path, code: int, *args: str, until: str) -> tuple[Any, str]:
     return json.loads(out), said + err
 
 
+@pytest.mark.long
 def test_a_worker_that_dies_is_reported_in_one_line() -> None:
     outcomes = spread((Case(seed) for seed in range(1000)), 2)
     next(outcomes)

@@ -29,6 +29,7 @@ def failed(capsys: pytest.CaptureFixture[str], address: str) -> str:
     return err
 
 
+@pytest.mark.long
 def test_the_outcomes_are_the_same_and_in_the_same_order(cluster: str) -> None:
     here = list(spread.spread(CASES))
     there = list(spread.spread(CASES, dask=cluster))

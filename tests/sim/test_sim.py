@@ -159,7 +159,7 @@ def test_both_cores_have_the_same_trace(seed: int) -> None:
     assert compiled.rows == reference.rows
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize("seed", range(0, 3))
 def test_both_cores_have_the_same_trace_under_clients_that_never_wait(seed: int) -> None:
     compiled, reference = (run_seed(seed, core, 5.0, "open_loop") for core in ("cython", "python"))

@@ -162,6 +162,7 @@ def test_a_mutant_whose_rule_is_gone_is_not_noticed(monkeypatch: pytest.MonkeyPa
     assert "not once" in caught.what
 
 
+@pytest.mark.long
 def test_a_violation_is_drawn_as_a_chart() -> None:
     known = next(known for known in MUTANTS if known.mutant.name == "one acknowledgement commits")
     chart = catching.catch(MUTANTS.index(known) + 1).chart.splitlines()

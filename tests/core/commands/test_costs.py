@@ -116,6 +116,7 @@ def test_keys_count_that_are_no_arguments() -> None:
     assert talk(cell, cell.master(), f"FPL.MULTIOP{parts}", "DBSIZE") == ["-ERR", "0"]
 
 
+@pytest.mark.long
 def test_hundreds_of_thousands_of_keys_in_one_command() -> None:
     cell = Cell("cython", redirect=FORWARD).start()
     me = cell.others(cell.master())[0]
