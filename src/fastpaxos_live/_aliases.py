@@ -360,6 +360,10 @@ RENAMED: dict[str, dict[str, object]] = {
         "Context.cluster": "_former:cluster",
     },
     "server.commands.info": {"shown_sum": "state_checksum", "GIVES_UP": "MAY_LOSE"},
+    "server.commands.scripting": {
+        "function_dump": "_former:function_dump", "function_flush": "_former:function_flush",
+        "function_list": "_former:function_list",
+    },
     "server.commands.settings": {"Setting(first)": "initial", "Setting.first": "initial"},
     "server.complaints": {"Complaints": "DisconnectLog", "Few": "RateLimit", "Few.may_tell": "allows"},
     "server.config": {"DIGITS_MAX": 20},

@@ -17,6 +17,7 @@ from .cli.sources import files, server
 from .cli.sources.tally import Tally
 from .codec.glob import Glob
 from .codec.ops import op_decode
+from .codec.rdb import seal
 from .disk.datadir import DataDir
 from .disk.files import Directory
 from .disk.snapshots import Entry
@@ -28,10 +29,11 @@ from .reference.commands import multiop as multiops
 from .reference.commands import scan as scans
 from .reference.commands.request import READ, REPLY, WRITE, Encoded, Refused, Request
 from .reference.store.store import Store
+from .scripts.former import former_reply
+from .server.commands import arguments, info, introspection
 from .server.commands import cluster as clusters
-from .server.commands import info, introspection
 from .server.commands.access import WRONG_PASSWORD
-from .server.commands.reply import CommandError
+from .server.commands.reply import OK, CommandError
 from .server.config import CellConfig
 from .server.files import truncate_unused
 from .spec import commands, errors
@@ -253,3 +255,26 @@ def once(args: list[bytes], operation: bytes, resp: int) -> bytes:
 def scan_bound(store: Store, operation: bytes, growth: int) -> int:
     """Return a bound for the reply to SCAN, KEYS or RANDOMKEY."""
     return scans.bound_listing(store, op_decode(operation, 0), growth)
+
+
+# --- FUNCTION, as in a cell without libraries
+
+
+def _check_function(subcommand: bytes, args: list[bytes]) -> None:
+    name = args[1] if args[1].upper() == subcommand else subcommand  # an error quotes it as it was typed
+    if (reply := former_reply([b"FUNCTION", name, *args[2:]])).startswith(b"-"):
+        raise CommandError(arguments.text(reply[1:-2]))
+
+
+def function_dump(context: object, client: object, args: list[bytes]) -> object:
+    return seal(b"")
+
+
+def function_flush(context: object, client: object, args: list[bytes]) -> object:
+    _check_function(b"FLUSH", args)
+    return OK
+
+
+def function_list(context: object, client: object, args: list[bytes]) -> object:
+    _check_function(b"LIST", args)
+    return []

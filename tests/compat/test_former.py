@@ -11,6 +11,8 @@ from fastpaxos_live.codec import ops
 from fastpaxos_live.peers.notes import Note
 from fastpaxos_live.reference import resp_bits, resp_databases, resp_fast, resp_multiop, resp_session, resp_values
 from fastpaxos_live.server import commands, pace, removals, snapshots
+from fastpaxos_live.server.commands import scripting
+from fastpaxos_live.server.commands.reply import OK, CommandError
 from fastpaxos_live.server.config import Address
 from fastpaxos_live.server.files import OsDirectory
 from fastpaxos_live.spec.operations import FLAG_NX, OP_MOVE, OP_SESSION, OP_SETRANGE
@@ -89,3 +91,13 @@ def test_sessions_and_multiops_are_encoded():
     assert caught.value.args == (resp_session.ERR_NUMBER,)
     args = b"fpl.multiop then 2 incr a".split()
     assert resp_multiop.multiop(args, 0, operation_of) == operation_of(args)
+
+
+def test_function_is_answered_as_without_libraries():
+    assert scripting.function_dump(None, None, b"function dump".split())[:2] == b"\n\0"
+    assert scripting.function_flush(None, None, b"function flush async".split()) == OK
+    assert scripting.function_list(None, None, b"function list withcode".split()) == []
+    with pytest.raises(CommandError, match=r"^ERR FUNCTION FLUSH only supports SYNC\|ASYNC option$"):
+        scripting.function_flush(None, None, b"function flush x".split())
+    with pytest.raises(CommandError, match=r"^ERR library name argument was not given$"):
+        scripting.function_list(None, None, b"function list libraryname".split())

@@ -42,9 +42,6 @@ class Limits(Struct, frozen=True):
         0, 1 << 50, "Memory for data; beyond that the master refuses writes that need more. 0: three quarters of the "
         "replica's share of the machine or container, less on a small one. It may differ between machines; "
         "`CONFIG SET maxmemory` changes it until the process ends.")] = 0
-    feed_bytes: Annotated[int, _within(
-        1 << 16, 1 << 40, "Memory for the latest [changes](watch.md), once a client has asked for them. A change takes "
-        "32 bytes and its key.")] = FEED_BYTES
     window: Annotated[int, _within(
         0, WINDOW_MAX, "Batches in flight. 0: one, or up to 16 a round trip if that is longer than a sync.")] = 0
     batch_bytes: Annotated[int, _within(
@@ -67,6 +64,9 @@ class Limits(Struct, frozen=True):
     past_log_bytes: Annotated[int, _within(
         0, 1 << 50, "The most log that `retention_s` keeps. At this size, about the older half is removed.",
     )] = field(name="retention_log_bytes", default=1 << 30)
+    feed_bytes: Annotated[int, _within(
+        1 << 16, 1 << 40, "Memory for the latest [changes](watch.md), once a client has asked for them. A change takes "
+        "32 bytes and its key.")] = FEED_BYTES
 
 
 class Lease(Struct, frozen=True):

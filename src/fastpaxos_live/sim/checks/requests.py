@@ -320,9 +320,9 @@ class Request:
     parts: Parts | None = None
     known: bytes | None = None  # for IF_VERSION: the value that the key had in this version
     once: Numbered | None = None
-    script: bytes = b""  # EVAL or EVALSHA: a MultiOp, or every other part of a transaction, is sent in Lua (`lua.py`)
     place: int = field(default=0, repr=False)  # for the checks: the place in the log that explains it,
     shown: int = field(default=0, repr=False)  # and the time (ms) from which its remaining time counts, or 0
+    script: bytes = b""  # EVAL or EVALSHA: a MultiOp, or every other part of a transaction, is sent in Lua (`lua.py`)
 
     def places(self) -> list[bytes]:
         """Return the names of its keys among those of all databases."""
