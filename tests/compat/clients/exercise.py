@@ -87,7 +87,7 @@ def main() -> None:
     prefix = f"{{{release}:{mode}:{protocol}:{port}}}"  # one hash slot
     if mode == "sync":
         client = redis.Redis(HOST, int(port), client_name="exercise", **options)
-        assert client.info()["redis_version"].startswith("7.2")
+        assert client.info()["redis_version"].startswith("7.4")
         assert client.client_getname() in ("exercise", b"exercise")  # depends on protocol and release
         assert client.client_id() > 0
         assert client.dbsize() >= 0

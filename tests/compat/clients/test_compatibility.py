@@ -51,8 +51,8 @@ assert info["cmdstat_get"]["calls"] >= 1, info
 assert info["db0"]["keys"] >= 1
 if info["role"] == "master":
     assert info["slave0"]["state"] == "online" and info["slave0"]["lag"] == 0 and info["slave0"]["offset"] > 0, info
-stats = client.info("commandstats")
-assert stats["cmdstat_set"]["usec_per_call"] == 0
+stats = client.info("commandstats")["cmdstat_set"]
+assert abs(stats["usec_per_call"] - stats["usec"] / stats["calls"]) <= 0.51, stats  # both are rounded
 (row,) = [row for row in client.client_list() if row["id"] == str(client.client_id())]
 assert row["db"] == "0" and row["idle"] == "0"
 assert client.client_info()["flags"] == "N"

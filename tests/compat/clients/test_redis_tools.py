@@ -98,7 +98,7 @@ def test_a_redis_server_moves_its_keys_here(port: int, tmp_path: Path) -> None:
 
 def test_info(port: int) -> None:
     info = dict(line.split(":", 1) for line in cli(port, "info").splitlines() if ":" in line)
-    assert info["redis_version"].startswith("7.2")
+    assert info["redis_version"].startswith("7.4")
     assert info["redis_mode"] == "cluster"
     assert info["failures_configured"] == "1"
     assert info["fsync"] == "always"

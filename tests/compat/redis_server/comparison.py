@@ -32,6 +32,7 @@ from tests.compat.redis_server.witness import Line, Map, Reader, Redis, alike, p
 from tests.kit import ROOT
 
 from fastpaxos_live.spec.commands import COMMANDS
+from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, request
 
 DOCS = ROOT / "docs" / "commands.md"
@@ -244,7 +245,7 @@ class InProcess:
     """A cell in this process."""
 
     def __init__(self, core: str) -> None:
-        self.served = Served(core)
+        self.served = Served(core, level_stored=LEVEL_MAX)
 
     def talk(self, follower: bool, data: list[bytes], random: Random) -> bytes:
         served = self.served

@@ -76,7 +76,9 @@ CLUSTER = ["cluster|info", "cluster|keyslot", "cluster|myid", "cluster|nodes", "
 CLUSTER += ["readonly", "readwrite", "cluster", "hello", "reset", "select", "command|info", "info", "client|id"]
 # These would stop the comparison, or their replies depend on times: test_tools.py has them.
 TOOLS = {"client|pause", "latency|doctor", "latency|histogram", "monitor", "shutdown", "slowlog|get", "slowlog|len"}
-NO_PLAIN = TOOLS | {"readonly", "readwrite", "cluster", "quit"}  # other than on a standalone server
+# These have a reply for each channel, and change what later requests do: test_pushes.py has them.
+SUBSCRIBING = {name for name in COMMANDS if name.endswith("subscribe")}
+NO_PLAIN = TOOLS | SUBSCRIBING | {"readonly", "readwrite", "cluster", "quit"}  # other than on a standalone server
 # A witness of 7.0 has no such command, or has it with another arity or other flags.
 LATER_OTHERWISE = {"command|getkeys", "command|getkeysandflags"}
 OWN = NOT_REDIS | {sub.name for name in NOT_REDIS for sub in COMMANDS[name].subcommands}

@@ -11,7 +11,7 @@ from tests.kit import quick_and_long
 
 from fastpaxos_live.codec.glob import Glob
 from fastpaxos_live.spec.commands import COMMANDS
-from fastpaxos_live.spec.errors import ERR_LCS
+from fastpaxos_live.spec.errors import ERR_LCS, ERR_OPERATION
 from fastpaxos_live.testing import request
 
 VALUE_BYTES_MAX = 1 << 20
@@ -38,6 +38,8 @@ def test_random_requests(make, resp: int, seed: int, redis: Redis) -> None:
         reply = probe.feed(request(*args), int(time.time() * 1000))
         if reply in (ERR_LCS, FOR_PYTHON):  # the first is a limit that Redis does not have
             continue
+        if reply == ERR_OPERATION and COMMANDS[args[0].decode().lower()].group == "scripting":
+            continue  # a probe has no master that would run it: test_comparison.py sends these to a cell
         if requests.is_time(args) and reply[:1] == expected[:1] == b":":
             assert is_close(reply, expected), args
         else:
