@@ -1,7 +1,7 @@
 """A cell of three replicas in one process, with users, and connections to it."""
 
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 
 from tests.compat.redis_server.served import STEPS_MAX, cell_of
@@ -30,13 +30,24 @@ def is_whole(data: bytes) -> bool:
     return True
 
 
+@dataclass(eq=False)
+class Timer:
+    """Can be cancelled, as one of the event loop can: the end of a connection cancels what it waits for."""
+
+    at: int
+    then: Callable[[], None]
+
+    def cancel(self) -> None:
+        self.then = lambda: None
+
+
 class Guarded(Cell):
     """Replicas with the commands that Python answers. `password` is their `requirepass`."""
 
     def __init__(self, core: str, password: bytes | None = None, level: int = LEVEL_MAX, **settings: int) -> None:
         settings |= {"level_stored": level} if level > 1 else {}
         super().__init__(core, login=configured_login(password), **settings)
-        self._timers: list[tuple[int, Callable[[], None]]] = []
+        self._timers: list[Timer] = []
         self._conns = 0
         config = replace(cell_of(len(self.ids)), password=password)
         self.commands = {id: Commands(self[id], config, f"r{id}", lambda: None, self._later) for id in self.ids}
@@ -45,8 +56,9 @@ class Guarded(Cell):
         self.serving = self.master()
         self.until(lambda: all(self[id].levels().current == level for id in self.ids))
 
-    def _later(self, seconds: float, then: Callable[[], None]) -> None:
-        self._timers.append((self.now + int(seconds * 1_000_000), then))
+    def _later(self, seconds: float, then: Callable[[], None]) -> Timer:
+        self._timers.append(timer := Timer(self.now + int(seconds * 1_000_000), then))
+        return timer
 
     def _own(self, id: int, login: int, data: bytes, then: Callable[[bytes], None]) -> None:
         own = self.connect(id)
@@ -64,9 +76,9 @@ class Guarded(Cell):
 
     def step(self, us: int = 1000) -> None:
         super().step(us)
-        for timer in [timer for timer in self._timers if timer[0] <= self.now]:
+        for timer in [timer for timer in self._timers if timer.at <= self.now]:
             self._timers.remove(timer)
-            timer[1]()
+            timer.then()
         for id in set(self.ids) - self.down:
             while calls := self[id].drain_calls():
                 for conn, args in calls:
