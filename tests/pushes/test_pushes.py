@@ -1,11 +1,18 @@
 """Pushes in a cell: across replicas, through faults, and at their limits."""
 
+from itertools import product
+from random import Random
+
 import pytest
+from structlog.testing import capture_logs
 from tests.pushes.talking import Talking
 
+from fastpaxos_live.codec.glob import Glob
 from fastpaxos_live.codec.reply import bulk
+from fastpaxos_live.host.pushes import audience, hub, tracking
 from fastpaxos_live.host.pushes.patterns import Patterns
 from fastpaxos_live.spec.errors import ERR_LEVEL
+from fastpaxos_live.spec.pushes import NOTICES_BYTES_MAX
 from fastpaxos_live.testing import request
 
 ALL_INVALID = b">2\r\n$10\r\ninvalidate\r\n_\r\n"
@@ -206,11 +213,106 @@ def test_a_cell_of_level_1_refuses(requests: str) -> None:
         assert cell.heard("a") == ERR_LEVEL
 
 
-def test_a_message_meets_only_patterns_with_its_beginning() -> None:
+@pytest.mark.parametrize("requests", ["UNSUBSCRIBE", "SUBSCRIBE c; UNSUBSCRIBE c"])
+def test_a_monitor_is_never_idle(cell: Talking, requests: str) -> None:
+    cell.ask("master", f"CONFIG SET timeout 1; MONITOR; {requests}")
+    cell.ask("at master", "MONITOR; RESET")
+    cell.idle(250)
+    assert cell.is_closed("at master") and not cell.is_closed("master")
+
+
+def test_the_prefixes_of_all_connections_have_a_bound(cell: Talking, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tracking, "PREFIXES_BYTES_MAX", 2 * (tracking.PREFIX_BYTES + 1))
+    assert cell.ask("master", "CLIENT TRACKING ON BCAST PREFIX a; CLIENT TRACKING ON BCAST PREFIX b") == b"+OK\r\n" * 2
+    refusal, *rest = cell.ask(
+        "at master", "CLIENT TRACKING ON BCAST PREFIX c; CLIENT GETREDIR; CLIENT TRACKING ON BCAST").splitlines()
+    assert refusal.startswith(b"-ERR the prefixes at a replica take at most") and rest == [b":-1", b"+OK"]
+    cell.close("master")
+    assert cell.ask("at master", "CLIENT TRACKING OFF; CLIENT TRACKING ON BCAST PREFIX c PREFIX d") == b"+OK\r\n" * 2
+
+
+@pytest.mark.parametrize("events", ["''", "KEA"])
+def test_lost_changes_close_subscribers_only_if_they_are_events(events: str) -> None:
+    cell = Talking("cython", feed_bytes=4096)
+    for name in ("subscriber", "tracked", "writer"):
+        cell.open(name, cell.serving)
+    cell.ask("subscriber", f"CONFIG SET notify-keyspace-events {events}; SUBSCRIBE c")
+    cell.ask("tracked", "HELLO 3; CLIENT TRACKING ON; GET k0")
+    cell.ask("writer", "MSET " + " ".join(f"k{number} v" for number in range(500)) + "; PUBLISH c m")
+    assert cell.heard("tracked") == ALL_INVALID
+    assert cell.is_closed("subscriber") == (events == "KEA")
+    assert events == "KEA" or cell.heard("subscriber") == message(b"c", b"m")
+
+
+def test_lost_messages_close_subscribers(cell: Talking, monkeypatch: pytest.MonkeyPatch) -> None:
+    cell.ask("master", "SUBSCRIBE c")
+    cell.ask("at master", "HELLO 3; CLIENT TRACKING ON")
+    cell.down |= {cell.follower, cell.other}  # only to save copying; the lease outlasts this
+    id, conn = cell.places["at master"]
+    with monkeypatch.context() as patch:
+        patch.setattr(cell.hub(id), "poll", lambda: None)  # a driver that does not keep up
+        for _ in range((NOTICES_BYTES_MAX >> 19) + 1):
+            cell[id].feed_client(conn, request(b"PUBLISH", b"other", bytes(1 << 19)))
+            cell.step(1)
+    cell.step()
+    assert cell.is_closed("master") and ALL_INVALID in cell.heard("at master")
+
+
+def test_a_login_that_waits_ends_with_its_connection(cell: Talking) -> None:
+    cell.send("follower", "AUTH nobody wrong")
+    context = cell.commands[cell.follower].context
+    client = context.clients[cell.places["follower"][1]]
+    cell.until(lambda: client.sleep)
+    cell.send("at follower", "AUTH nobody wrong")
+    cell.close("follower")
+    with capture_logs() as logs:
+        cell.idle(30)
+    assert cell.heard("at follower").startswith(b"-WRONGPASS") and logs == []
+
+
+def test_counting_has_a_budget_and_delivery_goes_on_in_steps(cell: Talking, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(audience, "MATCHING_WORK_MAX", 1 << 20)
+    monkeypatch.setattr(hub, "STEP_WORK", 1 << 16)
+    texts = [b"*[c%d]*" % number for number in range(100)]
+    cell.ask("follower", "PSUBSCRIBE " + b" ".join(texts).decode())
+    cell.ask("other", "SUBSCRIBE c")
+    counts = cell.ask("master", "MULTI; " + "".join(f"PUBLISH c {n}; " for n in range(10)) + "EXEC").splitlines()[-10:]
+    assert (counts[0], counts[-1]) == (b":101", b":1")
+    assert cell.hub(cell.serving).audience.patterns.work < (1 << 20) + 10_000
+    heard = cell.heard("follower")
+    assert 0 < heard.count(b"pmessage") < 1000
+    assert cell.ask("master", "PUBLISH c 10") == b":101\r\n"
+    cell.idle(60)
+    assert heard + cell.heard("follower") == b"".join(
+        b"*4\r\n" + b"".join(map(bulk, (b"pmessage", text, b"c", b"%d" % n))) for n in range(11) for text in texts)
+
+
+def test_a_delivery_pauses_within_a_message(cell: Talking, monkeypatch: pytest.MonkeyPatch) -> None:
+    cell.ask("master", "PSUBSCRIBE " + " ".join(f"*[c{number}]*" for number in range(100)))
+    monkeypatch.setattr(hub, "STEP_WORK", 1)
+    cell.send("at master", "PUBLISH c m")
+    cell.idle()
+    *messages, last = cell.ask("master", "PUNSUBSCRIBE").split(b"punsubscribe", 1)[0].split(b"pmessage")
+    assert 1 < len(messages) < 100 and last
+    cell.idle(100)
+    assert cell.heard("master") == b"" and not cell.hub(cell.serving).channels.under_way
+
+
+def test_a_message_meets_only_patterns_with_its_beginning_and_end() -> None:
     patterns = Patterns()
-    for pattern in (*(b"user.%d.*" % number for number in range(1000)), b"*.x", b"user.7.x", b"user.7.y"):
-        patterns.add(pattern)
-    assert sorted(patterns.matching(b"user.7.x")) == [b"*.x", b"user.7.*", b"user.7.x"]
+    for form, number in product((b"user.%d.*", b"user.*.%d", b"user.[0-9]*x.%d"), range(1000)):
+        patterns.add(form % number)
+    assert sorted(patterns.matching(b"user.7.x.8", 1 << 30)) == [b"user.*.8", b"user.7.*", b"user.[0-9]*x.8"]
     assert patterns.work < 20_000
-    patterns.remove(b"*.x")
-    assert patterns.matching(b"a.x") == []
+
+
+def test_the_index_agrees_with_testing_every_pattern() -> None:
+    random, patterns = Random(0), Patterns()
+    texts = sorted({bytes(random.choices(b"aab*?[]\\-^", k=random.randrange(7))) for _ in range(3000)})
+    for text in texts:
+        patterns.add(text)
+    for text in texts[::3]:
+        patterns.remove(text)
+    globs = {text: Glob(text) for at, text in enumerate(texts) if at % 3}
+    for name in (bytes(name) for size in range(4) for name in product(b"ab]-", repeat=size)):
+        assert sorted(patterns.matching(name, 1 << 30)) == [text for text, glob in globs.items() if glob.matches(name)]

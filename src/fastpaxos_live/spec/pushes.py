@@ -20,6 +20,7 @@ NOTICE_MESSAGE = 0  # was published anywhere in the cell
 NOTICE_CHANGE = 1  # of the data at this replica
 NOTICE_OPERATION = 2  # of a tracked connection, which was forwarded, or executed here after its changes
 NOTICE_USERS = 3  # their table has changed
+NOTICE_LOST = 4  # stands for notices of any kind that the driver took too late
 
 NOBODY_ID = 0x7FFFFFFF  # in place of a connection
 NOTICES_MAX = 2048  # in one drain: a few milliseconds of Python

@@ -59,7 +59,7 @@ cdef void pushes_take_changes(ReplicaState *replica, uint32_t conn) noexcept nog
 
 cdef void pushes_add(Pushes *pushes, const Notice *notice, const char *key, const char *data) noexcept nogil:
     cdef size_t size = sizeof(Notice) + notice.key_size + notice.data_size
-    cdef Notice lost = Notice(NOTICE_CHANGE, NOBODY_ID, EVENT_LOST, 0, 0, 0)
+    cdef Notice lost = Notice(NOTICE_LOST, NOBODY_ID, 0, 0, 0, 0)
     if buf_size(&pushes.notices) + size > NOTICES_BYTES_MAX and buf_size(&pushes.notices):
         buf_trim(&pushes.notices, IDLE_BYTES)
         buf_add(&pushes.notices, &lost, sizeof(Notice))

@@ -27,6 +27,7 @@ PATTERN_BYTES_MAX = 4 << 10  # ... and of a pattern
 PART_BYTES = 64 << 10  # after which a part ends
 COUNT_WORK = 1024  # of a call of `count`, in the unit of `work_max`, ...
 RECEIVER_WORK = 256  # ... and for each receiver, so that a turn publishes no more than a step of the hub delivers
+MATCHING_WORK_MAX = 32 << 20  # of one turn, for patterns. A transaction can't be cut short, so its counting is
 
 Name = tuple[int, bytes]
 """A kind, and a channel or pattern."""
@@ -75,16 +76,25 @@ class Audience:
         self._heard: dict[int, _Heard] = {}
         self._waiting: deque[tuple[int, int, Callable[[], None]]] = deque()  # for which peer, and how many changes
         self._is_ticking = False
+        self._matched = 0  # work of this turn
 
     def count(self, channel: bytes, flags: int) -> tuple[int, int]:
         """See `_api.ReplicaDriver.set_audience`."""
         if flags & PUBLISH_SHARD:
             receivers = self.totals[SHARD].get(channel, 0)
             return receivers, COUNT_WORK + RECEIVER_WORK * receivers
-        receivers, before = self.totals[CHANNEL].get(channel, 0), self.patterns.work
-        if totals := self.totals[PATTERN]:
-            receivers += sum(totals[pattern] for pattern in self.patterns.matching(channel))
-        return receivers, COUNT_WORK + RECEIVER_WORK * receivers + self.patterns.work - before
+        receivers, work = self.totals[CHANNEL].get(channel, 0), 0
+        if (totals := self.totals[PATTERN]) and (left := MATCHING_WORK_MAX - self._matched) > 0:
+            if not self._matched:
+                self._driver.call_later(0, self._end_turn)
+            before = self.patterns.work
+            receivers += sum(totals[pattern] for pattern in self.patterns.matching(channel, left))
+            work = self.patterns.work - before
+            self._matched += work
+        return receivers, COUNT_WORK + RECEIVER_WORK * receivers + work
+
+    def _end_turn(self) -> None:
+        self._matched = 0
 
     def _set(self, counts: dict[Name, int], name: Name, count: int) -> None:
         kind, text = name

@@ -1,11 +1,14 @@
 """The subscriptions of this replica's connections, and the delivery of messages to them."""
 
-from collections.abc import Callable, Sequence
+from collections import deque
+from collections.abc import Callable, Iterator, Sequence
+from itertools import chain
 
 from ...codec.reply import bulk, integer, null
-from ...spec.pushes import MARK_LISTENS, MARK_SUBSCRIBED
+from ...spec.pushes import MARK_SUBSCRIBED
 from .audience import CHANNEL, KINDS, PATTERN, SHARD, Audience, name_bytes_max
 from .outlets import Listener, Outlets, head
+from .patterns import LOOKUP_WORK
 
 NAMES_MAX = 64 << 10  # subscriptions of one connection: they end in one step
 BYTES_MAX = 128 << 20  # of the subscriptions at one replica, each counted ...
@@ -31,6 +34,7 @@ class Channels:
         self._outlets, self._audience, self._on_change = outlets, audience, on_change
         self.receivers: tuple[dict[bytes, dict[Listener, None]], ...] = ({}, {}, {})  # by kind and name
         self._bytes = 0
+        self.under_way: deque[Iterator[bool]] = deque()  # deliveries that wait for `proceed`, oldest first
 
     def has_subscribers(self) -> bool:
         return self._bytes > 0
@@ -95,7 +99,7 @@ class Channels:
         self._audience.change((kind, name), more)
 
     def _changed(self, listener: Listener, then: Callable[[], None] | None) -> None:
-        self._outlets.mark(listener, MARK_LISTENS, listener.is_subscriber())
+        self._outlets.mark_listening(listener)
         self.follow_protocol(listener)
         self._on_change()
         self._audience.report(then)
@@ -105,13 +109,32 @@ class Channels:
         self._outlets.mark(listener, MARK_SUBSCRIBED, listener.resp == 2 and listener.is_subscriber())
 
     def deliver(self, channel: bytes, message: bytes, kind: int = CHANNEL) -> None:
-        """Push a message to the subscribers of a channel or a shard channel."""
+        """Push a message to the subscribers of a channel or a shard channel, now or through `under_way`."""
+        if self.under_way or kind == CHANNEL and self.receivers[PATTERN]:
+            self.under_way.append(self._in_steps(channel, message, kind))
+        else:
+            self._to_channel(channel, message, kind)
+
+    def proceed(self) -> None:
+        """Take the oldest delivery one pattern further."""
+        if not next(self.under_way[0], False):
+            self.under_way.popleft()
+
+    def _to_channel(self, channel: bytes, message: bytes, kind: int) -> None:
         if receivers := self.receivers[kind].get(channel):
             self._push(receivers, 3, _MESSAGE[kind] + bulk(channel) + bulk(message))
-        if kind == CHANNEL and self.receivers[PATTERN]:
-            for pattern in self._audience.patterns.matching(channel):
-                if receivers := self.receivers[PATTERN].get(pattern):
-                    self._push(receivers, 4, _MESSAGE[PATTERN] + bulk(pattern) + bulk(channel) + bulk(message))
+
+    def _in_steps(self, channel: bytes, message: bytes, kind: int) -> Iterator[bool]:
+        self._to_channel(channel, message, kind)
+        if kind != CHANNEL:
+            return
+        patterns = self._audience.patterns
+        for pattern in [*chain.from_iterable(patterns.candidates(channel))]:  # subscriptions change between steps
+            if not (receivers := self.receivers[PATTERN].get(pattern.text)):
+                patterns.work += LOOKUP_WORK
+            elif patterns.test(pattern, channel):
+                self._push(receivers, 4, _MESSAGE[PATTERN] + bulk(pattern.text) + bulk(channel) + bulk(message))
+            yield True
 
     def _push(self, receivers: dict[Listener, None], count: int, values: bytes) -> None:
         pushes: dict[int, bytes] = {}  # by version of RESP

@@ -115,17 +115,21 @@ class Hub:
     def poll(self) -> None:
         """Make pushes of some notices. Call this also before a request changes what its connection gets."""
         notices, outlets, patterns = self._notices, self.outlets, self.audience.patterns
+        under_way = self.channels.under_way
         if not notices:
             notices += self._replica.drain_notices()
         most = outlets.work + patterns.work + STEP_WORK
-        while notices and outlets.work + patterns.work < most:
-            self._take(*notices.popleft())
+        while (under_way or notices) and outlets.work + patterns.work < most:
+            if under_way:
+                self.channels.proceed()
+            else:
+                self._take(*notices.popleft())
         self.tracking.evict()
         self.tracking.broadcast()
         outlets.flush()
         while outlets.were_cut:
             self._end(outlets.were_cut.pop())
-        if (notices or self.tracking.is_too_large()) and not self._is_continued:
+        if (under_way or notices or self.tracking.is_too_large()) and not self._is_continued:
             self._is_continued = True
             self._driver.call_later(0, self._continue)
 
@@ -142,8 +146,11 @@ class Hub:
                 self.tracking.on_change(conn, detail, key)
             if detail in self.keyspace.events:
                 self.keyspace.on_change(detail, database, key)
-            elif detail == EVENT_LOST and self.channels.has_subscribers():
+            elif detail == EVENT_LOST and self.keyspace.events:  # the ring has only changes
                 self._close_subscribers()
+        elif kind == spec.NOTICE_LOST:
+            self.tracking.on_change(conn, EVENT_LOST, key)
+            self._close_subscribers()
         elif kind == spec.NOTICE_OPERATION:
             self.tracking.on_operation(conn, detail, data)
         else:
@@ -152,6 +159,8 @@ class Hub:
 
     def _close_subscribers(self) -> None:
         # They have missed something, and nothing else would tell them.
+        if not self.channels.has_subscribers():
+            return
         self._driver.log.warning("closed all subscribers: messages and events come faster than they can be delivered")
         for listener in filter(Listener.is_subscriber, self.outlets.listeners.values()):
             self.outlets.cut(listener)

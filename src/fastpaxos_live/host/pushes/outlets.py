@@ -4,7 +4,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from ...spec.pushes import MARK_CACHING
+from ...spec.pushes import MARK_CACHING, MARK_LISTENS
 from .driver import Driver
 
 GATHERED_BYTES_MAX = 64 << 10  # of one connection's pushes that go to the core in one call
@@ -31,6 +31,7 @@ class Listener:
     resp: int = 2
     marks: int = 0
     is_gone: bool = False
+    is_monitor: bool = False
     names: tuple[dict[bytes, None], ...] = field(default_factory=lambda: ({}, {}, {}))  # its subscriptions, by kind
     gathered: bytearray = field(default_factory=bytearray)  # pushes that the core does not have yet
     above_since: float | None = None  # when it exceeded the soft limit
@@ -69,6 +70,10 @@ class Outlets:
         if not listener.is_gone:
             with suppress(KeyError):  # it is gone, but the driver has not said so yet
                 self._replica.mark_client(listener.conn, marks)
+
+    def mark_listening(self, listener: Listener) -> None:
+        """Exempt a connection from the idle timeout for as long as it has any reason to wait for pushes."""
+        self.mark(listener, MARK_LISTENS, listener.is_monitor or listener.is_subscriber())
 
     def push(self, conn: int, data: bytes, limited: bool = True) -> None:
         """Push whole RESP values outside of a turn. `limited`: close the connection if too much waits for it."""

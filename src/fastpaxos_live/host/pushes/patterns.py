@@ -1,13 +1,21 @@
-"""The patterns that have subscribers, indexed by their literal beginnings: a message meets few others."""
+"""The patterns that have subscribers, indexed by their literal beginnings and ends: a message meets few others."""
 
 import re
 from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
 
 from ...codec.glob import Glob, pattern_work
 
-PREFIX_BYTES_MAX = 64
-TEST_WORK = 4096  # of one pattern against one channel, in the unit of `work_max`
-_LITERAL = re.compile(rb"[^*?[\\]{0,%d}" % PREFIX_BYTES_MAX)
+LITERAL_BYTES_MAX = 64  # of a beginning or an end in the index
+
+# In the unit of `work_max`, which is about a nanosecond:
+LOOKUP_WORK = 256  # of one look into the index, or at a pattern in it
+TEST_WORK = 1024  # of a pattern that the index does not decide, ...
+COMPARISON_WORK = 128  # ... besides this for each comparison, ...
+READ_WORK = 512  # ... and for each of its bytes when it is first needed
+
+_LITERAL = re.compile(rb"[^*?[\]\\]{0,%d}" % LITERAL_BYTES_MAX)
 
 
 def matches(glob: Glob, size: int, name: bytes) -> bool:
@@ -16,44 +24,95 @@ def matches(glob: Glob, size: int, name: bytes) -> bool:
     return glob.matches(name) and glob.work >= 0
 
 
-def _prefix(pattern: bytes) -> bytes:
-    found = _LITERAL.match(pattern)
+def _literal(text: bytes) -> bytes:
+    found = _LITERAL.match(text)
     assert found is not None
     return found[0]
+
+
+def _ends(pattern: bytes) -> tuple[bytes, bytes]:
+    """Return bytes with which each name that matches begins, and bytes with which it ends."""
+    closed = pattern.rfind(b"]")
+    may_end_in_class = pattern.rfind(b"[") > closed or closed > 0 and pattern[closed - 1] in b"\\-"
+    return _literal(pattern), b"" if may_end_in_class else _literal(pattern[::-1])[::-1]
+
+
+@dataclass(slots=True)
+class Pattern:
+    """A pattern in the index."""
+
+    text: bytes
+    is_plain: bool  # it has only a star between its two ends
+    glob: Glob | None = None
+
+
+@dataclass(slots=True)
+class _Branch:
+    """The patterns with one beginning."""
+
+    by_suffix: dict[bytes, dict[bytes, Pattern]] = field(default_factory=dict)
+    lengths: Counter[int] = field(default_factory=Counter)  # of these
 
 
 class Patterns:
     """A set of patterns."""
 
     def __init__(self) -> None:
-        self._by_prefix: dict[bytes, dict[bytes, Glob | None]] = {}  # a pattern is read when it is first needed
-        self._lengths: Counter[int] = Counter()  # of these prefixes
+        self._by_prefix: dict[bytes, _Branch] = {}
+        self._lengths: Counter[int] = Counter()  # of these
         self.work = 0  # for all matches so far
 
     def add(self, pattern: bytes) -> None:
-        prefix = _prefix(pattern)
-        self._lengths[len(prefix)] += prefix not in self._by_prefix
-        self._by_prefix.setdefault(prefix, {})[pattern] = None
+        prefix, suffix = _ends(pattern)
+        if (branch := self._by_prefix.get(prefix)) is None:
+            branch = self._by_prefix[prefix] = _Branch()
+            self._lengths[len(prefix)] += 1
+        branch.lengths[len(suffix)] += suffix not in branch.by_suffix
+        branch.by_suffix.setdefault(suffix, {})[pattern] = Pattern(pattern, pattern == prefix + b"*" + suffix)
 
     def remove(self, pattern: bytes) -> None:
-        prefix = _prefix(pattern)
-        del self._by_prefix[prefix][pattern]
-        if not self._by_prefix[prefix]:
+        prefix, suffix = _ends(pattern)
+        branch = self._by_prefix[prefix]
+        del branch.by_suffix[suffix][pattern]
+        if not branch.by_suffix[suffix]:
+            del branch.by_suffix[suffix]
+            branch.lengths -= Counter([len(suffix)])
+        if not branch.by_suffix:
             del self._by_prefix[prefix]
             self._lengths -= Counter([len(prefix)])
 
-    def matching(self, channel: bytes) -> list[bytes]:
-        found = []
-        for length in self._lengths:
-            if length > len(channel) or (patterns := self._by_prefix.get(channel[:length])) is None:
-                continue
-            self.work += TEST_WORK * len(patterns)
-            for pattern, glob in patterns.items():
-                if len(pattern) == length + 1 and pattern.endswith(b"*"):
-                    found.append(pattern)
-                    continue
-                if glob is None:
-                    glob = patterns[pattern] = Glob(pattern)
-                if matches(glob, len(pattern), channel):
-                    found.append(pattern)
+    def candidates(self, channel: bytes) -> Iterator[Iterable[Pattern]]:
+        """Yield the patterns whose two ends fit a channel, in groups. The set may not change meanwhile."""
+        size = len(channel)
+        self.work += LOOKUP_WORK * len(self._lengths)
+        for first in self._lengths:
+            if first <= size and (branch := self._by_prefix.get(channel[:first])) is not None:
+                self.work += LOOKUP_WORK * len(branch.lengths)
+                for last in branch.lengths:
+                    if last <= size and (group := branch.by_suffix.get(channel[size - last :])) is not None:
+                        yield group.values()
+
+    def test(self, pattern: Pattern, channel: bytes) -> bool:
+        """Return whether a channel matches one of its candidates."""
+        size = len(pattern.text)
+        self.work += LOOKUP_WORK
+        if pattern.is_plain:
+            return len(channel) >= size - 1  # or else the ends overlap
+        if pattern.glob is None:
+            pattern.glob = Glob(pattern.text)
+            self.work += READ_WORK * size
+        is_match = matches(pattern.glob, size, channel)
+        self.work += TEST_WORK + COMPARISON_WORK * (pattern_work(size, len(channel)) - pattern.glob.work)
+        return is_match
+
+    def matching(self, channel: bytes, work_max: int) -> list[bytes]:
+        """Return the patterns that a channel matches, as far as that much work finds them."""
+        found: list[bytes] = []
+        most = self.work + work_max
+        for group in self.candidates(channel):
+            for pattern in group:
+                if self.work >= most:
+                    return found
+                if self.test(pattern, channel):
+                    found.append(pattern.text)
         return found

@@ -26,7 +26,10 @@ READER_BYTES = 48  # ... and this for each connection that has read it
 READ_KEYS_MAX = 16 << 10  # keys and parts of one request; after one with more, its connection drops its whole cache
 EVICTIONS_MAX = 4096  # in one step, besides those that a read causes
 PREFIXES_MAX = 1024  # of one connection
+PREFIXES_BYTES_MAX = 32 << 20  # of those of all connections, each counted ...
+PREFIX_BYTES = 512  # ... with this besides its bytes
 KEY_WORK = 1024  # for each key, in the unit of `Outlets.work`
+LENGTH_WORK = 128  # for each change and each length that prefixes have
 
 
 @dataclass(slots=True, eq=False)
@@ -41,6 +44,11 @@ class Mode:
     is_noloop: bool = False
     prefixes: list[bytes] = field(default_factory=list)
     is_broken: bool = False  # an invalidation has found the connection of `redirect` gone
+
+
+def _size_of(prefixes: Iterable[bytes]) -> int:
+    # The empty prefix is free: BCAST without PREFIX is never refused.
+    return sum(PREFIX_BYTES + len(prefix) for prefix in prefixes if prefix)
 
 
 def _is_too_long(operation: bytes) -> bool:
@@ -86,16 +94,21 @@ class Tracking:
         self._key_bytes = 0
         self.prefixes: dict[bytes, dict[Listener, None]] = {}
         self._lengths: Counter[int] = Counter()  # of these
+        self._prefix_bytes = 0
         self._broadcast: dict[bytes, dict[bytes, int]] = {}  # by prefix: changed keys, and who changed each last
         self._own: list[bytes] = []  # keys that the operation of the next notice has changed
         self._is_swapping = False  # the last change was the first half of SWAPDB
 
     # --- connections
+    def has_room_for(self, prefixes: list[bytes]) -> bool:
+        return self._prefix_bytes + _size_of(prefixes) <= PREFIXES_BYTES_MAX
+
     def begin(self, listener: Listener, mode: Mode) -> None:
         """Begin to track a connection, or change its options. It keeps the prefixes that it has."""
         old = self.modes.get(listener, Mode())
         wanted = mode.prefixes or [b""] if mode.is_broadcast else []
         mode.prefixes = sorted({*old.prefixes, *wanted})
+        self._prefix_bytes += _size_of(mode.prefixes) - _size_of(old.prefixes)
         for prefix in mode.prefixes:
             self._lengths[len(prefix)] += prefix not in self.prefixes
             self.prefixes.setdefault(prefix, {})[listener] = None
@@ -107,6 +120,7 @@ class Tracking:
         if (mode := self.modes.pop(listener, None)) is None:
             return
         self._outlets.mark(listener, MARK_TRACKED, False)
+        self._prefix_bytes -= _size_of(mode.prefixes)
         for prefix in mode.prefixes:
             del self.prefixes[prefix][listener]
             if not self.prefixes[prefix]:
@@ -154,6 +168,7 @@ class Tracking:
         if conn != NOBODY_ID:
             self._own.append(key)
         self._invalidate(key, conn)
+        self._outlets.work += LENGTH_WORK * len(self._lengths)
         for length in self._lengths:
             if length <= len(key) and key[:length] in self.prefixes:
                 self._broadcast.setdefault(key[:length], {})[key] = conn

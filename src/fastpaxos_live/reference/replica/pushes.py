@@ -13,7 +13,6 @@ from ...codec.frames import Frame
 from ...codec.ops import op_decode, op_encode, op_places, op_size
 from ...spec import pushes as spec
 from ...spec.errors import ERR_CALL
-from ...spec.events import EVENT_LOST
 from ...spec.formats import PUBLISHED
 from ...spec.limits import REPLICAS_MAX
 from ...spec.operations import OP_PUBLISH, PUBLISHES
@@ -66,7 +65,7 @@ class Pushes:
         if self.bytes + _size(notice) > spec.NOTICES_BYTES_MAX and self.notices:
             self.notices.clear()
             self.bytes = 0
-            self._add(Notice(spec.NOTICE_CHANGE, spec.NOBODY_ID, EVENT_LOST, 0, b"", b""))
+            self._add(Notice(spec.NOTICE_LOST, spec.NOBODY_ID, 0, 0, b"", b""))
         self.notices.append(notice)
         self.bytes += _size(notice)
 

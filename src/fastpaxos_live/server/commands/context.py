@@ -18,7 +18,6 @@ from ...host.pushes.driver import Driver
 from ...host.pushes.hub import Hub
 from ...host.roster import Roster
 from ...host.saving import Saving
-from ...spec.pushes import MARK_LISTENS
 from ...spec.rights import LOGIN_ANONYMOUS
 from ..access.changes import UserChanges
 from ..access.gate import Gate
@@ -195,7 +194,9 @@ class Context:
     def set_monitor(self, client: Client, on: bool) -> None:
         if on != (client.conn in self.tools.monitors.conns):
             self.tools.set_monitor(client.conn, on)
-            self.hub.outlets.mark(self.hub.outlets.of(client.conn, client.resp), MARK_LISTENS, on)
+            listener = self.hub.outlets.of(client.conn, client.resp)
+            listener.is_monitor = on
+            self.hub.outlets.mark_listening(listener)
 
     def follow(self, cell: CellConfig) -> None:
         """Take the cell with its new members."""

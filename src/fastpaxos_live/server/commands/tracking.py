@@ -1,6 +1,6 @@
 """CLIENT TRACKING and its relatives: the options. `host/pushes/tracking.py` has the table and the invalidations."""
 
-from ...host.pushes.tracking import PREFIXES_MAX, Mode
+from ...host.pushes.tracking import PREFIXES_BYTES_MAX, PREFIXES_MAX, Mode
 from ...spec.pushes import MARK_CACHING
 from .arguments import SYNTAX, c_text, option, parse_integer
 from .context import Args, Client, Context
@@ -24,6 +24,8 @@ def client_tracking(context: Context, client: Client, args: Args) -> object:
             raise CommandError(SYNTAX)
         if is_on := option(args[2]) == b"ON":
             _check(mode, _mode_of(context, client))
+            if not context.hub.tracking.has_room_for(mode.prefixes):
+                raise CommandError(f"ERR the prefixes at a replica take at most {PREFIXES_BYTES_MAX} bytes")
         context.hub.track(listener_of(context, client), mode if is_on else None)
         return OK
 
