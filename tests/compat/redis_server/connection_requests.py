@@ -106,6 +106,7 @@ SAMPLES = [  # (of a cluster, at a follower, request): together they show each r
         (False, False, b"WAIT 0 0"),
         (False, False, b"WAITAOF 0 0 0"),
         (False, False, b"CONFIG SET maxmemory-policy volatile-ttl"),
+        (False, False, b"SCRIPT DEBUG NO"),
         (False, False, b"SET a " + b"x" * 3000),
         (False, False, b"LCS a a"),
         (False, False, b"SET number 1"),
