@@ -259,15 +259,17 @@ def test_lost_messages_close_subscribers(cell: Talking, monkeypatch: pytest.Monk
 
 
 def test_a_login_that_waits_ends_with_its_connection(cell: Talking) -> None:
-    cell.send("follower", "AUTH nobody wrong")
-    context = cell.commands[cell.follower].context
-    client = context.clients[cell.places["follower"][1]]
-    cell.until(lambda: client.sleep)
-    cell.send("at follower", "AUTH nobody wrong")
+    cell.stuck.add((cell.serving, cell.follower, 0))
+    assert cell.ask("master", "ACL SETUSER u on >x +@all") == b"+OK\r\n"
+    cell.send("follower", "AUTH u x")
+    cell.send("at follower", "AUTH u x")
+    cell.run(2)
+    assert cell.heard("follower") == b""
     cell.close("follower")
+    cell.stuck.clear()
     with capture_logs() as logs:
         cell.idle(30)
-    assert cell.heard("at follower").startswith(b"-WRONGPASS") and logs == []
+    assert cell.heard("at follower") == b"+OK\r\n" and logs == []
 
 
 def test_counting_has_a_budget_and_delivery_goes_on_in_steps(cell: Talking, monkeypatch: pytest.MonkeyPatch) -> None:
