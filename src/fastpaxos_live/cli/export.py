@@ -7,12 +7,12 @@ from typing import Annotated
 
 import typer
 
-from ..disk.snapshots import cell_of, entries_in
 from ..text import STANDARD, InputError, escape
 from .backup import fetched
 from .entries import Format, lines_of
 from .errors import CommandFailed
 from .files import file_name, read
+from .libraries import LEFT_OUT, keys_in
 from .query import answering
 
 
@@ -45,5 +45,5 @@ def write(path: Path, format: Format) -> None:
     """Print the keys of a snapshot. Raises CommandFailed."""
     is_shown = sys.stdout.isatty()
     with read(path) as file:
-        for line in lines_of(entries_in(file, cell_of(file)), format):
+        for line in lines_of(keys_in(file, lambda: print(LEFT_OUT, file=sys.stderr)), format):
             sys.stdout.buffer.write(escape(line.replace(b"\r\n", b"\n"), keep="\n").encode() if is_shown else line)

@@ -455,12 +455,12 @@ def cell_of(file: Readable) -> int:
     return cell_id
 
 
-def entries_in(file: Readable, cell_id: int) -> Iterator[Entry]:
-    """Yield the keys of a snapshot that had not expired at its log time. Raises BadSnapshot, OSError."""
+def entries_in(file: Readable, cell_id: int, *, sessions: bool = False) -> Iterator[Entry]:
+    """Yield the keys of a snapshot that are `living` at its log time. Raises BadSnapshot, OSError."""
     handle = _handle(file, cell_id)
     for section, version, database, count, chunk, *_ in _chunks(file, cell_id, handle, OF_DATABASES):
         if section == SECTION_ENTRIES:
-            yield from living(database, count, chunk, handle.time_ms, version)
+            yield from living(database, count, chunk, handle.time_ms, version, sessions=sessions)
 
 
 def data_in(directory: Directory, cell_id: int, handle: Handle) -> Iterator[bytes]:

@@ -129,6 +129,11 @@ def counts_of(get: Callable[[bytes, int], bytes | None]) -> Counts:
     return Counts(_Usage(*_USAGE.unpack(usage)).scripts if usage else 0, *_LENGTHS.unpack_from(digest or bytes(8)))
 
 
+def holds_libraries(database: int, key: bytes) -> bool:
+    """Return whether this is the entry with the libraries, which exists only if there are some."""
+    return (database, key) == (SCRIPTS_AT, b"libraries")
+
+
 def _unpack(packed: bytes) -> dict[bytes, bytes]:
     libraries, at = {}, 0
     while at < len(packed):

@@ -11,9 +11,10 @@ from itertools import chain, islice
 from pathlib import Path
 
 from ...disk.datadir import META
-from ...disk.snapshots import BadSnapshot, Entry, cell_of, entries_in
+from ...disk.snapshots import BadSnapshot, Entry
 from ...text import STANDARD, InputError, Stream, open_bytes
 from ..files import is_ours, lack_of_room, spooled
+from ..libraries import keys_in
 from . import records
 from .keyspace import Keyspace, is_command
 from .rdb import MAGIC, Rdb
@@ -59,9 +60,9 @@ def _keys(name: str, tally: Tally) -> Iterator[Entry | Other]:
     for part in parts_of(manifest):
         with open_bytes(part) as stream:
             if MAGIC.match(stream.head):
-                keyspace.load(Rdb(stream, stream.label).keys())
+                keyspace.load(Rdb(stream, stream.label))
             keyspace.replay(of_resp(stream), stream.label)
-    yield from keyspace.drain()
+    yield from _drained(keyspace, tally)
 
 
 def _manifest(path: Path, tally: Tally) -> Path | None:
@@ -88,36 +89,38 @@ def _manifest(path: Path, tally: Tally) -> Path | None:
 
 def _of_stream(stream: Stream, tally: Tally) -> Iterator[Entry | Other]:
     if is_ours(stream):
-        return _of_backup(stream)
+        return _of_backup(stream, tally)
     if MAGIC.match(stream.head):
-        return _of_dump(stream)
+        return _of_dump(stream, tally)
     if resp := _RESP.match(stream.head):
         stream.read(len(resp[1] or b""))
-        return _replayed(of_resp(stream), stream.label)
+        return _replayed(of_resp(stream), stream.label, tally)
     return _of_text(stream, tally)
 
 
-def _of_backup(stream: Stream) -> Iterator[Entry]:
+def _of_backup(stream: Stream, tally: Tally) -> Iterator[Entry]:
     try:
         with closing(spooled(stream)) as file:
-            yield from entries_in(file, cell_of(file))
+            yield from keys_in(file, tally.note_libraries)
     except BadSnapshot as error:
         raise InputError(f"{stream.label}: {error}") from None
 
 
-def _of_dump(stream: Stream) -> Iterator[Entry | Other]:
+def _of_dump(stream: Stream, tally: Tally) -> Iterator[Entry | Other]:
     # Before Redis 7 an append-only file was a dump and then requests. Only then must the keys be in memory.
     rdb = Rdb(stream, stream.label)
     if not re.search(rb"aof-(preamble|base)\xc0\x01", stream.head):
         yield from rdb.keys()
+        if rdb.has_libraries:
+            tally.note_libraries()
         # Reading to the end also has a decompressor check its sum. A master's dump may end with an EOF marker.
         if not re.fullmatch(rb"[0-9a-f]{40}|\s*", stream.read(100)):
             raise InputError(f"{stream.label}: trailing data after the end of the dump")
         return
     keyspace = Keyspace(is_logged=True)
-    keyspace.load(rdb.keys())
+    keyspace.load(rdb)
     keyspace.replay(of_resp(stream), stream.label)
-    yield from keyspace.drain()
+    yield from _drained(keyspace, tally)
 
 
 def _of_text(stream: Stream, tally: Tally) -> Iterator[Entry | Other]:
@@ -137,13 +140,19 @@ def _of_text(stream: Stream, tally: Tally) -> Iterator[Entry | Other]:
         return records.entries(records.of_json(pieces, label), label, tally)
     lines = records.lines(pieces, label)
     if re.fullmatch(r"\*[0-9]+\s*", first):  # in UTF-16, as PowerShell saves the output of a command
-        return _replayed(of_resp(BytesIO("".join(lines).encode())), label)
+        return _replayed(of_resp(BytesIO("".join(lines).encode())), label, tally)
     if is_command(first.split(maxsplit=1)[0].encode()):
-        return _replayed(of_lines(line.encode() for line in lines), label)
+        return _replayed(of_lines(line.encode() for line in lines), label, tally)
     return records.entries(records.of_csv(lines, label), label, tally)
 
 
-def _replayed(requests: Iterator[list[bytes]], label: str) -> Iterator[Entry | Other]:
+def _replayed(requests: Iterator[list[bytes]], label: str, tally: Tally) -> Iterator[Entry | Other]:
     keyspace = Keyspace(is_logged=".aof" in Path(label).suffixes)
     keyspace.replay(requests, label)
+    return _drained(keyspace, tally)
+
+
+def _drained(keyspace: Keyspace, tally: Tally) -> Iterator[Entry | Other]:
+    if keyspace.has_libraries:
+        tally.note_libraries()
     return keyspace.drain()

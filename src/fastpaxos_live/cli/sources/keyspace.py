@@ -35,7 +35,7 @@ CREATORS = {
 STORES = {b"sort": "list", b"georadius": "zset", b"georadiusbymember": "zset"}  # at the key after STORE
 # Commands that change no string and create no key. They may empty a collection, which is still counted then.
 WITHOUT_EFFECT = set(
-    b"""ping echo publish spublish script function pfcount pfdebug get
+    b"""ping echo publish spublish script pfcount pfdebug get
     lpushx rpushx linsert lset lrem ltrim lpop rpop blpop brpop lmpop blmpop srem spop spexpireat spersist
     zrem zremrangebyscore zremrangebyrank zremrangebylex zpopmin zpopmax bzpopmin bzpopmax zmpop bzmpop
     hdel hgetdel hgetex hexpire hpexpire hexpireat hpexpireat hpersist vrem vsetattr ardel ardelrange arseek
@@ -71,12 +71,14 @@ class Keyspace:
         self._databases: defaultdict[int, dict[bytes, Held]] = defaultdict(dict)
         self._selected = 0
         self._in_transaction = False
+        self.has_libraries = False  # also if FUNCTION DELETE has removed the last one
 
-    def load(self, keys: Iterable[Entry | Other]) -> None:
+    def load(self, dump: Rdb) -> None:
         """Add the keys of a dump."""
-        for found in keys:
+        for found in dump.keys():
             value = found.type if isinstance(found, Other) else found.value
             self._databases[found.database][found.key] = Held(value, found.deadline)
+        self.has_libraries |= dump.has_libraries
 
     def replay(self, requests: Iterable[list[bytes]], label: str) -> None:
         """Execute the requests of one file. Raises InputError."""
@@ -170,6 +172,10 @@ class Keyspace:
 
     def run_select(self, database: bytes) -> None:
         self._selected = _natural(database)
+
+    def run_function(self, action: bytes, *_: bytes) -> None:
+        if action.lower() in (b"load", b"restore", b"flush"):
+            self.has_libraries = action.lower() != b"flush"
 
     def run_multi(self) -> None:
         self._in_transaction = True

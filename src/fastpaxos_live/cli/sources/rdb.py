@@ -18,7 +18,7 @@ from .tally import Other
 
 MAGIC = re.compile(rb"REDIS([0-9]{4})|VALKEY([0-9]{3})")
 PART_BYTES = 1 << 20
-STRING = 0
+STRING, LIBRARY = 0, 245
 DEADLINE_MS, DEADLINE_S, SELECT, END = 252, 253, 254, 255
 WITH_CHECKSUM = 5  # the first version that has one
 LZF_RATIO_MAX = 88  # three bytes repeat at most 264
@@ -51,7 +51,7 @@ COMMON: Types = {
     15: ("stream", _stream(1)), 16: ("hash", ("s",)), 17: ("zset", ("s",)), 18: ("list", (["n", "s"],)),
     19: ("stream", _stream(2)), 20: ("set", ("s",)), 21: ("stream", _stream(3)),
     244: ("", ("n", "n", "n")),  # the sizes of a slot
-    245: ("", ("s",)),  # functions
+    LIBRARY: ("", ("s",)),
     247: ("", ("n", "module")),  # the state of a module
     248: ("", ("n",)),  # the idle time of the next key
     249: ("", (1,)),  # its frequency
@@ -84,6 +84,7 @@ class Rdb:
         self._crc, self._summed = 0, 0  # the checksum of the first bytes, and their number
         self._unsummed = bytearray()
         self._templates: dict[int, int] = {}  # the number of fields, by id
+        self.has_libraries = False  # in what `keys` has read
 
     def keys(self) -> Iterator[Entry | Other]:
         """Yield all keys. Raises InputError; for a wrong checksum only after the last key."""
@@ -107,6 +108,7 @@ class Rdb:
                     "the file is intact, start its server on it, and import from redis://HOST:PORT")
             else:
                 name, layout = types[kind]
+                self.has_libraries |= kind == LIBRARY
                 if name:
                     yield Other(self._string(), name, deadline, database)
                     deadline = 0

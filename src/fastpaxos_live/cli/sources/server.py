@@ -151,6 +151,8 @@ def _of_server(url: Url, tally: Tally, master: Master | None) -> Iterator[Entry]
     with closing(_connect(url)) as server:
         info: Any = server.info()
         identity = _identity(info)
+        if info.get("number_of_libraries"):
+            tally.note_libraries()
         counts = {int(name[2:]): found["keys"] for name, found in info.items() if re.fullmatch("db[0-9]+", name)}
         if _is_replica_of_cell(info):
             counts = dict.fromkeys(range(DATABASES_MAX), 0) | counts

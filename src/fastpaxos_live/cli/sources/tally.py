@@ -8,6 +8,7 @@ from typing import NamedTuple
 from ...disk.snapshots import Entry
 from ...spec.limits import DATABASES_MAX
 from ...text import quoted
+from ..libraries import LEFT_OUT
 
 DEADLINE_MIN = 10**12  # ms since 1970: September 2001. In seconds it is 30,000 years ahead, as a duration 31 years
 PASSED = "deadline has passed"
@@ -45,6 +46,11 @@ class Tally:
             return True
         self.left[reason] += 1
         return False
+
+    def note_libraries(self) -> None:
+        """Note that the source has function libraries; once, though each node of a cluster has them."""
+        if LEFT_OUT not in self.notes:
+            self.notes.append(LEFT_OUT)
 
 
 def now_ms() -> int:
