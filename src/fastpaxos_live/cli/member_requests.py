@@ -25,6 +25,10 @@ class NotYet(CommandFailed):
     """A later attempt may succeed."""
 
 
+class Denied(CommandFailed):
+    """A replica has answered that the user lacks a right."""
+
+
 class Remote:
     """The cell at some addresses. It remembers the members, so the replicas at those addresses may leave."""
 
@@ -45,12 +49,12 @@ class Remote:
     def members(self) -> View:
         """Return the master's view; without a master, that of another replica. Raises CommandFailed."""
         found: View | None = None
-        troubles: dict[Address, str] = {}
+        troubles: dict[Address, CommandFailed] = {}
         for address in self._candidates():
             try:
                 view = self._list(address)
             except CommandFailed as error:
-                troubles[address] = str(error)
+                troubles[address] = error
                 continue
             if found is None or view["serving"] or view["instance"] > found["instance"]:
                 found = view
@@ -60,7 +64,9 @@ class Remote:
             if view["serving"]:
                 break
         if found is None:
-            causes = dict.fromkeys(troubles.values())
+            if denied := next((error for error in troubles.values() if isinstance(error, Denied)), None):
+                raise denied
+            causes = dict.fromkeys(map(str, troubles.values()))
             text = f"no replica answers at {','.join(map(str, troubles))}: {', '.join(causes)}"
             raise NotYet(text) if self._cell_id else CommandFailed(text)
         return found
@@ -76,6 +82,8 @@ class Remote:
         try:
             view: View = json.loads(connection.execute_command("FPL.MEMBER", "LIST"))
             self._cell_id = self._cell_id or view["cell_id"]
+        except redis.exceptions.NoPermissionError as error:
+            raise Denied(str(error)) from None
         except redis.ResponseError as error:
             if "unknown command" not in str(error):
                 raise CommandFailed(str(error)) from None

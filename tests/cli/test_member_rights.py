@@ -1,0 +1,22 @@
+"""`member` as a user without the rights."""
+
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from fastpaxos_live.cli.errors import CommandFailed
+from fastpaxos_live.cli.member import transfer
+from fastpaxos_live.cli.member_requests import Remote
+from fastpaxos_live.login import Login
+from fastpaxos_live.testing import HOST, Cell, free_ports
+
+
+@pytest.mark.long
+def test_the_message_is_only_the_cause(tmp_path: Path) -> None:
+    with Cell(tmp_path, replicas=1) as cell:
+        cell.client(cell.wait_ready()).execute_command("ACL", "SETUSER", "app", "on", ">pw", "+info")
+        addresses = f"{HOST}:{free_ports(1)[0]},{HOST}:{cell.ports[1]}"
+        with closing(Remote(addresses, Login("app", b"pw"))) as remote:
+            with pytest.raises(CommandFailed, match=r"^this user has no permissions to run the 'fpl\.member"):
+                transfer(remote, None, dry_run=False)
