@@ -103,3 +103,11 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} or its CA expires in {{ $value }} days"
           description: "Then neither clients nor peers can connect: see docs/tls.md#renewing."
+      - alert: FastpaxosSecretChangeUnfinished
+        # Without the label `step`, so that the time runs on from one step to the next.
+        expr: max by (job, instance) (fastpaxos_secret_step) == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} still accepts two secrets"
+          description: "The old one works until the change is finished: see docs/security.md#changing-the-secret."

@@ -80,6 +80,13 @@ def test_the_metrics_have_what_happened(solo: Solo) -> None:
     assert not {"fastpaxos_host_failures_tolerated", "redis_master_link_up"} & found.keys(), "they have no value"
 
 
+@pytest.mark.parametrize("step", [None, "begin", "switch"])
+def test_a_gauge_shows_an_unfinished_change_of_the_secret(step: str | None) -> None:
+    found = scraped(replace(view_of(Solo("python").commands.context), secret_step=step), {})
+    shown = {name: value for name, value in found.items() if "secret" in name}
+    assert shown == ({f"fastpaxos_secret_step {step}": 1} if step else {})
+
+
 def test_a_bucket_counts_the_values_up_to_its_bound() -> None:
     values = [0, *(value for power in range(28) for value in ((1 << power) - 1, 1 << power, (1 << power) + 1))]
     found = scraped(view_of(Solo("cython").commands.context), counters_of(*values))

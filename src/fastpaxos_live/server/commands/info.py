@@ -352,7 +352,9 @@ server_section = Section(
           "Whole days until this replica's certificate or its CA expires; only with TLS.",
           metric="fastpaxos_tls_certificate_left_seconds"),
     Field("secret_step", lambda v: v.secret_step,
-          "Only while this replica accepts [two secrets](security.md#changing-the-secret): `begin` or `switch`."),
+          "Only while this replica accepts [two secrets](security.md#changing-the-secret): `begin` or `switch`.",
+          series=(Series("fastpaxos_secret_step", ("step",),
+                         lambda v: {(str(v.secret_step),): 1} if v.secret_step else {}),)),
     Field("server_time_usec", lambda _: time.time_ns() // 1000, AS_IN_REDIS),
     Field("uptime_in_seconds", lambda v: v.uptime_s, AS_IN_REDIS, metric="redis_uptime_in_seconds"),
     Field("uptime_in_days", lambda v: v.uptime_s // 86400, AS_IN_REDIS),
@@ -370,7 +372,8 @@ clients_section = Section(
     Field("tracking_clients", lambda v: v.pushes.tracked, AS_IN_REDIS, metric="redis_tracking_clients"),
     Field("pubsub_clients", lambda v: v.pushes.subscribers, AS_IN_REDIS, metric="redis_pubsub_clients"),
     Field("blocked_clients", lambda v: len(v.tools.pause.postponed()) if v.tools else 0,
-          "Clients connected here whose requests CLIENT PAUSE has postponed.", metric="redis_blocked_clients"),
+          "Clients connected here whose requests CLIENT PAUSE has postponed. Those that wait in FPL.CHANGES are not "
+          "counted.", metric="redis_blocked_clients"),
 )  # fmt: skip
 memory_section = Section(
     "Memory",
