@@ -21,7 +21,7 @@ TOGETHER = --no-print-directory --jobs=2
 build:
 	@$(MAKE) $(TOGETHER) $(VENV)/built
 
-# Only what a replica needs: no packages for tests and benchmarks, and two of the five extensions.
+# Only what a replica needs: no packages for tests and benchmarks, and three of the six extensions.
 run:
 	@$(MAKE) $(TOGETHER) $(VENV)/serving
 	$(BIN)/fastpaxos-live up $(ARGS)
