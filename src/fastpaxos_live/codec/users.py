@@ -125,6 +125,9 @@ def demand_of(command: Command, args: Sequence[bytes]) -> Demand:
     elif first & spec.KEY_VARIES:
         first = spec.KEY_READ | spec.KEY_WRITE * bool({b"SET", b"INCRBY"} & set(map(_option, args[2:])))
     places = [at for at in command.guarded().key_positions(len(args)) if at < len(args)]
+    if command.core and command.core.encoder == "eval" and len(args) > 3:
+        count = parse_integer(args[2]) or 0
+        places = list(range(3, 3 + count)) if count <= len(args) - 3 else []  # else the script does not run
     keys = [(args[at], rest if number else first) for number, at in enumerate(places)]
     return Demand(command, args[1] if len(args) > 1 else b"", keys)
 

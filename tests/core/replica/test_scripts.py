@@ -284,6 +284,23 @@ def test_the_master_checks_each_call(cell: Guarded, where: str) -> None:
     assert client.ask(script(ANY, "0 SET b 1").replace("EVAL", "EVAL_RO")) == errors.ERR_SCRIPT_WRITE
 
 
+def test_declared_keys_need_rights(cell: Guarded, where: str) -> None:
+    admin = cell.connect(cell.serving, "ACL SETUSER bob on >pw +@all ~b* %R~r*")
+    cell.settle()
+    client = cell.connect(cell.place(where), "AUTH bob pw")
+    replies = {
+        "1 b a": "1", "0 a": "1", "2 b a": "-NOPERM", "1 r": "-NOPERM", "2 a": "-ERR", "-1 a": "-ERR", "x a": "-ERR",
+        f"{2**32 + 1} a": "-ERR",
+    }  # fmt: skip
+    assert {rest: say(client, script("return 1", rest))[0] for rest in replies} == replies
+    assert say(client, "EVAL_RO return(1) 1 r", "EVAL_RO return(1) 1 a", "FCALL f 1 a") == ["1", "-NOPERM", "-NOPERM"]
+    assert say(client, "MULTI", "EVAL return(1) 2 b1 b2 a", "EXEC")[2] == "[1]"
+    say(client, "MULTI", "EVAL return(1) 2 b1 b2 a")
+    admin.ask("ACL SETUSER bob resetkeys ~b1")
+    cell.settle()
+    assert say(client, "EXEC") == ["-EXECABORT"]
+
+
 def test_the_tap_shows_the_commands_of_a_script(cell: Guarded) -> None:
     client, master = cell.connect(cell.serving, "SELECT 3"), cell[cell.serving]
     master.tap_all(True)

@@ -212,6 +212,7 @@ cdef int access_request(
     cdef const RespCommand *row
     cdef const RespRights *rights
     cdef RespName name
+    cdef int64_t count = 0
     cdef int reason
     resp_word(q, first, &name)
     row = resp_row(&name)
@@ -226,12 +227,20 @@ cdef int access_request(
         demand_key(&access.demand, resp_text(q, at), resp_size(q, at), uses)
         uses = rights.uses[1]
         at += <uint32_t>rights.step
+    if row.encode == resp_eval and first + 3 < end and resp_integer(q, first + 2, &count):
+        for at in range(access_declared(count, end - first)):
+            demand_key(&access.demand, resp_text(q, first + 3 + at), resp_size(q, first + 3 + at), uses)
     reason = users_denial(&access.users, grant, &access.demand)
     if reason or not nested:
         return reason
     if row.encode == resp_session and first + 3 < end:
         return access_request(access, grant, q, first + 3, end, True)
     return access_multiop(access, grant, q, row, first + 1, end) if row.encode == resp_multiop else 0
+
+
+cdef inline uint32_t access_declared(int64_t count, uint32_t words) noexcept nogil:
+    # Return the number of keys that a request for a script declares. With a wrong `count` the script does not run.
+    return <uint32_t>count if 0 < count <= <int64_t>words - 3 else 0
 
 
 cdef uint32_t access_varying(const RespCommand *row, const RespRequest *q, uint32_t first, uint32_t end) noexcept nogil:
@@ -304,6 +313,7 @@ cdef bint access_demand_part(Access *access, const char *part, uint16_t command)
     cdef uint8_t opcode = db_op_code(part)
     cdef const RespRights *rights
     cdef uint32_t uses, _
+    cdef int64_t count = 0
     cdef Item item
     if opcode == OP_USERS:
         access_demand(access, resp_named(b"ACL"), word, strlen(word))
@@ -315,9 +325,15 @@ cdef bint access_demand_part(Access *access, const char *part, uint16_t command)
     if opcode == OP_SCRIPT:
         at = db_item(at, &item)
         if db_op_count(part) > 1:
-            db_item(at, &item)
-        access_demand(access, &resp_commands[command - 1], item.key, item.key_size)
+            at = db_item(at, &item)
+        rights = access_demand(access, &resp_commands[command - 1], item.key, item.key_size)
         access.demand.categories |= CATEGORY_WRITE if db_op_flags(part) & SCRIPT_CHANGES else 0
+        if resp_commands[command - 1].encode == resp_eval and db_op_count(part) > 3:
+            at = db_item(at, &item)
+            if integer_parse(item.key, item.key_size, &count):
+                for _ in range(access_declared(count, db_op_count(part))):
+                    at = db_item(at, &item)
+                    demand_key(&access.demand, item.key, item.key_size, rights.uses[0])
         return True
     rights = access_demand(access, &resp_commands[command - 1], NULL, 0)
     uses = rights.uses[0]

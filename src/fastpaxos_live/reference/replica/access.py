@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 
 from ..._api import FORWARDED, Denial
 from ...codec.ops import is_read, op_code, op_counts, op_decode, op_parts, op_size, part_keys
-from ...codec.users import Check, Demand, Users, command_of, demands_in
+from ...codec.users import Check, Demand, Users, command_of, demand_of, demands_in
 from ...spec import rights as spec
 from ...spec.commands import COMMANDS, Command
 from ...spec.errors import (
@@ -212,8 +212,8 @@ def _demands_of_parts(data: bytes) -> Iterator[Demand]:
             word = b"DELUSER" if part[17] & spec.USERS_DELETE else b"SETUSER"
             yield Demand(command_of([b"ACL", word]) or COMMANDS["acl"], word)
         elif op_code(part, 0) == OP_SCRIPT and name is not None:
-            word = [key for key, _ in op_decode(part, 0).items[:2]][-1]
-            yield Demand(command_of([name.encode(), word]) or COMMANDS[name], word)
+            words = [key for key, _ in op_decode(part, 0).items]
+            yield demand_of(command_of(words) or COMMANDS[name], words)
         elif name is not None:
             yield _demand_of_part(COMMANDS[name].in_core(), part)
         elif op_code(part, 0) != OP_LITERAL:  # the driver has checked the request whose reply that is
