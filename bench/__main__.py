@@ -1,12 +1,10 @@
 """The commands of `fastpaxos-live bench` and `python -m bench`."""
 
 import json
-import os
 import re
 import shutil
 import signal
 import sys
-import threading
 from collections.abc import Callable, Sequence
 from enum import StrEnum
 from importlib.util import find_spec
@@ -586,7 +584,9 @@ def tables(
 def _interrupted_again(unraisable: Any) -> None:
     """Repeat an interrupt that Python dropped because it hit a finalizer (redis-py has some)."""
     if issubclass(unraisable.exc_type, KeyboardInterrupt | SystemExit):
-        threading.Timer(AGAIN_S, os.kill, (os.getpid(), signal.SIGINT)).start()
+        # Not a timer thread: starting one waits for it, and an interrupt that arrives within this hook is lost, too.
+        signal.signal(signal.SIGALRM, signal.default_int_handler)
+        signal.setitimer(signal.ITIMER_REAL, AGAIN_S)
     else:
         sys.__unraisablehook__(unraisable)
 

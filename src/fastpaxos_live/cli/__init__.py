@@ -13,6 +13,7 @@ def main() -> None:
         if sys.argv[1:2] == ["serve"]:
             # structlog imports rich if it can, for colours that a replica doesn't use: a seventh of all import time.
             sys.modules.setdefault("rich", None)  # type: ignore[arg-type]
+            gc.disable()  # until `serve` has its imports: they make little garbage, and searching it takes a fifteenth
             import_module(f"{__name__}.serve_early").begin(sys.argv[2:])
         application = import_module(f"{__name__}.application")  # slow: Ctrl-C may come first
     except KeyboardInterrupt:

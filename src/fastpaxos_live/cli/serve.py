@@ -1,6 +1,7 @@
 """`fastpaxos-live serve`: one replica in the foreground."""
 
 import ctypes
+import gc
 import os
 import select
 import signal
@@ -110,6 +111,9 @@ def serve(
     os.environ[LOG_FORMAT] = log_format.value  # for the last line of a compiled core that fails
     from ..server.main import run  # late, since the other commands don't need its imports
 
+    if not gc.isenabled():  # by `main`
+        gc.freeze()
+        gc.enable()
     try:
         code = run(
             cell, name, new=new, core=chosen, log_level=log_level.value, log_format=log_format.value, restart=again,
