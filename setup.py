@@ -128,6 +128,7 @@ def is_stale(target: Path) -> bool:
 def extension(name: str) -> Extension:
     # Frames are read through pointers into byte buffers: no strict aliasing.
     flags = ["-std=gnu11", "-fno-strict-aliasing", "-Wall", "-fstack-protector-strong"]
+    flags.append("-ffp-contract=off")  # all replicas must compute the same scores, with or without fused multiply-add
     # In `for i in range(CONSTANT)` Cython compares an unsigned variable with the constant, which is an int; the warning
     # finds nothing else here. -Wconversion is off for a similar reason: a bint made from a wider 0 or 1 triggers it.
     flags.append("-Wno-sign-compare")

@@ -13,7 +13,7 @@ from .smc.emit_python import emit_python
 from .smc.emit_steps import emit_steps
 from .smc.ir import SpecError, Unit
 from .smc.tables import Table, emit_tables
-from .spec import CONNECTION, SPECS, TABLES, errors, events, operations
+from .spec import CONNECTION, SPECS, TABLES, errors, events, operations, types
 from .spec.commands import COMMANDS, HINTS
 from .spec.drops import DROPS
 from .spec.limits import UNCOUNTED
@@ -58,12 +58,21 @@ def _commands() -> str:
     lines += ["resp_note_kinds()", f"resp_users_categories = {setuser.category_bits()}"]
     for role, names in operations.FUNCTIONS.items():
         lines += [f"db_{role}_of[{opcode}] = db_{role}_{name}" for opcode, name in names.items()]
+    lines += [f"db_takes_words({opcode}, {keys}, {words})" for opcode, (keys, words) in operations.LEAST.items()]
     return "\n".join(lines) + "\n"
 
 
 def _errors() -> str:
-    texts = {f"REPLY_{name}": text.decode() for name, text in vars(errors).items() if name.startswith("ERR_")}
-    return "\n".join(["# Made by the build from spec/errors.py.", *_strings(texts)]) + "\n"
+    defined = vars(errors) | types.DEFINED
+    texts = {f"REPLY_{name}": text.decode() for name, text in defined.items() if name.startswith("ERR_")}
+    return "\n".join(["# Made by the build from spec/errors.py and spec/types/.", *_strings(texts)]) + "\n"
+
+
+def _types(tables: list[Table]) -> str:
+    # Without what the modules have imported.
+    known = {name for table in tables for name in table.constants()} | {"ALONE"}
+    own = [f"    {name} = {value}" for name, value in types.DEFINED.items() if type(value) is int and name not in known]
+    return "\n".join(["# Made by the build from spec/types/.", *(["cdef enum:", *own] if own else [])]) + "\n"
 
 
 def _strings(texts: dict[str, str]) -> list[str]:
@@ -115,6 +124,7 @@ def generate(mutants: bool = True) -> None:
         ("messages.pxi", _messages(unit, tables[0])),
         ("commands.pxi", _commands()),
         ("errors.pxi", _errors()),
+        ("types.pxi", _types(tables)),
         ("event_tables.pxi", _event_tables()),
         ("drop_names.pxi", _drop_names()),
         *((f"{table.file.stem}.pxi", emit_tables(table)) for table in tables),

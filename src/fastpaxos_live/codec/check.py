@@ -10,6 +10,7 @@ from ..spec.limits import DATABASES_MAX
 from ..spec.operations import (
     CONTAINERS,
     IN_SESSION,
+    LEAST,
     MULTIOP_PLAIN,
     MULTIOPS,
     NO_ITEMS,
@@ -24,6 +25,7 @@ from ..spec.operations import (
     WRITES,
 )
 from .ops import Operation, asks_time, op_counts, op_decode, op_has
+from .words import unpack_words
 
 Checks = Mapping[int, Callable[[Operation], bool]]
 
@@ -66,7 +68,17 @@ def sound_size(data: bytes, at: int, allowed: set[int], checks: Checks) -> int:
     if opcode in CONTAINERS:
         is_sound = _multiop_is_sound if opcode in MULTIOPS else _session_is_sound
         return size if is_sound(op_decode(data, at), checks) else 0
+    if opcode in LEAST and not _words_are_sound(op_decode(data, at)):
+        return 0
     return size if opcode not in checks or checks[opcode](op_decode(data, at)) else 0
+
+
+def _words_are_sound(op: Operation) -> bool:
+    keys, words = LEAST[op.opcode]
+    try:
+        return len(op.items) >= keys and len(unpack_words(op.items[0][1])) >= words
+    except ValueError:
+        return False
 
 
 def _multiop_is_sound(op: Operation, checks: Checks) -> bool:

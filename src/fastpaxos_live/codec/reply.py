@@ -34,6 +34,11 @@ def array(parts: list[bytes]) -> bytes:
     return b"*%d\r\n" % len(parts) + b"".join(parts)
 
 
+def set_head(count: int, resp: int) -> bytes:
+    """Return what comes before that many members of a set; in RESP2 it is an array."""
+    return (b"~%d\r\n" if resp == 3 else b"*%d\r\n") % count
+
+
 def pairs(parts: list[bytes], resp: int) -> bytes:
     """Return a map of replies, keys and values in turn; in RESP2 it is an array."""
     return b"%%%d\r\n" % (len(parts) // 2) + b"".join(parts) if resp == 3 else array(parts)

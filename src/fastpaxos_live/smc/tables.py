@@ -1,6 +1,6 @@
 """The tables of spec/ for C: constants, sets of constants, and layouts. Python imports the same modules directly.
 
-A module of tables is plain Python without imports from this package. The build takes from it integers with names in
+A module of tables is plain Python that imports only from spec/. The build takes from it integers with names in
 capitals; sets of such integers below 256, which become arrays for lookup; and classes, whose annotated fields become
 structs.
 """
@@ -29,7 +29,7 @@ class Table:
     def __init__(self, file: Path) -> None:
         source = file.read_text()
         self.file = file
-        self.values: dict[str, Any] = {}
+        self.values: dict[str, Any] = {"__package__": "fastpaxos_live.spec"}
         exec(compile(source, str(file), "exec"), self.values)  # plain data of this project
         self._tree = ast.parse(source)
 

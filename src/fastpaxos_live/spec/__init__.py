@@ -6,7 +6,10 @@ from pathlib import Path
 MACHINES = ("acceptor", "election", "coordinator", "boost", "membership", "reign", "handover", "lessor", "holder")
 TABLES = [
     Path(__file__).parent / f"{name}.py"
-    for name in ("formats", "limits", "operations", "drops", "levels", "handover_codes", "rights", "events", "pushes")
+    for name in (
+        "formats", "limits", "operations", "drops", "levels", "handover_codes", "rights", "events", "pushes",
+        "collections",
+    )
 ]
 SPECS = [Path(__file__).parent / f"{name}.py" for name in MACHINES]
 CONNECTION = [Path(__file__).parent / f"{name}.py" for name in ("replies", "connection")]

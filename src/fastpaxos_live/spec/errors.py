@@ -11,6 +11,22 @@ ERR_REPLY = b"-ERR reply too large: at most %d bytes of values\r\n" % REPLY_BYTE
 ERR_HANDLED = (
     b"-ERR nothing was done: a transaction may return and copy at most %d bytes of values\r\n" % HANDLED_BYTES_MAX
 )
+ERR_VISITED = (
+    b"-ERR nothing was done: a command may visit at most %d members, use a range, a count or a SCAN form\r\n"
+    % VISITED_MAX
+)
+ERR_CHANGED = (
+    b"-ERR nothing was done: a command may add or remove at most %d members, divide it into smaller requests\r\n"
+    % CHANGED_MAX
+)
+ERR_WRONGTYPE = b"-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"
+ERR_POSITIVE = b"-ERR value is out of range, must be positive\r\n"
+ERR_NUMKEYS = b"-ERR numkeys should be greater than 0\r\n"
+ERR_COUNT = b"-ERR count should be greater than 0\r\n"
+ERR_TIMEOUT_REAL = b"-ERR timeout is not a float or out of range\r\n"
+ERR_TIMEOUT_INTEGER = b"-ERR timeout is not an integer or out of range\r\n"
+ERR_TIMEOUT_NEGATIVE = b"-ERR timeout is negative\r\n"
+ERR_TIMEOUT_RANGE = b"-ERR timeout is out of range\r\n"
 ERR_TIME = b"-ERR invalid expire time in 'getex' command\r\n"
 ERR_SYNTAX = b"-ERR syntax error\r\n"
 ERR_REAL = b"-ERR value is not a valid float\r\n"

@@ -2,152 +2,98 @@
 
 A request becomes an operation, and the log holds the operations that write. An opcode never changes its meaning: a new
 command, or a new option with another effect, gets a row with `level=` the level that no release has yet.
-spec/formats.py has the layout.
+spec/formats.py has the layout, and types/ the rows for collections.
 """
 
-# The properties. Each is the set of the opcodes whose rows name it; in the compiled core it is an array of flags.
-READS = set()  # leaves the store unchanged, and enters the log only as a part of a write
-WRITES = set()
-
-# The items. Without one of these three, an operation has exactly one item, with a key.
-NO_ITEMS = set()
-KEYLESS = set()  # the item holds something other than a key
-SEVERAL_ITEMS = set()
-TO_DATABASE = set()  # `arg` names a second database
-ON_ALL_KEYS = set()  # any key can affect the reply
-ON_RANGE = set()  # reads only the range of the value that its item names
-
-# Operations that contain others, their parts.
-MULTIOPS = set()  # a list of tests, and two lists of operations
-SESSIONS = set()  # opens or closes a session, or wraps one write, which may be a MultiOp
-TESTS = set()
-SCRIPTS = set()  # the master runs it, with all that contains it, and logs its writes instead
-
-# The reply, and the time that the operation takes.
-GIVES_VALUE = set()  # the reply is as long as the stored value, as is that of SET with FLAG_GET
-TAKES_LONG = set()  # the reply is short, but the time grows with the value, if only for its checksum
-DUE_TAKES_LONG = set()  # finding out whether it reads an expired key takes as long as the read
-VARYING = set()  # replicas can reply differently: by table size, earlier reads, or a form that a snapshot lacks
-PUBLISHES = set()  # sends a message, and does so only at the master that took the request
-
-# The effect on memory. As in Redis, a new deadline or name is allowed when the memory is full. So is a new session:
-# clients need one to delete keys, and the number of sessions has a limit.
-NEEDS_MEMORY = set()  # refused when the memory is full
-LENGTHENS = set()  # can leave a long value under a key although the operation is short; implied by the next three
-COPIES = set()  # gives a key the value of other keys
-FILLS = set()  # pads the value with zeros up to the offset that it changes
-APPENDS = set()  # adds the value of its item to the stored one
-KEEPS_LENGTH = set()  # never shortens a value; implied by FILLS and APPENDS
-EMPTIES = set()  # can remove every key of a database
-
-# The functions, by role and opcode. With `cost="lcs"` in a row, the operation's command group has `cost_lcs` in the
-# reference core and `db_cost_lcs` in the compiled one. `run` defaults to the name of the operation. The other roles
-# are optional: without them the properties decide. commands/call.pyx of the compiled core has the signatures.
-FUNCTIONS: dict[str, dict[int, str]] = {
-    "run": {},  # executes it
-    "check": {},  # validates its flags, `arg` and item when it arrives from a peer
-    "length": {},  # returns the least length of the value after it
-    "handled": {},  # bounds the bytes that it returns and reads. Never change it within a level: MultiOps depend on it
-    "bound": {},  # bounds a reply that does not depend on the values of its keys
-    "cost": {},  # estimates its time
-}
-
-LEVELS: dict[int, int] = {}  # by opcode: the level that brought it (levels.py). A cell below that level refuses it
-
-
-def _row(opcode: int, *properties: set[int], level: int = 1, **functions: str) -> int:
-    LEVELS[opcode] = level
-    for opcodes in properties:
-        opcodes.add(opcode)
-    for role, name in functions.items():
-        FUNCTIONS[role][opcode] = name
-    return opcode
-
+from .properties import *
+from .types import OPERATIONS as _OF_TYPES
 
 # strings
-OP_GET = _row(1, READS, GIVES_VALUE)
-OP_MGET = _row(2, READS, SEVERAL_ITEMS, GIVES_VALUE)
-OP_STRLEN = _row(4, READS)
-OP_GETRANGE = _row(8, READS, ON_RANGE, GIVES_VALUE, handled="getrange")
-OP_LCS = _row(9, READS, SEVERAL_ITEMS, TAKES_LONG, handled="lcs", cost="lcs")
-OP_SET = _row(16, WRITES, NEEDS_MEMORY)
-OP_SETNX = _row(17, WRITES, NEEDS_MEMORY, run="msetnx")
-OP_MSET = _row(18, WRITES, SEVERAL_ITEMS, NEEDS_MEMORY)
-OP_MSETNX = _row(19, WRITES, SEVERAL_ITEMS, NEEDS_MEMORY)
-OP_INCRBY = _row(21, WRITES, NEEDS_MEMORY)
-OP_APPEND = _row(22, WRITES, TAKES_LONG, NEEDS_MEMORY, APPENDS)
-OP_GETDEL = _row(25, WRITES, GIVES_VALUE)
-OP_GETEX = _row(26, WRITES, GIVES_VALUE)
-OP_SETRANGE = _row(28, WRITES, TAKES_LONG, NEEDS_MEMORY, FILLS, length="setrange")
-OP_INCRBYFLOAT = _row(29, WRITES, GIVES_VALUE, NEEDS_MEMORY, handled="incrbyfloat", cost="incrbyfloat")
-OP_DELIFEQ = _row(36, WRITES, level=2)
+OP_GET = row(1, READS, GIVES_VALUE)
+OP_MGET = row(2, READS, SEVERAL_ITEMS, GIVES_VALUE)
+OP_STRLEN = row(4, READS)
+OP_GETRANGE = row(8, READS, ON_RANGE, GIVES_VALUE, handled="getrange")
+OP_LCS = row(9, READS, SEVERAL_ITEMS, TAKES_LONG, handled="lcs", cost="lcs")
+OP_SET = row(16, WRITES, NEEDS_MEMORY)
+OP_SETNX = row(17, WRITES, NEEDS_MEMORY, run="msetnx")
+OP_MSET = row(18, WRITES, SEVERAL_ITEMS, NEEDS_MEMORY)
+OP_MSETNX = row(19, WRITES, SEVERAL_ITEMS, NEEDS_MEMORY)
+OP_INCRBY = row(21, WRITES, NEEDS_MEMORY)
+OP_APPEND = row(22, WRITES, TAKES_LONG, NEEDS_MEMORY, APPENDS)
+OP_GETDEL = row(25, WRITES, GIVES_VALUE)
+OP_GETEX = row(26, WRITES, GIVES_VALUE)
+OP_SETRANGE = row(28, WRITES, TAKES_LONG, NEEDS_MEMORY, FILLS, length="setrange")
+OP_INCRBYFLOAT = row(29, WRITES, GIVES_VALUE, NEEDS_MEMORY, handled="incrbyfloat", cost="incrbyfloat")
+OP_DELIFEQ = row(36, WRITES, level=2)
 
 # bits
-OP_BITCOUNT = _row(10, READS, ON_RANGE, TAKES_LONG)
-OP_BITPOS = _row(11, READS, ON_RANGE, TAKES_LONG)
-OP_BITFIELD_RO = _row(12, READS, check="bitfield", cost="bitfield")
-OP_BITOP = _row(30, WRITES, SEVERAL_ITEMS, TAKES_LONG, NEEDS_MEMORY, COPIES)
-OP_BITFIELD = _row(31, WRITES, TAKES_LONG, NEEDS_MEMORY, FILLS, check="bitfield", length="bitfield", cost="bitfield")
+OP_BITCOUNT = row(10, READS, ON_RANGE, TAKES_LONG)
+OP_BITPOS = row(11, READS, ON_RANGE, TAKES_LONG)
+OP_BITFIELD_RO = row(12, READS, check="bitfield", cost="bitfield")
+OP_BITOP = row(30, WRITES, SEVERAL_ITEMS, TAKES_LONG, NEEDS_MEMORY, COPIES)
+OP_BITFIELD = row(31, WRITES, TAKES_LONG, NEEDS_MEMORY, FILLS, check="bitfield", length="bitfield", cost="bitfield")
 
 # keys
-OP_EXISTS = _row(3, READS, SEVERAL_ITEMS)
-OP_TYPE = _row(5, READS)
-OP_TTL = _row(6, READS, check="ttl")
-OP_DEL = _row(20, WRITES, SEVERAL_ITEMS)
-OP_EXPIRE = _row(23, WRITES)
-OP_PERSIST = _row(24, WRITES, KEEPS_LENGTH)
-OP_COPY = _row(32, WRITES, SEVERAL_ITEMS, TO_DATABASE, TAKES_LONG, NEEDS_MEMORY, COPIES)
-OP_RENAME = _row(33, WRITES, SEVERAL_ITEMS, TAKES_LONG, COPIES)
-OP_MOVE = _row(34, WRITES, TO_DATABASE, TAKES_LONG, COPIES)
+OP_EXISTS = row(3, READS, SEVERAL_ITEMS)
+OP_TYPE = row(5, READS)
+OP_TTL = row(6, READS, check="ttl")
+OP_DEL = row(20, WRITES, SEVERAL_ITEMS)
+OP_EXPIRE = row(23, WRITES)
+OP_PERSIST = row(24, WRITES, KEEPS_LENGTH)
+OP_COPY = row(32, WRITES, SEVERAL_ITEMS, TO_DATABASE, TAKES_LONG, NEEDS_MEMORY, COPIES)
+OP_RENAME = row(33, WRITES, SEVERAL_ITEMS, TAKES_LONG, COPIES)
+OP_MOVE = row(34, WRITES, TO_DATABASE, TAKES_LONG, COPIES)
 
 # databases
-OP_DBSIZE = _row(7, READS, NO_ITEMS, ON_ALL_KEYS)
-OP_FLUSH = _row(27, WRITES, NO_ITEMS, EMPTIES)
-OP_SWAPDB = _row(35, WRITES, NO_ITEMS, TO_DATABASE, LENGTHENS, EMPTIES, check="swapdb")
+OP_DBSIZE = row(7, READS, NO_ITEMS, ON_ALL_KEYS)
+OP_FLUSH = row(27, WRITES, NO_ITEMS, EMPTIES)
+OP_SWAPDB = row(35, WRITES, NO_ITEMS, TO_DATABASE, LENGTHENS, EMPTIES, check="swapdb")
 
 # feed
-OP_CURSOR = _row(60, WRITES, NO_ITEMS, level=2)
-OP_STOPCHANGES = _row(61, WRITES, NO_ITEMS, level=2)
+OP_CURSOR = row(60, WRITES, NO_ITEMS, level=2)
+OP_STOPCHANGES = row(61, WRITES, NO_ITEMS, level=2)
 
 # scan: the item of SCAN and KEYS has a pattern in place of a key
-OP_SCAN = _row(64, READS, KEYLESS, ON_ALL_KEYS, TAKES_LONG, DUE_TAKES_LONG, VARYING, bound="listing", handled="listing")
-OP_KEYS = _row(65, READS, KEYLESS, ON_ALL_KEYS, TAKES_LONG, VARYING, bound="listing", handled="listing")
-OP_RANDOMKEY = _row(66, READS, NO_ITEMS, ON_ALL_KEYS, TAKES_LONG, VARYING, bound="listing", handled="listing")
+OP_SCAN = row(64, READS, KEYLESS, ON_ALL_KEYS, TAKES_LONG, DUE_TAKES_LONG, VARYING, bound="listing", handled="listing")
+OP_KEYS = row(65, READS, KEYLESS, ON_ALL_KEYS, TAKES_LONG, VARYING, bound="listing", handled="listing")
+OP_RANDOMKEY = row(66, READS, NO_ITEMS, ON_ALL_KEYS, TAKES_LONG, VARYING, bound="listing", handled="listing")
 
 # dump
-OP_RESTORE = _row(48, WRITES, NEEDS_MEMORY)
-OP_DUMP = _row(68, READS, GIVES_VALUE)
-OP_MISTAKE = _row(69, READS)
+OP_RESTORE = row(48, WRITES, NEEDS_MEMORY)
+OP_DUMP = row(68, READS, GIVES_VALUE)
+OP_MISTAKE = row(69, READS)
 
 # debug
-OP_DIGEST = _row(13, READS, SEVERAL_ITEMS, GIVES_VALUE, TAKES_LONG)
-OP_OBJECT = _row(67, READS, VARYING)
+OP_DIGEST = row(13, READS, SEVERAL_ITEMS, GIVES_VALUE, TAKES_LONG)
+OP_OBJECT = row(67, READS, VARYING)
 
 # multiop
-OP_MULTIOP = _row(49, WRITES, MULTIOPS, GIVES_VALUE)
-OP_MULTIOP_RO = _row(70, READS, MULTIOPS, run="multiop")
-OP_TEST = _row(71, READS, TESTS, TAKES_LONG, check="test")
-OP_VERSION = _row(72, READS, TAKES_LONG)
-OP_EPOCH = _row(73, READS, NO_ITEMS)
+OP_MULTIOP = row(49, WRITES, MULTIOPS, GIVES_VALUE)
+OP_MULTIOP_RO = row(70, READS, MULTIOPS, run="multiop")
+OP_TEST = row(71, READS, TESTS, TAKES_LONG, check="test")
+OP_VERSION = row(72, READS, TAKES_LONG)
+OP_EPOCH = row(73, READS, NO_ITEMS)
 
 # sessions
-OP_SESSION = _row(50, WRITES, SESSIONS, GIVES_VALUE)
-OP_SESSION_OPEN = _row(51, WRITES, NO_ITEMS, SESSIONS)
-OP_SESSION_CLOSE = _row(52, WRITES, KEYLESS, SESSIONS)
+OP_SESSION = row(50, WRITES, SESSIONS, GIVES_VALUE)
+OP_SESSION_OPEN = row(51, WRITES, NO_ITEMS, SESSIONS)
+OP_SESSION_CLOSE = row(52, WRITES, KEYLESS, SESSIONS)
 
 # users: the item has their table (rights.py), and `arg` is the revision that it replaces
-OP_USERS = _row(53, WRITES, KEYLESS, level=2)
+OP_USERS = row(53, WRITES, KEYLESS, level=2)
 
 # scripts: the keys of OP_SCRIPT are the words of its request. OP_REPLY gives a session the reply that it must keep
-OP_SCRIPT = _row(54, WRITES, KEYLESS, SEVERAL_ITEMS, SCRIPTS, level=2)
-OP_CATALOG = _row(55, WRITES, KEYLESS, NEEDS_MEMORY, level=2, check="catalog")
-OP_REPLY = _row(56, WRITES, KEYLESS, GIVES_VALUE, level=2, run="literal", bound="literal")
+OP_SCRIPT = row(54, WRITES, KEYLESS, SEVERAL_ITEMS, SCRIPTS, level=2)
+OP_CATALOG = row(55, WRITES, KEYLESS, NEEDS_MEMORY, level=2, check="catalog")
+OP_REPLY = row(56, WRITES, KEYLESS, GIVES_VALUE, level=2, run="literal", bound="literal")
 
 # publish: the item has a channel and a message
-OP_PUBLISH = _row(58, READS, KEYLESS, VARYING, PUBLISHES, level=2)
+OP_PUBLISH = row(58, READS, KEYLESS, VARYING, PUBLISHES, level=2)
 
 # connection
-OP_LITERAL = _row(74, READS, KEYLESS, bound="literal")
+OP_LITERAL = row(74, READS, KEYLESS, bound="literal")
+
+globals().update(_OF_TYPES)
 
 # What follows from the rows.
 NAMES = {opcode: name[3:].lower() for name, opcode in [*globals().items()] if name.startswith("OP_")}
@@ -243,6 +189,8 @@ OVERFLOW_SAT = 1
 OVERFLOW_FAIL = 2
 
 REPLY_BYTES_MAX = 64 << 20  # of values in one reply: it is built in one go, and nothing else runs meanwhile
+VISITED_MAX = 1_000_000  # members of collections that one command visits, ...
+CHANGED_MAX = 300_000  # ... and that it adds or removes one by one, for the same reason. All replicas must agree
 BITOP_BYTES_MAX = 64 << 20  # of values in one BITOP, for the same reason. All replicas must agree on it
 PARTS_MAX = 1 << 16  # of a MULTIOP: as many look-ups as one batch may do
 WATCHED_KEYS = PARTS_MAX  # missing keys whose creation the master notes exactly, at least: 4 MiB for twice as many

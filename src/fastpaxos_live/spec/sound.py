@@ -8,15 +8,16 @@ from . import drops, formats, levels, limits, operations
 from .commands import COMMANDS, GROUPS, Command
 from .formats import packing
 from .numbering import LATER
+from .types import DEFINED, MODULES
 
 NAME_BYTES_MAX = 16  # of a command that the core finds itself
-GENERIC = {"keys", "pairs", "number"}  # encoders that take the opcode from the row
+GENERIC = {"keys", "pairs", "number", "words", "blocking"}  # encoders that take the opcode from the row
 WITH_UNIT = {operations.OP_TTL}  # they divide by `arg`
 
 
 def troubles() -> Iterator[str]:
     """Yield a line for each broken rule."""
-    return chain(_operations(), _formats(), _drops(), _limits(), _commands())
+    return chain(_operations(), _formats(), _drops(), _limits(), _commands(), _types())
 
 
 def _twice(what: str, values: Iterable[object]) -> Iterator[str]:
@@ -34,11 +35,20 @@ def _operations() -> Iterator[str]:
     either = operations.READS ^ operations.WRITES
     yield from (f"operations.py: {name} must be in READS or in WRITES" for name in codes if codes[name] not in either)
     flags = {name: bit for name, bit in vars(operations).items() if name.startswith("FLAG_")}
+    del flags["FLAG_BLOCKS"]  # no operation of BLOCKS has any of the others
     yield from _twice("operations.py: flag", flags.values())
     yield from (
         f"operations.py: {name} is not a single bit of a byte" for name, bit in flags.items()
         if bit.bit_count() != 1 or not 0 < bit < 256
     )  # fmt: skip
+
+
+def _types() -> Iterator[str]:
+    for module in MODULES.values():
+        yield from (
+            f"{module.__name__}: another type defines {name}, too" for name, value in vars(module).items()
+            if name.isupper() and isinstance(value, int | bytes) and DEFINED[name] != value
+        )  # fmt: skip
 
 
 def _formats() -> Iterator[str]:
@@ -110,5 +120,6 @@ def _core(command: Command) -> Iterator[str]:
     if opcode in WITH_UNIT and not arg:
         yield "has no unit of time as its arg"
     several = command.keys[1] != command.keys[0]
-    if several != (opcode in operations.SEVERAL_ITEMS):
+    may_have_several = opcode in operations.SEVERAL_ITEMS
+    if several > may_have_several or (several < may_have_several and opcode not in operations.WORDS):
         yield f"takes {'several keys' if several else 'one key'}, which contradicts SEVERAL_ITEMS"

@@ -68,7 +68,8 @@ def keys_of(line: str, words: int = 1) -> tuple[int, int, int]:
     for at, argument in enumerate(found, words):
         if argument.type == "key":
             more = list(takewhile(lambda one: one.type == "key" and not one.optional, found[at - words + 1 :]))
-            return at, -1 if (argument, *more)[-1].multiple else at + len(more), 1
+            after = sum(one.least() for one in found[at - words + 1 + len(more) :])
+            return at, -1 - after if (argument, *more)[-1].multiple else at + len(more), 1
         if argument.parts and argument.parts[0].type == "key":
             return at, -1, len(argument.parts)
     return 0, 0, 0

@@ -46,6 +46,15 @@ cdef inline void reply_pairs(Buf *out, uint32_t count, int resp) noexcept nogil:
         reply_number(out, c'*', 2 * <int64_t>count)
 
 
+cdef inline void reply_array(Buf *out, uint64_t count) noexcept nogil:
+    reply_number(out, c'*', <int64_t>count)
+
+
+cdef inline void reply_set(Buf *out, uint64_t count, int resp) noexcept nogil:
+    # Begin a set, which is an array in RESP2.
+    reply_number(out, c'~' if resp == 3 else c'*', <int64_t>count)
+
+
 cdef void reply_bulk(Buf *out, const char *value, size_t size) noexcept nogil:
     if out == NULL:
         return

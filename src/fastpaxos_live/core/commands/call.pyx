@@ -11,6 +11,12 @@ cdef struct DbCall:
     int64_t time_ms    # the log time
     int resp           # RESP version of the reply
     Buf *out           # where the reply goes; NULL: no client waits for it
+    # Only for an operation of WORDS (words.pyx).
+    uint32_t words       # their number
+    const char *ends     # where each of them ends
+    uint32_t key_index   # of the key that was read last, ...
+    const char *key_at   # ... and its item
+    uint64_t randoms     # numbers drawn so far
 
 # Upper bounds for the lengths of the values that an operation finds under its keys.
 cdef struct Lengths:
@@ -29,6 +35,7 @@ cdef uint64_t (*db_handled_of[256])(const char *op, const Lengths *lengths, uint
 cdef uint64_t (*db_bound_of[256])(Store *s, const char *op, uint64_t growth) noexcept nogil
 # `usual`: the cost that follows from the properties of the operation.
 cdef uint64_t (*db_cost_of[256])(Store *s, const Lengths *lengths, uint64_t usual) noexcept nogil
+cdef uint64_t (*db_visits_of[256])(DbCall *call) noexcept nogil
 
 
 cdef inline Store *db_of(Databases *all, const char *op) noexcept nogil:

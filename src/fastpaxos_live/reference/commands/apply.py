@@ -26,6 +26,7 @@ from ..store.databases import Databases
 from .bounds import handled_bytes, note_work
 from .call import Call, Engine
 from .groups import functions
+from .request import Refused
 from .scan import scan_reads_expired
 
 # After the header of a log entry that opens an epoch: with the number only, and with features.
@@ -93,7 +94,10 @@ def _execute(all: Databases, data: bytes | memoryview, at: int, time_ms: int, re
         call.store.step()
     if all.applies:
         note_work(all, bytes(data[at : at + op_size(data, at)]))
-    return _RUN[op.opcode](call) if op.opcode in _RUN else ERR_OPERATION
+    try:
+        return _RUN[op.opcode](call) if op.opcode in _RUN else ERR_OPERATION
+    except Refused as error:
+        return error.reply
 
 
 _ENGINE = Engine(_execute, handled_bytes)

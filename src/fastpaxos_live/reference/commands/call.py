@@ -3,13 +3,30 @@
 `run_x` executes `OP_X` and returns the reply. spec/operations.py lists the other functions that an operation can have.
 """
 
+import struct
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
+from xxhash import xxh64_intdigest
+
+from ...codec.integer import INTEGER_MAX, parse_integer
 from ...codec.ops import DEADLINE_MAX, Operation
 from ...codec.reply import bulk, null
-from ...spec.errors import ERR_DATA, ERR_DUMP, ERR_INTEGER, ERR_SYNTAX, ERR_TIME, ERR_TOO_LONG, ERR_TTL
+from ...codec.words import unpack_words
+from ...spec.errors import (
+    ERR_CHANGED,
+    ERR_DATA,
+    ERR_DUMP,
+    ERR_INTEGER,
+    ERR_REPLY,
+    ERR_SYNTAX,
+    ERR_TIME,
+    ERR_TOO_LONG,
+    ERR_TTL,
+    ERR_VISITED,
+)
 from ...spec.operations import (
+    CHANGED_MAX,
     FLAG_RELATIVE,
     MISTAKE_DATA,
     MISTAKE_DUMP,
@@ -17,10 +34,14 @@ from ...spec.operations import (
     MISTAKE_LENGTH,
     MISTAKE_TIME,
     MISTAKE_TTL,
+    READS,
+    REPLY_BYTES_MAX,
+    VISITED_MAX,
+    WORDS,
 )
 from ..store.databases import Databases
 from ..store.store import Store
-from .request import RANGE
+from .request import RANGE, Refused, option_of
 
 _MISTAKES = {
     MISTAKE_INTEGER: ERR_INTEGER, MISTAKE_TIME: ERR_TIME, MISTAKE_TTL: ERR_TTL, MISTAKE_DUMP: ERR_DUMP,
@@ -50,8 +71,6 @@ class Engine(NamedTuple):
 class Call:
     """One operation during its execution."""
 
-    __slots__ = ("engine", "all", "store", "flags", "arg", "items", "time_ms", "resp", "null", "asked")
-
     def __init__(
         self, engine: Engine, all: Databases, database: int, op: Operation, time_ms: int, resp: int, asked: bool
     ) -> None:
@@ -59,7 +78,10 @@ class Call:
         self.engine = engine
         self.all = all
         self.store = all.of(database)
-        _, self.flags, self.arg, self.items = op
+        self.opcode, self.flags, self.arg, self.items = op
+        self.words = unpack_words(self.items[0][1]) if self.opcode in WORDS else []
+        self.keys = [key for key, _ in self.items]
+        self._randoms = 0
         self.time_ms = min(time_ms, DEADLINE_MAX)
         self.resp = resp
         self.null = null(resp)
@@ -89,6 +111,33 @@ class Call:
         """Count changes of the data."""
         self.all.shared.changes += changes
 
+    def word_is(self, at: int, option: bytes) -> bool:
+        """Return whether a word is this option, in any case. A missing word is none."""
+        return at < len(self.words) and option_of(self.words[at]) == option
+
+    def integer(self, at: int) -> int:
+        """Return a word as an integer. Raises Refused."""
+        number = parse_integer(self.words[at])
+        if number is None:
+            raise Refused(ERR_INTEGER)
+        return number
+
+    def random(self) -> int:
+        """Return 64 random bits. For a write they follow from the log alone, so all replicas draw the same."""
+        shared = self.all.shared
+        if self.opcode in READS:
+            shared.choices += 1
+            return xxh64_intdigest(struct.pack("<3Q", 0, shared.choices, self.time_ms))
+        self._randoms += 1
+        return xxh64_intdigest(struct.pack("<3Q", shared.stamp, self._randoms, self.time_ms))
+
+    def afford(self, visited: int, changed: int, size: int) -> None:
+        """Raise Refused unless a command may visit, and add or remove, that many members, and handle `size` bytes."""
+        if changed > CHANGED_MAX:
+            raise Refused(ERR_CHANGED)
+        if visited > VISITED_MAX or size > REPLY_BYTES_MAX:
+            raise Refused(ERR_VISITED if visited > VISITED_MAX else ERR_REPLY)
+
     def mistake(self) -> bytes:
         """Return the deferred error in `arg`."""
         return mistake(self.arg)
@@ -116,6 +165,18 @@ class Call:
             self.store.delete(key)
         else:
             self.store.set_deadline(key, deadline)
+
+
+def visits_one(call: Call) -> int:
+    return 1
+
+
+def visits_words(call: Call) -> int:
+    return len(call.words)
+
+
+def visits_all(call: Call) -> int:
+    return INTEGER_MAX
 
 
 def span_bound(record: bytes, size: int) -> int:

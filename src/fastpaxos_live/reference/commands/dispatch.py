@@ -11,7 +11,7 @@ ABSENT = frozenset(" ".join(commands.HINTS).encode().split())  # Python answers 
 
 def _command(command: commands.Command) -> Command:
     arity, core = command.dispatched()
-    return Command(arity, function("encode", core.encoder), core.opcode, core.flags, core.arg)
+    return Command(arity, function("encode", core.encoder), core.opcode, core.flags, core.arg, command.keys[:2])
 
 
 COMMANDS = {name.upper().encode(): _command(command) for name, command in commands.COMMANDS.items()}

@@ -1,30 +1,14 @@
 """Find the functions that the rows of spec/ name in the command groups. For the compiled core the build does this."""
 
+from importlib import import_module
+from pkgutil import iter_modules
 from typing import Any
 
 from ...spec.operations import FUNCTIONS
-from . import (
-    bits,
-    connection,
-    databases,
-    debug,
-    dump,
-    feed,
-    keys,
-    multiop,
-    publish,
-    request,
-    scan,
-    scripts,
-    sessions,
-    strings,
-    users,
-)
+from . import __path__
 
-_GROUPS = (
-    feed, request, strings, bits, keys, databases, scan, dump, debug, multiop, sessions, users, scripts, connection,
-    publish,
-)  # fmt: skip
+_CALLERS = {"apply", "bounds", "changes", "dispatch", "groups", "parse", "scratch"}
+_GROUPS = [import_module(f".{one.name}", __package__) for one in iter_modules(__path__) if one.name not in _CALLERS]
 
 
 def function(role: str, name: str) -> Any:

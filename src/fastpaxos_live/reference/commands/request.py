@@ -4,16 +4,26 @@
 operation or a reply, or raises Refused.
 """
 
+import math
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from ...codec.integer import INTEGER_MAX, parse_integer
 from ...codec.ops import Items, op_encode
-from ...spec.errors import ERR_CALL, ERR_INTEGER
+from ...codec.score import parse_score
+from ...codec.words import pack_words
+from ...spec.errors import (
+    ERR_CALL,
+    ERR_INTEGER,
+    ERR_TIMEOUT_INTEGER,
+    ERR_TIMEOUT_NEGATIVE,
+    ERR_TIMEOUT_RANGE,
+    ERR_TIMEOUT_REAL,
+)
 from ...spec.formats import RangeRecord, packing
 from ...spec.limits import CALL_ARGUMENTS_MAX, CALL_BYTES_MAX
-from ...spec.operations import FLAG_RELATIVE, READS
+from ...spec.operations import FLAG_BLOCKS, FLAG_RELATIVE, READS
 
 READ, WRITE, REPLY = range(3)
 SELECT = 3  # the connection's next requests are for another database
@@ -36,7 +46,7 @@ class Encoded(NamedTuple):
 
 
 class Refused(Exception):
-    """An error in a request, which is answered at once."""
+    """An error in a request. An encoder raises it, or the function that runs an operation before its first change."""
 
     def __init__(self, error: bytes) -> None:
         """Take a complete error reply, or the text that follows "-ERR "."""
@@ -45,13 +55,14 @@ class Refused(Exception):
 
 
 class Command(NamedTuple):
-    """A row of the core's command table; `Core` in spec/commands.py explains the last three fields."""
+    """A row of the core's command table; `Core` in spec/commands.py explains opcode, flags and arg."""
 
     arity: int  # number of arguments with the name; negative: at least that many
     encode: Callable[["Request"], Encoded]
     opcode: int = 0
     flags: int = 0
     arg: int = 0
+    keys: tuple[int, int] = (0, 0)  # the positions of the first key and of the last; a negative one counts from the end
 
     def fits(self, count: int) -> bool:
         """Check the number of arguments, the name included."""
@@ -76,6 +87,29 @@ class Request:
     def single(self, opcode: int, flags: int = 0, arg: int = 0, value: bytes = b"") -> Encoded:
         """Return an operation with one item: the first argument and `value`."""
         return operation(opcode, flags, arg, [(self.args[1], value)])
+
+    def keyed(self, opcode: int, flags: int, arg: int, first: int, count: int, other: int = 0) -> Encoded:
+        """Return an operation of WORDS. The keys are `count` arguments from `first` on, and `other` unless it is 0."""
+        keys: list[bytes] = []
+        words: list[bytes] = []
+        for at, text in enumerate(self.args[1:], 1):
+            (keys if first <= at < first + count or at == other else words).append(text)
+        return operation(opcode, flags, arg, [(keys[0], pack_words(words)), *((key, b"") for key in keys[1:])])
+
+    def by_syntax(self, flags: int, arg: int) -> Encoded:
+        """Return the same with the keys where the syntax of the command has them."""
+        first, last = self.row.keys
+        return self.keyed(self.row.opcode, flags, arg, first, last % len(self.args) - first + 1)
+
+    def timeout(self, at: int, unit: int) -> int:
+        """Return a time-out in ms that is given in ms (`unit` 1), or in seconds with a fraction. Raises Refused."""
+        number = parse_integer(self.args[at]) if unit == 1 else parse_score(self.args[at])
+        if number is None:
+            raise Refused(ERR_TIMEOUT_INTEGER if unit == 1 else ERR_TIMEOUT_REAL)
+        ms = math.ceil(max(-1, min(number * unit, INTEGER_MAX)))
+        if not 0 <= ms <= TTL_MS_MAX:
+            raise Refused(ERR_TIMEOUT_NEGATIVE if ms < 0 else ERR_TIMEOUT_RANGE)
+        return ms
 
     def integer(self, at: int) -> int:
         """Return an argument as an integer. Raises Refused."""
@@ -134,6 +168,14 @@ def encode_call(request: Request) -> Encoded:
 
 def encode_keys(request: Request) -> Encoded:
     return on_keys(request.row.opcode, request.row.flags, request.row.arg, request.args[1:])
+
+
+def encode_words(request: Request) -> Encoded:
+    return request.by_syntax(request.row.flags, request.row.arg)
+
+
+def encode_blocking(request: Request) -> Encoded:
+    return request.by_syntax(request.row.flags | FLAG_BLOCKS, request.timeout(len(request.args) - 1, 1000))
 
 
 def encode_pairs(request: Request) -> Encoded:

@@ -1,0 +1,9 @@
+"""The types of values."""
+
+TYPE_NONE = 0
+TYPE_STRING = 1
+TYPE_HASH = 2
+TYPE_SET = 3
+TYPE_LIST = 4
+TYPE_ZSET = 5
+TYPE_STREAM = 6

@@ -1,0 +1,6 @@
+"""The geo commands."""
+
+from ..properties import *
+from ..rows import *
+
+COMMANDS: list[Command] = []

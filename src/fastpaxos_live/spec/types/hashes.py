@@ -1,0 +1,6 @@
+"""Hashes."""
+
+from ..properties import *
+from ..rows import *
+
+COMMANDS: list[Command] = []

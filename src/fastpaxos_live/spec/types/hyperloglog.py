@@ -1,0 +1,6 @@
+"""HyperLogLog."""
+
+from ..properties import *
+from ..rows import *
+
+COMMANDS: list[Command] = []

@@ -1,0 +1,6 @@
+"""Lists."""
+
+from ..properties import *
+from ..rows import *
+
+COMMANDS: list[Command] = []

@@ -1,0 +1,6 @@
+"""Sets."""
+
+from ..properties import *
+from ..rows import *
+
+COMMANDS: list[Command] = []

@@ -1,0 +1,6 @@
+"""SORT."""
+
+from ..properties import *
+from ..rows import *
+
+COMMANDS: list[Command] = []

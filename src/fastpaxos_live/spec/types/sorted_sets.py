@@ -1,0 +1,6 @@
+"""Sorted sets."""
+
+from ..properties import *
+from ..rows import *
+
+COMMANDS: list[Command] = []

@@ -1,0 +1,6 @@
+"""Streams."""
+
+from ..properties import *
+from ..rows import *
+
+COMMANDS: list[Command] = []

@@ -1,0 +1,69 @@
+"""Send generated requests to both cores and to a redis-server, and compare the replies.
+
+A module beside this one has the requests of a type:
+
+* `requests(random, large)` yields them without end. With `large`, the collections outgrow their packed form.
+* `alike(args, ours, theirs)`, if it is there, accepts parsed replies that differ in a documented way.
+* `follow(args, ours, theirs)`, if it is there, returns requests for the redis-server alone, with which it catches up
+  after a random write.
+
+Run one by hand: `python -m tests.compat.redis_server.types.beside hashes [REQUESTS [SEED [reference]]]`.
+"""
+
+import sys
+import tempfile
+import time
+from importlib import import_module
+from itertools import islice
+from pathlib import Path
+from random import Random
+
+from tests.compat.redis_server.witness import Reader, Redis, redis_server, shown
+from tests.core.store.probes import KINDS
+
+from fastpaxos_live.spec.levels import LEVEL_MAX
+from fastpaxos_live.testing import request
+
+VALUE_BYTES_MAX = 1 << 20
+NAMES = sorted(path.stem for path in Path(__file__).parent.glob("*.py") if "\ndef requests(" in path.read_text())
+
+
+def generator(name):
+    return import_module(f"tests.compat.redis_server.types.{name}")
+
+
+def compare(redis: Redis, name: str, seed: int, count: int, resp: int, large: bool, kinds=tuple(KINDS)) -> set[bytes]:
+    """Assert that all reply the same, and that the cores have the same state. Return the commands that were sent."""
+    module = generator(name)
+    redis.ask(b"FLUSHALL")
+    redis.ask(b"HELLO", b"%d" % resp)
+    probes = [KINDS[kind](1, VALUE_BYTES_MAX, resp) for kind in kinds]
+    for probe in probes:
+        probe.set_level(LEVEL_MAX)
+    sent = set()
+    for number, args in enumerate(islice(module.requests(Random(seed), large), count)):
+        sent.add(args[0].upper())
+        now = int(time.time() * 1000)
+        replies = [probe.feed(request(*args), now) for probe in probes]
+        expected = redis.ask(*args)
+        where = f"request {number}: {shown(args)[:500]}"
+        assert len(set(replies)) == 1, f"{where}: the cores reply {[reply[:300] for reply in replies]}"
+        assert len({(probe.state(), probe.weighed()[0]) for probe in probes}) == 1, f"{where}: the states differ"
+        if replies[0] != expected:
+            reader = Reader(replies[0])
+            ours, theirs = reader.next(), Reader(expected).next()
+            is_alike = not reader.more() and hasattr(module, "alike") and module.alike(args, ours, theirs)
+            assert is_alike, f"{where}\n  here: {replies[0][:600]!r}\n Redis: {expected[:600]!r}"
+            for more in module.follow(args, ours, theirs) if hasattr(module, "follow") else ():
+                redis.ask(*more)
+    for probe in probes:
+        probe.check()
+    return sent
+
+
+if __name__ == "__main__":
+    name, count, seed, *kinds = [*sys.argv[1:], *["3000", "0"][len(sys.argv) - 2 :]]
+    with tempfile.TemporaryDirectory() as folder, redis_server(Path(folder)) as port:
+        for resp, large in (2, False), (3, False), (2, True), (3, True):
+            compare(Redis(port), name, int(seed) + resp, int(count), resp, large, kinds or tuple(KINDS))
+    print("no difference")
