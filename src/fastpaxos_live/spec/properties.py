@@ -10,6 +10,7 @@ KEYLESS = set()  # the item holds something other than a key
 SEVERAL_ITEMS = set()
 TO_DATABASE = set()  # `arg` names a second database
 ON_ALL_KEYS = set()  # any key can affect the reply
+ON_OTHER_KEYS = set()  # also reads keys that its items do not name, so it needs the right to read all
 ON_RANGE = set()  # reads only the range of the value that its item names
 WORDS = set()  # the items are its keys, and the value of the first one has the request's other arguments
 

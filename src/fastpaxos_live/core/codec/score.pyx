@@ -13,7 +13,7 @@ cdef bint score_read(const char *text, size_t size, double *score, bint *overflo
     # Return whether strtod takes all of the text, and makes a number of it.
     global errno
     cdef char room[64]
-    cdef char *copy = room if size < sizeof(room) else <char *>memory_resize(NULL, size + 1)
+    cdef char *copy = &room[0] if size < sizeof(room) else <char *>memory_resize(NULL, size + 1)
     cdef char *end
     cdef bint is_whole
     bytes_copy(copy, text, size)

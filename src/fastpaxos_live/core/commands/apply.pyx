@@ -124,7 +124,7 @@ cdef bint db_part_reads_expired(Databases *all, const char *op, uint64_t clock_m
     cdef uint32_t _
     if not s.expiring or s.next_deadline > clock_ms:
         return False
-    if ON_ALL_KEYS[db_op_code(op)]:
+    if ON_ALL_KEYS[db_op_code(op)] or ON_OTHER_KEYS[db_op_code(op)]:
         return db_expired_count(s, clock_ms) > db_expired_count(s, s.shared.time_ms)
     db_items(&items, s, op + OP_BYTES, db_op_count(op))
     for _ in range(db_op_count(op)):

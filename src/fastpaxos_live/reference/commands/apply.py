@@ -21,7 +21,7 @@ from ...codec.ops import (
 from ...spec.errors import ERR_OPERATION
 from ...spec.formats import EPOCH, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ...spec.limits import TIME_MS_MAX
-from ...spec.operations import MULTIOPS, ON_ALL_KEYS, OP_SCAN
+from ...spec.operations import MULTIOPS, ON_ALL_KEYS, ON_OTHER_KEYS, OP_SCAN
 from ..store.databases import Databases
 from .bounds import handled_bytes, note_work
 from .call import Call, Engine
@@ -127,7 +127,7 @@ def _reads_expired(all: Databases, part: bytes, clock_ms: int) -> bool:
     store = all.of(op_database(part, 0))
     if not 0 < store.next_deadline <= clock_ms:
         return False
-    if op_code(part, 0) in ON_ALL_KEYS:
+    if op_code(part, 0) in ON_ALL_KEYS or op_code(part, 0) in ON_OTHER_KEYS:
         return store.newly_expired(clock_ms) > 0
     entries = (store.peek(key) for key, _ in op_decode(part, 0).items)
     return any(entry is not None and 0 < entry.deadline <= clock_ms for entry in entries)

@@ -1,0 +1,6 @@
+"""Waiting for a member."""
+
+from ..properties import *
+from ..rows import *
+
+COMMANDS: list[Command] = []

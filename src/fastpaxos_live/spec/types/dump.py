@@ -1,0 +1,6 @@
+"""RESTORE of collections."""
+
+from ..properties import *
+from ..rows import *
+
+COMMANDS: list[Command] = []
