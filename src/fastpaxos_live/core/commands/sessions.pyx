@@ -158,6 +158,9 @@ cdef void db_run_session(DbCall *call) noexcept nogil:
         buf_clear(&call.all.shared.failures)
     else:
         buf_add(call.out, value.data + SESSION_BYTES, buf_size(&value) - SESSION_BYTES)
+    if value.data[SESSION_BYTES] == FRUITLESS:   # its client waits, and the next try has the same number
+        buf_free(&value)
+        return
     if buf_size(&value) - SESSION_BYTES > SESSION_REPLY_BYTES_MAX:
         value.end = SESSION_BYTES
         reply_text(&value, REPLY_ERR_NOT_KEPT)

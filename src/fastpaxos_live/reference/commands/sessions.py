@@ -20,6 +20,7 @@ from ...spec.limits import (
     SESSIONS_MAX,
 )
 from ...spec.operations import OP_BITFIELD, OP_SESSION, OP_SESSION_CLOSE, OP_SESSION_OPEN, SESSION_RESP3
+from ...spec.types.blocking import FRUITLESS
 from ..store.databases import Databases
 from ..store.store import Store
 from .call import Call
@@ -123,7 +124,8 @@ def run_session(call: Call) -> bytes:
     if not call.asked:
         shared.hits, shared.misses = seen
         shared.failures.clear()
-    keep(call, reply)
+    if reply[0] != FRUITLESS:  # else its client waits, and the next try has the same number
+        keep(call, reply)
     return reply
 
 

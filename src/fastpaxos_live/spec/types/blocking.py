@@ -1,6 +1,31 @@
-"""Waiting for a member."""
+"""Waiting for a member (docs/internals/blocking.md)."""
 
 from ..properties import *
 from ..rows import *
+
+# The tries of a waiting client. The operation of one has -1 minus this as its `arg`, in place of the time-out.
+TRY_FIRST = 0
+TRY_WOKEN = 1  # a key of another type counts as empty
+TRY_LAST = 2  # likewise, but if it finds nothing it replies as in a transaction, and a session keeps that
+
+FRUITLESS = 63  # "?" begins the reply of a try that found nothing; words after it replace the request's last arguments
+
+# What a waiter waits for.
+AWAITS_LIST = 0
+AWAITS_ZSET = 1
+AWAITS_ENTRIES = 2  # of a stream, which it only reads
+AWAITS_GROUP = 3  # entries that its consumer group has not had
+
+# Why it stops waiting.
+UNBLOCK_TIMEOUT = 1
+UNBLOCK_ERROR = 2
+
+PLACES_MAX = 1_000_000  # keys of all waiters of a replica
+PLACE_BYTES = 256  # of a client's memory for each key that it waits for, besides the key itself
+TIMEOUT_MS_MAX = 1 << 40  # longer ones are cut to this: 34 years
+ANNOUNCE_US = 3_000_000  # for how long a master announces each commit after a follower has said that it has waiters
+
+ERR_UNBLOCKED = b"-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"
+ERR_MANY_WAITERS = b"-ERR too many keys: the clients of a replica wait for at most %d\r\n" % PLACES_MAX
 
 COMMANDS: list[Command] = []
