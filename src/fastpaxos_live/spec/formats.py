@@ -255,6 +255,10 @@ SESSION_BYTES = 16
 ENTRIES_VERSION = 3  # of the section with keys; version 2 has no forms, which are 0 there
 ENTRY_BYTES_1 = 16  # in version 1 of it, which lacks `changed`
 ENTRY_FORM_AT = 62  # where the form begins in `changed`
+FORM_COLLECTION = 3  # the value is no string, and begins with its type (collections.py); from level 2 on
+PIECE_HEAD_BYTES = 2  # of the value of a piece: 0, and the type of its collection
+RAW_BYTES = 8
+RAW_TREE_AT = 31  # where the tree begins in `key_size`
 
 # --- what a step of a snapshot reports
 SNAPSHOT_MORE = 0
@@ -283,7 +287,7 @@ SECTION_END = 0
 """the last chunk (payload: u64 digest, XXH64 of the checksums of all chunks before it, seed = cell id)"""
 SECTION_ENTRIES = 1
 """keys of a database (payload: an EntryRecord for each, in the order of their hashes with the bits
-reversed); the databases are in the order of their numbers"""
+reversed; the pieces of a large collection come before its key); the databases are in the order of their numbers"""
 SECTION_MEMBERS = 2
 """the current members, the first chunk (payload: a value of kind 3)"""
 SECTION_DATA = 3
@@ -502,7 +506,16 @@ class EntryRecord:
     """ms, 0: none"""
     changed: u64
     """`stamp` of the write that changed it last, 0: older; the two highest bits are the form of the value: how Redis
-    would have stored it after the write that made it"""
+    would have stored a string after the write that made it, or 3 for a collection"""
+
+
+class RawRecord:
+    """A member in a piece of a large collection; its key and its value follow."""
+
+    key_size: u32
+    """of the member, field or key in a stream; the highest bit is set for the second map of a stream"""
+    value_size: u32
+    """of its value; 8 for a score, 0 in sets and lists"""
 
 
 class SessionRecord:

@@ -39,7 +39,9 @@ from ...spec.operations import (
     VISITED_MAX,
     WORDS,
 )
+from ..store.collection import Collection
 from ..store.databases import Databases
+from ..store.entry import Entry
 from ..store.store import Store
 from .request import RANGE, Refused, option_of
 
@@ -81,6 +83,7 @@ class Call:
         self.opcode, self.flags, self.arg, self.items = op
         self.words = unpack_words(self.items[0][1]) if self.opcode in WORDS else []
         self.keys = [key for key, _ in self.items]
+        self.opened: dict[bytes, Collection] = {}  # by key (collections.py)
         self._randoms = 0
         self.time_ms = min(time_ms, DEADLINE_MAX)
         self.resp = resp
@@ -98,14 +101,18 @@ class Call:
             store.step()
         return store
 
-    def read(self, first: int = 0, end: int | None = None) -> list[bytes | None]:
-        """Return the values of the operation's keys, or of some; count hits and misses if a client asked."""
-        values = [self.store.get(key) for key, _ in self.items[first:end]]
+    def find(self, first: int = 0, end: int | None = None) -> list[Entry | None]:
+        """Return the entries of the operation's keys, or of some; count hits and misses if a client asked."""
+        entries = [self.store.find(key) for key in self.keys[first:end]]
         if self.asked:
-            misses = values.count(None)
+            misses = entries.count(None)
             self.all.shared.misses += misses
-            self.all.shared.hits += len(values) - misses
-        return values
+            self.all.shared.hits += len(entries) - misses
+        return entries
+
+    def read(self, first: int = 0, end: int | None = None) -> list[bytes | None]:
+        """Do the same, but return their strings. Raises WrongType."""
+        return [self.store.string_of(*pair) for pair in zip(self.keys[first:end], self.find(first, end), strict=True)]
 
     def changed(self, changes: int = 1) -> None:
         """Count changes of the data."""

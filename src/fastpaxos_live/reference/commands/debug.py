@@ -7,7 +7,9 @@ from ...codec.reply import OK, array, bulk, integer, line
 from ...spec import operations as spec
 from ...spec.errors import ERR_FREQ, ERR_NO_KEY, ERR_NO_TEXT, ERR_REPLY, ERR_SYNTAX
 from ...spec.limits import REQUEST_KEYS_MAX
+from ..store.entry import Entry, weight
 from .call import Call
+from .encodings import encoding_of
 from .request import REPLY, Encoded, Refused, Request, encode_call, on_keys, operation, option_of
 from .scan import cursor_of
 from .strings import fit_reply
@@ -34,7 +36,7 @@ def encode_memory(request: Request) -> Encoded:
     args = request.args
     if len(args) < 3 or args[1].upper() != b"USAGE":
         return encode_call(request)
-    for at in range(3, len(args), 2):  # a string has no elements to sample
+    for at in range(3, len(args), 2):  # the memory is counted, so nothing is sampled
         if option_of(args[at]) != b"SAMPLES" or at + 1 == len(args) or request.integer(at + 1) < 0:
             raise Refused(ERR_SYNTAX)
     return on_keys(spec.OP_OBJECT, spec.OBJECT_MEMORY, 0, args[2:3])
@@ -71,10 +73,10 @@ def run_object(call: Call) -> bytes:
     key = call.items[0][0]
     if call.flags >= spec.OBJECT_MEMORY:  # which Redis does not count as reads
         return _inspected(call, key)
-    value = call.read()[0]
-    if value is None:
+    entry = call.find()[0]
+    if entry is None:
         return call.null
-    encoding, references = _stored(value, call.store.form(key))
+    encoding, references = _stored(call, key, entry)
     if call.flags == spec.OBJECT_ENCODING:
         return bulk(encoding)
     if call.flags == spec.OBJECT_REFCOUNT:
@@ -82,8 +84,13 @@ def run_object(call: Call) -> bytes:
     return integer(0) if call.flags == spec.OBJECT_IDLETIME else ERR_FREQ  # accesses are not recorded
 
 
-def _stored(value: bytes, form: int) -> tuple[bytes, int]:
+def _stored(call: Call, key: bytes, entry: Entry) -> tuple[bytes, int]:
     # Returns Redis's encoding of a value, and its number of references.
+    if (c := call.store.collection(key)) is not None:
+        encoding = encoding_of(c)
+        call.all.shared.check_used()
+        return encoding, 1
+    value, form = entry.value, entry.form
     number = parse_integer(value) if form == spec.FORM_SET else None
     if number is not None:
         return b"int", SHARED_REFERENCES if 0 <= number < SHARED_NUMBERS else 1
@@ -92,20 +99,21 @@ def _stored(value: bytes, form: int) -> tuple[bytes, int]:
 
 def _inspected(call: Call, key: bytes) -> bytes:
     # Returns the reply to MEMORY USAGE, DEBUG OBJECT or DEBUG SDSLEN.
-    value = call.store.get(key)
-    if value is None:
+    entry = call.store.find(key)
+    if entry is None:
         return call.null if call.flags == spec.OBJECT_MEMORY else ERR_NO_KEY
-    memory, (encoding, references) = call.store.memory_of(key), _stored(value, call.store.form(key))
+    value, memory = entry.value, call.store.memory_of(key)
     if call.flags == spec.OBJECT_MEMORY:
         return integer(memory)
+    encoding, references = _stored(call, key, entry)
     if call.flags == spec.OBJECT_ALL:
         place = cursor_of(call.store.seed, call.store.rank(key)[0] >> spec.SCAN_COUNT_BITS)
         return line(
             b"Value at:0x%x refcount:%d encoding:%b serializedlength:%d lru:0 lru_seconds_idle:0"
-            % (place, references, encoding, packed_bytes(value)))
+            % (place, references, encoding, weight(entry).bytes if entry.is_collection else packed_bytes(value)))
     if call.flags != spec.OBJECT_LENGTHS:  # no request has such flags
         return ERR_FREQ
-    if encoding == b"int":
+    if encoding == b"int" or entry.is_collection:
         return ERR_NO_TEXT
     return line(
         b"key_sds_len:%d, key_sds_avail:0, key_zmalloc: %d, val_sds_len:%d, val_sds_avail:0, val_zmalloc: %d"
@@ -113,7 +121,7 @@ def _inspected(call: Call, key: bytes) -> bytes:
 
 
 def run_digest(call: Call) -> bytes:
-    if not fit_reply([call.store.get(key) for key, _ in call.items]):  # Redis does not count these as reads
+    if not fit_reply([call.store.find(key) for key, _ in call.items]):  # Redis does not count these as reads
         return ERR_REPLY
-    values = [call.store.whole(key) for key, _ in call.items]
-    return array([line(b"%040x" % (0 if value is None else (1 << 64) - 1 - crc64(value))) for value in values])
+    entries = [call.store.checked(key) for key, _ in call.items]
+    return array([line(b"%040x" % (0 if entry is None else (1 << 64) - 1 - crc64(entry.value))) for entry in entries])

@@ -5,6 +5,7 @@ from ...codec.ops import Operation
 from ...codec.reply import OK, integer, line
 from ...spec.errors import ERR_NO_KEY, ERR_SAME, ERR_SYNTAX
 from ...spec.operations import FLAG_ABSOLUTE, FLAG_GT, FLAG_LT, FLAG_NX, FLAG_XX, OP_COPY, OP_EXPIRE, OP_MOVE
+from ..store.entry import TYPE_NAMES, type_of
 from ..store.store import Store
 from .call import Call
 from .databases import database_of
@@ -14,11 +15,11 @@ _CONDITIONS = {b"NX": FLAG_NX, b"XX": FLAG_XX, b"GT": FLAG_GT, b"LT": FLAG_LT}
 
 
 def run_exists(call: Call) -> bytes:
-    return integer(sum(value is not None for value in call.read()))
+    return integer(sum(entry is not None for entry in call.find()))
 
 
 def run_type(call: Call) -> bytes:
-    return line(b"none" if call.read()[0] is None else b"string")
+    return line(TYPE_NAMES[type_of(call.find()[0])])
 
 
 def run_del(call: Call) -> bytes:
@@ -34,7 +35,7 @@ def check_ttl(op: Operation) -> bool:
 
 def run_ttl(call: Call) -> bytes:
     key = call.items[0][0]
-    if call.read()[0] is None:
+    if call.find()[0] is None:
         return integer(-2)
     deadline = call.store.deadline(key)
     if not deadline:
@@ -59,7 +60,7 @@ def encode_expire(request: Request) -> Encoded:
 
 def run_expire(call: Call) -> bytes:
     key, flags, deadline = call.items[0][0], call.flags, call.deadline()
-    if call.store.get(key) is None:
+    if call.store.find(key) is None:
         return integer(0)
     old = call.store.deadline(key)  # no deadline counts as infinitely late
     if (
@@ -111,28 +112,29 @@ def _copy(call: Call, target: Store, destination: bytes) -> bool:
     # Copies the value and the deadline of the first key to another one, perhaps of another database, unless that exists
     # and must not.
     source = call.items[0][0]
-    other = target.get(destination)
+    other = target.find(destination)
     if call.flags & FLAG_NX and other is not None:
         return False
     if source != destination or target is not call.store:
-        value = call.store.whole(source) or b""
-        target.put(destination, value, call.store.deadline(source), call.store.form(source))
+        entry = call.store.checked(source)
+        assert entry is not None
+        target.put_copy(destination, entry)
     call.changed()
     return True
 
 
 def run_copy(call: Call) -> bytes:
-    return integer(call.read(0, 1)[0] is not None and _copy(call, call.target(), call.items[-1][0]))
+    return integer(call.find(0, 1)[0] is not None and _copy(call, call.target(), call.items[-1][0]))
 
 
 def run_move(call: Call) -> bytes:
     key = call.items[0][0]
-    return integer(call.store.get(key) is not None and _copy(call, call.target(), key) and call.store.delete(key))
+    return integer(call.store.find(key) is not None and _copy(call, call.target(), key) and call.store.delete(key))
 
 
 def run_rename(call: Call) -> bytes:
     source, destination = call.items[0][0], call.items[-1][0]
-    if call.store.get(source) is None:
+    if call.store.find(source) is None:
         return ERR_NO_KEY
     if done := source != destination and _copy(call, call.store, destination):
         call.store.delete(source)

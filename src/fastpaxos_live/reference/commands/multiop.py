@@ -167,7 +167,7 @@ def _part(call: Call, part: bytes, replied: int) -> bytes:
 
 
 def run_version(call: Call) -> bytes:
-    call.read()
+    call.find()
     return integer(call.store.version(call.items[0][0]))
 
 
@@ -189,7 +189,7 @@ def run_test(call: Call) -> bytes:
     elif call.flags & spec.TEST_UNCHANGED:
         return integer(_is_unchanged(call, key))
     else:
-        value = call.store.whole(key)
+        value = call.store.string(key)
         if value is None:
             return integer(0)
         order = (value > wanted) - (value < wanted)

@@ -15,6 +15,7 @@ from xxhash import xxh64_intdigest
 from ...codec.glob import Glob, PatternTooLong, pattern_work
 from ...codec.ops import Operation, op_decode
 from ...codec.reply import array, bulk
+from ...spec.collections import TYPE_NONE, TYPE_STRING
 from ...spec.errors import ERR_KEYS, ERR_PATTERN, ERR_RANDOM, ERR_REPLY, ERR_SYNTAX, ERR_WORK
 from ...spec.limits import (
     KEYS_BYTES_MAX,
@@ -39,12 +40,14 @@ from ...spec.operations import (
     SCAN_COUNT_BITS,
     SCAN_OTHERS,
 )
+from ..store.entry import TYPE_NAMES, type_of
 from ..store.store import PLACES, Listed, Store, scan
 from .call import Call, Handled
 from .request import Encoded, Refused, Request, on_keys, option_of
 
 CURSOR_BITS = 48  # few enough for clients that read a cursor as a 64-bit floating point number
 SCAN_COUNT = 10  # without COUNT
+SCAN_TYPE_AT = 1  # where the wanted type begins in the flags
 
 _CURSOR = re.compile(rb"([+-]?)(?=[0-9])0*([0-9]{0,20})|")
 _FEISTEL_ROUNDS = 4
@@ -109,11 +112,17 @@ def encode_scan(request: Request) -> Encoded:
         if option == b"MATCH":
             pattern = args[at + 1]
         elif option == b"TYPE":
-            flags = 0 if option_of(args[at + 1]) == b"STRING" else SCAN_OTHERS
+            flags = _type_flags(option_of(args[at + 1]).lower())
         elif (count := request.integer(at + 1)) < 1:
             raise Refused(ERR_SYNTAX)
     arg = min(cursor, (1 << CURSOR_BITS) - 1) << SCAN_COUNT_BITS | min(count, SCAN_KEYS_MAX)
     return on_keys(OP_SCAN, flags, arg - (1 << 64) if arg >> 63 else arg, [pattern])
+
+
+def _type_flags(name: bytes) -> int:
+    # A program of level 1 knows only SCAN_OTHERS, and has only strings.
+    kind = TYPE_NAMES.index(name) if name in TYPE_NAMES else TYPE_NONE
+    return kind << SCAN_TYPE_AT | (SCAN_OTHERS if kind != TYPE_STRING else 0)
 
 
 def _slots(store: Store, count: int, slots_max: int) -> int:
@@ -151,8 +160,8 @@ def run_scan(call: Call) -> bytes:
     except PatternTooLong:
         return ERR_PATTERN
     next_, keys = _listed(call.store, call.arg)
-    if call.flags & SCAN_OTHERS:
-        keys = []
+    if call.flags:
+        keys = [key for key in keys if type_of(call.store.find(key)) == call.flags >> SCAN_TYPE_AT]
     if sum(map(len, keys)) > REPLY_BYTES_MAX:  # long keys with equal hashes
         return ERR_REPLY
     matching = _matching(glob, pattern, keys)

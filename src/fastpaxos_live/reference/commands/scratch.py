@@ -1,13 +1,16 @@
 """Scratch databases: the real ones as they will be after some writes that are not in the log yet.
 
 A key is copied in when an operation first names it. From then on only the copy counts, also after it is deleted. The
-operations run as they will when they are applied, at the same time and with the same versions.
+operations run as they will when they are applied, at the same time and with the same versions. The copy of a large
+collection shares its trees.
 """
 
 from ...codec.ops import op_code, op_database, op_decode, part_keys
 from ...spec import operations as spec
 from ...spec.limits import DATABASES_MAX, SCRIPTS_AT, SESSIONS_AT, STORES_MAX
 from ..store.databases import Databases
+from ..store.entry import Entry
+from ..store.store import Store
 from .apply import run
 
 
@@ -16,6 +19,7 @@ class Scratch:
 
     def __init__(self, real: Databases, seed: int) -> None:
         self.real, self.copies = real, Databases(seed)
+        self.copies.beneath = self.store_with
         self.begin(0)
 
     def begin(self, time_ms: int) -> None:
@@ -49,20 +53,25 @@ class Scratch:
         if key in self.seen[database]:
             return 0
         self.seen[database].add(key)
-        value = self._original(database, key)
-        if value is None:
+        entry = self._original(database, key)
+        if entry is None:
             return spec.COST_READ_KEY
-        entry = self.real.of(self.origins[database]).peek(key)
-        assert entry is not None
-        self.copies.of(database).put(key, value, entry.deadline, entry.form, entry.version)
-        return spec.COST_WRITTEN_KEY + (spec.COST_KEPT_KIB * len(value) >> 10)
+        self.copies.of(database).put_copy(key, entry, entry.version)
+        return spec.COST_WRITTEN_KEY + (spec.COST_KEPT_KIB * len(entry.value) >> 10)
 
-    def _original(self, database: int, key: bytes) -> bytes | None:
-        return None if self.origins[database] < 0 else self.real.of(self.origins[database]).whole(key)
+    def _original(self, database: int, key: bytes) -> Entry | None:
+        return None if self.origins[database] < 0 else self.real.of(self.origins[database]).checked(key)
+
+    def store_with(self, database: int, key: bytes) -> Store | None:
+        """Return the store in which to read a key that may have no copy; None: it was flushed."""
+        if key in self.seen[database]:
+            return self.copies.of(database)
+        return None if self.origins[database] < 0 else self.real.of(self.origins[database])
 
     def value(self, database: int, key: bytes) -> bytes | None:
-        """Return the value of a key, without making a copy."""
-        return self.copies.of(database).whole(key) if key in self.seen[database] else self._original(database, key)
+        """Return the string of a key, without making a copy."""
+        store = self.store_with(database, key)
+        return None if store is None else store.string(key)
 
     def run(self, operation: bytes, resp: int) -> bytes:
         """Execute an operation after `prepare`, and return its reply. One on all keys finds only the copies."""

@@ -49,6 +49,7 @@ from ...spec.operations import (
     OP_STRLEN,
     REPLY_BYTES_MAX,
 )
+from ..store.entry import Entry
 from ..store.store import Store
 from .call import Call, Handled, span, span_bound
 from .request import Encoded, Refused, Request, on_keys, option_of, pack_range
@@ -72,12 +73,15 @@ def run_get(call: Call) -> bytes:
 
 
 def run_mget(call: Call) -> bytes:
-    return array([call.value(key) for key, _ in call.items]) if fit_reply(call.read()) else ERR_REPLY
+    if not fit_reply(call.find()):
+        return ERR_REPLY
+    values = (call.store.string(key) for key, _ in call.items)
+    return array([call.null if value is None else bulk(value) for value in values])
 
 
-def fit_reply(values: list[bytes | None]) -> bool:
-    """Return whether one reply may hold all of these values."""
-    return sum(len(value) for value in values if value is not None) <= REPLY_BYTES_MAX
+def fit_reply(entries: list[Entry | None]) -> bool:
+    """Return whether one reply may hold all strings among these."""
+    return sum(len(entry.value) for entry in entries if entry and not entry.is_collection) <= REPLY_BYTES_MAX
 
 
 def run_strlen(call: Call) -> bytes:
@@ -154,12 +158,12 @@ def _options(request: Request, at: int) -> tuple[int, int]:
 
 def run_set(call: Call) -> bytes:
     (key, value), flags = call.items[0], call.flags
-    old, reply = None, b""
+    exists, reply = False, b""
     if flags & FLAG_GET:
-        old, reply = call.read()[0], call.value(key)
+        exists, reply = call.read()[0] is not None, call.value(key)
     elif flags & (FLAG_NX | FLAG_XX | FLAG_KEEP):
-        old = call.store.get(key)
-    if (flags & FLAG_NX and old is not None) or (flags & FLAG_XX and old is None):
+        exists = call.store.find(key) is not None
+    if (flags & FLAG_NX and exists) or (flags & FLAG_XX and not exists):
         return reply or call.null
     call.changed()
     deadline = call.store.deadline(key) if flags & FLAG_KEEP else 0
@@ -174,14 +178,14 @@ def run_set(call: Call) -> bytes:
 
 def run_mset(call: Call) -> bytes:
     for key, value in call.items:
-        if not call.flags & FLAG_NX or call.store.get(key) is None:
+        if not call.flags & FLAG_NX or call.store.find(key) is None:
             call.store.put(key, value, 0)
             call.changed()
     return OK
 
 
 def run_msetnx(call: Call) -> bytes:
-    if any(call.store.get(key) is not None for key, _ in call.items):
+    if any(call.store.find(key) is not None for key, _ in call.items):
         return integer(0)
     run_mset(call)
     return integer(1)
@@ -333,8 +337,10 @@ def encode_lcs(request: Request) -> Encoded:
 
 
 def run_lcs(call: Call) -> bytes:
-    values = call.read()
-    a, b = values[0] or b"", values[-1] or b""
+    entries = call.find()
+    if any(entry and entry.is_collection for entry in (entries[0], entries[-1])):
+        return b"-ERR The specified keys must contain string values\r\n"
+    a, b = (entry.value if entry else b"" for entry in (entries[0], entries[-1]))
     if len(a) * len(b) > LCS_WORK_MAX:
         return ERR_LCS
     if a and b:

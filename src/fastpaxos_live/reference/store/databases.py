@@ -11,7 +11,7 @@ from xxhash import xxh64_intdigest
 
 from ...codec.chunks import state_decode, state_encode
 from ...spec.events import EVENT_FLUSHALL, EVENT_FLUSHDB, EVENT_SWAPDB
-from ...spec.formats import SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_GIVEN_UP, STATE_BYTES
+from ...spec.formats import SECTION_END, SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_GIVEN_UP, STATE_BYTES
 from ...spec.limits import (
     CHANGED_KEYS,
     DATABASES_MAX,
@@ -47,6 +47,7 @@ class Databases:
         self.applies = False  # the present operation is a write, or a part of one
         self.has_new_users = False  # a write has replaced their table since the replica read it
         self.publish: Callable[[bytes, bytes, int], int] | None = None  # sends a message; None: another replica does
+        self.beneath: Callable[[int, bytes], Store | None] | None = None  # see `Scratch.store_with`
         self._seed = seed
         self._stores: dict[int, Store] = {}
 
@@ -212,7 +213,7 @@ class Databases:
         self.shared.snapshot = None
 
     def load(self, section: int, version: int, database: int, count: int, chunk: bytes) -> bool:
-        """Load a chunk of a snapshot; return False if it is invalid."""
+        """Load a chunk of a snapshot; return False if it is invalid. SECTION_END says that none follows."""
         try:
             if section == SECTION_STATE:
                 self._load_state(chunk)
@@ -221,7 +222,7 @@ class Databases:
                 if database == USERS_AT and (history := self.of(USERS_AT).get(HISTORY_KEY)):
                     self.shared.feed.resume(int.from_bytes(history[:8], "little"))
             else:
-                return False
+                return section == SECTION_END and self.shared.loading.is_complete
         except ValueError:
             return False
         return True

@@ -1,10 +1,28 @@
 """Entries with their checksums, and finding the flipped bit after memory corruption (PML 6.2)."""
 
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from xxhash import xxh64_intdigest
 
+from ...spec.collections import TREE_EXTRA, TYPE_NONE, TYPE_STREAM, TYPE_STRING
+from ...spec.formats import FORM_COLLECTION
 from ...spec.limits import BLOCK_HEAD, BLOCK_STEP, CHECKED_BYTES, ENTRY_FIELD, ENTRY_HEAD, ENTRY_LARGE, ENTRY_SIZE_MAX
+from .collection import Collection, value_memory
+
+TYPE_NAMES = b"none", b"string", b"hash", b"set", b"list", b"zset", b"stream"  # by type
+
+
+class WrongType(Exception):
+    """A key has another type than the operation needs."""
+
+
+@dataclass(slots=True)
+class Trees:
+    """The members of a large collection. The compiled core shares single nodes, and counts their references."""
+
+    collection: Collection
+    is_shared: bool = False  # another key, a snapshot or a script has had them: a write needs a copy
 
 
 class Entry(NamedTuple):
@@ -13,22 +31,57 @@ class Entry(NamedTuple):
     value: bytes
     check: int  # XXH64 of the value, seeded with the XXH64 of the key, and mixed with the following fields
     deadline: int  # ms, 0: none
-    form: int  # how Redis would have stored the value (FORM_SET and so on)
+    form: int  # how Redis would have stored a string (FORM_SET and so on), or FORM_COLLECTION
     version: int  # `Shared.stamp` when it last changed
+    trees: Trees | None = None  # of a large collection, whose head is the value
+
+    @property
+    def is_collection(self) -> bool:
+        return self.form == FORM_COLLECTION
+
+
+class Weight(NamedTuple):
+    """The size of a collection."""
+
+    members: int = 0  # in a stream: the records of both maps
+    bytes: int = 0  # of these, with their values
+    longest: int = 0  # no member with its value has more bytes
+
+
+def type_of(entry: Entry | None) -> int:
+    """Return TYPE_NONE, TYPE_STRING, TYPE_HASH and so on."""
+    if entry is None or not entry.is_collection:
+        return TYPE_NONE if entry is None else TYPE_STRING
+    return entry.value[0] if entry.value and entry.value[0] < len(TYPE_NAMES) else TYPE_NONE  # memory may be corrupt
+
+
+def collection_of(entry: Entry) -> Collection:
+    """Return the collection of an entry that is verified, for reading."""
+    return entry.trees.collection if entry.trees else Collection.from_value(entry.value)
+
+
+def weight(entry: Entry | None) -> Weight:
+    """Return the size of an entry's collection, or zeros for a string. The entry need not be verified."""
+    if entry is None or not entry.is_collection:
+        return Weight()
+    if entry.trees is None:
+        return Weight(int.from_bytes(entry.value[2:4], "little"), len(entry.value), len(entry.value))
+    c = entry.trees.collection
+    return Weight(c.count + (c.ordered_count(TREE_EXTRA) if c.type == TYPE_STREAM else 0), c.total_bytes, c.longest)
 
 
 def _mixed(deadline: int, form: int, version: int) -> int:
     return ((version << 2 | form) * 0x9E3779B185EBCA87 + deadline * 0xC2B2AE3D27D4EB4F) % (1 << 64)
 
 
-def sealed(value: bytes, digest: int, deadline: int, form: int, version: int) -> Entry:
+def sealed(value: bytes, digest: int, deadline: int, form: int, version: int, trees: Trees | None = None) -> Entry:
     """Return the entry with these fields and its check; `digest` is that of the value."""
-    return Entry(value, digest ^ _mixed(deadline, form, version), deadline, form, version)
+    return Entry(value, digest ^ _mixed(deadline, form, version), deadline, form, version, trees)
 
 
 def entry_digest(entry: Entry) -> int:
     """Return the digest of the value, as stored. It is wrong if any field is corrupt."""
-    return entry.check ^ _mixed(*entry[2:])
+    return entry.check ^ _mixed(*entry[2:5])
 
 
 def entry_sum(entry: Entry) -> int:
@@ -42,7 +95,13 @@ def entry_memory(key: bytes, entry: Entry) -> int:
     """Return the bytes of memory that the compiled core needs for this entry."""
     size = len(key) + len(entry.value)
     fields = (entry.deadline > 0 or size >= ENTRY_LARGE) + 2 * (len(key) > ENTRY_SIZE_MAX)
-    return -(-(ENTRY_HEAD + ENTRY_FIELD * fields + size + BLOCK_HEAD) // BLOCK_STEP) * BLOCK_STEP
+    fields += entry.trees is not None
+    return -(-(ENTRY_HEAD + ENTRY_FIELD * fields + size + BLOCK_HEAD) // BLOCK_STEP) * BLOCK_STEP + trees_memory(entry)
+
+
+def trees_memory(entry: Entry) -> int:
+    """Return the part of that which is outside its block."""
+    return value_memory(entry.value) if entry.trees else 0
 
 
 class Fault(NamedTuple):

@@ -1,10 +1,11 @@
 """The feed: the latest changes of keys, in the order of the log (docs/internals/feed.md).
 
-The store reports to it while `is_on`: while the cell keeps a history, or somebody listens at this replica. The changes
-are kept in chunks, and the oldest chunks make room for new ones.
+The store reports to it while `is_on`: while the cell keeps a history, or somebody listens or waits at this replica.
+For the first two the changes are kept in chunks, and the oldest chunks make room for new ones.
 """
 
 from bisect import bisect_right
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from ..._api import Change
@@ -44,6 +45,7 @@ class Feed:
     def __init__(self) -> None:
         self.is_on = False
         self.is_heard = False  # somebody listens at this replica
+        self.tell: Callable[[int, int, bytes], None] | None = None  # gets event, database and key, for waiting clients
         self.history = 0  # the log time at which the cell began to keep its changes; 0: it keeps none
         self.floor: Position = 0, 0  # the chunks have every change of that history from here on
         self.instance = 0  # being applied, or applied last
@@ -76,9 +78,15 @@ class Feed:
         self.history, self.floor = history, self.end()
         self._switch()
 
+    def await_changes(self, tell: Callable[[int, int, bytes], None] | None) -> None:
+        """Begin to tell each change at once, or end that with None."""
+        self.tell = tell
+        self._switch()
+
     def _switch(self) -> None:
-        self.is_on = self.is_heard or self.history > 0
-        while self._chunks and not self.is_on:
+        keeps = self.is_heard or self.history > 0
+        self.is_on = keeps or self.tell is not None
+        while self._chunks and not keeps:
             self._drop()
 
     def begin_entry(self, instance: int) -> None:
@@ -111,6 +119,10 @@ class Feed:
     def add(self, event: int, database: int, key: bytes = b"", version: int = 0) -> None:
         """Report an event. Sessions and users have none."""
         if database >= DATABASES_MAX:
+            return
+        if self.tell is not None:
+            self.tell(event, database, key)
+        if not self.is_heard and not self.history:
             return
         size = CHANGE_HEAD_BYTES + (len(key) + 7 & ~7)
         if not self._chunks or self._chunks[-1].used + size > self._chunks[-1].room:

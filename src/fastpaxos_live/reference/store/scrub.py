@@ -18,7 +18,8 @@ class Place(NamedTuple):
 
     database: int = 0
     hash: int = 0  # in the order of SCAN, with its bits reversed, ...
-    checked: int = 0  # ... after that many keys which have this very hash
+    checked: int = 0  # ... after that many keys which have this very hash, ...
+    position: int = 0  # ... and at these members, if the next one is a large collection
 
 
 class Scrubber:
@@ -32,7 +33,7 @@ class Scrubber:
 
     def step(self) -> int:
         """Check the next entries; return the work that this was, in bytes of values."""
-        database, first, checked = self._place
+        database, first, checked, position = self._place
         store = self._all.of(database)
         time_ms, self._all.shared.time_ms = self._all.shared.time_ms, 0  # include expired keys that are not removed yet
         next_, keys = scan(store, first, SCRUB_SLOTS, 1 << 64, SCRUB_SLOTS)
@@ -44,10 +45,17 @@ class Scrubber:
             if size >= end:
                 self._place = Place(database, first, checked)
                 return size
+            room, hash = end - size, store.rank(key)[0]
+            if hash != first:
+                first, checked, position = hash, 0, 0
             size += store.check(key)
+            position, work = store.check_members(key, position, room)
+            size += work
+            if position:
+                self._place = Place(database, first, checked, position)
+                return size
             self.entries += 1
-            hash = store.rank(key)[0]
-            first, checked = hash, checked + 1 if hash == first else 1
+            checked += 1
         self._place = Place(database, next_) if next_ else self._next(database)
         return size
 

@@ -4,14 +4,19 @@ The databases come by their numbers, and the entries of each in the order of the
 does not depend on the size of a table. The compiled core visits its tables step by step, and keeps entries that
 change meanwhile; here there is a copy of everything, and that memory is only counted. An entry that did not change is
 read from the store, though: the snapshot must find what its memory has become.
+
+The members of a large collection come in pieces, which end where a chunk does, and then comes its key with the head.
 """
 
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from math import isnan
+from struct import Struct
 from typing import NamedTuple
 
-from ...codec.chunks import entry_encode
-from ...spec.formats import SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_LAST, SNAPSHOT_MORE
+from ...codec.chunks import StoredEntry, entry_encode, piece_encode, records_of
+from ...spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_HASH, TYPE_LIST, TYPE_STREAM, TYPE_ZSET
+from ...spec.formats import FORM_COLLECTION, SECTION_ENTRIES, SECTION_STATE, SNAPSHOT_LAST, SNAPSHOT_MORE
 from ...spec.limits import (
     ENTRY_LARGE,
     SNAPSHOT_CHUNK_BYTES,
@@ -19,7 +24,10 @@ from ...spec.limits import (
     SNAPSHOT_KEPT_ENTRY,
     SNAPSHOT_KEPT_PART,
 )
+from .collection import Collection, is_large, is_sound
 from .entry import Entry, entry_sum
+
+_SCORE = Struct("<d")
 
 
 class Place(NamedTuple):
@@ -73,9 +81,13 @@ class Part:
         """Return an entry that has not changed since."""
         return self._entries[key]
 
+    def check(self, key: bytes, entry: Entry) -> None:
+        """Check an entry, and those of its members that were read."""
+        self._verify(key, entry)
+
     def take(self, key: bytes, entry: Entry) -> None:
         """Check an entry, which is written now."""
-        self._verify(key, entry)
+        self.check(key, entry)
         self.left -= 1
         self._sum = (self._sum - entry_sum(entry)) % (1 << 64)
         if not self.left and self._sum:
@@ -89,6 +101,7 @@ class Snapshot:
         """Begin with the first chunk, and with the entries of all databases in any order, which take that memory."""
         self._state = state
         self._rest = deque(sorted(entries))
+        self._records: Iterator[tuple[int, bytes, bytes]] | None = None  # left of the first one, once it is begun
         self._old = {taken.place for taken in self._rest}  # entries that have not changed since
         self._borrowed: set[Place] = set()  # large entries whose values have not, unlike their deadlines
         self._kept: dict[Place, int] = {}  # bytes that count for entries that have changed and are still to be written
@@ -125,14 +138,87 @@ class Snapshot:
         database = self._rest[0].place.database
         chunk, count = bytearray(), 0
         while self._rest and self._rest[0].place.database == database and len(chunk) < SNAPSHOT_CHUNK_BYTES:
-            place, entry, part = self._rest.popleft()
+            if self._records is None:
+                self._take()
+            assert self._records is not None
+            place, entry, part = self._rest[0]
             key = place.key
-            if place in self._old:
-                entry = part.now(key)
-            part.take(key, entry)
+            room = SNAPSHOT_CHUNK_BYTES - len(chunk)
+            if entry.trees and (piece := piece_encode(entry.trees.collection.type, self._records, room)):
+                chunk += piece
+                part.check(key, entry)
+                continue
+            self._rest.popleft()
+            self._records = None
             chunk += entry_encode(key, entry.value, entry.deadline, entry.form, entry.version)
             count += 1
             self._old.discard(place)
             self._borrowed.discard(place)
             self._kept_bytes -= self._kept.pop(place, 0)
         return Step(SNAPSHOT_MORE if self._rest else SNAPSHOT_LAST, SECTION_ENTRIES, database, count, bytes(chunk))
+
+    def _take(self) -> None:
+        place, entry, part = self._rest[0]
+        if place in self._old:
+            entry = part.now(place.key)
+        part.take(place.key, entry)
+        self._rest[0] = Taken(place, entry, part)
+        if entry.trees:
+            entry.trees.is_shared = True
+        self._records = raw_records(entry.trees.collection) if entry.trees else iter(())
+
+
+def raw_records(c: Collection) -> Iterator[tuple[int, bytes, bytes]]:
+    """Yield tree, key and value for each record of a collection. In a sorted set the value is the score."""
+    for member, value, score in c.walk():
+        yield TREE_MAIN, member, _SCORE.pack(score) if c.type == TYPE_ZSET else value
+    for member, value, _ in c.ordered_walk(TREE_EXTRA) if c.type == TYPE_STREAM else ():
+        yield TREE_EXTRA, member, value
+
+
+def _add_raw(c: Collection, tree: int, key: bytes, value: bytes) -> bool:
+    # Returns whether the record is valid and new.
+    if c.type == TYPE_STREAM:
+        return c.ordered_put(tree, key, value)
+    if tree != TREE_MAIN or c.type != TYPE_HASH and len(value) != _SCORE.size * (c.type == TYPE_ZSET):
+        return False
+    if c.type == TYPE_ZSET:
+        [score] = _SCORE.unpack(value)
+        return not isnan(score) and c.put_score(key, score)
+    if c.type == TYPE_LIST:
+        c.insert(c.count, key)
+        return True
+    return c.put(key, value)
+
+
+class Loading:
+    """Checks the collections of a snapshot that is being read, and joins the pieces of large ones."""
+
+    def __init__(self) -> None:
+        self._begun: Collection | None = None
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether no pieces wait for their key."""
+        return self._begun is None
+
+    def add(self, entry: StoredEntry) -> Collection | None:
+        """Take the next entry, and return the large collection that it completes. Raises ValueError."""
+        value = entry.value
+        if entry.form != FORM_COLLECTION or is_sound(value) and not is_large(value):
+            if not self.is_complete:
+                raise ValueError("the pieces of a collection lack their key")
+            return None
+        kind = value[entry.is_piece] if len(value) > 1 else 0
+        c = Collection(kind, large=True) if self._begun is None and TYPE_HASH <= kind <= TYPE_STREAM else self._begun
+        if c is None or c.type != kind:
+            raise ValueError("a collection has a wrong type")
+        self._begun = c if entry.is_piece else None
+        if entry.is_piece:
+            if not all(_add_raw(c, *record) for record in records_of(entry)):
+                raise ValueError("a collection has an invalid member")
+            return None
+        if c.value() != value or not (c.count or kind == TYPE_STREAM):
+            raise ValueError("a collection does not fit its head")
+        c.changed = False
+        return c

@@ -21,6 +21,9 @@ Moving and freeing slots changes nothing that a client sees except for the time 
 between log entries (`Databases.tidy`). Here a dictionary replaces the tables, and the work is only counted (table.py);
 the compiled core does it.
 
+A value is a string or a collection (collection.py). `get` and `whole` raise WrongType for a collection, so no command
+on strings can forget that check; `find` returns an entry of any type.
+
 Each change also counts the memory that the store needs: that of the compiled core, in both. Cleared tables do not
 count, since they are soon freed.
 """
@@ -31,11 +34,12 @@ from typing import NamedTuple
 
 from xxhash import xxh64_intdigest
 
-from ...codec.chunks import entries_of
-from ...spec.events import EVENT_EXPIRE, EVENT_EXPIRED, EVENT_PERSIST
-from ...spec.formats import FAULT_DEADLINE, FAULT_SUM, FAULT_VALUE
+from ...codec.chunks import StoredEntry, entries_of
+from ...spec.events import EVENT_EXPIRE, EVENT_EXPIRED, EVENT_NEW, EVENT_PERSIST
+from ...spec.formats import FAULT_DEADLINE, FAULT_SUM, FAULT_VALUE, FORM_COLLECTION
 from ...spec.limits import (
     CHECKED_BYTES,
+    DATABASES_MAX,
     DUE_BYTES,
     MOVED_SLOTS,
     REMOVED_BYTES,
@@ -44,7 +48,19 @@ from ...spec.limits import (
     SWEPT_SLOTS,
 )
 from ...spec.operations import FORM_SET, SCAN_COUNT_BITS
-from .entry import Entry, changed_bit, entry_digest, entry_memory, entry_sum, sealed
+from .collection import Collection
+from .entry import (
+    Entry,
+    Trees,
+    WrongType,
+    changed_bit,
+    collection_of,
+    entry_digest,
+    entry_memory,
+    entry_sum,
+    sealed,
+    trees_memory,
+)
 from .expiry import Deadlines, Expiry
 from .snapshot import Part, Place, Taken, bits_reversed
 from .table import Shared, Tables
@@ -134,7 +150,8 @@ class Store(Tables):
             self._verify_deadline(key, self._entries[key])
         return entry
 
-    def _find(self, key: bytes) -> Entry | None:
+    def find(self, key: bytes) -> Entry | None:
+        """Return the same, after a check of all of it unless its value is long."""
         entry = self.visible(key)
         if entry is not None:
             self._verify_short(key, entry)
@@ -142,23 +159,53 @@ class Store(Tables):
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of a key, or None if it does not exist. If it is long, only a part of it may be used."""
-        entry = self._find(key)
+        return self.string_of(key, self.find(key))
+
+    def string_of(self, key: bytes, entry: Entry | None) -> bytes | None:
+        """Return the same for the result of `find`."""
+        if entry is not None and entry.is_collection:
+            self.checked(key)
+            raise WrongType
         return None if entry is None else entry.value
 
     def whole(self, key: bytes) -> bytes | None:
         """Return the value of a key to use or change all of it, or None if it does not exist."""
-        entry = self._whole(key)
-        return None if entry is None else entry.value
+        return self.string_of(key, self.checked(key))
 
-    def _whole(self, key: bytes) -> Entry | None:
-        entry = self._find(key)
+    def string(self, key: bytes) -> bytes | None:
+        """Return the same, but None for a key of another type."""
+        entry = self.checked(key)
+        return None if entry is None or entry.is_collection else entry.value
+
+    def collection(self, key: bytes, *, writes: bool = False) -> Collection | None:
+        """Return the collection of an existing key; None for a string, and after memory corruption.
+
+        With `writes` it may be changed, and then `put_collection` or `delete` must follow.
+        """
+        entry = self.peek(key)
+        if entry is None or not entry.is_collection or self.checked(key) is None or self._shared.fault:
+            return None
+        if writes and entry.trees and entry.trees.is_shared:
+            entry = self._entries[key] = entry._replace(trees=Trees(entry.trees.collection.share()))
+        if entry.trees:
+            self._shared.used[self, key] = entry.trees.collection
+        return collection_of(entry)
+
+    def peek_collection(self, key: bytes) -> Collection | None:
+        """Return the collection of a key for a look at its type and size, outside of any operation."""
+        entry = self.checked(key)
+        return collection_of(entry) if entry and entry.is_collection and not self._shared.fault else None
+
+    def checked(self, key: bytes) -> Entry | None:
+        """Return the entry of a key after a check of all of its value."""
+        entry = self.find(key)
         if entry is not None and len(entry.value) > CHECKED_BYTES:
             self.verify(key, entry)
         return entry
 
     def deadline(self, key: bytes) -> int:
         """Return the deadline of a key, or 0 if it has none or does not exist."""
-        entry = self._find(key)
+        entry = self.find(key)
         return 0 if entry is None else entry.deadline
 
     def form(self, key: bytes) -> int:
@@ -170,7 +217,7 @@ class Store(Tables):
 
         It is the same on all replicas.
         """
-        entry = self._whole(key)
+        entry = self.checked(key)
         return 0 if entry is None else max(entry.version, 1)
 
     def put(self, key: bytes, value: bytes, deadline_ms: int, form: int = FORM_SET, version: int | None = None) -> None:
@@ -178,12 +225,38 @@ class Store(Tables):
 
         Its version is that of the present write, unless one is given.
         """
+        if self._shared.feed.is_on:
+            self._report_put(key)
+        self._put(key, value, deadline_ms, form, version, None)
+
+    def put_copy(self, key: bytes, entry: Entry, version: int | None = None) -> None:
+        """Do the same with the value and the deadline of an entry of any store."""
+        if self._shared.feed.is_on:
+            self._report_put(key)
+        if entry.trees:
+            entry.trees.is_shared = True
+        self._put(key, entry.value, entry.deadline, entry.form, version, entry.trees)
+
+    def put_collection(self, key: bytes, c: Collection, deadline_ms: int, event: int) -> None:
+        """Do the same with a collection that no other key has, and report that event."""
+        if self._shared.feed.is_on:
+            if self._report_replaced(key):
+                self.report(key, EVENT_NEW)
+            self.report(key, event)
+        self._put(key, c.value(), deadline_ms, FORM_COLLECTION, None, None if c.is_packed else Trees(c))
+
+    def report(self, key: bytes, event: int) -> None:
+        """Report an event of the present write, after which the key exists."""
+        if self._shared.feed.is_on:
+            self._shared.feed.add(event, self.number, key, max(self._shared.stamp, 1))
+
+    def _put(
+        self, key: bytes, value: bytes, deadline_ms: int, form: int, version: int | None, trees: Trees | None
+    ) -> None:
         digest = xxh64_intdigest(value, self._hash(key))
         if version is None and self.peek(key) is None:
             self._shared.created.create(key, self.number, self._shared.stamp)
         old = self._entries.get(key)
-        if self._shared.feed.is_on:
-            self._report_put(key)
         if old is None:
             self.longest = max(self.longest, len(key))
             self._insert()
@@ -192,13 +265,18 @@ class Store(Tables):
         else:
             self._verify_short(key, old)
             self._remove(key, old)
-        self._add(key, sealed(value, digest, deadline_ms, form, self._shared.stamp if version is None else version))
+        version = self._shared.stamp if version is None else version
+        self._add(key, sealed(value, digest, deadline_ms, form, version, trees))
 
-    def _report_put(self, key: bytes) -> None:
+    def _report_replaced(self, key: bytes) -> bool:
+        # Returns whether the key is new.
         feed, is_new = self._shared.feed, self.peek(key) is None
         if is_new and key in self._entries:
             feed.add(EVENT_EXPIRED, self.number, key)
-        feed.written(self.number, key, max(self._shared.stamp, 1), is_new=is_new)
+        return is_new
+
+    def _report_put(self, key: bytes) -> None:
+        self._shared.feed.written(self.number, key, max(self._shared.stamp, 1), is_new=self._report_replaced(key))
 
     def set_deadline(self, key: bytes, deadline_ms: int) -> None:
         """Change the deadline of an existing key; 0 removes the deadline."""
@@ -208,11 +286,12 @@ class Store(Tables):
             event = EVENT_EXPIRE if deadline_ms else EVENT_PERSIST
             self._shared.feed.add(event, self.number, key, max(self._shared.stamp, 1))
         self._remove(key, old, value_stays=True)
-        self._add(key, sealed(old.value, entry_digest(old), deadline_ms, old.form, self._shared.stamp))
+        new = sealed(old.value, entry_digest(old), deadline_ms, old.form, self._shared.stamp)
+        self._add(key, new._replace(trees=old.trees))
 
     def delete(self, key: bytes) -> bool:
         """Remove a key; return False if it did not exist. A hidden key stays until its turn to be removed."""
-        entry = self._find(key)
+        entry = self.find(key)
         if entry is None:
             return False
         if self._shared.feed.is_on:
@@ -245,7 +324,8 @@ class Store(Tables):
     def _remove(self, key: bytes, entry: Entry, *, value_stays: bool = False) -> None:
         if self._shared.snapshot is not None:
             place = Place(self._taken, *self.rank(key))
-            self._shared.snapshot.touch(place, len(key) + len(entry.value), value_stays=value_stays)
+            size = len(key) + len(entry.value) + trees_memory(entry)
+            self._shared.snapshot.touch(place, size, value_stays=value_stays)
         del self._entries[key]
         self._account(-entry_memory(key, entry))
         self.state_sum = (self.state_sum - entry_sum(entry)) & _MASK
@@ -266,6 +346,8 @@ class Store(Tables):
             if bit < 0:
                 self._verify_deadline(key, entry)
             self._shared.blame(FAULT_VALUE, self, key, entry.value, bit)
+        if entry.trees and entry.trees.collection.damaged:
+            self._shared.blame(FAULT_VALUE, self, key)
 
     def _verify_short(self, key: bytes, entry: Entry) -> None:
         # Does the same for an entry that is about to be used. If the value is long, only a part of it may be.
@@ -286,13 +368,31 @@ class Store(Tables):
         self._verify_deadline(key, entry)
         return len(entry.value)
 
+    def check_members(self, key: bytes, position: int, room: int) -> tuple[int, int]:
+        """Do the same for about `room` bytes of the members of a large collection.
+
+        Return the position of the next ones, 0 at the end, and the work that this was.
+        """
+        entry = self._entries[key]
+        if entry.trees is None or self._shared.fault:
+            return 0, 0
+        position = entry.trees.collection.verify(position, room)
+        self.verify(key, entry)
+        return position, room if position else min(room, trees_memory(entry))
+
     def blame_sum(self) -> None:
         """Record that the entries do not add up to the state checksum."""
         self._shared.blame(FAULT_SUM, self)
 
     def flip(self, key: bytes, bit: int) -> int:
-        """Change a bit of an existing value, or after its end of its checksum; return the deadline: for tests."""
+        """Change a bit of an existing value, or after its end of its checksum; return the deadline: for tests.
+
+        In a large collection an odd number changes a member.
+        """
         entry = self._entries[key]
+        if entry.trees and entry.trees.collection.count and bit & 1:
+            entry.trees.collection.flip(bit >> 1)
+            return entry.deadline
         value = bytearray(entry.value)
         bit %= 8 * len(value) + 64
         if bit < 8 * len(value):
@@ -359,12 +459,23 @@ class Store(Tables):
         self._taken = number
         part = self._part = Part(self._entries, self.state_sum, self.verify, self.blame_sum)
         for key, entry in self._entries.items():
+            if entry.trees:
+                entry.trees.is_shared = True
             yield Taken(Place(number, *self.rank(key)), entry, part)
 
     def load(self, chunk: bytes, count: int, version: int) -> None:
         """Add the entries of a chunk of that version. Raises ValueError if it is invalid."""
         for entry in entries_of(chunk, count, version):
-            self.put(*entry)
+            self._load(entry)
+
+    def _load(self, entry: StoredEntry) -> None:
+        loading = self._shared.loading
+        if entry.form == FORM_COLLECTION and self.number >= DATABASES_MAX:
+            raise ValueError("a hidden database has only strings")
+        if (c := loading.add(entry)) is not None:
+            self._put(*entry, Trees(c))
+        elif not entry.is_piece:
+            self._put(*entry, None)
 
 
 PLACES = 1 << 64  # in the order

@@ -5,6 +5,7 @@ Only the sizes of the tables are here, since a dictionary has the entries. store
 
 from typing import NamedTuple
 
+from ...spec.formats import FAULT_VALUE
 from ...spec.limits import (
     CHECKED_BYTES,
     FLUSHED_SLOTS,
@@ -16,10 +17,11 @@ from ...spec.limits import (
     SPARSE_SLOTS,
     STORES_MAX,
 )
+from .collection import Collection
 from .created import Created
 from .entry import Fault
 from .feed import Feed
-from .snapshot import Snapshot
+from .snapshot import Loading, Snapshot
 
 _EMPTY_BYTES = SLOT_BYTES * SLOTS_OF_STORE_MIN  # of a store without keys
 
@@ -50,11 +52,20 @@ class Shared:
         self.changes = 0  # by writes so far, as Redis counts them: a MSET has several
         self.choices = 0  # by RANDOMKEY
         self.snapshot: Snapshot | None = None  # the one in progress
+        self.used: dict[tuple[object, bytes], Collection] = {}  # large ones since `check_used`, by store and key
+        self.loading = Loading()  # of a snapshot
         self.fault: Fault | None = None  # the first memory corruption that was found
 
     def blame(self, what: int, store: object = None, key: bytes = b"", value: bytes = b"", bit: int = -1) -> None:
         """Record memory corruption, unless some is recorded already."""
         self.fault = self.fault or Fault(what, store, key, value[:CHECKED_BYTES], bit)
+
+    def check_used(self) -> None:
+        """Record a fault if a member that was read or changed is corrupt."""
+        for (store, key), c in self.used.items():
+            if c.damaged:
+                self.blame(FAULT_VALUE, store, key)
+        self.used.clear()
 
     def sweep(self, count: int) -> int:
         """Free some slots of cleared tables; return how many."""

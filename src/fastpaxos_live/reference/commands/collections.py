@@ -1,0 +1,113 @@
+"""The collections that an operation opens, and how their changes get into the store.
+
+A key is opened once for each operation, however often that names it. Every change needs its `commit`.
+"""
+
+from ...spec.collections import TYPE_HASH, TYPE_STREAM
+from ...spec.errors import ERR_WRONGTYPE
+from ...spec.operations import READS
+from ..store.collection import Collection
+from ..store.entry import type_of
+from ..store.store import Store
+from .call import Call
+from .request import Refused
+
+
+def type_at(call: Call, at: int) -> int:
+    """Return the type of a key of the operation, or TYPE_NONE."""
+    return type_of(call.store.find(call.keys[at]))
+
+
+def collection(call: Call, at: int, kind: int) -> Collection:
+    """Return the collection of a key of the operation; an empty one, without `exists`, if the key is missing.
+
+    Raises Refused if the key has another type.
+    """
+    key = call.keys[at]
+    c = call.opened.get(key)
+    if c is None:
+        c = _open(call, at, kind)
+    elif c.type != kind and not c.exists and not c.changed:
+        c = Collection(kind)
+    if c is None or c.type != kind:
+        raise Refused(ERR_WRONGTYPE)
+    call.opened[key] = c
+    return c
+
+
+def _open(call: Call, at: int, kind: int) -> Collection | None:
+    key, reads = call.keys[at], call.opcode in READS
+    if (call.find(at, at + 1)[0] if reads else call.store.find(key)) is None:
+        return Collection(kind)
+    c = call.store.collection(key, writes=not reads)
+    if c is not None:
+        c.exists, c.changed = True, False
+    return c
+
+
+def new_collection(call: Call, kind: int) -> Collection:
+    """Return an empty collection that belongs to no key, for `store`."""
+    return Collection(kind)
+
+
+def commit(call: Call, c: Collection, event: int) -> None:
+    """Store the changes of an opened collection, if it has any, and report the event.
+
+    A collection without members is deleted, unless it is a stream.
+    """
+    if not c.changed:
+        return
+    key = next(key for key, opened in call.opened.items() if opened is c)
+    if c.count or c.type == TYPE_STREAM:
+        call.store.put_collection(key, c, call.store.deadline(key), event)
+    elif c.exists:
+        call.store.report(key, event)
+        call.store.delete(key)
+    c.exists, c.changed = c.count > 0 or c.type == TYPE_STREAM, False
+
+
+def report(call: Call, at: int, event: int) -> None:
+    """Report one more event for a key that this write has changed, and that exists."""
+    call.store.report(call.keys[at], event)
+
+
+def store(call: Call, at: int, c: Collection, event: int, deadline: int = 0) -> None:
+    """Give a key a collection from `new_collection`, whatever it had; without members, delete the key.
+
+    Neither that collection nor the key's former one may be used afterwards.
+    """
+    key = call.keys[at]
+    call.opened.pop(key, None)
+    if c.count or c.type == TYPE_STREAM:
+        call.store.put_collection(key, c, deadline, event)
+    else:
+        call.store.delete(key)
+
+
+def end_call(call: Call) -> None:
+    """End an operation of WORDS."""
+    call.all.shared.check_used()
+    assert not any(c.changed for c in call.opened.values()), "every change of a collection needs its commit"
+
+
+# --- keys that the operation does not name. They are only read.
+def _store_with(call: Call, key: bytes) -> Store | None:
+    return call.store if call.all.beneath is None else call.all.beneath(call.store.number, key)
+
+
+def collection_named(call: Call, key: bytes, kind: int) -> Collection | None:
+    """Return the collection of any key, or None if that is missing or has another type."""
+    there = _store_with(call, key)
+    return there.collection(key) if there is not None and type_of(there.find(key)) == kind else None
+
+
+def field_named(call: Call, key: bytes, field: bytes) -> bytes | None:
+    """Return the value of a field in the hash of any key, or None."""
+    c = collection_named(call, key, TYPE_HASH)
+    return None if c is None else c.get(field)
+
+
+def string_named(call: Call, key: bytes) -> bytes | None:
+    """Return the string of any key, or None."""
+    there = _store_with(call, key)
+    return None if there is None else there.string(key)

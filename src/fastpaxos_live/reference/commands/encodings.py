@@ -1,0 +1,48 @@
+"""Redis's settings for its encodings, and what OBJECT ENCODING says by them. They never decide how a value is stored.
+
+They belong to the process, and replicas may differ in them. So a write may use one only while it is encoded.
+"""
+
+from dataclasses import dataclass
+
+from ...codec.integer import parse_integer
+from ...spec.collections import TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_STREAM
+from ..store.collection import Collection
+
+INSPECTED_MAX = 4096  # members: a collection with more has the large encoding, whatever the settings are
+
+
+@dataclass(slots=True)
+class EncodingLimits:
+    """The settings, with Redis's defaults."""
+
+    hash_entries: int = 512
+    hash_bytes: int = 64
+    set_integers: int = 512
+    zset_entries: int = 128
+    zset_bytes: int = 64
+    stream_entries: int = 100
+    hll_sparse_bytes: int = 3000
+
+
+LIMITS = EncodingLimits()
+
+
+def limit_encodings(limits: dict[str, int]) -> None:
+    """Set all of them, by the names of the fields."""
+    for name, number in limits.items():
+        setattr(LIMITS, name, number)
+
+
+def encoding_of(c: Collection) -> bytes:
+    """Return the encoding that Redis 7.0 gives a new key with these members."""
+    if c.type in (TYPE_LIST, TYPE_STREAM):
+        return b"quicklist" if c.type == TYPE_LIST else b"stream"
+    if c.type == TYPE_SET:
+        is_small = c.count <= min(LIMITS.set_integers, INSPECTED_MAX)
+        return b"intset" if is_small and all(parse_integer(r.member) is not None for r in c.walk()) else b"hashtable"
+    is_hash = c.type == TYPE_HASH
+    count, size = (LIMITS.hash_entries, LIMITS.hash_bytes) if is_hash else (LIMITS.zset_entries, LIMITS.zset_bytes)
+    if c.count <= min(count, INSPECTED_MAX) and all(max(len(r.member), len(r.value)) <= size for r in c.walk()):
+        return b"listpack"
+    return b"hashtable" if is_hash else b"skiplist"
