@@ -18,13 +18,15 @@ from ...codec.ops import (
     op_size,
     part_asks_time,
 )
-from ...spec.errors import ERR_OPERATION
+from ...spec.errors import ERR_OPERATION, ERR_WRONGTYPE
 from ...spec.formats import EPOCH, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ...spec.limits import TIME_MS_MAX
 from ...spec.operations import MULTIOPS, ON_ALL_KEYS, ON_OTHER_KEYS, OP_SCAN
 from ..store.databases import Databases
+from ..store.entry import WrongType
 from .bounds import handled_bytes, note_work
 from .call import Call, Engine
+from .collections import end_call
 from .groups import functions
 from .request import Refused
 from .scan import scan_reads_expired
@@ -98,6 +100,10 @@ def _execute(all: Databases, data: bytes | memoryview, at: int, time_ms: int, re
         return _RUN[op.opcode](call) if op.opcode in _RUN else ERR_OPERATION
     except Refused as error:
         return error.reply
+    except WrongType:
+        return ERR_WRONGTYPE
+    finally:
+        end_call(call)
 
 
 _ENGINE = Engine(_execute, handled_bytes)

@@ -85,7 +85,7 @@ def store(call: Call, at: int, c: Collection, event: int, deadline: int = 0) -> 
 
 
 def end_call(call: Call) -> None:
-    """End an operation of WORDS."""
+    """End an operation."""
     call.all.shared.check_used()
     assert not any(c.changed for c in call.opened.values()), "every change of a collection needs its commit"
 
