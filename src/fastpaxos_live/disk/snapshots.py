@@ -8,7 +8,7 @@ The two newest are kept. A start loads the newest one that can be read and that 
 the older one (compaction.py).
 """
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
 from errno import ENOMEM
 from functools import partial
@@ -16,12 +16,13 @@ from typing import NamedTuple, Protocol
 
 from xxhash import xxh64, xxh64_intdigest
 
-from ..codec.chunks import entries_of, state_decode, state_encode
+from ..codec.chunks import entries_of, records_of, state_decode, state_encode
 from ..codec.frames import members_are_sound, value_level
 from ..spec.formats import (
     CHUNK_BYTES,
     ENTRIES_VERSION,
     ENTRY_BYTES_1,
+    FORM_COLLECTION,
     SECTION_DATA,
     SECTION_END,
     SECTION_ENTRIES,
@@ -81,6 +82,14 @@ class Handle(NamedTuple):
     members: bytes  # the membership entry in force
 
 
+class Members(NamedTuple):
+    """A collection: each member with its value, which is empty in sets and lists, or with its score in 8 bytes."""
+
+    type: int  # TYPE_HASH and so on
+    records: list[tuple[bytes, bytes]]  # in the order of their ranks
+    extra: list[tuple[bytes, bytes]]  # the second map of a stream
+
+
 class Entry(NamedTuple):
     """A key with its value, or a session."""
 
@@ -89,6 +98,7 @@ class Entry(NamedTuple):
     deadline: int = 0  # ms since 1970, 0: none
     database: int = 0  # SESSIONS_AT: it is a session; USERS_AT: the table of users; SCRIPTS_AT: of scripts
     version: int = 0  # the write that changed it last, 0: unknown, or an early one
+    collection: Members | None = None  # if it is no string; then `value` is empty
 
 
 class Stores(Protocol):
@@ -458,9 +468,12 @@ def cell_of(file: Readable) -> int:
 def entries_in(file: Readable, cell_id: int, *, sessions: bool = False) -> Iterator[Entry]:
     """Yield the keys of a snapshot that are `living` at its log time. Raises BadSnapshot, OSError."""
     handle = _handle(file, cell_id)
-    for section, version, database, count, chunk, *_ in _chunks(file, cell_id, handle, OF_DATABASES):
-        if section == SECTION_ENTRIES:
-            yield from living(database, count, chunk, handle.time_ms, version, sessions=sessions)
+    chunks = (chunk for chunk in _chunks(file, cell_id, handle, OF_DATABASES) if chunk.section == SECTION_ENTRIES)
+    parts = ((chunk.database, chunk.records, chunk.payload, chunk.version) for chunk in chunks)
+    try:
+        yield from living_in(parts, handle.time_ms, sessions=sessions)
+    except ValueError as error:
+        raise BadSnapshot(str(error)) from None
 
 
 def data_in(directory: Directory, cell_id: int, handle: Handle) -> Iterator[bytes]:
@@ -478,11 +491,38 @@ def living(
 ) -> Iterator[Entry]:
     """Yield those of a chunk's keys that have not expired at that time, `sessions` and users only on request.
 
-    `version` is that of the section.
+    `version` is that of the section. A large collection may span chunks, so it needs `living_in`.
     """
-    for key, value, deadline, _, changed in entries_of(chunk, count, version):
-        if (sessions or database < SESSIONS_AT) and not 0 < deadline <= time_ms:
-            yield Entry(key, value, deadline, database, changed)
+    return living_in([(database, count, chunk, version)], time_ms, sessions=sessions)
+
+
+def living_in(
+    chunks: Iterable[tuple[int, int, bytes, int]], time_ms: int, *, sessions: bool = False
+) -> Iterator[Entry]:
+    """Do the same for all chunks of keys, each with its database, count and version. Raises ValueError."""
+    raw: list[tuple[int, bytes, bytes]] = []  # of the large collection whose key comes next
+    for database, count, chunk, version in chunks:
+        for entry in entries_of(chunk, count, version):
+            if entry.is_piece:
+                raw += records_of(entry)
+                continue
+            key, value, deadline, form, changed = entry
+            if (sessions or database < SESSIONS_AT) and not 0 < deadline <= time_ms:
+                members = _members(value, raw) if form == FORM_COLLECTION else None
+                yield Entry(key, b"" if members else value, deadline, database, changed, members)
+            raw.clear()
+
+
+def _members(value: bytes, raw: list[tuple[int, bytes, bytes]]) -> Members:
+    # A replica with the compiled core needs no reference, and would start more slowly with it.
+    from ..reference.store.collection import Collection as Packed
+    from ..reference.store.collection import is_large, is_sound
+    from ..reference.store.pieces import raw_records
+
+    if not is_sound(value):
+        raise ValueError("a collection is malformed")
+    raw = raw if is_large(value) else list(raw_records(Packed.from_value(value)))
+    return Members(value[0], *([(key, data) for tree, key, data in raw if tree == wanted] for wanted in (0, 1)))
 
 
 def load_file(replica: Stores, file: Readable, cell_id: int, step: Callable[[], None] = lambda: None) -> Handle:
@@ -496,6 +536,8 @@ def load_file(replica: Stores, file: Readable, cell_id: int, step: Callable[[], 
         if not replica.feed_snapshot(chunk.section, chunk.version, chunk.database, chunk.records, chunk.payload):
             raise BadSnapshot("a chunk is malformed")
         step()
+    if not replica.feed_snapshot(SECTION_END, 1, 0, 0, b""):
+        raise BadSnapshot("the pieces of a collection lack their key")
     return handle
 
 

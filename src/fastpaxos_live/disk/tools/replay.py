@@ -12,14 +12,14 @@ from typing import NamedTuple
 
 from ..._api import Config, LogMember, Replica
 from ...codec.frames import members_decode, value_header
-from ...spec.formats import ACCEPT, MEMBERS, OPERATIONS, SECTION_ENTRIES, SNAPSHOT_MORE
+from ...spec.formats import ACCEPT, ENTRIES_VERSION, MEMBERS, OPERATIONS, SECTION_ENTRIES, SNAPSHOT_MORE
 from ...spec.limits import INSTANCE_MAX
 from ..compaction import TIME_MAX
 from ..datadir import Meta, read_meta
 from ..files import Directory, LostState
 from ..groups import CHUNK_BYTES, Progress, group_header, learned_group, reader_of, records
 from ..reconstruct import Damage, LogFiles, LogReader, Reconstruction, foreign_log, reconstruct, replay_config, restore
-from ..snapshots import BadSnapshot, Entry, Handle, SnapshotWriter, check_named, living, load_snapshot, read_handle
+from ..snapshots import BadSnapshot, Entry, Handle, SnapshotWriter, check_named, living_in, load_snapshot, read_handle
 from .survey import logs_by_disk
 
 RECENT = 2  # chunks of the log that are searched for entries which may not have been chosen
@@ -206,9 +206,8 @@ def entries(replica: Replica, time_ms: int, *, sessions: bool = False) -> Iterat
     log can take one.
     """
     with _snapshot(replica) as (_, chunks):
-        for section, database, count, chunk in chunks:
-            if section == SECTION_ENTRIES:
-                yield from living(database, count, chunk, time_ms, sessions=sessions)
+        parts = ((*chunk[1:], ENTRIES_VERSION) for chunk in chunks if chunk[0] == SECTION_ENTRIES)
+        yield from living_in(parts, time_ms, sessions=sessions)
 
 
 def write_snapshot(point: PointInTime, directory: Directory) -> Handle:

@@ -84,6 +84,7 @@ class Call:
         self.words = unpack_words(self.items[0][1]) if self.opcode in WORDS else []
         self.keys = [key for key, _ in self.items]
         self.opened: dict[bytes, Collection] = {}  # by key (collections.py)
+        self.has_looked = False  # at a key, there
         self._randoms = 0
         self.time_ms = min(time_ms, DEADLINE_MAX)
         self.resp = resp

@@ -3,18 +3,24 @@
 A key is opened once for each operation, however often that names it. Every change needs its `commit`.
 """
 
+from collections.abc import Callable
+from typing import cast
+
+from ...codec.ops import op_database, op_decode
 from ...spec.collections import TYPE_HASH, TYPE_STREAM
 from ...spec.errors import ERR_WRONGTYPE
 from ...spec.operations import READS
 from ..store.collection import Collection
-from ..store.entry import type_of
+from ..store.databases import Databases
+from ..store.entry import WrongType, type_of
 from ..store.store import Store
-from .call import Call
+from .call import Call, Engine
 from .request import Refused
 
 
 def type_at(call: Call, at: int) -> int:
     """Return the type of a key of the operation, or TYPE_NONE."""
+    call.has_looked = True
     return type_of(call.store.find(call.keys[at]))
 
 
@@ -23,7 +29,7 @@ def collection(call: Call, at: int, kind: int) -> Collection:
 
     Raises Refused if the key has another type.
     """
-    key = call.keys[at]
+    key, call.has_looked = call.keys[at], True
     c = call.opened.get(key)
     if c is None:
         c = _open(call, at, kind)
@@ -77,6 +83,7 @@ def store(call: Call, at: int, c: Collection, event: int, deadline: int = 0) -> 
     Neither that collection nor the key's former one may be used afterwards.
     """
     key = call.keys[at]
+    assert not any(opened is c for opened in call.opened.values()), "only a new collection can be stored"
     call.opened.pop(key, None)
     if c.count or c.type == TYPE_STREAM:
         call.store.put_collection(key, c, deadline, event)
@@ -90,21 +97,35 @@ def end_call(call: Call) -> None:
     assert not any(c.changed for c in call.opened.values()), "every change of a collection needs its commit"
 
 
+# --- bounds
+def ask_visits(all: Databases, operation: bytes, visits: Callable[[Call], int]) -> tuple[int, bool]:
+    """Return the result of an operation's function `visits`, and whether that depends on a key.
+
+    Nothing is changed, or counted as a read.
+    """
+    op = op_decode(operation, 0)
+    call = Call(cast(Engine, None), all, op_database(operation, 0), op, all.shared.time_ms, 2, False)
+    try:
+        return visits(call), call.has_looked
+    except (Refused, WrongType):
+        return 0, call.has_looked
+    finally:
+        end_call(call)
+
+
 # --- keys that the operation does not name. They are only read.
 def _store_with(call: Call, key: bytes) -> Store | None:
     return call.store if call.all.beneath is None else call.all.beneath(call.store.number, key)
 
 
-def collection_named(call: Call, key: bytes, kind: int) -> Collection | None:
-    """Return the collection of any key, or None if that is missing or has another type."""
-    there = _store_with(call, key)
-    return there.collection(key) if there is not None and type_of(there.find(key)) == kind else None
-
-
 def field_named(call: Call, key: bytes, field: bytes) -> bytes | None:
     """Return the value of a field in the hash of any key, or None."""
-    c = collection_named(call, key, TYPE_HASH)
-    return None if c is None else c.get(field)
+    there = _store_with(call, key)
+    c = None if there is None else there.collection(key)
+    value = c.get(field) if c is not None and c.type == TYPE_HASH else None
+    if there is not None:
+        there.check_used()
+    return value
 
 
 def string_named(call: Call, key: bytes) -> bytes | None:

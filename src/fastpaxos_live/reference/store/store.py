@@ -380,6 +380,10 @@ class Store(Tables):
         self.verify(key, entry)
         return position, room if position else min(room, trees_memory(entry))
 
+    def check_used(self) -> None:
+        """See `Shared.check_used`."""
+        self._shared.check_used()
+
     def blame_sum(self) -> None:
         """Record that the entries do not add up to the state checksum."""
         self._shared.blame(FAULT_SUM, self)

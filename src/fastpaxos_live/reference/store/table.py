@@ -21,7 +21,8 @@ from .collection import Collection
 from .created import Created
 from .entry import Fault
 from .feed import Feed
-from .snapshot import Loading, Snapshot
+from .pieces import Loading
+from .snapshot import Snapshot
 
 _EMPTY_BYTES = SLOT_BYTES * SLOTS_OF_STORE_MIN  # of a store without keys
 
