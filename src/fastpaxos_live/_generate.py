@@ -50,7 +50,8 @@ def _commands() -> str:
         row = f"{arity}, resp_{encoder}, {opcode}, {flags}, {arg}, {NUMBERS.get(name, UNCOUNTED)}"
         lines.append(f'    resp_command(b"{name.upper()}", {row})')
         own = command.in_core().guarded()
-        needs = (own.category_bits() | command.category_bits(), *own.keys, *own.key_uses(), bool(command.subcommands))
+        keys = ("KEYS_MOVABLE", 0, 0) if own.has_movable_keys() else own.keys
+        needs = (own.category_bits() | command.category_bits(), *keys, *own.key_uses(), bool(command.subcommands))
         lines.append(f'    resp_rights(b"{name.upper()}", {", ".join(map(str, needs))})')
     lines += ["", "", "resp_table()"]
     lines += [f"db_level_of[{opcode}] = {level}" for opcode, level in operations.LEVELS.items()]

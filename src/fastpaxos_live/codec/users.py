@@ -1,6 +1,6 @@
 """The table of users (spec/rights.py) as bytes and back, and whether its rules allow a request."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import cache, cached_property
 from typing import NamedTuple
 
@@ -8,8 +8,10 @@ from ..spec import rights as spec
 from ..spec.commands import COMMANDS, Command
 from ..spec.formats import packing
 from ..spec.limits import PATTERN_BYTES_MAX, PATTERN_WORK_MAX
+from ..spec.operations import ON_OTHER_KEYS, PUBLISHES
 from .glob import Glob
 from .integer import parse_integer
+from .ops import op_decode, part_keys
 
 _HEAD, _LOGIN, _RULE = packing(spec.UsersHead), packing(spec.LoginRecord), packing(spec.RuleRecord)
 _TEST_WORDS = {b"VALUE": 4, b"VERSION": 4, b"EPOCH": 3}  # of a test in FPL.MULTIOP; the others have 2
@@ -132,6 +134,14 @@ def demand_of(command: Command, args: Sequence[bytes]) -> Demand:
     return Demand(command, args[1] if len(args) > 1 else b"", keys)
 
 
+def keys_in(part: bytes, first: int, rest: int) -> list[tuple[bytes, int]]:
+    """Return the keys or channels of an operation without parts, with the uses of the first and of the others."""
+    op = op_decode(part, 0)
+    items = op.items if part_keys(part) or op.opcode in PUBLISHES else []
+    keys = [(key, rest if at else first) for at, (key, _) in enumerate(items)]
+    return keys + [(b"*", spec.KEY_READ | spec.KEYS_ALL)] * (op.opcode in ON_OTHER_KEYS)
+
+
 def command_of(args: Sequence[bytes]) -> Command | None:
     """Return the command or subcommand that a request names."""
     command = COMMANDS.get(args[0].lower().decode("latin-1"))
@@ -141,13 +151,22 @@ def command_of(args: Sequence[bytes]) -> Command | None:
     return next((sub for sub in command.subcommands if sub.name == name), command)
 
 
-def demands_in(args: Sequence[bytes], *, nested: bool = True) -> Iterator[Demand]:
-    """Yield the demand of a request, and if `nested`, those of the commands and tests in it."""
+def demands_in(
+    args: Sequence[bytes], operation_of: Callable[[Sequence[bytes]], bytes], *, nested: bool = True
+) -> Iterator[Demand]:
+    """Yield the demand of a request, and if `nested`, those of the commands and tests in it.
+
+    Movable keys come from `operation_of`, so the keys that are checked are those that the command uses.
+    """
     if (command := command_of(args)) is None:
         return
-    yield demand_of(command, args)
+    if command.has_movable_keys():
+        part = operation_of(args)
+        yield Demand(command, args[1] if len(args) > 1 else b"", keys_in(part, *command.key_uses()) if part else [])
+    else:
+        yield demand_of(command, args)
     if nested and command.name == "fpl.session" and len(args) > 3:
-        yield from demands_in(args[3:])
+        yield from demands_in(args[3:], operation_of)
     at = 1
     while nested and command.name == "fpl.multiop" and at + 2 < len(args):
         if _option(args[at]) == b"IF":
@@ -157,7 +176,7 @@ def demands_in(args: Sequence[bytes], *, nested: bool = True) -> Iterator[Demand
             at += 1 + _TEST_WORDS.get(subject, 2)
         else:
             count = max(parse_integer(args[at + 1]) or 0, 1)
-            yield from demands_in(args[at + 2 : at + 2 + count], nested=False)
+            yield from demands_in(args[at + 2 : at + 2 + count], operation_of, nested=False)
             at += 2 + count
 
 

@@ -561,10 +561,13 @@ for _group, _rows in _OF_TYPES.items():
 
 
 def _complete(command: Command, group: str, container: str = "") -> Command:
-    words, counted = 2 if container else 1, "movablekeys" in command.flags  # an argument counts its keys
+    words = 2 if container else 1
+    keys = keys_of(command.syntax, words)
+    if "movablekeys" in command.flags:  # as in Redis, only a key that comes first has a position
+        keys = (1, 1, 1) if keys[0] == 1 else (0, 0, 0)
     return command._replace(
         name=f"{container}|{command.name}" if container else command.name, group=group,
-        arity=arity_of(command.syntax, words), keys=(0, 0, 0) if counted else keys_of(command.syntax, words),
+        arity=arity_of(command.syntax, words), keys=keys,
         subcommands=tuple(_complete(sub, group, command.name) for sub in command.subcommands),
     )  # fmt: skip
 

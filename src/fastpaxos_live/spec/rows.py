@@ -82,6 +82,10 @@ class Command(NamedTuple):
             return range(0)
         return range(first, (last if last > 0 else count + last) + 1, step)
 
+    def has_movable_keys(self) -> bool:
+        """Return whether only its operation tells which arguments are keys. Those of a script are declared."""
+        return "movablekeys" in self.flags.split() and self.group != "scripting"
+
     def guarded(self) -> "Command":
         """Return the command as rights see it: its `keys` are the keys or the channels that need one."""
         if self.name in CHANNELS:

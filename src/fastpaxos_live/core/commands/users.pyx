@@ -1,6 +1,9 @@
 # The table of users (spec/rights.py) is the only entry of a database that no client can select. So snapshots, checksums
 # and the scrubber work as for keys. No request encodes OP_USERS: the driver makes it.
 
+cdef enum:
+    KEYS_MOVABLE = -1  # in place of a position: only the operation tells which arguments are keys
+
 cdef struct RespRights:  # what a command needs
     uint32_t categories  # as bits
     int first            # position of its first key; 0: it has none

@@ -20,6 +20,7 @@ cdef struct Access:
     Users users            # in force
     Demand demand          # of the command that is being checked, ...
     bint is_container      # ... whose first argument is a subcommand
+    Buf operation          # ... and which has these keys, if they are movable
     Buf denials            # of Denial
     uint64_t strangers_at  # when to look for strangers whose time is up
 
@@ -33,6 +34,7 @@ cdef void access_init(Access *access) noexcept nogil:
 cdef void access_free(Access *access) noexcept nogil:
     users_free(&access.users)
     buf_free(&access.demand.keys)
+    buf_free(&access.operation)
     buf_free(&access.denials)
 
 
@@ -223,7 +225,9 @@ cdef int access_request(
     uses = access_varying(row, q, first, end) if rights.uses[0] & KEY_VARIES else rights.uses[0]
     at = first + <uint32_t>rights.first
     last = first + <uint32_t>rights.last if rights.last > 0 else end - <uint32_t>-rights.last
-    while rights.first and at <= last and at < end:
+    if rights.first == KEYS_MOVABLE:
+        access_demand_movable(access, q, first, end, rights)
+    while rights.first > 0 and at <= last and at < end:
         demand_key(&access.demand, resp_text(q, at), resp_size(q, at), uses)
         uses = rights.uses[1]
         at += <uint32_t>rights.step
@@ -236,6 +240,33 @@ cdef int access_request(
     if row.encode == resp_session and first + 3 < end:
         return access_request(access, grant, q, first + 3, end, True)
     return access_multiop(access, grant, q, row, first + 1, end) if row.encode == resp_multiop else 0
+
+
+cdef void access_demand_movable(
+    Access *access, const RespRequest *q, uint32_t first, uint32_t end, const RespRights *rights
+) noexcept nogil:
+    # Encode the command again, so that the keys that are checked are those that it uses. One with an error uses none.
+    cdef RespParser words = q.parser[0]
+    cdef uint16_t command
+    cdef int kind
+    words.args += first
+    words.argc = end - first
+    buf_trim(&access.operation, IDLE_BYTES)
+    kind = resp_encode(&words, q.data, 2, 0, &access.operation, &access.operation, &command)
+    if kind <= RESP_WRITE:
+        access_demand_keys(access, access.operation.data + access.operation.start, rights.uses[0], rights.uses[1])
+
+
+cdef void access_demand_keys(Access *access, const char *part, uint32_t uses, uint32_t other_uses) noexcept nogil:
+    cdef const char *at = part + OP_BYTES
+    cdef Item item
+    cdef uint32_t _
+    for _ in range(db_part_keys(part) + PUBLISHES[db_op_code(part)]):
+        at = db_item(at, &item)
+        demand_key(&access.demand, item.key, item.key_size, uses)
+        uses = other_uses
+    if ON_OTHER_KEYS[db_op_code(part)]:
+        demand_key(&access.demand, b"*", 1, KEY_READ | KEYS_ALL)
 
 
 cdef inline uint32_t access_declared(int64_t count, uint32_t words) noexcept nogil:
@@ -340,10 +371,8 @@ cdef bint access_demand_part(Access *access, const char *part, uint16_t command)
     if uses & KEY_VARIES:
         uses = 0 if opcode == OP_SET and not db_op_flags(part) & FLAG_GET else KEY_READ
         uses |= 0 if READS[opcode] else KEY_WRITE
-    for _ in range(db_part_keys(part) + PUBLISHES[opcode] if rights.first else 0):
-        at = db_item(at, &item)
-        demand_key(&access.demand, item.key, item.key_size, uses)
-        uses = rights.uses[1]
+    if rights.first:
+        access_demand_keys(access, part, uses, rights.uses[1])
     return True
 
 

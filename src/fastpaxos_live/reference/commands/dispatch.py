@@ -1,8 +1,11 @@
 """Look up the command of a request, check its arity, and call its encoder."""
 
+from collections.abc import Sequence
+
 from ...codec.ops import op_place
 from ...codec.reply import unknown
 from ...spec import commands
+from ...spec.limits import VALUE_BYTES_MAX
 from .groups import function
 from .request import ALIEN, CALL, READ, REPLY, WATCH, WRITE, Command, Encoded, Refused, Request, encode_call, may_call
 
@@ -34,6 +37,12 @@ def encode(args: list[bytes], resp: int, value_bytes_max: int, database: int = 0
     if database and encoded.kind in (READ, WRITE, WATCH):
         return Encoded(encoded.kind, op_place(encoded.data, database))
     return encoded
+
+
+def operation_of(args: Sequence[bytes]) -> bytes:
+    """Return the operation of a request, or nothing if it has none."""
+    kind, data = encode(list(args), 2, VALUE_BYTES_MAX)
+    return data if kind in (READ, WRITE) else b""
 
 
 def _missing(name: bytes, args: list[bytes]) -> Encoded:

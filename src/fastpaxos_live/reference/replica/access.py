@@ -9,8 +9,8 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 
 from ..._api import FORWARDED, Denial
-from ...codec.ops import is_read, op_code, op_counts, op_decode, op_parts, op_size, part_keys
-from ...codec.users import Check, Demand, Users, command_of, demand_of, demands_in
+from ...codec.ops import is_read, op_code, op_counts, op_decode, op_parts, op_size
+from ...codec.users import Check, Demand, Users, command_of, demand_of, demands_in, keys_in
 from ...spec import rights as spec
 from ...spec.commands import COMMANDS, Command
 from ...spec.errors import (
@@ -24,7 +24,8 @@ from ...spec.errors import (
     ERR_USERS_UNKNOWN,
 )
 from ...spec.limits import INSTANCE_MAX, NUMBER_BYTES, PATTERN_WORK_MAX
-from ...spec.operations import FLAG_GET, OP_LITERAL, OP_PUBLISH, OP_SCRIPT, OP_SESSION_OPEN, OP_SET, OP_USERS
+from ...spec.operations import FLAG_GET, OP_LITERAL, OP_SCRIPT, OP_SESSION_OPEN, OP_SET, OP_USERS
+from ..commands.dispatch import operation_of
 from ..commands.parse import BROKEN, REQUEST, TOO_LARGE
 from ..commands.request import CALL, DEPART, EXEC, NEWER, READ, REPLY, UNWATCH, WATCH, WRITE
 from ..commands.users import stored_users
@@ -131,14 +132,14 @@ class Access:
     def check_call(self, client: Client, args: list[bytes], notes: bool) -> bytes:
         """Return the error if the user may not give this command to a script, else nothing. `notes`: for ACL LOG."""
         denials, self.denials = self.denials, deque()
-        error = self._error(client, demands_in(args, nested=False), in_multi=False)
+        error = self._error(client, demands_in(args, operation_of, nested=False), in_multi=False)
         denials += (denial._replace(in_script=True) for denial in self.denials if notes)
         self.denials = denials
         return _IN_SCRIPTS.get(error, error and ERR_SCRIPT_COMMAND)
 
     def _check_request(self, client: Client) -> bool:
         # A request with an error executes none of the commands in it.
-        demands = demands_in(client.parser.args, nested=client.kind != REPLY)
+        demands = demands_in(client.parser.args, operation_of, nested=client.kind != REPLY)
         error = self._error(client, demands, client.transaction != machine.TRANSACTION_OUTSIDE)
         if not error and client.command == "fpl.session" and client.kind != REPLY:
             error = _bind_session(client)
@@ -225,5 +226,5 @@ def _demand_of_part(command: Command, part: bytes) -> Demand:
     if first & spec.KEY_VARIES:
         is_blind = op.opcode == OP_SET and not op.flags & FLAG_GET
         first = spec.KEY_READ * (not is_blind) | spec.KEY_WRITE * (not is_read(op.opcode))
-    items = op.items if command.guarded().keys[0] and (part_keys(part) or op.opcode == OP_PUBLISH) else []
-    return Demand(command, None, [(key, rest if at else first) for at, (key, _) in enumerate(items)])
+    has_keys = command.guarded().keys[0] or command.has_movable_keys()
+    return Demand(command, None, keys_in(part, first, rest) if has_keys else [])

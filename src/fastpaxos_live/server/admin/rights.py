@@ -2,7 +2,7 @@
 
 from base64 import b64decode
 
-from ...codec.users import Demand, Grant, Rule, demands_in
+from ...codec.users import Demand, Grant, Rule, command_of, demand_of
 from ...spec import rights as spec
 from ...spec.commands import COMMANDS
 from ..access.gate import Gate, denial_of
@@ -44,7 +44,8 @@ def _login(gate: Gate, authorization: bytes) -> int | None:
 def _may_copy(grant: Grant) -> bool:
     # A snapshot has every key, and the hashes of all passwords. So only patterns that match any key count.
     rules = tuple(rule for rule in grant.rules if rule.kind != spec.RULE_KEYS or _matches_all(rule))
-    demands = [*demands_in([b"DUMP", b"any"]), *demands_in([b"ACL", b"LIST"])]
+    requests = [b"DUMP", b"any"], [b"ACL", b"LIST"]
+    demands = [demand_of(command, args) for args in requests if (command := command_of(args))]
     return denial_of(grant._replace(rules=rules), demands) is None
 
 

@@ -1,9 +1,11 @@
 """COMMAND: the list of commands, and their descriptions for client libraries."""
 
-from collections.abc import Iterable
+import re
+from collections.abc import Iterable, Sequence
 from functools import cache
 
 from ...codec.integer import parse_integer
+from ...codec.ops import op_decode
 from ...spec.commands import COMMANDS, GROUP_CATEGORIES, Command
 from ...spec.syntax import Argument, parse
 from .arguments import SYNTAX, matcher, option, text
@@ -78,6 +80,10 @@ def keys_and_uses(request: Args) -> list[tuple[bytes, str]]:
     if not command.fits(len(request)):
         raise CommandError("ERR Invalid number of arguments specified for command")
     uses = command.key_flags.split("|")
+    if command.has_movable_keys():
+        if not (operation := operation_of(request)):
+            raise CommandError("ERR Invalid arguments specified for command")
+        return [(key, uses[min(i, len(uses) - 1)]) for i, (key, _) in enumerate(op_decode(operation, 0).items)]
     if not command.keys[0]:  # a script
         count = parse_integer(request[2])
         return [(key, uses[0]) for key in request[3 : 3 + count]] if count and 0 < count <= len(request) - 3 else []
@@ -86,6 +92,13 @@ def keys_and_uses(request: Args) -> list[tuple[bytes, str]]:
     elif command.name == "bitfield":
         uses = ["RW access update" if {b"SET", b"INCRBY"} & set(map(option, request[2:])) else "RO access"]
     return [(request[at], uses[min(i, len(uses) - 1)]) for i, at in enumerate(command.key_positions(len(request)))]
+
+
+def operation_of(request: Sequence[bytes]) -> bytes:
+    """Return the operation of a request, or nothing if it has none."""
+    from ...reference.commands import dispatch  # only now: it would slow down the start
+
+    return dispatch.operation_of(request)
 
 
 def lookup(asked: bytes) -> Command | None:
@@ -140,12 +153,29 @@ def describe(command: Command) -> list[object]:
 def key_specifications(command: Command) -> list[dict[str, object]]:
     """Return an entry for each use of the command's keys: all keys from one on have the last use."""
     first, last, step = command.keys
-    if not first:  # a script: its second argument counts the keys
-        counted = {"type": "keynum", "spec": {"keynumidx": 0, "firstkey": 1, "keystep": 1}}
-        return [key_specification(command.key_flags, 2, 2, 1) | {"find_keys": counted}]
     *single, others = command.key_flags.split("|")
+    if "movablekeys" in command.flags:
+        return [key_specification(use, 1, 1, 1) for use in single] + _movable(command, others)
     found = [key_specification(use, at, at, step) for at, use in enumerate(single, first)]
     return [*found, key_specification(others, first + len(single), last, step)]
+
+
+def _movable(command: Command, use: str) -> list[dict[str, object]]:
+    """Return the entries for keys that an argument counts, or that follow a keyword."""
+    names = [argument.name for argument in parse(command.syntax)]
+    if "numkeys" in names:
+        at = names.index("numkeys") + 1
+        counted = {"type": "keynum", "spec": {"keynumidx": 0, "firstkey": 1, "keystep": 1}}
+        return [key_specification(use, at, at, 1) | {"find_keys": counted}]
+    found = []
+    for keyword in re.findall(r"\b(?:STREAMS|STORE|STOREDIST)\b", command.syntax):
+        is_half = keyword == "STREAMS"  # as many ids follow the keys
+        start = 1 if is_half else -command.arity
+        found.append(key_specification(use, 0, 0, 1) | {
+            "begin_search": {"type": "keyword", "spec": {"keyword": keyword, "startfrom": start}},
+            "find_keys": {"type": "range", "spec": {"lastkey": -is_half, "keystep": 1, "limit": 2 * is_half}},
+        })  # fmt: skip
+    return found or [key_specification(use, 1, 1, 1)]
 
 
 def key_specification(use: str, first: int, last: int, step: int) -> dict[str, object]:

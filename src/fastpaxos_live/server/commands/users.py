@@ -15,7 +15,7 @@ from ..access.users import BLANKS, DEFAULT, BadRule, Book, Selector
 from .access import collect_denials, log_in
 from .arguments import BAD_INTEGER, c_text, option, parse_integer, text
 from .context import Args, Client, Context
-from .introspection import lookup
+from .introspection import lookup, operation_of
 from .reply import LATER, OK, CommandError, Encoded, Members, NotQueued, encode_text
 
 log = structlog.get_logger()
@@ -183,7 +183,7 @@ def acl_dryrun(context: Context, client: Client, args: Args) -> object:
             raise CommandError(f"ERR Command '{c_text(request[0])}' not found")
         if not command.fits(len(request)):
             raise CommandError(f"ERR wrong number of arguments for '{command.name}' command")
-        if "no_auth" in command.flags or (denial := denial_of(user.grant(), demands_in(request))) is None:
+        if "no_auth" in command.flags or (denial := denial_of(user.grant(), demands_in(request, operation_of))) is None:
             return OK
         reason, name, key = denial
         thing = "channel" if reason == spec.DENIED_CHANNEL else "key"
