@@ -90,8 +90,8 @@ def _position_of(seed: int, cursor: int) -> int:
     return cursor and (_decrypt(seed, cursor) or _decrypt(seed, 0))
 
 
-def _cursor(text: bytes) -> int | None:
-    # Redis reads a cursor as C does: it may have a sign, and be empty.
+def parse_cursor(text: bytes) -> int | None:
+    """Read a cursor as Redis does, in the way of C: it may have a sign, and be empty."""
     found = _CURSOR.fullmatch(text.partition(b"\0")[0])
     number = int(found[2] or b"0") if found else 1 << 64
     if found is None or number >= 1 << 64:
@@ -102,7 +102,7 @@ def _cursor(text: bytes) -> int | None:
 # --- SCAN
 def encode_scan(request: Request) -> Encoded:
     args = request.args
-    cursor, pattern, count, flags = _cursor(args[1]), b"*", SCAN_COUNT, 0
+    cursor, pattern, count, flags = parse_cursor(args[1]), b"*", SCAN_COUNT, 0
     if cursor is None:
         raise Refused(b"invalid cursor")
     for at in range(2, len(args), 2):
