@@ -35,7 +35,7 @@ cdef struct InstanceMap:    # of the open instances; those are never further apa
 
 HELPERS = """
 
-cdef inline uint64_t map_get(const InstanceMap *map, uint64_t instance) noexcept nogil:
+cdef inline uint64_t map_at(const InstanceMap *map, uint64_t instance) noexcept nogil:
     return map.value[instance % SLOTS] if map.at[instance % SLOTS] == instance else 0
 
 
@@ -181,7 +181,7 @@ class CythonEmitter(Emitter):
         return f"s.{key}.{name}"
 
     def map_get(self, map: str, key: str, type: Type) -> str:
-        return f"map_get(&{map}, {key})" if type.key == "Instance" else f"{map}[{key}]"
+        return f"map_at(&{map}, {key})" if type.key == "Instance" else f"{map}[{key}]"
 
     def map_set(self, map: str, key: str, value: str, type: Type) -> str:
         return f"map_set(&{map}, {key}, {value})" if type.key == "Instance" else f"{map}[{key}] = {value}"

@@ -19,7 +19,7 @@ HOST_NAMES = ("step", "candidates")  # functions that every machine has besides 
 TAKEN = (
     "Action", "ActionKind", "InstanceMap", "Machines", "Message", "Out", "machines_all", "machines_candidates",
     "machines_kth", "machines_load", "machines_quorum", "machines_rename", "machines_snapshot", "machines_step",
-    "machines_values", "map_get", "map_rename", "map_set", "out_add", "out_echo", "replicas_count", "replicas_rename",
+    "machines_values", "map_at", "map_rename", "map_set", "out_add", "out_echo", "replicas_count", "replicas_rename",
     "machines_exceeding", "machines_least", "machines_taking", "s.host", "s.replicas", "s.taken",
 )  # fmt: skip
 

@@ -70,14 +70,16 @@ compacted"""
 STREAM_DATA = 15
 """extra = stream, number = requests before, flags = RESP version + 16 * the database, payload = whole requests,
 instance = their count. From level 2 on they may come in parts: sent = bytes of the parts before, and instance = 0 in
-all but the last; and commit = the login of the connection"""
+all but the last; commit = the login of the connection; and flags also has 4 * the try of a blocking request"""
 STREAM_REPLIES = 16
 """number = requests answered before, sent = bytes before, instance = requests whose replies end here, flags = 0, or
-1 + the reason why the stream ends, payload = replies or a part of one, at most 1 MiB"""
+1 + the reason why the stream ends, payload = replies or a part of one, at most 1 MiB, commit = the sender's last
+applied instance after a try other than the first, else 0"""
 STREAM_RESET = 17
 """extra = stream: its client has gone"""
 STREAM_WINDOW = 19
-"""extra = stream, sent = bytes of its replies that its client has taken"""
+"""extra = stream, sent = bytes of its replies that its client has taken. With extra = 0, from level 2 on: clients wait
+at the sender, so announce commits at once"""
 STREAM_WATCHES = 35
 """extra = stream, flags 1 = the origin asks for the tests of its watched keys; in the answer number = requests
 answered, payload = a MultiOp of these tests, or nothing if they are too long. From level 2 on"""

@@ -246,6 +246,10 @@ cdef class Probe(LogSteps):
         """Apply operations by the rules of this level; at first it is 1."""
         self.dbs.level = level
 
+    def limit_encodings(self, limits: dict) -> None:
+        """Change the settings of encodings, as `_api.Replica.limit_encodings` does."""
+        limit_encodings(limits)
+
     def state(self) -> tuple:
         """Return (keys, keys with a deadline, state checksum, next deadline)."""
         sizes = db_sizes(&self.dbs).values()
@@ -345,6 +349,10 @@ cdef class Probe(LogSteps):
     def step_snapshot(self) -> tuple:
         """Go on with the snapshot, as `_api.Replica.step_snapshot` does."""
         return db_next_chunk(&self.dbs)
+
+    def kept(self) -> int:
+        """Return the bytes that the snapshot in progress counts for what it keeps."""
+        return self.dbs.shared.kept_bytes
 
     def end_snapshot(self):
         """End the snapshot, complete or not."""

@@ -135,6 +135,8 @@ cdef void db_run_bitcount(DbCall *call) noexcept nogil:
     cdef Item item
     cdef uint64_t first, end
     cdef Entry *entry = db_read(call, &item)
+    if db_is_wrong(call, entry):
+        return
     if entry == NULL:
         reply_integer(call.out, 0)
     elif call.arg:
@@ -149,6 +151,8 @@ cdef void db_run_bitpos(DbCall *call) noexcept nogil:
     cdef uint64_t first, end, at
     cdef bint one = (call.flags & BITS_ONES) != 0
     cdef Entry *entry = db_read(call, &item)
+    if db_is_wrong(call, entry):
+        return
     if entry == NULL:
         reply_integer(call.out, -1 if one else 0)
     elif call.arg:
@@ -235,6 +239,7 @@ cdef void bits_store(DbCall *call, const Item *to, const char *sources, size_t s
 cdef void db_run_bitop(DbCall *call) noexcept nogil:
     cdef Item to, item
     cdef Entry *entry
+    cdef Entry *other = NULL   # a source of another type
     cdef uint64_t total = 0, size = 0
     cdef int64_t present = 0
     cdef bint is_source = False
@@ -245,11 +250,15 @@ cdef void db_run_bitop(DbCall *call) noexcept nogil:
         at = db_item(at, &item)
         is_source |= not keys_compare(item.key, item.key_size, to.key, to.key_size)
         entry = db_entry(call.store, item.key, item.key_size)
+        if entry != NULL and db_is_collection(entry):
+            other = entry
         if entry != NULL:
             present += 1
             total += entry.value_size
             size = u64_max(size, entry.value_size)
     db_count_some(call, call.count - 1, present)
+    if db_is_wrong(call, other):
+        return
     if total > BITOP_BYTES_MAX:
         reply_text(call.out, REPLY_ERR_BITOP)
         return
@@ -521,7 +530,7 @@ cdef void db_run_bitfield_ro(DbCall *call) noexcept nogil:
     cdef Entry *entry = db_read(call, &item)
     if entry == NULL:
         db_run_fields(call, &item, NULL, 0, False)
-    else:
+    elif not db_is_wrong(call, entry):
         db_run_fields(call, &item, db_value(entry), entry.value_size, False)
 
 
@@ -532,7 +541,8 @@ cdef void db_run_bitfield(DbCall *call) noexcept nogil:
     cdef uint32_t i
     cdef uint64_t size, changes = call.all.shared.changes
     db_item(call.items, &item)
-    db_open(call.store, &item, db_fields_end(item.value, item.value_size), &opened)
+    if not db_open_string(call, &item, db_fields_end(item.value, item.value_size), &opened):
+        return
     size = opened.entry.value_size
     for i in range(item.value_size // FIELD_BYTES if opened.edit != NULL else 0):
         memcpy(&field, item.value + i * FIELD_BYTES, FIELD_BYTES)

@@ -17,6 +17,7 @@ cdef struct DbCall:
     uint32_t key_index   # of the key that was read last, ...
     const char *key_at   # ... and its item
     uint64_t randoms     # numbers drawn so far
+    bint has_looked      # at a key (collections.pyx)
 
 # Upper bounds for the lengths of the values that an operation finds under its keys.
 cdef struct Lengths:
@@ -42,6 +43,19 @@ cdef inline Store *db_of(Databases *all, const char *op) noexcept nogil:
     # Return the database of the operation's keys. The processor guesses the usual one before it knows the number.
     cdef uint32_t database = db_op_database(op)
     return all.of[database] if db_unlikely(database) else all.of[0]
+
+
+cdef inline bint db_is_wrong(DbCall *call, const Entry *entry) noexcept nogil:
+    # A command on strings asks this before it uses an entry, which may be NULL. If so, it has its reply.
+    if entry == NULL or not db_unlikely(db_is_collection(entry)):
+        return False
+    db_reply_wrong(call, entry)
+    return True
+
+
+cdef void db_reply_wrong(DbCall *call, const Entry *entry) noexcept nogil:
+    db_verify_long(call.store, entry)   # its type may be what has changed
+    reply_text(call.out, REPLY_ERR_WRONGTYPE)
 
 
 cdef void db_reply_value(DbCall *call, Entry *entry) noexcept nogil:

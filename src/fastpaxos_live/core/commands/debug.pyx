@@ -32,7 +32,7 @@ cdef int resp_memory(const RespRequest *q, const RespCommand *row) noexcept nogi
     cdef uint32_t at = 3
     if q.argc < 3 or not resp_word(q, 1, &word) or not resp_is(&word, b"USAGE"):
         return resp_call(q, row)
-    while at < q.argc:   # a string has no parts of which samples could be taken
+    while at < q.argc:   # the memory is counted, so nothing is sampled
         resp_option(q, at, &word)
         if not resp_is(&word, b"SAMPLES") or at + 1 == q.argc:
             return resp_error(q, REPLY_ERR_SYNTAX)
@@ -112,6 +112,7 @@ cdef void db_run_object(DbCall *call) noexcept nogil:
     cdef int64_t number = -1, references = 1
     cdef Entry *entry = db_first(call, &item)
     cdef const char *encoding = b"raw"
+    cdef Collection c
     if call.flags < OBJECT_MEMORY:   # Redis does not count the others as reads
         db_count(call, entry != NULL)
     if entry == NULL:
@@ -120,7 +121,10 @@ cdef void db_run_object(DbCall *call) noexcept nogil:
         else:
             reply_text(call.out, REPLY_ERR_NO_KEY)
         return
-    if db_form(entry) == FORM_SET and integer_parse(db_value(entry), entry.value_size, &number):
+    if call.flags != OBJECT_MEMORY and db_open_collection(call.store, entry, &c):
+        encoding = encoding_of(&c)
+        db_close_collection(call.store, entry, &c)
+    elif db_form(entry) == FORM_SET and integer_parse(db_value(entry), entry.value_size, &number):
         encoding = b"int"
         references = SHARED_REFERENCES if 0 <= number < SHARED_NUMBERS else 1
     elif entry.value_size <= EMBEDDED_BYTES_MAX and db_form(entry) != FORM_RAW:
@@ -136,7 +140,7 @@ cdef void db_run_object(DbCall *call) noexcept nogil:
     elif call.flags == OBJECT_ALL:
         db_describe(call, &item, entry, encoding, references)
     elif call.flags == OBJECT_LENGTHS:
-        db_measure(call, &item, entry, encoding[0] == c'i')
+        db_measure(call, &item, entry, encoding[0] == c'i' or db_is_collection(entry))
     else:
         reply_text(call.out, REPLY_ERR_FREQ)
 
@@ -150,17 +154,19 @@ cdef void db_describe(
     cdef uint64_t place = bits_reversed(db_hash(call.store, item.key, item.key_size)) >> SCAN_COUNT_BITS
     cdef size_t size = entry.value_size
     cdef size_t count = rdb_add_head(head, db_value(entry), &size)
+    cdef Weight weight
+    db_weigh(entry, &weight)
     snprintf(
         text, sizeof(text), b"Value at:0x%llx refcount:%lld encoding:%s serializedlength:%llu lru:0 lru_seconds_idle:0",
         <unsigned long long>cursor_of(call.store.seed, place), <long long>references, encoding,
-        <unsigned long long>(count + size))
+        <unsigned long long>(weight.bytes if db_is_collection(entry) else count + size))
     reply_line(call.out, text)
 
 
-cdef void db_measure(DbCall *call, const Item *item, const Entry *entry, bint is_number) noexcept nogil:
+cdef void db_measure(DbCall *call, const Item *item, const Entry *entry, bint is_other) noexcept nogil:
     # Reply to DEBUG SDSLEN.
     cdef char text[192]
-    if is_number:
+    if is_other:
         reply_text(call.out, REPLY_ERR_NO_TEXT)
         return
     snprintf(

@@ -9,7 +9,7 @@ cdef void db_run_exists(DbCall *call) noexcept nogil:
 cdef void db_run_type(DbCall *call) noexcept nogil:
     cdef Item item
     cdef Entry *entry = db_read(call, &item)
-    reply_text(call.out, b"+none\r\n" if entry == NULL else b"+string\r\n")
+    reply_line(call.out, TYPE_NAMES[db_type_of(entry)])
 
 
 cdef void db_run_del(DbCall *call) noexcept nogil:
@@ -157,8 +157,7 @@ cdef bint db_copy(DbCall *call, Entry *entry, Store *store, const Item *to) noex
         return False
     if other != entry:
         db_verify_long(call.store, entry)
-        db_put(
-            store, to.key, to.key_size, db_value(entry), entry.value_size, db_deadline_of(entry), db_form(entry))
+        db_put_copy(store, text_of(to.key, to.key_size), entry)
     db_changed(call, 1)
     return True
 

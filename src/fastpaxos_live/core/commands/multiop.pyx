@@ -280,6 +280,8 @@ cdef bint db_passes(Databases *all, const char *test) noexcept nogil:
         if entry == NULL:
             return False
         db_verify_prefix(s, entry, item.value_size)
+        if db_is_collection(entry):
+            return False
         order = memcmp(db_value(entry), item.value, u64_min(entry.value_size, item.value_size))
         order = db_order(order, 0) if order else db_order(entry.value_size, item.value_size)
     return flags >> (order + 1) & 1   # as TEST_LESS, TEST_EQUAL and TEST_GREATER are

@@ -3,6 +3,7 @@
 cdef enum:
     CURSOR_BITS = 48  # few enough for clients that read a cursor as a 64-bit floating point number
     SCAN_COUNT = 10   # without COUNT
+    SCAN_TYPE_AT = 1  # where the wanted type begins in the flags
     FEISTEL_ROUNDS = 4
     FEISTEL_HALF = (64 - SCAN_COUNT_BITS) // 2   # bits
 
@@ -44,13 +45,12 @@ cdef inline uint64_t position_of(uint64_t seed, uint64_t cursor) noexcept nogil:
     return place if place or not cursor else cursor_decrypt(seed, 0)
 
 
-cdef bint resp_cursor(const RespRequest *q, uint32_t i, uint64_t *cursor) noexcept nogil:
+cdef bint cursor_parse(const char *text, size_t size, uint64_t *cursor) noexcept nogil:
     # Redis reads a cursor as C does: it may have a sign, and be empty.
-    cdef const char *text = resp_text(q, i)
-    cdef size_t size = strnlen(text, resp_size(q, i)), at = 0
+    cdef size_t at = 0
     cdef bint negative = size > 0 and text[0] == c'-'
     cdef uint8_t digit
-    cursor[0] = 0
+    size, cursor[0] = strnlen(text, size), 0
     if negative or (size and text[0] == c'+'):
         at = 1
         if size == 1:
@@ -68,13 +68,13 @@ cdef bint resp_cursor(const RespRequest *q, uint32_t i, uint64_t *cursor) noexce
 
 # SCAN.
 cdef int resp_scan(const RespRequest *q, const RespCommand *row) noexcept nogil:
-    cdef RespName option, wanted
+    cdef RespName option
     cdef const char *pattern = b"*"
     cdef uint32_t pattern_size = 1, at = 2
     cdef uint64_t cursor
     cdef int64_t count = SCAN_COUNT
     cdef uint8_t flags = 0
-    if not resp_cursor(q, 1, &cursor):
+    if not cursor_parse(resp_text(q, 1), resp_size(q, 1), &cursor):
         return resp_error(q, b"invalid cursor")
     while at < q.argc:
         if at + 1 == q.argc:
@@ -89,14 +89,25 @@ cdef int resp_scan(const RespRequest *q, const RespCommand *row) noexcept nogil:
             pattern = resp_text(q, at + 1)
             pattern_size = resp_size(q, at + 1)
         elif resp_is(&option, b"TYPE"):
-            resp_option(q, at + 1, &wanted)
-            flags = 0 if resp_is(&wanted, b"STRING") else SCAN_OTHERS
+            flags = resp_type_flags(q, at + 1)
         else:
             return resp_error(q, REPLY_ERR_SYNTAX)
         at += 2
     cursor = u64_min(cursor, (<uint64_t>1 << CURSOR_BITS) - 1) << SCAN_COUNT_BITS
     cursor |= u64_min(<uint64_t>count, SCAN_KEYS_MAX)
     return resp_item(q, OP_SCAN, flags, <int64_t>cursor, pattern, pattern_size, b"", 0)
+
+
+cdef uint8_t resp_type_flags(const RespRequest *q, uint32_t i) noexcept nogil:
+    # A program of level 1 knows only SCAN_OTHERS, and has only strings.
+    cdef size_t size = strnlen(resp_text(q, i), u64_min(resp_size(q, i), 7)), at
+    cdef uint8_t kind = TYPE_STREAM
+    cdef char name[8]
+    for at in range(size):
+        name[at] = resp_text(q, i)[at] | 32
+    while kind and not text_equals(text_of(name, size), text_of(TYPE_NAMES[kind], strlen(TYPE_NAMES[kind]))):
+        kind -= 1
+    return kind << SCAN_TYPE_AT | (SCAN_OTHERS if kind != TYPE_STRING else 0)
 
 
 cdef inline uint64_t scan_slots(const Store *s, uint64_t count, uint64_t slots_max) noexcept nogil:
@@ -114,6 +125,19 @@ cdef void scan_run(Store *s, Scan *scan, int64_t arg) noexcept nogil:
     cdef uint64_t count = scan_count(arg)
     memset(scan, 0, sizeof(Scan))
     db_scan(s, scan, first, count, SCAN_BYTES_MAX, scan_slots(s, count, SCAN_SLOTS_MAX))
+
+
+cdef void scan_select(Store *s, Scan *scan, int kind) noexcept nogil:
+    # Keep only the keys of that type.
+    cdef Found *found = <Found *>scan_found(scan)
+    cdef size_t count = scan.count, i
+    scan.count = scan.bytes = 0
+    for i in range(count):
+        db_verify_short(s, found[i].entry, bits_reversed(found[i].reversed))
+        if db_type_of(found[i].entry) == kind:
+            scan.bytes += db_key_size(found[i].entry)
+            found[scan.count] = found[i]
+            scan.count += 1
 
 
 cdef bint scan_match(Scan *scan, Glob *glob, const Item *pattern) noexcept nogil:
@@ -160,8 +184,8 @@ cdef void db_run_scan(DbCall *call) noexcept nogil:
         reply_text(call.out, REPLY_ERR_PATTERN)
         return
     scan_run(call.store, &scan, call.arg)
-    if call.flags & SCAN_OTHERS:
-        scan.count = scan.bytes = 0
+    if call.flags:
+        scan_select(call.store, &scan, call.flags >> SCAN_TYPE_AT)
     if scan.bytes > REPLY_BYTES_MAX:   # long keys with equal hashes
         reply_text(call.out, REPLY_ERR_REPLY)
     elif not scan_match(&scan, &glob, &item):

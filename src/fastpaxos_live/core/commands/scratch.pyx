@@ -1,8 +1,8 @@
 # Scratch databases: the real ones as they will be after some writes that are not in the log yet.
 #
 # A key is copied in when an operation first names it. From then on only the copy counts, also after it is deleted. The
-# operations run as they will when they are applied, at the same time and with the same versions. Only scripts use this,
-# so it has the GIL.
+# operations run as they will when they are applied, at the same time and with the same versions. The copy of a large
+# collection shares its trees. Only scripts use this, so it has the GIL.
 
 cdef class Scratch:
     """The copies, and where the other keys are."""
@@ -20,6 +20,7 @@ cdef class Scratch:
         self.real, self.copies = real, <Databases *>memory_zeroed(sizeof(Databases))
         self.seen = [set() for _ in range(STORES_MAX)]
         db_init(self.copies, real.stores[0].seed)
+        self.copies.beneath, self.copies.scratch = scratch_store_with, <void *>self
 
     cdef void begin(self, uint64_t time_ms):
         # Drop all copies. The next writes take effect at `time_ms`, and follow the last applied one.
@@ -67,23 +68,24 @@ cdef class Scratch:
             return COST_READ_KEY
         self.copies.used |= <uint32_t>1 << database
         self.copies.shared.stamp = entry_changed(entry)
-        db_put(
-            self.copies.of[database], item.key, item.key_size, db_value(entry), entry.value_size, db_deadline_of(entry),
-            db_form(entry))
+        db_put_copy(self.copies.of[database], text_of(item.key, item.key_size), entry)
         self.copies.shared.stamp = stamp
         return COST_WRITTEN_KEY + (<uint64_t>COST_KEPT_KIB * entry.value_size >> 10)
 
     cdef const Entry *original(self, uint32_t database, bytes key) noexcept:
         return NULL if self.origins[database] < 0 else db_whole(self.real.of[self.origins[database]], key, len(key))
 
-    cdef bytes value(self, uint32_t database, bytes key):
-        # Return the value of a key, without making a copy.
-        cdef const Entry *entry
+    cdef Store *store_with(self, uint32_t database, bytes key) noexcept:
+        # Return the store in which to read a key that may have no copy; NULL: it was flushed.
         if key in <set>self.seen[database]:
-            entry = db_whole(self.copies.of[database], key, len(key))
-        else:
-            entry = self.original(database, key)
-        return None if entry == NULL else db_value(entry)[:entry.value_size]
+            return self.copies.of[database]
+        return NULL if self.origins[database] < 0 else self.real.of[self.origins[database]]
+
+    cdef bytes value(self, uint32_t database, bytes key):
+        # Return the string of a key, without making a copy.
+        cdef Store *s = self.store_with(database, key)
+        cdef const Entry *entry = NULL if s == NULL else db_whole(s, key, len(key))
+        return None if entry == NULL or db_is_collection(entry) else db_value(entry)[:entry.value_size]
 
     cdef void run(self, const char *op, int resp, Buf *out):
         # Execute an operation after `prepare`. One on all keys finds only the copies.
@@ -108,6 +110,10 @@ cdef class Scratch:
     cdef void detach(self, uint32_t database):
         self.origins[database] = -1
         (<set>self.seen[database]).clear()
+
+
+cdef Store *scratch_store_with(void *scratch, uint32_t database, Text key) noexcept with gil:
+    return (<Scratch>scratch).store_with(database, key.at[:key.size])
 
 
 cdef Entry *db_whole(Store *s, const char *key, size_t size) noexcept nogil:

@@ -10,6 +10,8 @@ cdef struct Match:
 cdef void db_run_get(DbCall *call) noexcept nogil:
     cdef Item item
     cdef Entry *entry = db_read(call, &item)
+    if db_is_wrong(call, entry):
+        return
     if call.arg and entry != NULL:
         db_reply_mistake(call)
     else:
@@ -30,7 +32,7 @@ cdef bint db_fits(DbCall *call, int64_t *present) noexcept nogil:
         entry = db_entry(call.store, item.key, item.key_size)
         if entry != NULL:
             present[0] += 1
-            total += entry.value_size
+            total += 0 if db_is_collection(entry) else entry.value_size
     if total > REPLY_BYTES_MAX:
         reply_text(call.out, REPLY_ERR_REPLY)
         return False
@@ -41,6 +43,7 @@ cdef bint db_fits(DbCall *call, int64_t *present) noexcept nogil:
 cdef void db_run_mget(DbCall *call) noexcept nogil:
     cdef Item item
     cdef Items items
+    cdef Entry *entry
     cdef int64_t present
     cdef bint fits = db_fits(call, &present)
     cdef uint32_t _
@@ -48,13 +51,18 @@ cdef void db_run_mget(DbCall *call) noexcept nogil:
     db_items(&items, call.store, call.items, call.count)
     for _ in range(call.count if fits else 0):
         db_next_item(&items, &item)
-        db_reply_value(call, db_entry(call.store, item.key, item.key_size))
+        entry = db_entry(call.store, item.key, item.key_size)
+        if entry != NULL and db_is_collection(entry):
+            db_verify_long(call.store, entry)   # its type may be what has changed
+            entry = NULL
+        db_reply_value(call, entry)
 
 
 cdef void db_run_strlen(DbCall *call) noexcept nogil:
     cdef Item item
     cdef Entry *entry = db_read(call, &item)
-    reply_integer(call.out, entry.value_size if entry != NULL else 0)
+    if not db_is_wrong(call, entry):
+        reply_integer(call.out, entry.value_size if entry != NULL else 0)
 
 
 cdef int resp_getrange(const RespRequest *q, const RespCommand *row) noexcept nogil:
@@ -72,9 +80,9 @@ cdef void db_run_getrange(DbCall *call) noexcept nogil:
     cdef Entry *entry = db_read(call, &item)
     if entry == NULL:
         reply_bulk(call.out, b"", 0)
-        return
-    db_span(&item, entry.value_size, &first, &end)
-    reply_bulk(call.out, db_value(entry) + first, end - first)
+    elif not db_is_wrong(call, entry):
+        db_span(&item, entry.value_size, &first, &end)
+        reply_bulk(call.out, db_value(entry) + first, end - first)
 
 
 cdef uint64_t db_handled_getrange(const char *op, const Lengths *lengths, uint64_t *read) noexcept nogil:
@@ -171,6 +179,8 @@ cdef void db_run_set(DbCall *call) noexcept nogil:
         entry = db_entry(call.store, item.key, item.key_size)
         if call.flags & FLAG_GET:
             db_count(call, entry != NULL)
+            if db_is_wrong(call, entry):
+                return
             db_reply_value(call, entry)
         if (call.flags & FLAG_NX and entry != NULL) or (call.flags & FLAG_XX and entry == NULL):
             if not call.flags & FLAG_GET:
@@ -220,6 +230,8 @@ cdef void db_run_msetnx(DbCall *call) noexcept nogil:
 cdef void db_run_getdel(DbCall *call) noexcept nogil:
     cdef Item item
     cdef Entry *entry = db_read(call, &item)
+    if db_is_wrong(call, entry):
+        return
     db_reply_value(call, entry)
     db_changed(call, db_delete(call.store, item.key, item.key_size))
 
@@ -229,6 +241,8 @@ cdef void db_run_delifeq(DbCall *call) noexcept nogil:
     cdef Item item
     cdef Entry *entry = db_first(call, &item)
     cdef bint deleted = False
+    if db_is_wrong(call, entry):
+        return
     if entry != NULL and entry.value_size == item.value_size:
         db_verify_long(call.store, entry)
         deleted = memcmp(db_value(entry), item.value, item.value_size) == 0 and db_delete(
@@ -240,6 +254,8 @@ cdef void db_run_delifeq(DbCall *call) noexcept nogil:
 cdef void db_run_getex(DbCall *call) noexcept nogil:
     cdef Item item
     cdef Entry *entry = db_read(call, &item)
+    if db_is_wrong(call, entry):
+        return
     db_reply_value(call, entry)
     if entry == NULL:
         return
@@ -265,6 +281,8 @@ cdef void db_run_incrby(DbCall *call) noexcept nogil:
     cdef char text[20]
     cdef int64_t number = 0
     cdef Entry *entry = db_first(call, &item)
+    if db_is_wrong(call, entry):
+        return
     if entry != NULL and not integer_parse(db_value(entry), entry.value_size, &number):
         reply_text(call.out, REPLY_ERR_INTEGER)
         return
@@ -293,6 +311,8 @@ cdef void db_run_incrbyfloat(DbCall *call) noexcept nogil:
     cdef size_t size
     cdef Entry *entry = db_first(call, &item)
     cdef bint good
+    if db_is_wrong(call, entry):
+        return
     if entry != NULL:
         good = real_parse(db_value(entry), entry.value_size, &total)
     else:
@@ -333,6 +353,14 @@ cdef uint64_t cost_digits(const char *number, size_t size) noexcept nogil:
 
 
 # Changes in place.
+cdef bint db_open_string(DbCall *call, const Item *item, size_t size, Opened *opened) noexcept nogil:
+    # Run db_open. Return False after the error for a key of another type.
+    if db_open(call.store, item, size, opened):
+        return True
+    reply_text(call.out, REPLY_ERR_WRONGTYPE)
+    return False
+
+
 cdef int resp_append(const RespRequest *q, const RespCommand *row) noexcept nogil:
     # The operation contains the limit for the value, since settings may differ between replicas.
     return resp_operation(q, row.opcode, row.flags, <int64_t>q.parser.value_bytes_max, 1, 2)
@@ -343,6 +371,8 @@ cdef void db_run_append(DbCall *call) noexcept nogil:
     cdef Opened opened
     cdef Entry *entry = db_first(call, &item)
     cdef uint64_t size = item.value_size
+    if db_is_wrong(call, entry):
+        return
     if entry != NULL:
         size += entry.value_size
     if size > <uint64_t>(min(call.arg, BULK_BYTES_MAX) if call.arg > 0 else VALUE_BYTES_MAX):
@@ -380,7 +410,8 @@ cdef void db_run_setrange(DbCall *call) noexcept nogil:
         reply_text(call.out, REPLY_ERR_TOO_LONG)
         return
     end = <size_t>call.arg + item.value_size
-    db_open(call.store, &item, end, &opened)
+    if not db_open_string(call, &item, end, &opened):
+        return
     memcpy(db_expose(call.store, &opened, <size_t>call.arg, end), item.value, item.value_size)
     db_close(call.store, &opened, True)   # even if nothing has changed: Redis's WATCH notices that, too
     db_changed(call, 1)
@@ -535,6 +566,9 @@ cdef void db_run_lcs(DbCall *call) noexcept nogil:
     db_last(call, &second)
     b = db_entry(call.store, second.key, second.key_size)
     db_count(call, db_count_present(call))
+    if (a != NULL and db_is_collection(a)) or (b != NULL and db_is_collection(b)):
+        reply_text(call.out, b"-ERR The specified keys must contain string values\r\n")
+        return
     if a != NULL:
         a_value = db_value(a)
         a_size = a.value_size

@@ -135,6 +135,7 @@ cdef inline uint8_t db_call_opcode(const DbCall *call) noexcept nogil:
 cdef void db_run_words(DbCall *call) noexcept nogil:
     db_begin_words(call)
     db_worded[db_call_opcode(call)].run(call)
+    db_end_call(call)
 
 
 cdef inline Text db_key_at(DbCall *call, uint32_t i) noexcept nogil:

@@ -14,6 +14,7 @@ cdef void db_init(Databases *all, uint64_t seed) noexcept nogil:
     all.used = all.level = 1
     all.shared.uncounted = <uint64_t>-1
     all.shared.feed.bytes_max = FEED_BYTES
+    all.shared.forest.blocks = &all.shared.blocks
     for i in range(STORES_MAX):
         all.stores[i].shared = &all.shared
         all.stores[i].seed = seed
@@ -33,6 +34,9 @@ cdef void db_free(Databases *all) noexcept nogil:
         db_clear(&all.stores[i])
         db_free_slots(&all.stores[i], all.stores[i].slots, all.stores[i].mask + 1)
     db_sweep(&all.shared, <size_t>-1, <size_t>-1)
+    db_end_loading(&all.shared)
+    handles_free(&all.handles)
+    forest_free(&all.shared.forest)
     db_free_edits(&all.shared)
     db_free_fault(&all.shared)
     created_free(&all.shared.created)
@@ -108,6 +112,10 @@ cdef void db_swap(Databases *all, uint32_t one, uint32_t other) noexcept nogil:
             feed_add(&all.shared.feed, EVENT_SWAPDB, other, b"", 0, 0)
 
 
+cdef inline bint db_has_garbage(Shared *shared) noexcept nogil:
+    return shared.garbage != NULL or forest_has_garbage(&shared.forest)
+
+
 cdef bint db_untidy(Databases *all) noexcept nogil:
     cdef uint32_t left = all.used
     cdef Store *s
@@ -115,7 +123,7 @@ cdef bint db_untidy(Databases *all) noexcept nogil:
         s = db_next(all, &left)
         if s.old != NULL or snapshot_is_over(s):
             return True
-    return all.shared.garbage != NULL or all.shared.blocks.deferred != NULL or blocks_need_trim(&all.shared.blocks)
+    return db_has_garbage(&all.shared) or all.shared.blocks.deferred != NULL or blocks_need_trim(&all.shared.blocks)
 
 
 cdef void db_tidy(Databases *all) noexcept nogil:
@@ -125,7 +133,9 @@ cdef void db_tidy(Databases *all) noexcept nogil:
     cdef Store *s
     if all.shared.garbage != NULL:
         db_sweep(&all.shared, TIDIED_SLOTS, TIDIED_BYTES)
-    if all.shared.garbage == NULL and blocks_need_trim(&all.shared.blocks):
+    if forest_has_garbage(&all.shared.forest):
+        forest_sweep(&all.shared.forest, TIDIED_BYTES // 2)
+    if blocks_need_trim(&all.shared.blocks) and not db_has_garbage(&all.shared):
         blocks_trim(&all.shared.blocks)
     while left:
         s = db_next(all, &left)

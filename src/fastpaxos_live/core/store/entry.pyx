@@ -5,10 +5,14 @@
 #
 # 1. The deadline, if there is one. Large entries always have this field, since inserting it would take long.
 # 2. The hash of the key and its size, if the key is so long that the size does not fit into `meta`.
+#
+# The value of a large collection is its head, which is the same in all replicas. The address of its trees follows, and
+# is no part of the value.
 
 # What `meta` consists of.
 cdef enum:
-    ENTRY_FORM = 3         # mask: how Redis would have stored the value (FORM_SET and so on)
+    ENTRY_FORM = 3         # mask: how Redis would have stored a string (FORM_SET and so on), or FORM_COLLECTION
+    ENTRY_TREES = 4        # the address of trees follows the value; it has twice that many bytes
     ENTRY_TIMED = 8        # there is a field for the deadline; it has that many bytes
     ENTRY_LONG = 16        # there are fields for the key; they have that many bytes
     ENTRY_SIZE_AT = 5      # where the size of a key begins, up to ENTRY_SIZE_MAX
@@ -65,6 +69,20 @@ cdef inline int db_form(const Entry *entry) noexcept nogil:
     return entry.meta & ENTRY_FORM
 
 
+cdef inline bint db_is_collection(const Entry *entry) noexcept nogil:
+    return db_form(entry) == FORM_COLLECTION
+
+
+cdef inline Trees *entry_trees(const Entry *entry) noexcept nogil:
+    # Return the trees of a large collection, which belong to this entry alone; else NULL.
+    return <Trees *><size_t>xx_u64(db_value(entry) + entry.value_size) if entry.meta & ENTRY_TREES else NULL
+
+
+cdef inline void entry_set_trees(Entry *entry, const Trees *trees) noexcept nogil:
+    cdef uint64_t address = <size_t>trees
+    memcpy(db_value(entry) + entry.value_size, &address, sizeof(address))
+
+
 cdef inline uint64_t key_meta(size_t size) noexcept nogil:
     # Return the metadata bits for a key of that size.
     return ENTRY_LONG if size > ENTRY_SIZE_MAX else size << ENTRY_SIZE_AT
@@ -105,8 +123,12 @@ cdef inline uint64_t entry_changed(const Entry *entry) noexcept nogil:
     return entry.meta >> ENTRY_VERSION_AT
 
 
+cdef inline size_t entry_value_at(uint64_t meta, size_t key_size) noexcept nogil:
+    return sizeof(Entry) + (meta & (ENTRY_TIMED | ENTRY_LONG)) + key_size
+
+
 cdef inline size_t entry_bytes(uint64_t meta, size_t key_size, size_t value_size) noexcept nogil:
-    return sizeof(Entry) + (meta & (ENTRY_TIMED | ENTRY_LONG)) + key_size + value_size
+    return entry_value_at(meta, key_size) + value_size + 2 * (meta & ENTRY_TREES)
 
 
 cdef inline size_t entry_size(const Entry *entry) noexcept nogil:
@@ -119,9 +141,13 @@ cdef inline size_t entry_room(const Entry *entry) noexcept nogil:
     return blocks_room(entry_size(entry))
 
 
+cdef inline size_t entry_trees_memory(const Entry *entry) noexcept nogil:
+    return coll_value_memory(db_value(entry)) if entry.meta & ENTRY_TREES else 0
+
+
 cdef inline size_t entry_memory(const Entry *entry) noexcept nogil:
     # Return the bytes of memory that the entry takes.
-    return entry_room(entry) + BLOCK_HEAD
+    return entry_room(entry) + BLOCK_HEAD + entry_trees_memory(entry)
 
 
 cdef inline void entry_begin(
@@ -140,7 +166,7 @@ cdef Entry *entry_resize(Blocks *blocks, Entry *entry, size_t value_size, uint64
     cdef char *fields = <char *>entry + sizeof(Entry)
     cdef uint64_t digest = entry_digest(entry)
     cdef size_t key_size = db_key_size(entry), room = entry_room(entry), new_room, end
-    cdef uint64_t meta = entry_meta(key_size, value_size, deadline)
+    cdef uint64_t meta = entry_meta(key_size, value_size, deadline) | entry.meta & ENTRY_TREES
     cdef size_t rest = entry_size(entry) - sizeof(Entry) - (entry.meta & ENTRY_TIMED)   # bytes after the deadline
     cdef uint64_t differs = (meta ^ entry.meta) & ENTRY_TIMED
     if differs and not meta & ENTRY_TIMED:
@@ -165,7 +191,7 @@ cdef Entry *entry_resize(Blocks *blocks, Entry *entry, size_t value_size, uint64
 cdef Entry *entry_rekey(Blocks *blocks, Entry *entry, const char *key, size_t key_size, uint64_t hash) noexcept nogil:
     # Give a large entry another key, without its form and version. Its digest stays. The entry may move.
     cdef uint64_t digest = entry_digest(entry), meta = key_meta(key_size) | ENTRY_TIMED
-    cdef size_t before = db_value(entry) - <char *>entry, at = entry_bytes(meta, key_size, 0)
+    cdef size_t before = db_value(entry) - <char *>entry, at = entry_value_at(meta, key_size)
     cdef size_t room = entry_room(entry), new_room = blocks_room(at + entry.value_size)
     if new_room > room:
         entry = <Entry *>blocks_resize(blocks, entry, room, new_room)

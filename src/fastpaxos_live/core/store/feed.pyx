@@ -1,7 +1,7 @@
 # The feed: the latest changes of keys, in the order of the log (docs/internals/feed.md).
 #
-# The store reports to it while `is_on`: while the cell keeps a history, or somebody listens at this replica. The
-# changes are kept in chunks, and the oldest chunks make room for new ones.
+# The store reports to it while `is_on`: while the cell keeps a history, or somebody listens or waits at this replica.
+# For the first two the changes are kept in chunks, and the oldest chunks make room for new ones.
 
 cdef const char *HISTORY_KEY = b"history"  # beside the table of users; it exists while the cell keeps a history
 
@@ -25,10 +25,14 @@ cdef struct Reader:  # where in memory the next change is
     uint64_t chunk   # counted from the first one ever
     size_t at        # offset among its changes
 
+ctypedef void (*Tell)(void *waiters, uint16_t event, uint32_t database, const char *key, size_t size) noexcept nogil
+
 cdef struct Feed:
-    bint is_on         # either of the next two
+    bint is_on         # any of the next three
+    Tell tell          # gets each change at once, for waiting clients; NULL: none waits
     bint is_heard      # somebody listens at this replica
     uint64_t history   # the log time at which the cell began to keep its changes; 0: it keeps none
+    void *waiters      # the first argument of `tell`
     const char *write  # the operation being applied; NULL: this entry has had none
     Position floor     # the chunks have every change of that history from here on
     Position now       # after the last change of the entry being applied, or applied last
@@ -86,9 +90,16 @@ cdef void feed_resume(Feed *feed, uint64_t history) noexcept nogil:
     feed_switch(feed)
 
 
+cdef void feed_await(Feed *feed, Tell tell, void *waiters) noexcept nogil:
+    # Begin to tell each change at once, or end that with NULL.
+    feed.tell, feed.waiters = tell, waiters
+    feed_switch(feed)
+
+
 cdef void feed_switch(Feed *feed) noexcept nogil:
-    feed.is_on = feed.is_heard or feed.history > 0
-    while feed_count(feed) and not feed.is_on:
+    cdef bint keeps = feed.is_heard or feed.history > 0
+    feed.is_on = keeps or feed.tell != NULL
+    while feed_count(feed) and not keeps:
         feed_drop(feed)
 
 
@@ -143,6 +154,10 @@ cdef void feed_add(
     cdef FeedChunk *chunk = feed_chunk(feed, feed_count(feed) - 1) if feed_count(feed) else NULL
     cdef Change *change
     if database >= DATABASES_MAX:
+        return
+    if feed.tell != NULL:
+        feed.tell(feed.waiters, event, database, key, key_size)
+    if not feed.is_heard and not feed.history:
         return
     if chunk == NULL or chunk.used + size > chunk.room:
         chunk = feed_grow(feed, size)

@@ -17,7 +17,8 @@ cdef struct Fault:
 cdef struct Scrubber:
     uint32_t database  # of the next entries
     uint64_t reversed  # bits of their hash; they come from this position on, ...
-    uint64_t checked   # ... after that many which have this very hash
+    uint64_t checked   # ... after that many which have this very hash, ...
+    uint64_t position  # ... and from these members on, if the next one is a large collection
     uint64_t sweeps    # how often all databases were checked
     uint64_t entries   # checked so far
 
@@ -77,6 +78,13 @@ cdef void db_blame(Shared *shared, int what, const Store *s, const Entry *entry,
         buf_add(&fault.key, db_key(entry), db_key_size(entry))
         buf_add(&fault.value, db_value(entry), u64_min(entry.value_size, CHECKED_BYTES))
     shared.fault = fault
+
+
+cdef void db_blame_members(Store *s, Text key) noexcept nogil:
+    # Record that a member of this key's large collection is corrupt.
+    if s.shared.fault == NULL:
+        db_blame(s.shared, FAULT_VALUE, s, NULL, -1)
+        buf_add(&s.shared.fault.key, key.at, key.size)
 
 
 cdef void db_free_fault(Shared *shared) noexcept nogil:
@@ -198,6 +206,18 @@ cdef void scrub_entry(Store *s, const Found *found) noexcept nogil:
     db_verify_deadline(s, found.entry, bits_reversed(found.reversed))
 
 
+cdef uint64_t scrub_members(Store *s, const Entry *entry, uint64_t *position, uint64_t room) noexcept nogil:
+    # Check about `room` bytes of a large collection, and set the position of the next ones, 0 at the end. Return the
+    # work that this was.
+    cdef Collection c
+    if not entry.meta & ENTRY_TREES or not db_open_collection(s, entry, &c):
+        position[0] = 0
+        return 0
+    position[0] = coll_verify(&c, position[0], room)
+    db_close_collection(s, entry, &c)
+    return room if position[0] else u64_min(room, entry_trees_memory(entry))
+
+
 cdef void scrub_slots(Store *s, uint64_t first, uint64_t next) noexcept nogil:
     # Check the slots where the entries between these positions have their homes. No look-up and no scan finds an entry
     # whose slot has another hash.
@@ -216,7 +236,7 @@ cdef void scrub_slots(Store *s, uint64_t first, uint64_t next) noexcept nogil:
 
 cdef void scrub_next(Databases *all, Scrubber *scrubber) noexcept nogil:
     # Go on with the next database that has keys.
-    scrubber.reversed = scrubber.checked = 0
+    scrubber.reversed = scrubber.checked = scrubber.position = 0
     while scrubber.database + 1 < STORES_MAX:
         scrubber.database += 1
         if all.of[scrubber.database].size:
@@ -249,15 +269,18 @@ cdef uint64_t db_scrub(Databases *all, Scrubber *scrubber) noexcept nogil:
     while i < scan.count and size < end:
         if i + FDB_AHEAD_ENTRIES < scan.count:
             db_prefetch(<const char *>found[i + FDB_AHEAD_ENTRIES].entry + 64)
+        if found[i].reversed != scrubber.reversed:
+            scrubber.reversed, scrubber.checked, scrubber.position = found[i].reversed, 0, 0
         scrub_entry(s, &found[i])
-        size += found[i].entry.value_size
+        size += found[i].entry.value_size + scrub_members(s, found[i].entry, &scrubber.position, end - size)
+        if scrubber.position:
+            break
         scrubber.entries += 1
-        scrubber.checked = scrubber.checked + 1 if found[i].reversed == scrubber.reversed else 1
-        scrubber.reversed = found[i].reversed
+        scrubber.checked += 1
         i += 1
     if i == scan.count:
         if scan.next:
-            scrubber.reversed, scrubber.checked = scan.next, 0
+            scrubber.reversed, scrubber.checked, scrubber.position = scan.next, 0, 0
         else:
             scrub_next(all, scrubber)
     buf_free(&scan.found)
@@ -282,10 +305,17 @@ cdef Entry *db_any(Store *s, uint64_t place) noexcept nogil:
 
 cdef Entry *db_flip(Store *s, uint64_t place, uint64_t bit) noexcept nogil:
     # Change a bit of the first value from this position on, as faulty memory does. Bits after the end of the value are
-    # those of its check. Return the entry, or NULL without one.
+    # those of its check. In a large collection an odd number changes a member. Return the entry, or NULL without one.
     cdef Entry *entry = db_any(s, place)
     cdef uint64_t bits
     cdef char *at
+    cdef Collection c
+    if entry != NULL and entry.meta & ENTRY_TREES and bit & 1 and db_open_collection(s, entry, &c):
+        bits = coll_count(&c)
+        coll_flip(&c, bit >> 1)
+        coll_close(&c)
+        if bits:
+            return entry
     if entry != NULL:
         bits = 8 * <uint64_t>entry.value_size
         bit %= bits + 64
@@ -330,6 +360,17 @@ cdef uint64_t db_all_weighed(const Databases *all) noexcept nogil:
     return total
 
 
+cdef void db_check_collection(Store *s, const Entry *entry) noexcept nogil:
+    cdef Collection c
+    expect(coll_is_sound(db_value(entry), entry.value_size), b"store: a collection's value must be sound")
+    expect(
+        coll_value_is_large(db_value(entry)) == (entry_trees(entry) != NULL), b"store: only a large one may have trees")
+    coll_open(&c, &s.shared.forest, db_value(entry), entry.value_size, entry_trees(entry))
+    expect(
+        text_equals(coll_value(&c), text_of(db_value(entry), entry.value_size)), b"store: a head must fit its trees")
+    coll_close(&c)
+
+
 cdef void db_check_table(
     Store *s, const Slot *slots, size_t mask, size_t count, uint64_t *sum, uint64_t *size
 ) noexcept nogil:
@@ -347,8 +388,10 @@ cdef void db_check_table(
         expect(slot_home(s, slots, mask, i) == hash & mask, b"store: a slot must know its distance from home")
         expect(db_is_intact(s, entry, hash), b"store: an entry must match its checksum")
         meta = entry_meta(db_key_size(entry), entry.value_size, db_deadline_of(entry))
-        meta = (entry.meta ^ meta) & ((1 << ENTRY_VERSION_AT) - 1 - ENTRY_FORM)
+        meta = (entry.meta ^ meta) & ((1 << ENTRY_VERSION_AT) - 1 - ENTRY_FORM - ENTRY_TREES)
         expect(not meta, b"store: the layout of an entry must fit its sizes")
+        if db_is_collection(entry):
+            db_check_collection(s, entry)
         if db_deadline_of(entry):
             item.deadline, item.hash = db_deadline_of(entry), hash
             expect(expiry_has(s.expiry, &item), b"store: each deadline must be in the expiry tree")

@@ -7,7 +7,8 @@
 # * It takes over the block of an entry that is replaced or removed (db_hand_over).
 # * It borrows a large entry whose deadline changes, and notes only the old head (db_keep_head). A later change of the
 #   value, or the end of the entry, turns that loan into one of the other two.
-# * It copies an entry that changes in place (db_keep).
+# * It copies an entry that changes in place (db_keep). The copy of a large collection shares all nodes of its trees, and
+#   counts those that the store gives up afterwards (snapshot_hold).
 #
 # So it holds each entry at most once. The host watches how much that is, and throttles the snapshot less as it grows.
 #
@@ -27,6 +28,7 @@ cdef struct Kept:
     uint64_t check     # without a block: the head that the entry had, ...
     uint64_t meta      # "
     uint64_t deadline  # ... and its deadline
+    uint64_t held      # bytes of the block's trees that the store has no more
 
 cdef struct Snapshot:
     size_t parts        # a power of two; each has the entries whose hashes have the same low bits
@@ -47,6 +49,7 @@ cdef struct Snapshot:
     Buf found           # of Found: entries of the present part
     Buf chunk           # the chunk in progress
     uint32_t count      # entries in it
+    uint64_t records    # of the next entry that are written, if that is a large collection
     uint64_t sum        # over the entries still to be written
 
 # A part of a snapshot.
@@ -85,7 +88,7 @@ cdef void snapshot_begin(Store *s) noexcept nogil:
 
 
 cdef inline Kept **snapshot_list(const Snapshot *snapshot, uint64_t hash, bint loans) noexcept nogil:
-    # Each part has two lists, so that the search for a loan passes no other entries.
+    # Each part has two lists, so that the search for a loan or for trees passes no other entries.
     return &snapshot.kept[2 * (hash & (snapshot.parts - 1)) + loans]
 
 
@@ -95,7 +98,7 @@ cdef inline Entry *kept_entry(const Kept *kept) noexcept nogil:
 
 cdef inline uint64_t kept_size(const Kept *kept) noexcept nogil:
     # Return the bytes that count for a kept entry.
-    return SNAPSHOT_KEPT_ENTRY + (db_key_size(kept.block) + kept.block.value_size if kept.block != NULL else 0)
+    return SNAPSHOT_KEPT_ENTRY + (db_key_size(kept.block) + kept.block.value_size + kept.held if kept.block else 0)
 
 
 cdef void kept_swap_head(Kept *kept, Entry *entry) noexcept nogil:
@@ -107,7 +110,7 @@ cdef void kept_swap_head(Kept *kept, Entry *entry) noexcept nogil:
 
 
 cdef void kept_link(Store *s, Kept *kept, Entry *loan, uint64_t hash) noexcept nogil:
-    cdef Kept **first = snapshot_list(s.snapshot, hash, loan != NULL)
+    cdef Kept **first = snapshot_list(s.snapshot, hash, loan != NULL or kept.block.meta & ENTRY_TREES != 0)
     kept.loan, kept.next = loan, first[0]
     first[0] = kept
     s.shared.kept_bytes += kept_size(kept)
@@ -123,6 +126,8 @@ cdef Kept *kept_unlink(Store *s, Kept **link) noexcept nogil:
 cdef size_t kept_free(Store *s, Kept *kept) noexcept nogil:
     # Return the bytes of its block. Its loan may be gone once the snapshot is over.
     cdef size_t room = entry_room(kept.block) if kept.block != NULL else 0
+    if room and kept.block.meta & ENTRY_TREES:
+        trees_drop(&s.shared.forest, entry_trees(kept.block))
     if room:
         blocks_free(&s.shared.blocks, kept.block, room)
     free(kept)
@@ -151,7 +156,7 @@ cdef Kept *snapshot_claim(Store *s, const Entry *entry, uint64_t hash) noexcept 
     if entry_changed(entry) > snapshot.stamp:
         return NULL
     kept = <Kept *>memory_resize(NULL, sizeof(Kept))
-    kept.reversed, kept.block, kept.loan = reversed, NULL, NULL
+    kept.reversed, kept.block, kept.loan, kept.held = reversed, NULL, NULL, 0
     return kept
 
 
@@ -168,19 +173,41 @@ cdef bint snapshot_copy(Store *s, const Entry *entry, uint64_t hash) noexcept no
         return False
     if kept.block == NULL:
         kept_own(kept, <Entry *>memcpy(blocks_allocate(&s.shared.blocks, entry_room(entry)), entry, entry_size(entry)))
+        if entry.meta & ENTRY_TREES:
+            entry_set_trees(kept.block, trees_share(entry_trees(entry)))
     kept_link(s, kept, NULL, hash)
     return True
 
 
 cdef bint snapshot_take_over(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
     cdef Kept *kept = snapshot_claim(s, entry, hash)
-    if kept == NULL:
-        return False
-    if kept.block == NULL:
-        db_account(s, 0, entry_memory(entry))
-        kept_own(kept, entry)
-    kept_link(s, kept, NULL, hash)
-    return kept.block == entry
+    if kept != NULL:
+        if kept.block == NULL:
+            db_account(s, 0, entry_memory(entry))
+            kept_own(kept, entry)
+        kept_link(s, kept, NULL, hash)
+    if entry.meta & ENTRY_TREES:
+        snapshot_hold(s, hash, <uint64_t>-1)
+    return kept != NULL and kept.block == entry
+
+
+cdef void snapshot_hold(Store *s, uint64_t hash, uint64_t bytes) noexcept nogil:
+    # A large collection has copied or lost nodes with so many bytes. Count them if the snapshot has kept its trees.
+    cdef Kept *kept = NULL if s.snapshot.over else snapshot_list(s.snapshot, hash, True)[0]
+    cdef uint64_t reversed = bits_reversed(hash)
+    while kept != NULL and (kept.reversed != reversed or kept.block == NULL):
+        kept = kept.next
+    if kept != NULL:
+        bytes = u64_min(bytes, entry_trees_memory(kept.block) - kept.held)
+        kept.held += bytes
+        s.shared.kept_bytes += bytes
+
+
+cdef inline bint db_must_keep(const Store *s, const Entry *entry, uint64_t hash) noexcept nogil:
+    # Whether a snapshot needs this large collection, and has no copy yet.
+    return (
+        s.snapshot != NULL and not s.snapshot.over and entry_changed(entry) <= s.snapshot.stamp
+        and snapshot_lacks(s.snapshot, bits_reversed(hash), entry))
 
 
 cdef void snapshot_borrow(Store *s, Entry *entry, uint64_t hash) noexcept nogil:
@@ -209,7 +236,7 @@ cdef inline void db_keep_head(Store *s, Entry *entry, uint64_t hash) noexcept no
     # Run this before the deadline and the version of an entry change, and nothing else.
     if s.snapshot == NULL:
         return
-    if entry_is_large(entry):
+    if entry_is_large(entry) and not entry.meta & ENTRY_TREES:
         snapshot_borrow(s, entry, hash)
     else:
         snapshot_copy(s, entry, hash)
@@ -334,6 +361,8 @@ cdef bint snapshot_write(Store *s) noexcept nogil:
         if end - found > FDB_AHEAD_SLOTS:   # each entry is a cache miss
             db_prefetch(found[FDB_AHEAD_SLOTS].entry)
             db_prefetch(<const char *>found[FDB_AHEAD_SLOTS].entry + 64)
+        if db_unlikely(found.entry.meta & ENTRY_TREES) and not snapshot_write_pieces(s, found.entry):
+            break
         entry = found.entry
         if found.head != NULL:
             kept_swap_head(found.head, found.head.loan)
@@ -521,18 +550,20 @@ cdef inline const char *db_record_end(const char *at, const char *end, size_t he
 
 
 cdef bint db_load(Store *s, int version, const char *at, size_t size, uint32_t count) noexcept nogil:
-    # Add the entries of a chunk; return False if they do not fill it. Each slot is a cache miss, and these can overlap.
+    # Add the entries of a chunk; return False if that many keys, and any pieces, do not fill it. Each slot is a cache
+    # miss, and these can overlap.
     cdef size_t head = ENTRY_BYTES_1 if version == 1 else ENTRY_BYTES
     cdef const char *end = at + size
     cdef const char *ahead = at   # the first entry whose slot was not fetched yet
     cdef const char *key
-    cdef Entry *entry
+    cdef Entry *entry = NULL
     cdef EntryRecord record
     cdef uint64_t hashes[LOADED_AHEAD]
-    cdef uint32_t fetched = 0, done
+    cdef uint64_t fetched = 0, done = 0, keys = 0
+    cdef int form
     record.changed = 0
-    for done in range(count):
-        while fetched < count and fetched < done + LOADED_AHEAD:
+    while at != end:
+        while ahead != end and fetched < done + LOADED_AHEAD:
             key = ahead + head
             ahead = db_record_end(ahead, end, head, &record)
             if ahead == NULL:
@@ -542,12 +573,18 @@ cdef bint db_load(Store *s, int version, const char *at, size_t size, uint32_t c
             fetched += 1
         key = at + head
         at = db_record_end(at, end, head, &record)
-        entry = db_put_hashed(
-            s, key, record.key_size, hashes[done % LOADED_AHEAD], key + record.key_size, record.value_size,
-            record.deadline, 0)
-        entry_change(
-            entry, record.changed & ((<uint64_t>1 << ENTRY_FORM_AT) - 1), <int>(record.changed >> ENTRY_FORM_AT))
-    return at == end
+        form = <int>(record.changed >> ENTRY_FORM_AT)
+        if form != FORM_COLLECTION and s.shared.loading.trees == NULL:
+            entry = db_put_hashed(
+                s, key, record.key_size, hashes[done % LOADED_AHEAD], key + record.key_size, record.value_size,
+                record.deadline, 0)
+        elif form != FORM_COLLECTION or not db_load_collection(s, &record, key, hashes[done % LOADED_AHEAD], &entry):
+            return False
+        if entry != NULL:
+            entry_change(entry, record.changed & ((<uint64_t>1 << ENTRY_FORM_AT) - 1), form)
+            keys += 1
+        done += 1
+    return keys == count
 
 
 cdef bint db_load_state(Databases *all, const char *data, size_t size) noexcept nogil:
@@ -571,13 +608,13 @@ cdef bint db_load_state(Databases *all, const char *data, size_t size) noexcept 
 cdef bint db_load_chunk(
     Databases *all, int section, int version, uint32_t database, const char *data, size_t size, uint32_t count
 ) noexcept nogil:
-    # Load a chunk of a snapshot; return False if it is invalid.
+    # Load a chunk of a snapshot; return False if it is invalid. SECTION_END says that none follows.
     cdef uint64_t stamp = all.shared.stamp
     cdef bint sound
     if section == SECTION_STATE:
         return db_load_state(all, data, size)
     if section != SECTION_ENTRIES or database >= STORES_MAX:
-        return False
+        return section == SECTION_END and all.shared.loading.trees == NULL
     all.used |= <uint32_t>1 << database
     all.shared.stamp = 0   # these keys are not created now
     sound = db_load(all.of[database], version, data, size, count)

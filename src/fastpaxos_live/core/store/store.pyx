@@ -13,10 +13,12 @@
 # 7. db_keep, db_keep_head or db_hand_over runs before an entry changes or goes. The entry then gets `stamp`, which
 #    differs for each write: so a snapshot knows entries that have changed since it began.
 # 8. While `feed.is_on`, each function here that changes a key reports that to the feed.
+# 9. The trees of a large collection belong to its entry, and count in its memory (store/typed.pyx).
 #
 # The entry points, by file:
 #
 #   store      one key: db_entry, db_put, db_set_deadline, db_delete; db_open, db_expose and db_close change it in place
+#   typed      collections: db_open_collection, db_put_collection, db_update_collection; db_put_copy for any type
 #   table      db_scan lists keys, db_clear removes all; db_prefetch_begin and db_items prefetch
 #   expiry     db_expire before each log entry, db_step before each write
 #   databases  db_init, db_free, db_swap, db_state_sum; db_tidy in each turn
@@ -37,6 +39,7 @@ ctypedef uint64_t Slot  # see store/table.pyx
 cdef struct Garbage     # in store/table.pyx
 cdef struct ExpiryNode  # in store/expiry.pyx
 cdef struct Edit        # in store/edit.pyx
+cdef struct Handle      # in store/typed.pyx
 cdef struct Snapshot    # in store/snapshot.pyx
 cdef struct Fault       # in store/scrub.pyx
 
@@ -48,6 +51,15 @@ cdef struct Edits:
     size_t owed      # bytes to hash for all of these
     Buf open         # of size_t: the pieces that the present write changes
     uint64_t hashed  # bytes of long values so far, for tests
+
+# The collections that the present operation has opened (commands/collections.pyx).
+cdef struct Handles:
+    Handle *used      # the last one
+    Handle *spare     # for the next operations
+    uint32_t spares   # their number
+    Hashes by_hash    # if the operation has many keys: the addresses of their handles
+    uint64_t commits  # so far: each one may move slots
+    uint64_t copied   # `copied` of the forest when it was last accounted for
 
 # Work since the start, besides the operations themselves.
 cdef struct Work:
@@ -76,6 +88,8 @@ cdef struct Shared:
     Garbage *garbage     # cleared tables; NULL: none
     Blocks blocks        # memory to be returned
     Edits edits          # of long values
+    Forest forest        # of large collections
+    Collection loading   # the one whose pieces a snapshot has brought, if it has trees
     Work work            # done since the start
     uint64_t hits        # reads by clients that found their key
     uint64_t misses      # reads by clients that did not
@@ -121,6 +135,9 @@ cdef struct Databases:
     bint has_new_users              # a write has replaced their table since the replica read it
     int64_t (*publish)(void *, const char *) noexcept nogil  # sends a message; NULL: another replica does
     void *publisher                 # its first argument
+    Handles handles                 # of the present operation
+    Store *(*beneath)(void *, uint32_t, Text) noexcept nogil  # see Scratch.store_with; NULL: these are the real ones
+    void *scratch                   # its first argument
     uint64_t checks                 # self-checks requested, in a debugging build
 
 # An entry whose value a write may change in place.
@@ -225,9 +242,9 @@ cdef inline bint db_overwrite(
     # took the same room, and no snapshot needs that. Return False for any other case.
     cdef size_t head = sizeof(Entry) + key_size, old_size = entry.value_size
     cdef uint64_t digest
-    if entry.meta & (ENTRY_TIMED | ENTRY_LONG) or key_size + value_size >= ENTRY_LARGE or s.snapshot != NULL:
+    if entry.meta & (ENTRY_TIMED | ENTRY_LONG | ENTRY_TREES) or key_size + value_size >= ENTRY_LARGE:
         return False
-    if blocks_room(head + value_size) != blocks_room(head + old_size):
+    if s.snapshot != NULL or blocks_room(head + value_size) != blocks_room(head + old_size):
         return False
     digest = entry_digest(entry)
     if db_unlikely(xxh64(<char *>entry + head, old_size, hash) != digest):
@@ -264,8 +281,8 @@ cdef Entry *db_put_at(
     Store *s, Slot *slot, const char *key, size_t key_size, uint64_t hash, const char *value, size_t value_size,
     uint64_t deadline, int form
 ) noexcept nogil:
-    # The same with the result of db_slot_of.
-    cdef uint64_t meta = entry_meta(key_size, value_size, deadline), before = 0
+    # The same with the result of db_slot_of, and without a report. With ENTRY_TREES in `form` the caller adds these.
+    cdef uint64_t meta = entry_meta(key_size, value_size, deadline) | form, before = 0
     cdef size_t room = blocks_room(entry_bytes(meta, key_size, value_size)), old_room
     cdef Entry *entry = slot_entry(slot[0])
     cdef bint handed
@@ -283,22 +300,29 @@ cdef Entry *db_put_at(
         before = db_deadline_of(entry)
         old_room = blocks_room(entry_bytes(entry.meta, key_size, entry.value_size))
         handed = db_hand_over(s, entry, hash)
-        if handed or room != old_room or (entry.meta ^ meta) & ENTRY_TIMED:
+        if handed or room != old_room or (entry.meta ^ meta) & ENTRY_TIMED or entry.meta & ENTRY_TREES:
             if not handed:
-                db_free_block(s, entry, old_room, old_room + BLOCK_HEAD)
+                db_free_entry(s, entry, old_room)
             entry = <Entry *>db_take_block(s, room, room + BLOCK_HEAD)
             entry_begin(entry, meta, key, key_size, hash)
             slot_set(slot, entry)
     if meta & ENTRY_TIMED:
         entry_set_deadline(entry, deadline)
-    entry.meta = meta | s.shared.stamp << ENTRY_VERSION_AT | form
+    entry.meta = meta | s.shared.stamp << ENTRY_VERSION_AT
     entry.value_size = <uint32_t>value_size
     if value != NULL:
-        bytes_copy(<char *>entry + entry_bytes(meta, key_size, 0), value, value_size)
+        bytes_copy(<char *>entry + entry_value_at(meta, key_size), value, value_size)
         db_seal_put(s, entry, xxh64(value, value_size, hash))
     if deadline != before:
         db_update_expiry(s, hash, before, deadline)
     return entry
+
+
+cdef inline void db_free_entry(Store *s, Entry *entry, size_t room) noexcept nogil:
+    if db_unlikely(entry.meta & ENTRY_TREES):
+        db_account(s, 0, entry_trees_memory(entry))
+        trees_drop(&s.shared.forest, entry_trees(entry))
+    db_free_block(s, entry, room, room + BLOCK_HEAD)
 
 
 cdef Entry *db_resize(Store *s, Slot *slot, size_t value_size, uint64_t deadline) noexcept nogil:
@@ -330,9 +354,9 @@ cdef void db_set_deadline(Store *s, const Item *item, uint64_t deadline) noexcep
     db_update_expiry(s, hash, before, deadline)
 
 
-cdef void db_open(Store *s, const Item *item, size_t size, Opened *opened) noexcept nogil:
+cdef bint db_open(Store *s, const Item *item, size_t size, Opened *opened) noexcept nogil:
     # Open the entry of a key, perhaps a new one, whose value then has at least `size` bytes: zeros follow the old ones.
-    # db_expose gives access to them, and db_close must follow.
+    # db_expose gives access to them, and db_close must follow. Return False, and do nothing, for a collection.
     cdef uint64_t hash = db_hash(s, item.key, item.key_size)
     cdef Slot *slot = db_slot_of(s, item.key, item.key_size, hash)
     cdef Entry *entry = slot_entry(slot[0])
@@ -343,6 +367,9 @@ cdef void db_open(Store *s, const Item *item, size_t size, Opened *opened) noexc
             db_report_replaced(s, entry)
         entry = db_put_at(s, slot, item.key, item.key_size, hash, b"", 0, 0, FORM_RAW)
         slot = db_slot_of(s, item.key, item.key_size, hash)
+    elif db_is_collection(entry):
+        db_verify_whole(s, entry)
+        return False
     edit = db_checked_edit(s, entry, hash)
     if u64_max(size, entry.value_size) <= EDITED_BYTES:
         db_verify(s, entry, hash)   # all of it: bytes that stay get a new checksum, too
@@ -360,6 +387,7 @@ cdef void db_open(Store *s, const Item *item, size_t size, Opened *opened) noexc
         if edit != NULL:
             edit_attach(&s.shared.edits, edit, entry)
     opened.entry, opened.edit = entry, edit
+    return True
 
 
 cdef inline char *db_expose(Store *s, const Opened *opened, size_t first, size_t end) noexcept nogil:
@@ -404,7 +432,7 @@ cdef void db_remove(Store *s, Slot *slot, uint64_t hash) noexcept nogil:
     db_forget_edit(s.shared, entry)
     db_unlink(s, slot, hash)
     if not db_hand_over(s, entry, hash):
-        db_free_block(s, entry, entry_room(entry), entry_memory(entry))
+        db_free_entry(s, entry, entry_room(entry))
     db_after_removal(s)
 
 

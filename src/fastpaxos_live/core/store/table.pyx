@@ -233,6 +233,8 @@ cdef size_t db_sweep(Shared *shared, size_t count, size_t bytes) noexcept nogil:
             room = entry_room(entry)
             freed += room
             db_forget_edit(shared, entry)
+            if entry.meta & ENTRY_TREES:
+                trees_drop(&shared.forest, entry_trees(entry))
             blocks_free_swept(&shared.blocks, entry, room)
         if garbage.expiry != NULL:   # there are fewer leaves than slots
             expiry_free_leaf(&garbage.expiry)
@@ -250,6 +252,8 @@ cdef size_t db_sweep(Shared *shared, size_t count, size_t bytes) noexcept nogil:
 cdef void db_give_back(Shared *shared) noexcept nogil:
     # Return all memory at once that turns would return in steps. This takes long: no client or peer must be waiting.
     db_sweep(shared, <size_t>-1, <size_t>-1)
+    while forest_has_garbage(&shared.forest):
+        forest_sweep(&shared.forest, TIDIED_BYTES)
     blocks_release(&shared.blocks, <size_t>-1)
     while blocks_need_trim(&shared.blocks):
         blocks_trim(&shared.blocks)

@@ -10,6 +10,7 @@ from ...spec.formats import ACCEPT, OPERATIONS, VALUE_BYTES
 from ..commands.apply import reads_expired, run, value_is_sound
 from ..commands.bounds import Growth, reply_bound
 from ..commands.dispatch import encode
+from ..commands.encodings import limit_encodings
 from ..commands.parse import BROKEN, MORE, REQUEST, TOO_LARGE, Parser
 from ..commands.request import CALL, REPLY, SELECT, WRITE
 from ..log.disk import LogDisk
@@ -174,6 +175,10 @@ class Probe(LogSteps):
         """Apply operations by the rules of this level; at first it is 1."""
         self._dbs.level = level
 
+    def limit_encodings(self, limits: dict[str, int]) -> None:
+        """Change the settings of encodings, as `_api.Replica.limit_encodings` does."""
+        limit_encodings(limits)
+
     def state(self) -> tuple[int, int, int, int]:
         """Return (keys, keys with a deadline, state checksum, next deadline)."""
         sizes = self._dbs.sizes().values()
@@ -241,6 +246,10 @@ class Probe(LogSteps):
     def step_snapshot(self) -> tuple[int, int, int, int, bytes]:
         """Go on with the snapshot, as `_api.Replica.step_snapshot` does."""
         return self._dbs.step_snapshot()
+
+    def kept(self) -> int:
+        """Return the bytes that the snapshot in progress counts for what it keeps."""
+        return self._dbs.shared.snapshot.kept_bytes if self._dbs.shared.snapshot else 0
 
     def end_snapshot(self) -> None:
         """End the snapshot, complete or not."""

@@ -121,6 +121,11 @@ class Snapshot:
         if part.left:
             self._kept_bytes += memory
 
+    @property
+    def kept_bytes(self) -> int:
+        """The memory that it holds. A large collection that has changed counts whole, since there are no nodes here."""
+        return self._kept_bytes
+
     def kept_percent(self) -> int:
         """Return the memory that it holds, in percent of the most that it may."""
         return 100 * self._kept_bytes // self._kept_max

@@ -32,6 +32,8 @@ DEBUG_HELP = (
     "    Creates the keys key:0, key:1 and so on, unless they exist.",
     "PROTOCOL <type>",
     "    Returns a reply of that type, to test the parser of a client.",
+    "QUICKLIST-PACKED-THRESHOLD <size>",
+    "    Has no effect: lists are stored in another way.",
     "RELOAD [option ...]",
     "    Has no effect, as LOADAOF.",
     "SDSLEN <key>",
@@ -68,7 +70,7 @@ def debug(context: Context, client: Client, args: Args) -> object:
             return OK
         case (b"PROTOCOL", 3):
             return sample(args[2], client.resp)
-        case (b"LOADAOF", _) | (b"SET-ACTIVE-EXPIRE" | b"PAUSE-CRON", 3):
+        case (b"LOADAOF", _) | (b"SET-ACTIVE-EXPIRE" | b"PAUSE-CRON" | b"QUICKLIST-PACKED-THRESHOLD", 3):
             return OK
         case (b"DIGEST", 2):
             return context.current(client, lambda: Simple(f"{state_checksum(context.replica.status()):040x}"))
