@@ -20,6 +20,7 @@ from ..spec.operations import (
     PARTS_COUNT_BITS,
     READS,
     TEST_EPOCH,
+    WORDS,
 )
 
 DEADLINE_MAX = (1 << 63) - 1  # later ones are cut to this, so that a reply can show them
@@ -71,6 +72,11 @@ def op_size(data: bytes | memoryview, at: int) -> int:
 def op_count(data: bytes | memoryview) -> int:
     """Return the number of items of an operation."""
     return int.from_bytes(data[4:8], "little")
+
+
+def op_words(part: bytes) -> int:
+    """Return the number of words of an operation; only those of WORDS have any."""
+    return int.from_bytes(op_decode(part, 0).items[0][1][:4], "little") if op_code(part, 0) in WORDS else 0
 
 
 def op_code(data: bytes | memoryview, at: int) -> int:

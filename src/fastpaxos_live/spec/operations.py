@@ -7,6 +7,7 @@ spec/formats.py has the layout, and types/ the rows for collections.
 
 from .properties import *
 from .types import OPERATIONS as _OF_TYPES
+from .types import opcodes_of, storing_first
 
 # strings
 OP_GET = row(1, READS, GIVES_VALUE)
@@ -60,7 +61,7 @@ OP_RANDOMKEY = row(66, READS, NO_ITEMS, ON_ALL_KEYS, TAKES_LONG, VARYING, bound=
 
 # dump
 OP_RESTORE = row(48, WRITES, NEEDS_MEMORY)
-OP_DUMP = row(68, READS, GIVES_VALUE)
+OP_DUMP = row(68, READS, GIVES_VALUE, visits="all")
 OP_MISTAKE = row(69, READS)
 
 # debug
@@ -100,12 +101,21 @@ NAMES = {opcode: name[3:].lower() for name, opcode in [*globals().items()] if na
 FUNCTIONS["run"] = NAMES | FUNCTIONS["run"]
 LAST = max(opcode for opcode in WRITES if LEVELS[opcode] == 1)  # programs of level 1 compare it
 KEYLESS |= NO_ITEMS
-LENGTHENS |= COPIES | FILLS | APPENDS
+LENGTHENS |= COPIES | MOVES | FILLS | APPENDS
 IN_PLACE = FILLS | APPENDS
 KEEPS_LENGTH |= IN_PLACE
 CONTAINERS = MULTIOPS | {OP_SESSION}
 PARTS = (READS | WRITES) - CONTAINERS - SESSIONS - TESTS  # allowed in the two lists of a MultiOp
 IN_SESSION = WRITES - SESSIONS
+ON_MEMBERS = WORDS - opcodes_of("hyperloglog")  # whose values are strings
+VISITS = set(FUNCTIONS["visits"])
+BY_WORDS = {opcode for opcode, name in FUNCTIONS["visits"].items() if name == "words"}
+CHANGES_EACH = (VISITS & WRITES) - opcodes_of("list")  # a list loses a range of members at once
+STORES_FIRST = COPIES & storing_first()  # the others of COPIES and MOVES give their last key the members
+GAINS = (ON_MEMBERS & (NEEDS_MEMORY | MOVES)) | {OP_COPY, OP_RENAME, OP_MOVE}  # a collection may get members
+GIVES_VALUE |= VISITS
+TAKES_LONG |= {opcode for opcode in ON_MEMBERS & VISITS & READS if FUNCTIONS["visits"][opcode] not in ("one", "words")}
+GROWS = LENGTHENS | GAINS
 
 # The `arg` of OP_GET, OP_BITCOUNT and OP_BITPOS: a deferred error in the request, which is reported only if the key
 # exists. OP_MISTAKE always reports it, except that with FLAG_NX a key that exists is the error.
@@ -202,6 +212,8 @@ HANDLED_SHARE = 16  # bytes that count as one if they are only read, as for a ch
 HANDLED_KEYS = 16 << 20  # KEYS, ...
 HANDLED_SCAN = 1 << 20  # ... SCAN, ...
 HANDLED_RANDOMKEY = 64 << 10  # ... and RANDOMKEY always count the same, since the replicas' tables differ
+HANDLED_VISIT = 68  # for a member of a collection besides its bytes, so that no part exceeds VISITED_MAX, ...
+HANDLED_CHANGE = 224  # ... and for one that is added or removed: the same for CHANGED_MAX
 # From LEVEL_CHANGES on, a value that an earlier part has changed in place is not read again as a whole.
 CHANGE_BYTES = 16 << 10  # of such a value that APPEND or SETRANGE reads, besides those that it writes, ...
 CHANGE_STEP = 8 << 10  # ... or BITFIELD, and again for each step, ...

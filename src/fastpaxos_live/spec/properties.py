@@ -31,7 +31,7 @@ BLOCKS = set()  # with FLAG_BLOCKS its client waits up to `arg` ms (0: for ever)
 # The effect on memory. As in Redis, a new deadline or name is allowed when the memory is full. So is a new session:
 # clients need one to delete keys, and the number of sessions has a limit.
 NEEDS_MEMORY = set()  # refused when the memory is full
-LENGTHENS = set()  # can leave a long value under a key although the operation is short; implied by COPIES, FILLS, APPENDS
+LENGTHENS = set()  # can leave a long value under a key although the operation is short; implied by the next four
 COPIES = set()  # gives a key the value of other keys
 MOVES = set()  # takes one member from the collection of its first key to that of its second
 FILLS = set()  # pads the value with zeros up to the offset that it changes

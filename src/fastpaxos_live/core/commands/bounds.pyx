@@ -17,6 +17,7 @@ cdef struct Growth:
     uint64_t largest  # bytes of the longest operation, so no key and no short value is longer
     bint swaps        # a database may get the keys of another one
     Grown *places     # GROWN_PLACES of them, by the hashes of the keys; NULL: there is nothing to note
+    Gains gains       # of collections
 
 # The growth of all writes that can be applied before an operation.
 cdef struct Growths:
@@ -45,6 +46,7 @@ cdef inline void db_growths_add(Growths *growths, const Growth *growth) noexcept
 
 cdef inline void db_growth_free(Growth *growth) noexcept nogil:
     free(growth.places)
+    free(growth.gains.places)
     memset(growth, 0, sizeof(Growth))
 
 
@@ -73,6 +75,7 @@ cdef void db_growth_join(Growth *to, const Growth *more) noexcept nogil:
     to.memory += more.memory
     to.largest = u64_max(to.largest, more.largest)
     to.swaps |= more.swaps
+    gains_join(&to.gains, &more.gains)
     if more.places != NULL:
         for i in range(GROWN_PLACES):
             db_grow_by(to, i, more.places[i].made, more.places[i].appended)
@@ -142,18 +145,22 @@ cdef void db_growth_note(Databases *all, const char *op, Growth *growth, const G
                 growth.largest, REAL_BYTES_MAX if db_op_code(part) == OP_INCRBYFLOAT else db_op_size(part))
             if NEEDS_MEMORY[db_op_code(part)]:
                 growth.memory += db_op_size(part) + <uint64_t>GROWN_ENTRY * db_op_count(part)
-            if db_op_size(part) > GROWN_BYTES or LENGTHENS[db_op_code(part)]:
+            if db_op_size(part) > GROWN_BYTES or GROWS[db_op_code(part)]:
                 db_growth_note_long(all, part, growth, growths)
         part = db_next_part(&parts)
 
 
 cdef void db_growth_note_long(Databases *all, const char *part, Growth *growth, const Growths *growths) noexcept nogil:
-    # The same for a single operation after which a value may be long.
+    # The same for a single operation after which a value may be long, or a collection larger.
     cdef uint8_t opcode = db_op_code(part)
     cdef uint64_t made = db_made_bytes(part)
     cdef const char *at = part + OP_BYTES
     cdef Item item
     cdef uint32_t _
+    if GAINS[opcode]:
+        db_gains_note(all, part, growth, growths)
+    if ON_MEMBERS[opcode]:
+        return
     growth.swaps |= opcode == OP_SWAPDB
     if COPIES[opcode]:
         for _ in range(db_op_count(part)):
@@ -198,15 +205,19 @@ cdef uint64_t db_handled(
     # only reads. Without `changes`, a change in place reads all of its value.
     cdef uint8_t opcode = db_op_code(part)
     cdef Lengths lengths
-    cdef uint64_t made
+    cdef uint64_t made, members
     read[0] = 0
     if not db_returns_values(part) and not TAKES_LONG[opcode]:
         return 0
+    members = db_members_handled(all, part, growths)
+    if ON_MEMBERS[opcode]:
+        memset(&lengths, 0, sizeof(lengths))
+        return members + (db_handled_of[opcode](part, &lengths, read) if db_handled_of[opcode] != NULL else 0)
     db_lengths(all, part, growths, &lengths)
     if db_handled_of[opcode] != NULL:
         return db_handled_of[opcode](part, &lengths, read)
     if db_returns_values(part):
-        return lengths.sum
+        return lengths.sum + members
     made = db_made_bytes(part)
     read[0] = u64_max(made, lengths.sum) + (0 if READS[opcode] else lengths.sum)   # a write verifies the old value
     if changes != NULL and IN_PLACE[opcode]:
@@ -298,7 +309,7 @@ cdef inline void db_note_work(Databases *all, const char *op) noexcept nogil:
     if db_unlikely(TAKES_LONG[opcode] or GIVES_VALUE[opcode] or db_gives_value(op)) and not CONTAINERS[opcode]:
         if IN_PLACE[opcode]:
             all.handled += db_work_in_place(all, op)
-        else:
+        elif not ON_MEMBERS[opcode]:   # these count their own work
             all.handled += db_reply_bound(all, op, &NO_GROWTHS)
 
 
@@ -329,7 +340,11 @@ cdef inline bint db_is_cheap(const char *op) noexcept nogil:
     # Whether no estimate is needed.
     if CONTAINERS[db_op_code(op)]:
         return db_op_size(op) <= COST_FREE_BYTES
-    return db_op_count(op) <= COST_FREE_KEYS
+    return db_op_size(op) <= 4 * COST_FREE_KEYS or db_op_count(op) + db_part_words(op) <= COST_FREE_KEYS
+
+
+cdef inline uint64_t db_part_words(const char *part) noexcept nogil:
+    return db_op_words(part) if WORDS[db_op_code(part)] else 0
 
 
 cdef uint64_t db_cost(Databases *all, const char *op) noexcept nogil:
@@ -386,7 +401,7 @@ cdef uint64_t cost_of_keys(Databases *all, const char *part, const Costing *cost
     cdef uint32_t i
     for i in range(DATABASES_MAX if costing.growth.swaps else 0):
         each += COST_SWAPPED_KEY if all.of[i].size else 0
-    return each * db_part_keys(part)
+    return each * (db_part_keys(part) + db_part_words(part))
 
 
 cdef uint64_t cost_of_part(Databases *all, const char *part, Costing *costing) noexcept nogil:
@@ -400,6 +415,9 @@ cdef uint64_t cost_of_part(Databases *all, const char *part, Costing *costing) n
         return cost + <uint64_t>COST_PATTERN_BYTE * (db_op_size(part) - OP_BYTES)
     cost = cost_of_filling(all, part, costing) if costing.fills and not READS[opcode] else 0
     if not db_part_keys(part):
+        return cost
+    cost += COST_COPIED_KIB * u64_min(db_members_handled(all, part, &costing.before), REPLY_BYTES_MAX) >> 10
+    if ON_MEMBERS[opcode]:
         return cost
     db_lengths(all, part, &costing.before, &lengths)
     cost += COST_READ_KIB * lengths.checked >> 10

@@ -196,6 +196,8 @@ cdef inline bint db_affords(DbCall *call, uint64_t visited, uint64_t changed, ui
     # Whether a command may visit, and add or remove, that many members, and return or copy that many bytes. If not,
     # reply with the error.
     if visited <= VISITED_MAX and changed <= CHANGED_MAX and bytes <= REPLY_BYTES_MAX:
+        if not READS[db_call_opcode(call)]:
+            call.all.handled += HANDLED_VISIT * visited + HANDLED_CHANGE * changed + bytes
         return True
     if changed > CHANGED_MAX:
         reply_text(call.out, REPLY_ERR_CHANGED)

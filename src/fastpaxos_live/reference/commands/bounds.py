@@ -22,6 +22,7 @@ from ...codec.ops import (
     op_inner,
     op_parts,
     op_size,
+    op_words,
     part_keys,
 )
 from ...codec.real import REAL_BYTES_MAX
@@ -44,6 +45,7 @@ from .call import Handled, span_bound
 from .changes import Changes, may_shorten
 from .groups import functions
 from .sessions import has_long_reply
+from .weights import Gains, members_handled, note_gains
 
 REPLY_SHORT = 64  # bytes of a reply without values, or around the values of another one
 
@@ -65,13 +67,14 @@ class Grown(NamedTuple):
 class Growth:
     """What a set of pending writes can do to the store."""
 
-    __slots__ = ("memory", "largest", "swaps", "places")
+    __slots__ = ("memory", "largest", "swaps", "places", "gains")
 
     def __init__(self) -> None:
         self.memory = 0  # bytes that the store may need more, if no value is replaced
         self.largest = 0  # bytes of the longest operation, so no key and no short value is longer
         self.swaps = False  # a database may get the keys of another one
         self.places: dict[int, Grown] = {}  # by the bucket of the key
+        self.gains = Gains()  # of collections
 
     def note(self, all: Databases, operation: bytes, growths: Sequence["Growth"]) -> None:
         """Note a write. `growths` covers all writes that can be applied before it, and includes this object."""
@@ -89,7 +92,9 @@ class Growth:
         needs_memory = opcode in spec.NEEDS_MEMORY
         if needs_memory:
             self.memory += len(part) + GROWN_ENTRY * op_count(part)
-        if len(part) <= GROWN_BYTES and opcode not in spec.LENGTHENS:
+        if opcode in spec.GAINS:
+            self.memory += note_gains(all, part, self.gains, growths)
+        if opcode in spec.ON_MEMBERS or len(part) <= GROWN_BYTES and opcode not in spec.LENGTHENS:
             return
         items = op_decode(part, 0).items
         made = made_bytes(part)
@@ -113,6 +118,7 @@ class Growth:
         self.memory += more.memory
         self.largest = max(self.largest, more.largest)
         self.swaps = self.swaps or more.swaps
+        self.gains.join(more.gains)
         for place, (made, appended) in more.places.items():
             self._add(place, made, appended)
 
@@ -202,12 +208,16 @@ def _handled(
 ) -> Handled:
     if not _returns_values(part) and op.opcode not in spec.TAKES_LONG:
         return Handled(0)
+    members = members_handled(all, part, growths)
+    if op.opcode in spec.ON_MEMBERS:
+        returned, read = _HANDLED[op.opcode](op, []) if op.opcode in _HANDLED else (0, 0)
+        return Handled(members + returned, read)
     lengths = _lengths(all, part, op, growths)
     if op.opcode in _HANDLED:
         return _HANDLED[op.opcode](op, lengths)
     total, made = sum(lengths), made_bytes(part)
     if _returns_values(part):
-        return Handled(total)
+        return Handled(total + members)
     before = 0 if is_read(op.opcode) else total  # a write reads the old value for its checksum
     read = max(made, total) + before
     if changes is not None and op.opcode in spec.IN_PLACE:
@@ -241,7 +251,7 @@ def note_work(all: Databases, operation: bytes) -> None:
     """Count a write, or a part of one, before it runs."""
     opcode = op_code(operation, 0)
     on_values = opcode in spec.TAKES_LONG or opcode in spec.GIVES_VALUE or gives_value(operation)
-    if on_values and opcode not in spec.CONTAINERS:
+    if on_values and opcode not in spec.CONTAINERS and opcode not in spec.ON_MEMBERS:  # these count their own work
         in_place = opcode in spec.IN_PLACE
         all.handled += _in_place(all, operation) if in_place else reply_bound(all, operation)
 
@@ -266,6 +276,8 @@ def is_cheap(operation: bytes) -> bool:
     """Return whether no estimate is needed."""
     if op_code(operation, 0) in spec.CONTAINERS:
         return op_size(operation, 0) <= spec.COST_FREE_BYTES
+    if op_code(operation, 0) in spec.WORDS and op_size(operation, 0) > 4 * spec.COST_FREE_KEYS:
+        return op_count(operation) + op_words(operation) <= spec.COST_FREE_KEYS
     return op_count(operation) <= spec.COST_FREE_KEYS
 
 
@@ -310,7 +322,7 @@ class _Costing:
         each = spec.COST_READ_KEY if is_read(op_code(part, 0)) else spec.COST_WRITTEN_KEY
         if self._growth.swaps:
             each += spec.COST_SWAPPED_KEY * sum(map(self._all.has_keys, range(DATABASES_MAX)))
-        return each * part_keys(part)
+        return each * (part_keys(part) + op_words(part))
 
     def _of_part(self, part: bytes) -> int:
         # Returns the rest of the cost of a part.
@@ -319,6 +331,11 @@ class _Costing:
             return _BOUND[op.opcode](store, op, self._growth.largest) + spec.COST_PATTERN_BYTE * (len(part) - OP_BYTES)
         cost = self._of_filling(part) if self._fills and not is_read(op.opcode) else 0
         if not part_keys(part):
+            return cost
+        if op.opcode in spec.VISITS:
+            members = members_handled(self._all, part, [self._growth])
+            cost += spec.COST_COPIED_KIB * min(members, spec.REPLY_BYTES_MAX) >> 10
+        if op.opcode in spec.ON_MEMBERS:
             return cost
         lengths = _lengths(self._all, part, op, [self._growth])
         cost += spec.COST_READ_KIB * sum(size for size in lengths if size <= CHECKED_BYTES) >> 10

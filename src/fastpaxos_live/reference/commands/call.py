@@ -28,6 +28,8 @@ from ...spec.errors import (
 from ...spec.operations import (
     CHANGED_MAX,
     FLAG_RELATIVE,
+    HANDLED_CHANGE,
+    HANDLED_VISIT,
     MISTAKE_DATA,
     MISTAKE_DUMP,
     MISTAKE_INTEGER,
@@ -145,6 +147,8 @@ class Call:
             raise Refused(ERR_CHANGED)
         if visited > VISITED_MAX or size > REPLY_BYTES_MAX:
             raise Refused(ERR_VISITED if visited > VISITED_MAX else ERR_REPLY)
+        if self.opcode not in READS:
+            self.all.handled += HANDLED_VISIT * visited + HANDLED_CHANGE * changed + size
 
     def mistake(self) -> bytes:
         """Return the deferred error in `arg`."""

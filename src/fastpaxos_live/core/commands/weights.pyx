@@ -1,0 +1,188 @@
+# Bounds for operations on collections: the part of bounds.pyx that counts members.
+#
+# An operation's function `visits` bounds the members that it returns or visits in the state as it is. Pending writes,
+# or the earlier parts of a MultiOp, may add some, or give the key another collection.
+
+cdef enum:
+    GAINED_MAX = 1 << 30  # of members or bytes: far above each limit
+
+# What may happen to the collections whose keys share a bucket.
+cdef struct Gain:
+    uint32_t copied_members  # of the largest collection that such a key gets from another one, ...
+    uint32_t copied_bytes    # ... and its bytes
+    uint32_t members         # that are added, ...
+    uint32_t bytes           # ... and their bytes
+
+cdef struct Gains:
+    uint64_t longest  # bytes of the longest member among all of these
+    Gain *places      # GAINED_PLACES of them, by the hashes of the keys; NULL: there is nothing to note
+
+# Upper bounds for the collections under some keys, together.
+cdef struct Weighed:
+    Weight weight      # as they may be
+    uint64_t added     # members of these that are pending
+    bint is_replaced   # a key may have another collection than it has now
+
+
+cdef inline uint32_t gain_place(const Item *item) noexcept nogil:
+    return xxh64(item.key, item.key_size, 0) & (GAINED_PLACES - 1)
+
+
+cdef void gains_note(Gains *gains, uint32_t place, const Weight *copied, const Weight *added) noexcept nogil:
+    cdef Gain *gain
+    if gains.places == NULL:
+        gains.places = <Gain *>memory_zeroed(GAINED_PLACES * sizeof(Gain))
+    gain = &gains.places[place]
+    gain.copied_members = <uint32_t>u64_min(u64_max(gain.copied_members, copied.members), GAINED_MAX)
+    gain.copied_bytes = <uint32_t>u64_min(u64_max(gain.copied_bytes, copied.bytes), GAINED_MAX)
+    gain.members = <uint32_t>u64_min(gain.members + added.members, GAINED_MAX)
+    gain.bytes = <uint32_t>u64_min(gain.bytes + added.bytes, GAINED_MAX)
+    gains.longest = u64_max(gains.longest, u64_max(copied.longest, added.longest))
+
+
+cdef void gains_join(Gains *to, const Gains *more) noexcept nogil:
+    cdef Weight copied, added
+    cdef uint32_t i
+    copied.longest = added.longest = more.longest
+    for i in range(GAINED_PLACES if more.places != NULL else 0):
+        copied.members, copied.bytes = more.places[i].copied_members, more.places[i].copied_bytes
+        added.members, added.bytes = more.places[i].members, more.places[i].bytes
+        gains_note(to, i, &copied, &added)
+
+
+cdef inline void weight_cover(Weight *weight, uint64_t members, uint64_t bytes, uint64_t longest) noexcept nogil:
+    weight.members = u64_max(weight.members, members)
+    weight.bytes = u64_max(weight.bytes, bytes)
+    weight.longest = u64_max(weight.longest, longest)
+
+
+cdef void db_weigh_key(
+    Databases *all, const char *part, const Item *item, const Growths *growths, Weighed *sum
+) noexcept nogil:
+    # Add the collection that this operation may find under a key.
+    cdef uint64_t hash = db_hash(all.of[0], item.key, item.key_size), added = 0
+    cdef uint32_t place = gain_place(item), i
+    cdef bint swaps = False
+    cdef const Gains *gains
+    cdef const Gain *gain
+    cdef Weight weight, other
+    db_weigh(db_peek(db_of(all, part), item, hash), &weight)
+    for i in range(growths.count):
+        gains = &growths.items[i].gains
+        swaps |= growths.items[i].swaps
+        gain = &gains.places[place] if gains.places != NULL else NULL
+        if gain != NULL and (gain.copied_members or gain.members):
+            weight_cover(&weight, gain.copied_members, gain.copied_bytes, gains.longest)
+            sum.is_replaced |= gain.copied_members > 0
+            added += gain.members
+            sum.weight.bytes += gain.bytes
+    for i in range(DATABASES_MAX if swaps else 0):
+        db_weigh(db_peek(all.of[i], item, hash), &other)
+        weight_cover(&weight, other.members, other.bytes, other.longest)
+    sum.is_replaced |= swaps
+    sum.added += added
+    sum.weight.members += weight.members + added
+    sum.weight.bytes += weight.bytes
+    sum.weight.longest = u64_max(sum.weight.longest, weight.longest)
+
+
+cdef void db_weigh_keys(
+    Databases *all, const char *part, uint32_t first, uint32_t end, const Growths *growths, Weighed *sum
+) noexcept nogil:
+    cdef const char *at = part + OP_BYTES
+    cdef Item item
+    cdef uint32_t i
+    memset(sum, 0, sizeof(Weighed))
+    for i in range(end):
+        at = db_item(at, &item)
+        if i >= first:
+            db_weigh_key(all, part, &item, growths, sum)
+
+
+cdef uint64_t db_repeats(const char *part, uint64_t seed) noexcept nogil:
+    # Return how often the most frequent word of an operation occurs.
+    cdef DbCall call
+    cdef Hashes counts
+    cdef Text word
+    cdef uint64_t most = 0, hash, count
+    cdef uint32_t i
+    memset(&counts, 0, sizeof(counts))
+    call.items = part + OP_BYTES
+    db_begin_words(&call)
+    for i in range(call.words):
+        word = db_word(&call, i)
+        hash = xxh64(word.at, word.size, 0)
+        count = hashes_get(&counts, hash) + 1
+        hashes_put(&counts, hash, count, seed)
+        most = u64_max(most, count)
+    hashes_free(&counts)
+    return most
+
+
+cdef void db_visited(
+    Databases *all, const char *part, uint32_t first, uint32_t end, const Growths *growths, Weight *visited
+) noexcept nogil:
+    # Bound the members that an operation of VISITS returns or visits in the collections of these keys.
+    cdef uint8_t opcode = db_op_code(part)
+    cdef bint has_looked
+    cdef uint64_t count = db_ask_visits(all, part, &has_looked), whole
+    cdef Weighed sum
+    db_weigh_keys(all, part, first, end, growths, &sum)
+    whole = sum.weight.bytes
+    if count >= <uint64_t>INTEGER_MAX or (has_looked and sum.is_replaced):
+        count = sum.weight.members
+    elif has_looked:
+        count += sum.added
+    if BY_WORDS[opcode]:
+        if count * sum.weight.longest > whole > CHECKED_BYTES:
+            whole *= db_repeats(part, all.of[0].seed)
+        else:
+            whole = count * sum.weight.longest
+    elif VARYING[opcode] and count > sum.weight.members > 0:   # a random member may come again
+        count = u64_min(count, VISITED_MAX + 1)
+        whole = count * sum.weight.longest
+    else:
+        count = u64_min(count, sum.weight.members)
+    visited.members, visited.longest = count, sum.weight.longest
+    visited.bytes = u64_min(count * sum.weight.longest, whole)
+
+
+cdef uint64_t db_members_handled(Databases *all, const char *part, const Growths *growths) noexcept nogil:
+    # Return what db_handled counts for the members.
+    cdef Weight visited
+    if not VISITS[db_op_code(part)]:
+        return 0
+    db_visited(all, part, 0, db_op_count(part), growths, &visited)
+    return visited.bytes + visited.members * (HANDLED_CHANGE if CHANGES_EACH[db_op_code(part)] else HANDLED_VISIT)
+
+
+cdef void db_gains_note(Databases *all, const char *part, Growth *growth, const Growths *growths) noexcept nogil:
+    # Note what a write of GAINS may do to collections. Arguments as for db_growth_note.
+    cdef uint8_t opcode = db_op_code(part)
+    cdef uint32_t count = db_op_count(part), target = 0, _
+    cdef const char *at = part + OP_BYTES
+    cdef Weight copied, added
+    cdef Weighed source
+    cdef Item item
+    memset(&copied, 0, sizeof(copied))
+    memset(&added, 0, sizeof(added))
+    if COPIES[opcode] or MOVES[opcode]:
+        target = 0 if STORES_FIRST[opcode] else count - 1
+        if COPIES[opcode] and VISITS[opcode]:
+            db_visited(all, part, not target, count if not target else target, growths, &copied)
+        else:
+            db_weigh_keys(all, part, 0, 1, growths, &source)
+            copied = source.weight
+        if MOVES[opcode]:
+            added.members, added.bytes, added.longest = 1, copied.longest, copied.longest
+            copied.members = copied.bytes = 0
+    else:
+        added.members = db_op_words(part)
+        added.bytes = added.longest = db_op_size(part)
+    if not copied.members and not added.members:
+        return
+    for _ in range(target + 1):
+        at = db_item(at, &item)
+    gains_note(&growth.gains, gain_place(&item), &copied, &added)
+    if NEEDS_MEMORY[opcode]:
+        growth.memory += copied.bytes + added.bytes + GROWN_MEMBER * (copied.members + added.members)

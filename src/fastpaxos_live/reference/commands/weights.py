@@ -1,0 +1,142 @@
+"""Bounds for operations on collections: the part of bounds.py that counts members.
+
+An operation's function `visits` bounds the members that it returns or visits in the state as it is. Pending writes, or
+the earlier parts of a MultiOp, may add some, or give the key another collection.
+"""
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from typing import NamedTuple, Protocol
+
+from xxhash import xxh64_intdigest
+
+from ...codec.integer import INTEGER_MAX
+from ...codec.ops import op_code, op_database, op_decode
+from ...codec.words import unpack_words
+from ...spec import operations as spec
+from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, GAINED_PLACES, GROWN_MEMBER
+from ..store.databases import Databases
+from ..store.entry import Weight, weight
+from .call import Call
+from .collections import ask_visits
+from .groups import functions
+
+GAINED_MAX = 1 << 30  # of members or bytes: far above each limit
+
+_VISITS: dict[int, Callable[[Call], int]] = functions("visits")
+
+
+class Gain(NamedTuple):
+    """What may happen to the collections whose keys share a bucket."""
+
+    copied_members: int = 0  # of the largest collection that such a key gets from another one, ...
+    copied_bytes: int = 0  # ... and its bytes
+    members: int = 0  # that are added, ...
+    bytes: int = 0  # ... and their bytes
+
+
+class Gains:
+    """What a set of pending writes can do to collections."""
+
+    def __init__(self) -> None:
+        self.longest = 0  # bytes of the longest member among all that they copy or add
+        self.places: dict[int, Gain] = {}  # by the bucket of the key
+
+    def add(self, place: int, more: Gain, longest: int) -> None:
+        """Note one more gain."""
+        before = self.places.get(place, Gain())
+        after = *map(max, before[:2], more[:2]), before.members + more.members, before.bytes + more.bytes
+        self.places[place] = Gain(*(min(number, GAINED_MAX) for number in after))
+        self.longest = max(self.longest, longest)
+
+    def join(self, more: "Gains") -> None:
+        """Add the gains of other writes."""
+        for place, gain in more.places.items():
+            self.add(place, gain, more.longest)
+
+
+class Pending(Protocol):
+    """A Growth of bounds.py."""
+
+    gains: Gains
+    swaps: bool
+
+
+class Weighed(NamedTuple):
+    """Upper bounds for the collections under some keys, together."""
+
+    weight: Weight  # as they may be
+    added: int  # members of these that are pending
+    is_replaced: bool  # a key may have another collection than it has now
+
+
+def _place(key: bytes) -> int:
+    return xxh64_intdigest(key) % GAINED_PLACES
+
+
+def _weigh(all: Databases, part: bytes, keys: Sequence[bytes], growths: Sequence[Pending]) -> Weighed:
+    is_replaced = any(growth.swaps for growth in growths)
+    numbers = range(DATABASES_MAX) if is_replaced else [op_database(part, 0)]
+    members = size = longest = added = 0
+    for key in keys:
+        possible = [weight(all.of(number).peek(key)) for number in numbers]
+        for growth in growths:
+            if gain := growth.gains.places.get(_place(key)):
+                possible.append(Weight(gain.copied_members, gain.copied_bytes, growth.gains.longest))
+                is_replaced = is_replaced or gain.copied_members > 0
+                added += gain.members
+                size += gain.bytes
+        most = Weight(*map(max, zip(*possible, strict=True)))
+        members, size, longest = members + most.members, size + most.bytes, max(longest, most.longest)
+    return Weighed(Weight(members + added, size, longest), added, is_replaced)
+
+
+def _visited(all: Databases, part: bytes, keys: Sequence[bytes], growths: Sequence[Pending]) -> Weight:
+    """Bound the members that an operation of VISITS returns or visits in the collections of these keys."""
+    op = op_decode(part, 0)
+    count, has_looked = ask_visits(all, part, _VISITS[op.opcode])
+    (members, whole, longest), added, is_replaced = _weigh(all, part, keys, growths)
+    if count >= INTEGER_MAX or has_looked and is_replaced:
+        count = members
+    elif has_looked:
+        count += added
+    if op.opcode in spec.BY_WORDS:
+        if count * longest > whole > CHECKED_BYTES:
+            whole *= max(Counter(unpack_words(op.items[0][1])).values())
+        else:
+            whole = count * longest
+    elif op.opcode in spec.VARYING and count > members > 0:  # a random member may come again
+        count = min(count, spec.VISITED_MAX + 1)
+        whole = count * longest
+    else:
+        count = min(count, members)
+    return Weight(count, min(count * longest, whole), longest)
+
+
+def members_handled(all: Databases, part: bytes, growths: Sequence[Pending]) -> int:
+    """Return the bytes that count as handled for the members that an operation returns or visits."""
+    opcode = op_code(part, 0)
+    if opcode not in spec.VISITS:
+        return 0
+    members, size, _ = _visited(all, part, [key for key, _ in op_decode(part, 0).items], growths)
+    return size + members * (spec.HANDLED_CHANGE if opcode in spec.CHANGES_EACH else spec.HANDLED_VISIT)
+
+
+def note_gains(all: Databases, part: bytes, gains: Gains, growths: Sequence[Pending]) -> int:
+    """Note what a write of GAINS may do to collections, and return the memory that this may need."""
+    opcode, _, _, items = op_decode(part, 0)
+    keys, target = [key for key, _ in items], 0
+    if opcode in spec.COPIES or opcode in spec.MOVES:
+        target = 0 if opcode in spec.STORES_FIRST else len(keys) - 1
+        if opcode in spec.COPIES and opcode in spec.VISITS:
+            members, size, longest = _visited(all, part, keys[:target] if target else keys[1:], growths)
+        else:
+            members, size, longest = _weigh(all, part, keys[:1], growths).weight
+        gain = Gain(0, 0, 1, longest) if opcode in spec.MOVES else Gain(members, size)
+    else:
+        gain, longest = Gain(0, 0, len(unpack_words(items[0][1])), len(part)), len(part)
+    if not gain.copied_members and not gain.members:
+        return 0
+    gains.add(_place(keys[target]), gain, longest)
+    memory = gain.copied_bytes + gain.bytes + GROWN_MEMBER * (gain.copied_members + gain.members)
+    return memory if opcode in spec.NEEDS_MEMORY else 0
