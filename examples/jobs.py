@@ -19,7 +19,7 @@ from typing import Any
 from redis import Redis, RedisError
 from rich.progress import Progress
 
-from fastpaxos_live.testing import Cell
+from fastpaxos_live.testing import HOST, Cell
 
 JOBS = 10_000
 PRODUCERS = 8
@@ -32,7 +32,7 @@ class Connection:
     """A client that repeats a failed request at the next replica."""
 
     def __init__(self, ports: list[int], first: int, over: Event) -> None:
-        self._clients = cycle([Redis(port=port, host="127.0.0.1", retry=None) for port in ports[first:] + ports[:first]])
+        self._clients = cycle([Redis(HOST, port, retry=None) for port in ports[first:] + ports[:first]])
         self._client, self._over = next(self._clients), over
 
     def ask(self, request: Callable[..., Any], *args: Any, **options: Any) -> Any:
