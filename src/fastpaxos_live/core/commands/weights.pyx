@@ -119,7 +119,7 @@ cdef uint64_t db_repeats(const char *part, uint64_t seed) noexcept nogil:
     return most
 
 
-cdef void db_visited(
+cdef void db_weigh_visits(
     Databases *all, const char *part, uint32_t first, uint32_t end, const Growths *growths, Weight *visited
 ) noexcept nogil:
     # Bound the members that an operation of VISITS returns or visits in the collections of these keys.
@@ -152,7 +152,7 @@ cdef uint64_t db_members_handled(Databases *all, const char *part, const Growths
     cdef Weight visited
     if not VISITS[db_op_code(part)]:
         return 0
-    db_visited(all, part, 0, db_op_count(part), growths, &visited)
+    db_weigh_visits(all, part, 0, db_op_count(part), growths, &visited)
     return visited.bytes + visited.members * (HANDLED_CHANGE if CHANGES_EACH[db_op_code(part)] else HANDLED_VISIT)
 
 
@@ -169,7 +169,7 @@ cdef void db_gains_note(Databases *all, const char *part, Growth *growth, const 
     if COPIES[opcode] or MOVES[opcode]:
         target = 0 if STORES_FIRST[opcode] else count - 1
         if COPIES[opcode] and VISITS[opcode]:
-            db_visited(all, part, not target, count if not target else target, growths, &copied)
+            db_weigh_visits(all, part, not target, count if not target else target, growths, &copied)
         else:
             db_weigh_keys(all, part, 0, 1, growths, &source)
             copied = source.weight

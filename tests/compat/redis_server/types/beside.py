@@ -21,10 +21,12 @@ from random import Random
 from tests.compat.redis_server.witness import Reader, Redis, redis_server, shown
 from tests.core.store.probes import KINDS
 
+from fastpaxos_live.reference.commands.request import READ, WRITE
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import request
 
 VALUE_BYTES_MAX = 1 << 20
+OVERRUN = 4  # of the bound for a reply: those of streams and places have more labels than it counts
 NAMES = sorted(path.stem for path in Path(__file__).parent.glob("*.py") if "\ndef requests(" in path.read_text())
 
 
@@ -40,15 +42,20 @@ def compare(redis: Redis, name: str, seed: int, count: int, resp: int, large: bo
     probes = [KINDS[kind](1, VALUE_BYTES_MAX, resp) for kind in kinds]
     for probe in probes:
         probe.set_level(LEVEL_MAX)
-    sent = set()
+    sent, write = set(), b""
     for number, args in enumerate(islice(module.requests(Random(seed), large), count)):
         sent.add(args[0].upper())
         now = int(time.time() * 1000)
+        kind, operation = probes[0].encode(request(*args))
+        bounds = {(probe.bound(operation), probe.bound(operation, write)) for probe in probes if kind in (READ, WRITE)}
+        write = operation if kind == WRITE else write
         replies = [probe.feed(request(*args), now) for probe in probes]
         expected = redis.ask(*args)
         where = f"request {number}: {shown(args)[:500]}"
         assert len(set(replies)) == 1, f"{where}: the cores reply {[reply[:300] for reply in replies]}"
         assert len({(probe.state(), probe.weighed()[0]) for probe in probes}) == 1, f"{where}: the states differ"
+        assert len(bounds) <= 1, f"{where}: the bounds differ: {bounds}"
+        assert all(len(replies[0]) <= OVERRUN * (bound + len(operation)) for bound, _ in bounds), f"{where}: {bounds}"
         if replies[0] != expected:
             reader = Reader(replies[0])
             ours, theirs = reader.next(), Reader(expected).next()
