@@ -19,6 +19,7 @@ from ..spec.operations import (
     OP_TTL,
     PARTS_COUNT_BITS,
     READS,
+    SHOWS_IDLE,
     TEST_EPOCH,
     WORDS,
 )
@@ -170,8 +171,8 @@ def gives_value(operation: bytes) -> bool:
 
 
 def part_asks_time(part: bytes) -> bool:
-    """Return whether the reply to an operation without parts is the time that a key has left."""
-    return op_code(part, 0) == OP_TTL and not part[17] & FLAG_ABSOLUTE
+    """Return whether the reply to an operation without parts depends on the time: a TTL, or an idle time."""
+    return op_code(part, 0) in SHOWS_IDLE or op_code(part, 0) == OP_TTL and not part[17] & FLAG_ABSOLUTE
 
 
 def asks_time(data: bytes | memoryview, at: int) -> bool:

@@ -25,6 +25,7 @@ GIVES_VALUE = set()  # the reply is as long as the stored value, as is that of S
 TAKES_LONG = set()  # the reply is short, but the time grows with the value, if only for its checksum
 DUE_TAKES_LONG = set()  # finding out whether it reads an expired key takes as long as the read
 VARYING = set()  # replicas can reply differently: by table size, earlier reads, or a form that a snapshot lacks
+SHOWS_IDLE = set()  # a read whose reply depends on how long ago something happened
 PUBLISHES = set()  # sends a message, and does so only at the master that took the request
 BLOCKS = set()  # with FLAG_BLOCKS its client waits up to `arg` ms (0: for ever) for a reply that is not null
 

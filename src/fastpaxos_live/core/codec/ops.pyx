@@ -177,11 +177,11 @@ cdef inline bint db_gives_value(const char *op) noexcept nogil:
 
 
 cdef inline bint db_part_asks_time(const char *part) noexcept nogil:
-    return db_op_code(part) == OP_TTL and not db_op_flags(part) & FLAG_ABSOLUTE
+    return SHOWS_IDLE[db_op_code(part)] or (db_op_code(part) == OP_TTL and not db_op_flags(part) & FLAG_ABSOLUTE)
 
 
 cdef bint db_asks_time(const char *op) noexcept nogil:
-    # Whether this read asks how much time a key has left.
+    # Whether this read asks how much time a key has left, or for an idle time.
     cdef Parts parts
     cdef const char *part
     db_parts(op, &parts)

@@ -84,7 +84,7 @@ cdef inline void db_run_hashed(
 
 # Questions about a read.
 cdef bint db_shows_time_left(Databases *all, const char *op) noexcept nogil:
-    # Whether this read asks how much time a key has left, and the key has a deadline.
+    # Whether this read asks for an idle time, or how much time is left to a key that has a deadline.
     cdef Parts parts
     cdef const char *part
     cdef Item item
@@ -92,6 +92,8 @@ cdef bint db_shows_time_left(Databases *all, const char *op) noexcept nogil:
     db_parts(op, &parts)
     part = db_next_part(&parts)
     while part != NULL:
+        if SHOWS_IDLE[db_op_code(part)]:
+            return True
         if db_part_asks_time(part):
             db_item(part + OP_BYTES, &item)
             entry = db_entry(db_of(all, part), item.key, item.key_size)

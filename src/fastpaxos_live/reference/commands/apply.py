@@ -21,7 +21,7 @@ from ...codec.ops import (
 from ...spec.errors import ERR_OPERATION, ERR_WRONGTYPE
 from ...spec.formats import EPOCH, FEATURES, MEMBERS, NOOP, OPERATIONS, VALUE_BYTES
 from ...spec.limits import TIME_MS_MAX
-from ...spec.operations import MULTIOPS, ON_ALL_KEYS, ON_OTHER_KEYS, OP_SCAN
+from ...spec.operations import MULTIOPS, ON_ALL_KEYS, ON_OTHER_KEYS, OP_SCAN, SHOWS_IDLE
 from ..store.databases import Databases
 from ..store.entry import WrongType
 from .bounds import handled_bytes, note_work
@@ -111,9 +111,10 @@ _ENGINE = Engine(_execute, handled_bytes)
 
 # --- questions about a read
 def shows_time_left(all: Databases, data: bytes | memoryview, at: int) -> bool:
-    """Return whether the reply has the time left, and the key has a deadline."""
+    """Return whether the reply has an idle time, or the time left to a key that has a deadline."""
     return any(
-        part_asks_time(part) and all.of(op_database(part, 0)).deadline(op_decode(part, 0).items[0][0]) > 0
+        op_code(part, 0) in SHOWS_IDLE
+        or part_asks_time(part) and all.of(op_database(part, 0)).deadline(op_decode(part, 0).items[0][0]) > 0
         for part in op_parts(data, at)
     )
 

@@ -1,1 +1,224 @@
-"""Streams."""
+"""The entries of streams: adding, trimming, deleting, and ranges. The files streams_* have the rest."""
+
+from dataclasses import dataclass
+
+from ...codec.reply import OK, array, bulk, integer, null_array
+from ...spec.collections import TREE_MAIN, TYPE_STREAM
+from ...spec.errors import ERR_SYNTAX
+from ...spec.events import EVENT_XADD, EVENT_XDEL, EVENT_XSETID, EVENT_XTRIM
+from ...spec.types import streams as spec
+from ..store.collection import Collection
+from .call import Call
+from .collections import collection, commit, report
+from .encodings import LIMITS
+from .request import Encoded, Refused, Request
+from .streams_records import ID_MAX, SEQUENCES, Head, entries, head_of, id_at, id_key, put_entry, put_head
+from .streams_words import edge_id, entry_bytes, entry_replies, id_reply, limited, one_more, parse_id, strict_id
+
+
+@dataclass
+class _Trim:
+    """The options of XADD and XTRIM."""
+
+    length: int | None = None  # MAXLEN
+    low: int | None = None  # MINID
+    is_rough: bool = False  # ~
+    limit: int | None = None
+    creates: bool = True  # no NOMKSTREAM
+    end: int = 0  # the word after them
+
+
+def encode_trimming(request: Request) -> Encoded:
+    return request.by_syntax(0, LIMITS.stream_entries)
+
+
+def _threshold(call: Call, trim: _Trim) -> None:
+    if trim.length is not None or trim.low is not None:
+        raise Refused(spec.ERR_XTRIM_BOTH)
+    is_length = call.word_is(trim.end, b"MAXLEN")
+    trim.end += 1
+    if trim.end + 1 < len(call.words):
+        trim.is_rough = call.word_is(trim.end, b"~")
+        trim.end += trim.is_rough or call.word_is(trim.end, b"=")
+    if not is_length:
+        trim.low = strict_id(call.words[trim.end])
+        return
+    trim.length = call.integer(trim.end)
+    if trim.length < 0:
+        raise Refused(spec.ERR_XTRIM_MAXLEN)
+
+
+def _trim_options(call: Call, adds: bool) -> _Trim:
+    trim = _Trim()
+    while trim.end < len(call.words):
+        has_value = trim.end + 1 < len(call.words)
+        if has_value and (call.word_is(trim.end, b"MAXLEN") or call.word_is(trim.end, b"MINID")):
+            _threshold(call, trim)
+        elif has_value and call.word_is(trim.end, b"LIMIT"):
+            trim.end += 1
+            trim.limit = call.integer(trim.end)
+            if trim.limit < 0:
+                raise Refused(spec.ERR_XTRIM_LIMIT)
+        elif adds and call.word_is(trim.end, b"NOMKSTREAM"):
+            trim.creates = False
+        elif adds:
+            break
+        else:
+            raise Refused(ERR_SYNTAX)
+        trim.end += 1
+    return trim
+
+
+def _check_trim(trim: _Trim, adds: bool) -> None:
+    if trim.length is None and trim.low is None and (trim.limit or not adds):
+        raise Refused(spec.ERR_XTRIM_LIMIT_ALONE if trim.limit else spec.ERR_XTRIM_NEITHER)
+    if trim.limit is not None and not trim.is_rough:
+        raise Refused(spec.ERR_XTRIM_LIMIT_EXACT)
+
+
+def _whole_nodes(c: Collection, surplus: int, limit: int | None, setting: int, added: int) -> int:
+    # How many of the surplus entries `~` removes. Nodes are counted from the first entry ever added, so they need no
+    # record, and the oldest one may be partly gone.
+    if limit is None:
+        limit = (setting if setting > 0 else spec.STREAM_NODE_ENTRIES) * spec.STREAM_TRIM_NODES
+        limit = min(limit, spec.STREAM_TRIM_MAX)
+    surplus = min(surplus, limit or surplus)
+    if surplus == c.count:
+        return surplus
+    node = max(spec.STREAM_NODE_BYTES * c.count // max(c.bytes_of(0, c.count), 1), 1)
+    if setting > 0:
+        node = min(node, setting)
+    return max(surplus - (max(added - c.count, 0) + surplus) % node, 0)
+
+
+def _trim(call: Call, c: Collection, trim: _Trim, head: Head) -> int:
+    surplus = 0
+    if trim.length is not None:
+        surplus = max(c.count - trim.length, 0)
+    elif trim.low is not None:
+        surplus = entries(c, trim.low).start
+    if surplus and trim.is_rough:
+        surplus = _whole_nodes(c, surplus, trim.limit, call.arg, head.added)
+    if surplus:
+        c.remove(0, surplus)
+    return surplus
+
+
+def _wanted_id(call: Call, at: int) -> tuple[int, int]:
+    # The lowest and the highest ID that XADD may give its entry.
+    if at == len(call.words) or call.word_is(at, b"*"):
+        return call.time_ms * SEQUENCES, ID_MAX
+    text = call.words[at]
+    if text.endswith(b"-*") and (low := parse_id(text[:-1] + b"0")) is not None:
+        return low, low + SEQUENCES - 1
+    return strict_id(text), strict_id(text)
+
+
+def run_xadd(call: Call) -> bytes:
+    trim = _trim_options(call, True)
+    low, high = _wanted_id(call, trim.end)
+    _check_trim(trim, True)
+    fields = call.words[trim.end + 1 :]
+    if not fields or len(fields) % 2:
+        return spec.ERR_XADD_ARITY
+    if not high:
+        return spec.ERR_XADD_ZERO
+    c = collection(call, 0, TYPE_STREAM)
+    if not c.exists and not trim.creates:
+        return call.null
+    head = head_of(c)
+    if head.last >= high:
+        return spec.ERR_XADD_EXHAUSTED if head.last == ID_MAX else spec.ERR_XADD_SMALL
+    head.last, head.added = max(low, head.last + 1), one_more(head.added)
+    put_entry(c, head.last, array([bulk(field) for field in fields]))
+    put_head(c, head)
+    trimmed = _trim(call, c, trim, head)
+    commit(call, c, EVENT_XADD)
+    if trimmed:
+        report(call, 0, EVENT_XTRIM)
+    call.changed()
+    return id_reply(head.last)
+
+
+def run_xtrim(call: Call) -> bytes:
+    trim = _trim_options(call, False)
+    _check_trim(trim, False)
+    c = collection(call, 0, TYPE_STREAM)
+    trimmed = _trim(call, c, trim, head_of(c))
+    commit(call, c, EVENT_XTRIM)
+    call.changed(trimmed)
+    return integer(trimmed)
+
+
+def run_xdel(call: Call) -> bytes:
+    c = collection(call, 0, TYPE_STREAM)
+    ids = [strict_id(word) for word in call.words] if c.exists else []
+    call.afford(0, len(ids), 0)
+    deleted = [id for id in ids if c.ordered_delete(TREE_MAIN, id_key(id))]
+    if deleted:
+        head = head_of(c)
+        head.max_deleted = max(head.max_deleted, *deleted)
+        put_head(c, head)
+        commit(call, c, EVENT_XDEL)
+        call.changed(len(deleted))
+    return integer(len(deleted))
+
+
+def run_xsetid(call: Call) -> bytes:
+    last, added, max_deleted = strict_id(call.words[0]), -1, 0
+    for at in range(1, len(call.words), 2):
+        if at + 1 < len(call.words) and call.word_is(at, b"ENTRIESADDED"):
+            if (added := call.integer(at + 1)) < 0:
+                return spec.ERR_XSETID_ADDED
+        elif at + 1 < len(call.words) and call.word_is(at, b"MAXDELETEDID"):
+            if (max_deleted := strict_id(call.words[at + 1])) > last:
+                return spec.ERR_XSETID_GIVEN
+        else:
+            return ERR_SYNTAX
+    c = collection(call, 0, TYPE_STREAM)
+    if not c.exists:
+        return spec.ERR_STREAM_MISSING
+    head = head_of(c)
+    if last < head.max_deleted:
+        return spec.ERR_XSETID_DELETED
+    if last < id_at(c, c.count - 1):
+        return spec.ERR_XSETID_SMALL
+    if 0 <= added < c.count:
+        return spec.ERR_XSETID_LENGTH
+    put_head(c, Head(last, max_deleted or head.max_deleted, head.added if added < 0 else added, head.numbers))
+    commit(call, c, EVENT_XSETID)
+    call.changed()
+    return OK
+
+
+def run_xlen(call: Call) -> bytes:
+    return integer(collection(call, 0, TYPE_STREAM).count)
+
+
+def _range_options(call: Call) -> tuple[int, int, int]:
+    # The lowest ID, the highest, and COUNT or -1.
+    is_reverse = bool(call.flags & spec.XRANGE_REVERSE)
+    low, high, count = edge_id(call.words[is_reverse], False), edge_id(call.words[not is_reverse], True), -1
+    for at in range(2, len(call.words), 2):
+        if at + 1 == len(call.words) or not call.word_is(at, b"COUNT"):
+            raise Refused(ERR_SYNTAX)
+        count = max(call.integer(at + 1), 0)
+    return low, high, count
+
+
+def visits_xrange(call: Call) -> int:
+    low, high, count = _range_options(call)
+    if 0 <= count <= spec.STREAM_FEW:
+        return count
+    return len(limited(entries(collection(call, 0, TYPE_STREAM), low, high), count))
+
+
+def run_xrange(call: Call) -> bytes:
+    low, high, count = _range_options(call)
+    c = collection(call, 0, TYPE_STREAM)
+    if c.exists and count == 0:
+        return null_array(call.resp)
+    step = -1 if call.flags & spec.XRANGE_REVERSE else 1
+    ranks = limited(entries(c, low, high)[::step], count)[::step]
+    call.afford(len(ranks), 0, entry_bytes(c, ranks))
+    return array(entry_replies(c, ranks)[::step])

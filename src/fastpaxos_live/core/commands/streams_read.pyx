@@ -1,0 +1,255 @@
+# XREAD and XREADGROUP. The last words are the IDs, one for each key.
+
+cdef struct StreamReading:  # the options
+    int64_t count  # for each stream; not positive: no limit
+    Text group     # its name
+    Text consumer  # likewise
+    bint is_group  # XREADGROUP
+    bint tracks    # no NOACK
+
+cdef struct StreamPart:  # what a read takes from one stream
+    Collection *c      # NULL: a woken XREAD has found no stream
+    StreamGroup group  # of an XREADGROUP
+    StreamId after     # the ID of the request, with `$` resolved; the highest for `>`
+    StreamSpan span    # of entries, or of the consumer's pending ones
+    bint is_history    # the latter
+
+
+cdef int resp_xread(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    cdef bint is_group = row.opcode == OP_XREADGROUP, has_group = False
+    cdef uint32_t i = 1, more
+    cdef uint8_t flags = 0
+    cdef int64_t timeout = 0, count
+    cdef RespName word
+    while i < q.argc:
+        resp_option(q, i, &word)
+        more = q.argc - i - 1
+        if more and resp_is(&word, b"STREAMS"):
+            if more % 2:
+                return resp_error(q, REPLY_ERR_XREADGROUP_UNBALANCED if is_group else REPLY_ERR_XREAD_UNBALANCED)
+            if is_group and not has_group:
+                return resp_error(q, REPLY_ERR_XREADGROUP_OPTION)
+            return resp_keyed(q, row.opcode, flags, timeout, i + 1, more // 2, 0)
+        if more and resp_is(&word, b"BLOCK"):
+            if not resp_timeout(q, i + 1, 1, &timeout):
+                return RESP_REPLY
+            flags, i = FLAG_BLOCKS, i + 2
+        elif more and resp_is(&word, b"COUNT"):
+            if not resp_integer(q, i + 1, &count):
+                return resp_error(q, REPLY_ERR_INTEGER)
+            i += 2
+        elif resp_is(&word, b"NOACK"):
+            if not is_group:
+                return resp_error(q, REPLY_ERR_XREAD_NOACK)
+            i += 1
+        elif more > 1 and resp_is(&word, b"GROUP"):
+            if not is_group:
+                return resp_error(q, REPLY_ERR_XREAD_GROUP)
+            has_group, i = True, i + 3
+        else:
+            break
+    return resp_error(q, REPLY_ERR_SYNTAX)
+
+
+cdef StreamReading stream_reading(const DbCall *call) noexcept nogil:
+    # The encoder has checked the options.
+    cdef StreamReading how
+    cdef uint32_t i = 0
+    how.count, how.is_group, how.tracks = 0, db_call_opcode(call) == OP_XREADGROUP, True
+    how.group = how.consumer = text_of(b"", 0)
+    while i + 1 + call.count < call.words:
+        if db_word_is(call, i, b"NOACK"):
+            how.tracks, i = False, i - 1
+        elif db_word_is(call, i, b"COUNT"):
+            if not db_word_integer(call, i + 1, &how.count):
+                how.count = 0
+        elif db_word_is(call, i, b"GROUP"):
+            how.group, how.consumer, i = db_word(call, i + 1), db_word(call, i + 2), i + 1
+        i += 2
+    return how
+
+
+cdef inline Text xread_group(const DbCall *call) noexcept nogil:
+    # Return the name of the group of an XREADGROUP.
+    return stream_reading(call).group
+
+
+cdef int64_t stream_unread(const Collection *c, Text name) noexcept nogil:
+    # Return how many entries a group has yet to deliver, or -1 if there is no such group.
+    cdef StreamGroup group
+    return <int64_t>stream_count(stream_entries_after(c, group.last)) if stream_group(c, name, &group) else -1
+
+
+# What there is to read.
+cdef bint stream_open_part(DbCall *call, uint32_t i, const StreamReading *how, StreamPart *part) noexcept nogil:
+    # Find the stream, and the group.
+    part.c = NULL
+    if db_is_woken(call) and db_type_at(call, i) != TYPE_STREAM:
+        return not how.is_group or stream_refuse(call, REPLY_ERR_XREADGROUP_KEY_GONE)
+    part.c = db_collection(call, i, TYPE_STREAM)
+    if part.c == NULL:
+        return False
+    return not how.is_group or stream_group(part.c, how.group, &part.group) or stream_refuse_naming(
+        call, REPLY_ERR_XREADGROUP_GONE if db_is_woken(call) else REPLY_ERR_XREADGROUP_MISSING, db_key_at(call, i),
+        how.group)
+
+
+cdef bint stream_part(DbCall *call, uint32_t i, const StreamReading *how, StreamPart *part) noexcept nogil:
+    cdef uint32_t word = call.words - call.count + i
+    cdef StreamConsumer consumer
+    if not stream_open_part(call, i, how, part):
+        return False
+    if db_word_is(call, word, b"$"):
+        if how.is_group:
+            return stream_refuse(call, REPLY_ERR_XREADGROUP_LAST)
+        part.after = stream_head(part.c).last if part.c != NULL else stream_id(0, 0)
+    elif db_word_is(call, word, b">"):
+        if not how.is_group:
+            return stream_refuse(call, REPLY_ERR_XREAD_NEW)
+        part.after = stream_id_max()
+    elif not stream_strict_id(call, word, &part.after):
+        return False
+    part.span, part.is_history = stream_span(0, 0), how.is_group and not stream_is_max(part.after)
+    if part.c != NULL and not part.is_history:
+        part.span = stream_entries_after(part.c, part.group.last if how.is_group else part.after)
+    elif part.is_history and stream_consumer(part.c, part.group.number, how.consumer, &consumer):
+        part.span = stream_pendings_within(
+            part.c, part.group.number, consumer.number, stream_next_id(part.after), stream_id_max())
+    part.span = stream_limited(part.span, how.count)
+    return True
+
+
+cdef void stream_weigh_part(const StreamPart *part, uint64_t *taken, uint64_t *size) noexcept nogil:
+    # Add its entries and their bytes. Pending entries are not looked up if they are too many anyway.
+    cdef uint64_t rank
+    cdef Text fields
+    taken[0] += stream_count(part.span)
+    if not part.is_history:
+        size[0] += stream_bytes(part.c, TREE_MAIN, part.span)
+    elif taken[0] <= CHANGED_MAX:
+        for rank in range(part.span.first, part.span.end):
+            stream_entry(part.c, stream_id_at(part.c, TREE_EXTRA, rank), &fields)
+            size[0] += fields.size
+
+
+cdef uint64_t db_visits_xread(DbCall *call) noexcept nogil:
+    cdef StreamReading how = stream_reading(call)
+    cdef uint64_t visits = call.count
+    cdef StreamPart part
+    cdef uint32_t i
+    if call.words <= call.count:
+        return 0
+    if 0 < how.count <= STREAM_FEW:
+        return visits * <uint64_t>(how.count + 1)
+    for i in range(call.count):
+        if not stream_part(call, i, &how, &part):
+            return 0
+        visits += stream_count(part.span)
+    return visits
+
+
+# Reading.
+cdef void stream_deliver(
+    DbCall *call, StreamPart *part, const StreamReading *how, StreamConsumer *consumer
+) noexcept nogil:
+    cdef StreamExtent extent = stream_extent(part.c)
+    cdef StreamPending pending
+    cdef uint64_t rank
+    pending.consumer, pending.delivered_ms, pending.deliveries = consumer.number, call.time_ms, 1
+    stream_reply_entries(call.out, part.c, part.span, False)
+    for rank in range(part.span.first, part.span.end):
+        stream_advance(&extent, &part.group, stream_id_at(part.c, TREE_MAIN, rank))
+        if how.tracks:
+            stream_put_pending(part.c, part.group.number, part.group.last, &pending)
+            consumer.active_ms = call.time_ms
+    stream_put_group(part.c, how.group, &part.group)
+
+
+cdef void stream_deliver_again(DbCall *call, const StreamPart *part) noexcept nogil:
+    cdef StreamPending pending
+    cdef StreamId id
+    cdef Text fields
+    cdef uint64_t rank
+    cdef bint exists
+    reply_array(call.out, stream_count(part.span))
+    for rank in range(part.span.first, part.span.end):
+        id = stream_pending_at(part.c, rank, part.group.number, &pending)
+        exists = stream_entry(part.c, id, &fields)
+        stream_reply_entry(call.out, id, fields)
+        if exists:
+            pending.delivered_ms, pending.deliveries = call.time_ms, stream_one_more(pending.deliveries)
+            stream_put_pending(part.c, part.group.number, id, &pending)
+        else:
+            reply_null_array(call.out, call.resp)
+
+
+cdef void stream_serve_group(DbCall *call, StreamPart *part, const StreamReading *how) noexcept nogil:
+    cdef StreamConsumer consumer
+    cdef bint is_new = stream_attend(call, part.c, part.group.number, how.consumer, &consumer)
+    if part.is_history:
+        stream_deliver_again(call, part)
+    elif stream_count(part.span):
+        stream_deliver(call, part, how, &consumer)
+    stream_put_consumer(part.c, part.group.number, how.consumer, &consumer)
+    db_commit(call, part.c, EVENT_XGROUP_CREATECONSUMER if is_new else EVENT_XREADGROUP)
+
+
+cdef bint stream_serve(DbCall *call, uint32_t i, StreamPart *part, const StreamReading *how) noexcept nogil:
+    # Return whether the stream is in the reply.
+    cdef bint is_served = stream_count(part.span) > 0 or part.is_history
+    if is_served:
+        if call.resp != 3:
+            reply_array(call.out, 2)
+        stream_reply_name(call.out, db_key_at(call, i))
+    if not how.is_group:
+        if is_served:
+            stream_reply_entries(call.out, part.c, part.span, False)
+    elif is_served or not db_is_woken(call):   # a change would wake the other waiters, and theirs this one
+        stream_serve_group(call, part, how)
+        db_changed(call, is_served)
+    return is_served
+
+
+cdef void stream_reply_nothing(DbCall *call, const StreamReading *how) noexcept nogil:
+    cdef char room[STREAM_ID_TEXT_BYTES]
+    cdef StreamPart part
+    cdef Text text
+    cdef uint32_t i
+    if not how.is_group and call.arg == -1 - <int64_t>TRY_FIRST and call.out != NULL:
+        for i in range(call.count):   # its next tries must not take `$` anew
+            stream_part(call, i, how, &part)
+            text = stream_id_text(room, part.after)
+            reply_text(call.out, b" " if i else b"?")
+            buf_add(call.out, text.at, text.size)
+        reply_text(call.out, b"\r\n")
+    elif not db_waits(call):
+        reply_null_array(call.out, call.resp)
+
+
+cdef void db_run_xread(DbCall *call) noexcept nogil:
+    cdef StreamReading how = stream_reading(call)
+    cdef size_t mark = stream_mark(call.out)
+    cdef uint64_t taken = 0, size = 0, served = 0
+    cdef StreamPart part
+    cdef uint32_t i
+    if call.words <= call.count:
+        reply_text(call.out, REPLY_ERR_SYNTAX)
+        return
+    for i in range(call.count):
+        if not stream_part(call, i, &how, &part):
+            return
+        stream_weigh_part(&part, &taken, &size)
+    if not db_affords(call, taken, taken if how.is_group else 0, size):
+        return
+    taken = size = 0
+    for i in range(call.count):
+        if call.count > 1:
+            stream_part(call, i, &how, &part)
+            stream_weigh_part(&part, &taken, &size)
+        if how.is_group and (taken > CHANGED_MAX or size > REPLY_BYTES_MAX):   # a key that is named again has changed
+            break
+        served += stream_serve(call, i, &part, &how)
+    if served:
+        stream_insert_head(call.out, mark, c'%' if call.resp == 3 else c'*', served)
+    else:
+        stream_reply_nothing(call, &how)

@@ -1,0 +1,318 @@
+"""Consumer groups: XGROUP, and the commands that acknowledge and claim pending entries."""
+
+from dataclasses import dataclass
+
+from ...codec.integer import INTEGER_MAX, parse_integer
+from ...codec.reply import OK, array, integer
+from ...spec import events
+from ...spec.collections import TYPE_STREAM
+from ...spec.errors import ERR_SYNTAX
+from ...spec.types import streams as spec
+from ..store.collection import Collection
+from . import streams_records as records
+from .call import Call
+from .collections import collection, commit
+from .request import Encoded, Refused, Request, encode_call
+from .streams_records import Consumer, Group, Pending
+from .streams_words import (
+    edge_id,
+    entry_reply,
+    id_reply,
+    loose_id,
+    naming,
+    one_more,
+    parse_id,
+    strict_id,
+)
+
+_XGROUP = {  # the opcode and the arity
+    b"CREATE": (spec.OP_XGROUP_CREATE, -5), b"SETID": (spec.OP_XGROUP_SETID, -5),
+    b"DESTROY": (spec.OP_XGROUP_DESTROY, 4), b"CREATECONSUMER": (spec.OP_XGROUP_CREATECONSUMER, 5),
+    b"DELCONSUMER": (spec.OP_XGROUP_DELCONSUMER, 5),
+}  # fmt: skip
+
+
+def subcommand(request: Request, known: dict[bytes, tuple[int, int]]) -> Encoded:
+    """Encode a subcommand that begins with its key. Python answers HELP, and wrong names and arities."""
+    opcode, arity = known.get(request.args[1].upper(), (0, 0))
+    if not opcode or not request.row._replace(arity=arity).fits(len(request.args)):
+        return encode_call(request)
+    return request.keyed(opcode, 0, 0, 2, 1)
+
+
+def named_group(call: Call) -> tuple[Collection, Group]:
+    """Return the stream, and the group that the first word names. Raises Refused."""
+    c = collection(call, 0, TYPE_STREAM)
+    group = records.group_of(c, call.words[0])
+    if group is None:
+        raise naming(spec.ERR_STREAM_KEY_OR_GROUP, call.keys[0], call.words[0])
+    return c, group
+
+
+def subcommand_group(call: Call, missing: bytes) -> tuple[Collection, Group]:
+    """Return the same for a subcommand, whose name comes first. `missing` is its error if there is no key."""
+    c = collection(call, 0, TYPE_STREAM)
+    group = records.group_of(c, call.words[1])
+    if group is None:
+        raise naming(spec.ERR_STREAM_GROUP, call.words[1], call.keys[0]) if c.exists else Refused(missing)
+    return c, group
+
+
+def attend(call: Call, c: Collection, group: Group, name: bytes) -> tuple[Consumer, bool]:
+    """Return a consumer that is seen now, and whether it was created. The caller stores the times."""
+    consumer = records.consumer_of(c, group.number, name)
+    if consumer is not None:
+        consumer.seen_ms = call.time_ms
+        return consumer, False
+    consumer = Consumer(records.new_number(c), call.time_ms)
+    records.add_consumer(c, group.number, name, consumer)
+    call.changed()
+    return consumer, True
+
+
+# --- XGROUP
+def encode_xgroup(request: Request) -> Encoded:
+    return subcommand(request, _XGROUP)
+
+
+def _group_options(call: Call, may_make: bool) -> tuple[int, bool]:
+    # ENTRIESREAD and MKSTREAM.
+    read, makes, at = -1, False, 3
+    while at < len(call.words):
+        if may_make and call.word_is(at, b"MKSTREAM"):
+            makes = True
+        elif at + 1 < len(call.words) and call.word_is(at, b"ENTRIESREAD"):
+            at += 1
+            if (read := call.integer(at)) < -1:
+                raise Refused(spec.ERR_XGROUP_READ)
+        else:
+            raise naming(spec.ERR_XGROUP_SYNTAX, call.words[0])
+        at += 1
+    return read, makes
+
+
+def run_xgroup_create(call: Call) -> bytes:
+    read, makes = _group_options(call, True)
+    c = collection(call, 0, TYPE_STREAM)
+    if not c.exists and not makes:
+        return spec.ERR_XGROUP_KEY
+    if len(call.words) > 6:
+        raise naming(spec.ERR_XGROUP_SYNTAX, call.words[0])
+    last = records.head_of(c).last if call.word_is(2, b"$") else strict_id(call.words[2])
+    if records.group_of(c, call.words[1]):
+        return spec.ERR_XGROUP_BUSY
+    records.put_group(c, call.words[1], Group(records.new_number(c), last, read))
+    commit(call, c, events.EVENT_XGROUP_CREATE)
+    call.changed()
+    return OK
+
+
+def run_xgroup_setid(call: Call) -> bytes:
+    read, _ = _group_options(call, False)
+    c, group = subcommand_group(call, spec.ERR_XGROUP_KEY)
+    if len(call.words) > 5:
+        raise naming(spec.ERR_XGROUP_SYNTAX, call.words[0])
+    last = records.head_of(c).last if call.word_is(2, b"$") else loose_id(call.words[2])
+    records.put_group(c, call.words[1], Group(group.number, last, read))
+    commit(call, c, events.EVENT_XGROUP_SETID)
+    call.changed()
+    return OK
+
+
+def run_xgroup_destroy(call: Call) -> bytes:
+    c = collection(call, 0, TYPE_STREAM)
+    group = records.group_of(c, call.words[1])
+    if group is None:
+        return integer(0) if c.exists else spec.ERR_XGROUP_KEY
+    records.delete_group(c, call.words[1], group.number)
+    commit(call, c, events.EVENT_XGROUP_DESTROY)
+    call.changed()
+    return integer(1)
+
+
+def run_xgroup_createconsumer(call: Call) -> bytes:
+    c, group = subcommand_group(call, spec.ERR_XGROUP_KEY)
+    _, is_new = attend(call, c, group, call.words[2])
+    commit(call, c, events.EVENT_XGROUP_CREATECONSUMER)
+    return integer(is_new)
+
+
+def visits_xgroup_delconsumer(call: Call) -> int:
+    c, group = subcommand_group(call, spec.ERR_XGROUP_KEY)
+    consumer = records.consumer_of(c, group.number, call.words[2])
+    return spec.STREAM_ROW_VISITS * len(records.pendings(c, group.number, consumer.number)) if consumer else 0
+
+
+def run_xgroup_delconsumer(call: Call) -> bytes:
+    c, group = subcommand_group(call, spec.ERR_XGROUP_KEY)
+    consumer = records.consumer_of(c, group.number, call.words[2])
+    if consumer is None:
+        return integer(0)
+    owned = len(records.pendings(c, group.number, consumer.number))
+    call.afford(0, owned, 0)
+    records.delete_consumer(c, group.number, call.words[2], consumer.number)
+    commit(call, c, events.EVENT_XGROUP_DELCONSUMER)
+    call.changed()
+    return integer(owned)
+
+
+# --- pending entries
+def run_xack(call: Call) -> bytes:
+    c = collection(call, 0, TYPE_STREAM)
+    group = records.group_of(c, call.words[0])
+    if group is None:
+        return integer(0)
+    ids, done = [strict_id(word) for word in call.words[1:]], 0
+    call.afford(0, len(ids), 0)
+    for id in ids:
+        if pending := records.pending_of(c, group.number, id):
+            records.delete_pending(c, group.number, id, pending.consumer)
+            done += 1
+    commit(call, c, events.EVENT_XACK)
+    call.changed(done)
+    return integer(done)
+
+
+@dataclass
+class _Claim:
+    """The options of XCLAIM and XAUTOCLAIM."""
+
+    idle_ms: int  # an entry must have been idle for so long
+    delivered_ms: int  # the time that it gets
+    deliveries: int = -1  # the count that it gets; negative: one more
+    is_forced: bool = False
+    just_ids: bool = False
+    last: int = 0  # LASTID
+
+
+def _number(call: Call, at: int, error: bytes) -> int:
+    number = parse_integer(call.words[at])
+    if number is None:
+        raise Refused(error)
+    return number
+
+
+def is_idle(call: Call, pending: Pending, idle_ms: int) -> bool:
+    """Return whether an entry was last delivered at least so long ago."""
+    return idle_ms <= 0 or pending.delivered_ms <= call.time_ms - idle_ms
+
+
+def _take(call: Call, c: Collection, group: Group, consumer: Consumer, claim: _Claim, id: int, count: int) -> bytes:
+    # Give a consumer an entry that was delivered `count` times, and return its part of the reply.
+    if claim.deliveries >= 0:
+        count = claim.deliveries
+    elif not claim.just_ids:
+        count = one_more(count)
+    records.put_pending(c, group.number, id, Pending(consumer.number, claim.delivered_ms, count))
+    consumer.active_ms = call.time_ms
+    call.changed()
+    return id_reply(id) if claim.just_ids else entry_reply(id, records.entry(c, id) or b"")
+
+
+def _end_claim(call: Call, c: Collection, group: Group, consumer: Consumer, is_new: bool) -> None:
+    records.put_consumer(c, group.number, call.words[1], consumer)
+    commit(call, c, events.EVENT_XGROUP_CREATECONSUMER if is_new else events.EVENT_XCLAIM)
+
+
+def _claim_options(call: Call, at: int, claim: _Claim) -> None:
+    while at < len(call.words):
+        has_value = at + 1 < len(call.words)
+        if call.word_is(at, b"FORCE"):
+            claim.is_forced, at = True, at - 1
+        elif call.word_is(at, b"JUSTID"):
+            claim.just_ids, at = True, at - 1
+        elif has_value and call.word_is(at, b"IDLE"):
+            claim.delivered_ms = call.time_ms - _number(call, at + 1, spec.ERR_XCLAIM_IDLE)
+        elif has_value and call.word_is(at, b"TIME"):
+            claim.delivered_ms = _number(call, at + 1, spec.ERR_XCLAIM_TIME)
+        elif has_value and call.word_is(at, b"RETRYCOUNT"):
+            claim.deliveries = _number(call, at + 1, spec.ERR_XCLAIM_RETRYCOUNT)
+        elif has_value and call.word_is(at, b"LASTID"):
+            claim.last = strict_id(call.words[at + 1])
+        else:
+            raise naming(spec.ERR_XCLAIM_OPTION, call.words[at])
+        at += 2
+    if not 0 <= claim.delivered_ms <= call.time_ms:  # the client's clock may differ
+        claim.delivered_ms = call.time_ms
+
+
+def run_xclaim(call: Call) -> bytes:
+    c, group = named_group(call)
+    claim = _Claim(_number(call, 2, spec.ERR_XCLAIM_MIN_IDLE), call.time_ms)
+    ids = []
+    for word in call.words[3:]:
+        if (id := parse_id(word)) is None:
+            break
+        ids.append(id)
+    _claim_options(call, 3 + len(ids), claim)
+    call.afford(0, len(ids), 0)
+    call.afford(0, 0, 0 if claim.just_ids else sum(len(records.entry(c, id) or b"") for id in ids))
+    if claim.last > group.last:
+        group.last = claim.last
+        records.put_group(c, call.words[0], group)
+        call.changed()
+    consumer, is_new = attend(call, c, group, call.words[1])
+    taken = []
+    for id in ids:
+        pending = records.pending_of(c, group.number, id)
+        if records.entry(c, id) is None:
+            if pending:
+                records.delete_pending(c, group.number, id, pending.consumer)
+                call.changed()
+        elif is_idle(call, pending, claim.idle_ms) if pending else claim.is_forced:
+            taken.append(_take(call, c, group, consumer, claim, id, pending.deliveries if pending else 1))
+    _end_claim(call, c, group, consumer, is_new)
+    return array(taken)
+
+
+def _search_options(call: Call) -> tuple[_Claim, int, int]:
+    # With the lowest ID, and how many entries XAUTOCLAIM claims or drops at most.
+    claim = _Claim(_number(call, 2, spec.ERR_XAUTOCLAIM_MIN_IDLE), call.time_ms)
+    low, count, at = edge_id(call.words[3], False), spec.STREAM_CLAIMS, 4
+    while at < len(call.words):
+        if at + 1 < len(call.words) and call.word_is(at, b"COUNT"):
+            at += 1
+            count = _number(call, at, spec.ERR_XAUTOCLAIM_COUNT)
+            if not 0 < count <= INTEGER_MAX // records.ID_BYTES:
+                raise Refused(spec.ERR_XAUTOCLAIM_COUNT)
+        elif call.word_is(at, b"JUSTID"):
+            claim.just_ids = True
+        else:
+            raise Refused(ERR_SYNTAX)
+        at += 1
+    return claim, low, min(count, spec.STREAM_CLAIMS_MAX)
+
+
+def _pendings_from(call: Call, low: int) -> tuple[Collection, Group, range]:
+    c, group = named_group(call)
+    return c, group, records.pendings(c, group.number, 0, low)
+
+
+def visits_xautoclaim(call: Call) -> int:
+    tries = _search_options(call)[2] * spec.STREAM_CLAIM_TRIES
+    return tries if tries <= spec.STREAM_FEW else min(tries, len(_pendings_from(call, 0)[2]))
+
+
+def run_xautoclaim(call: Call) -> bytes:
+    claim, low, count = _search_options(call)
+    c, group, ranks = _pendings_from(call, low)
+    idle: list[tuple[int, Pending]] = []
+    gone: list[tuple[int, Pending]] = []
+    tries = size = 0
+    while tries < min(len(ranks), count * spec.STREAM_CLAIM_TRIES) and len(idle) + len(gone) < count:
+        id, pending = records.pending_at(c, ranks[tries], group.number)
+        tries += 1
+        if (fields := records.entry(c, id)) is None:
+            gone.append((id, pending))
+        elif is_idle(call, pending, claim.idle_ms):
+            idle.append((id, pending))
+            size += len(fields)
+    call.afford(0, 0, 0 if claim.just_ids else size)
+    cursor = records.pending_id(c, ranks[tries]) if tries < len(ranks) else 0
+    consumer, is_new = attend(call, c, group, call.words[1])
+    taken = [_take(call, c, group, consumer, claim, id, pending.deliveries) for id, pending in idle]
+    for id, pending in gone:
+        records.delete_pending(c, group.number, id, pending.consumer)
+    call.changed(len(gone))
+    _end_claim(call, c, group, consumer, is_new)
+    return array([id_reply(cursor), array(taken), array([id_reply(id) for id, _ in gone])])

@@ -1,0 +1,214 @@
+"""XREAD and XREADGROUP. The last words are the IDs, one for each key."""
+
+from typing import NamedTuple
+
+from ...codec.integer import parse_integer
+from ...codec.reply import array, bulk, null_array, pairs
+from ...spec.collections import TYPE_STREAM
+from ...spec.errors import ERR_SYNTAX
+from ...spec.events import EVENT_XGROUP_CREATECONSUMER, EVENT_XREADGROUP
+from ...spec.operations import CHANGED_MAX, FLAG_BLOCKS, REPLY_BYTES_MAX
+from ...spec.types import streams as spec
+from ...spec.types.blocking import TRY_FIRST
+from ..store.collection import Collection
+from . import streams_records as records
+from .blocking import is_woken, nothing
+from .call import Call
+from .collections import collection, commit, type_at
+from .request import Encoded, Refused, Request, option_of
+from .streams_groups import attend
+from .streams_lag import extent_of
+from .streams_records import ID_MAX, Consumer, Group, Pending
+from .streams_words import entry_bytes, entry_replies, entry_reply, id_text, limited, naming, one_more, strict_id
+
+
+class _Options(NamedTuple):
+    count: int = 0  # for each stream; not positive: no limit
+    group: bytes = b""
+    consumer: bytes = b""
+    tracks: bool = True  # no NOACK
+
+
+class _Part(NamedTuple):
+    """What a read takes from one stream."""
+
+    ranks: range = range(0)  # of entries, or of the consumer's pending ones
+    size: int = 0  # their bytes
+    is_history: bool = False  # the latter
+
+
+def encode_xread(request: Request) -> Encoded:
+    args, is_group = request.args, request.row.opcode == spec.OP_XREADGROUP
+    flags, timeout, has_group, at = 0, 0, False, 1
+    while at < len(args):
+        option, more = option_of(args[at]), len(args) - at - 1
+        if option == b"STREAMS" and more:
+            if more % 2:
+                raise Refused(spec.ERR_XREADGROUP_UNBALANCED if is_group else spec.ERR_XREAD_UNBALANCED)
+            if is_group and not has_group:
+                raise Refused(spec.ERR_XREADGROUP_OPTION)
+            return request.keyed(request.row.opcode, flags, timeout, at + 1, more // 2)
+        if option == b"BLOCK" and more:
+            flags, timeout, at = FLAG_BLOCKS, request.timeout(at + 1, 1), at + 2
+        elif option == b"COUNT" and more:
+            request.integer(at + 1)
+            at += 2
+        elif option == b"NOACK" or (option == b"GROUP" and more > 1):
+            if not is_group:
+                raise Refused(spec.ERR_XREAD_NOACK if option == b"NOACK" else spec.ERR_XREAD_GROUP)
+            has_group, at = (has_group, at + 1) if option == b"NOACK" else (True, at + 3)
+        else:
+            break
+    raise Refused(ERR_SYNTAX)
+
+
+def _options(call: Call) -> _Options:
+    # The encoder has checked them.
+    options, at, end = _Options(), 0, len(call.words) - len(call.keys)
+    while at + 1 < end:
+        if call.word_is(at, b"NOACK"):
+            options, at = options._replace(tracks=False), at - 1
+        elif call.word_is(at, b"COUNT"):
+            options = options._replace(count=parse_integer(call.words[at + 1]) or 0)
+        elif call.word_is(at, b"GROUP"):
+            options, at = options._replace(group=call.words[at + 1], consumer=call.words[at + 2]), at + 1
+        at += 2
+    return options
+
+
+def xread_group(call: Call) -> bytes:
+    """Return the name of the group of an XREADGROUP."""
+    return _options(call).group
+
+
+def stream_unread(c: Collection, name: bytes) -> int:
+    """Return how many entries a group has yet to deliver, or -1 if there is no such group."""
+    group = records.group_of(c, name)
+    return -1 if group is None else len(records.entries_after(c, group.last))
+
+
+def _id_word(call: Call, at: int) -> int:
+    return len(call.words) - len(call.keys) + at
+
+
+def _after(call: Call, at: int, c: Collection) -> int:
+    # The ID after which it reads a stream; ID_MAX for the new entries of a group.
+    word, is_group = _id_word(call, at), call.opcode == spec.OP_XREADGROUP
+    if call.word_is(word, b"$"):
+        if is_group:
+            raise Refused(spec.ERR_XREADGROUP_LAST)
+        return records.head_of(c).last
+    if call.word_is(word, b">"):
+        if not is_group:
+            raise Refused(spec.ERR_XREAD_NEW)
+        return ID_MAX
+    return strict_id(call.words[word])
+
+
+def _stream(call: Call, at: int) -> Collection:
+    if is_woken(call) and type_at(call, at) != TYPE_STREAM:
+        if call.opcode == spec.OP_XREADGROUP:
+            raise Refused(spec.ERR_XREADGROUP_KEY_GONE)
+        return Collection(TYPE_STREAM)
+    return collection(call, at, TYPE_STREAM)
+
+
+def _group(call: Call, at: int, c: Collection, options: _Options) -> Group:
+    group = records.group_of(c, options.group)
+    if group is None:
+        raise Refused(spec.ERR_XREADGROUP_GONE) if is_woken(call) else naming(
+            spec.ERR_XREADGROUP_MISSING, call.keys[at], options.group)
+    return group
+
+
+def _part(call: Call, at: int, options: _Options) -> _Part:
+    c = _stream(call, at)
+    group = _group(call, at, c, options) if call.opcode == spec.OP_XREADGROUP else None
+    after = _after(call, at, c)
+    if group is None or after == ID_MAX:
+        ranks = limited(records.entries_after(c, group.last if group else after), options.count)
+        return _Part(ranks, entry_bytes(c, ranks))
+    consumer = records.consumer_of(c, group.number, options.consumer)
+    ranks = records.pendings(c, group.number, consumer.number, after + 1) if consumer else range(0)
+    return _Part(limited(ranks, options.count), 0, True)
+
+
+def _weighed(call: Call, at: int, options: _Options, taken: int) -> _Part:
+    # With the bytes of pending entries, too, unless these and `taken` others are too many anyway.
+    part = _part(call, at, options)
+    if not part.is_history or taken + len(part.ranks) > CHANGED_MAX:
+        return part
+    c = _stream(call, at)
+    return part._replace(size=sum(len(records.entry(c, records.pending_id(c, rank)) or b"") for rank in part.ranks))
+
+
+def visits_xread(call: Call) -> int:
+    options, keys = _options(call), len(call.keys)
+    if len(call.words) <= keys:
+        return 0
+    if 0 < options.count <= spec.STREAM_FEW:
+        return keys * (options.count + 1)
+    return keys + sum(len(_part(call, at, options).ranks) for at in range(keys))
+
+
+def _deliver(call: Call, c: Collection, group: Group, consumer: Consumer, ranks: range, options: _Options) -> None:
+    extent = extent_of(c)
+    for rank in ranks:
+        extent.advance(group, records.id_at(c, rank))
+        if options.tracks:
+            records.put_pending(c, group.number, group.last, Pending(consumer.number, call.time_ms, 1))
+            consumer.active_ms = call.time_ms
+    records.put_group(c, options.group, group)
+
+
+def _deliver_again(call: Call, c: Collection, group: Group, rank: int) -> bytes:
+    id, pending = records.pending_at(c, rank, group.number)
+    fields = records.entry(c, id)
+    if fields is not None:
+        records.put_pending(c, group.number, id, Pending(pending.consumer, call.time_ms, one_more(pending.deliveries)))
+    return entry_reply(id, null_array(call.resp) if fields is None else fields)
+
+
+def _serve_group(call: Call, at: int, part: _Part, options: _Options) -> list[bytes]:
+    c, is_served = _stream(call, at), bool(part.ranks) or part.is_history
+    if not is_served and is_woken(call):  # a change would wake the other waiters, and theirs this one
+        return []
+    group = _group(call, at, c, options)
+    consumer, is_new = attend(call, c, group, options.consumer)
+    if part.is_history:
+        replies = [_deliver_again(call, c, group, rank) for rank in part.ranks]
+    elif replies := entry_replies(c, part.ranks):
+        _deliver(call, c, group, consumer, part.ranks, options)
+    records.put_consumer(c, group.number, options.consumer, consumer)
+    commit(call, c, EVENT_XGROUP_CREATECONSUMER if is_new else EVENT_XREADGROUP)
+    call.changed(is_served)
+    return replies
+
+
+def _nothing(call: Call) -> bytes:
+    if call.opcode == spec.OP_XREAD and call.arg == -1 - TRY_FIRST:  # its next tries must not take `$` anew
+        return b"?%b\r\n" % b" ".join(id_text(_after(call, at, _stream(call, at))) for at in range(len(call.keys)))
+    return nothing(call, null_array(call.resp))
+
+
+def run_xread(call: Call) -> bytes:
+    if len(call.words) <= len(call.keys):
+        return ERR_SYNTAX
+    options, is_group = _options(call), call.opcode == spec.OP_XREADGROUP
+    taken = size = 0
+    for at in range(len(call.keys)):
+        part = _weighed(call, at, options, taken)
+        taken, size = taken + len(part.ranks), size + part.size
+    call.afford(taken, taken if is_group else 0, size)
+    served, taken, size = [], 0, 0
+    for at, key in enumerate(call.keys):
+        part = _weighed(call, at, options, taken)
+        taken, size = taken + len(part.ranks), size + part.size
+        if is_group and (taken > CHANGED_MAX or size > REPLY_BYTES_MAX):  # a key that is named again has changed
+            break
+        replies = _serve_group(call, at, part, options) if is_group else entry_replies(_stream(call, at), part.ranks)
+        if replies or part.is_history:
+            served.append([bulk(key), array(replies)])
+    if not served:
+        return _nothing(call)
+    return pairs([half for both in served for half in both], 3) if call.resp == 3 else array(list(map(array, served)))

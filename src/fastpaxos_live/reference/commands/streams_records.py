@@ -1,0 +1,266 @@
+"""The records of a stream.
+
+TREE_MAIN has the entries. The key is the ID, and the value is the array of fields and values as a reply has it.
+
+TREE_EXTRA has all else. A key is a tag and big-endian numbers, so that what belongs together is a range of ranks.
+Groups and consumers have numbers, so a pending entry takes the same room whatever their names are.
+
+    STREAM_HEAD                          Head; every stream has it
+    STREAM_GROUP     name                Group
+    STREAM_CONSUMER  group name          Consumer
+    STREAM_NAME      group consumer      the consumer's name
+    STREAM_PENDING   group ID            Pending
+    STREAM_OWNED     group consumer ID   nothing: the consumer has that pending entry
+
+An ID is one integer here: its milliseconds times 2^64, plus its sequence number.
+"""
+
+import struct
+from dataclasses import dataclass
+
+from ...spec.collections import TREE_EXTRA, TREE_MAIN
+from ...spec.types.streams import STREAM_CONSUMER, STREAM_GROUP, STREAM_HEAD, STREAM_NAME, STREAM_OWNED, STREAM_PENDING
+from ..store.collection import Collection
+
+SEQUENCES = 1 << 64
+ID_MAX = SEQUENCES * SEQUENCES - 1
+ID_BYTES = 16
+
+_HEAD = struct.Struct("<4QqQ")
+_GROUP = struct.Struct("<3Qq")
+_THREE = struct.Struct("<Qqq")
+
+
+@dataclass
+class Head:
+    """What a stream knows beyond its entries."""
+
+    last: int = 0  # new IDs are above this
+    max_deleted: int = 0  # the highest ID that XDEL has deleted
+    added: int = 0  # entries, ever
+    numbers: int = 0  # the last one that a group or consumer got
+
+
+@dataclass
+class Group:
+    """A consumer group."""
+
+    number: int
+    last: int  # it delivers the entries after this ID
+    read: int  # how many entries were added up to that one; -1: unknown
+
+
+@dataclass
+class Consumer:
+    """A consumer of a group."""
+
+    number: int
+    seen_ms: int  # when it last tried to read or claim
+    active_ms: int = -1  # when it last got a pending entry; -1: never
+
+
+@dataclass
+class Pending:
+    """An entry that was delivered, and is not acknowledged."""
+
+    consumer: int  # its number
+    delivered_ms: int
+    deliveries: int
+
+
+def id_key(id: int) -> bytes:
+    """Return an ID as a key."""
+    return id.to_bytes(ID_BYTES)
+
+
+def id_of(key: bytes) -> int:
+    """Return the ID with which a key ends."""
+    return int.from_bytes(key[-ID_BYTES:])
+
+
+def _key(tag: int, *numbers: int) -> bytes:
+    return struct.pack(f">B{len(numbers)}Q", tag, *numbers)
+
+
+def _unpack(layout: struct.Struct, value: bytes) -> tuple[int, ...]:
+    return layout.unpack_from(value.ljust(layout.size, b"\0"))
+
+
+def _between(c: Collection, low: bytes, high: bytes) -> range:
+    first = c.ordered_rank(TREE_EXTRA, low)
+    return range(first, max(first, c.ordered_rank(TREE_EXTRA, high)))
+
+
+def _of_group(c: Collection, tag: int, group: int) -> range:
+    return _between(c, _key(tag, group), _key(tag, (group + 1) % SEQUENCES))
+
+
+# --- entries
+def entry(c: Collection, id: int) -> bytes | None:
+    """Return the fields and values of an entry, or None."""
+    return c.ordered_get(TREE_MAIN, id_key(id))
+
+
+def put_entry(c: Collection, id: int, fields: bytes) -> None:
+    """Add an entry."""
+    c.ordered_put(TREE_MAIN, id_key(id), fields)
+
+
+def id_at(c: Collection, rank: int) -> int:
+    """Return the ID of the entry of that rank, or 0 if there is none."""
+    return id_of(c.at(rank).member) if 0 <= rank < c.count else 0
+
+
+def entries(c: Collection, low: int, high: int = ID_MAX) -> range:
+    """Return the ranks of the entries from one ID to another."""
+    first = c.ordered_rank(TREE_MAIN, id_key(low))
+    return range(first, max(first, c.ordered_rank(TREE_MAIN, id_key(high) + b"\0")))
+
+
+def entries_after(c: Collection, id: int) -> range:
+    """Return the ranks of the entries with higher IDs."""
+    return range(c.ordered_rank(TREE_MAIN, id_key(id) + b"\0"), c.count)
+
+
+def head_of(c: Collection) -> Head:
+    """Return the head; that of a new stream if there is none."""
+    ms, seq, deleted_ms, deleted_seq, *rest = _unpack(_HEAD, c.ordered_get(TREE_EXTRA, _key(STREAM_HEAD)) or b"")
+    return Head(ms * SEQUENCES + seq, deleted_ms * SEQUENCES + deleted_seq, *rest)
+
+
+def put_head(c: Collection, head: Head) -> None:
+    """Store the head."""
+    ids = *divmod(head.last, SEQUENCES), *divmod(head.max_deleted, SEQUENCES)
+    c.ordered_put(TREE_EXTRA, _key(STREAM_HEAD), _HEAD.pack(*ids, head.added, head.numbers))
+
+
+def new_number(c: Collection) -> int:
+    """Draw the number for a group or consumer."""
+    head = head_of(c)
+    head.numbers += 1
+    put_head(c, head)
+    return head.numbers
+
+
+# --- groups
+def _group(value: bytes) -> Group:
+    number, ms, seq, read = _unpack(_GROUP, value)
+    return Group(number, ms * SEQUENCES + seq, read)
+
+
+def group_of(c: Collection, name: bytes) -> Group | None:
+    """Return the group of that name, or None."""
+    value = c.ordered_get(TREE_EXTRA, _key(STREAM_GROUP) + name)
+    return None if value is None else _group(value)
+
+
+def groups(c: Collection) -> range:
+    """Return the ranks of the groups, which are in the order of their names."""
+    return _between(c, _key(STREAM_GROUP), _key(STREAM_GROUP + 1))
+
+
+def group_at(c: Collection, rank: int) -> tuple[bytes, Group]:
+    """Return the group of that rank, with its name."""
+    record = c.ordered_at(TREE_EXTRA, rank)
+    return record.member[1:], _group(record.value)
+
+
+def put_group(c: Collection, name: bytes, group: Group) -> None:
+    """Add a group, or store its changes."""
+    value = _GROUP.pack(group.number, *divmod(group.last, SEQUENCES), group.read)
+    c.ordered_put(TREE_EXTRA, _key(STREAM_GROUP) + name, value)
+
+
+def delete_group(c: Collection, name: bytes, group: int) -> None:
+    """Delete a group with its consumers and pending entries."""
+    for tag in STREAM_CONSUMER, STREAM_NAME, STREAM_PENDING, STREAM_OWNED:
+        if ranks := _of_group(c, tag, group):
+            c.ordered_remove(TREE_EXTRA, ranks.start, ranks.stop)
+    c.ordered_delete(TREE_EXTRA, _key(STREAM_GROUP) + name)
+
+
+# --- consumers; `group` and `consumer` are numbers
+def consumer_of(c: Collection, group: int, name: bytes) -> Consumer | None:
+    """Return the consumer of that name, or None."""
+    value = c.ordered_get(TREE_EXTRA, _key(STREAM_CONSUMER, group) + name)
+    return None if value is None else Consumer(*_unpack(_THREE, value))
+
+
+def consumers(c: Collection, group: int) -> range:
+    """Return the ranks of a group's consumers, which are in the order of their names."""
+    return _of_group(c, STREAM_CONSUMER, group)
+
+
+def consumer_at(c: Collection, rank: int) -> tuple[bytes, Consumer]:
+    """Return the consumer of that rank, with its name."""
+    record = c.ordered_at(TREE_EXTRA, rank)
+    return record.member[9:], Consumer(*_unpack(_THREE, record.value))
+
+
+def consumer_name(c: Collection, group: int, consumer: int) -> bytes:
+    """Return the name of a consumer."""
+    return c.ordered_get(TREE_EXTRA, _key(STREAM_NAME, group, consumer)) or b""
+
+
+def put_consumer(c: Collection, group: int, name: bytes, consumer: Consumer) -> None:
+    """Store the changes of a consumer."""
+    value = _THREE.pack(consumer.number, consumer.seen_ms, consumer.active_ms)
+    c.ordered_put(TREE_EXTRA, _key(STREAM_CONSUMER, group) + name, value)
+
+
+def add_consumer(c: Collection, group: int, name: bytes, consumer: Consumer) -> None:
+    """Add a consumer."""
+    put_consumer(c, group, name, consumer)
+    c.ordered_put(TREE_EXTRA, _key(STREAM_NAME, group, consumer.number), name)
+
+
+def delete_consumer(c: Collection, group: int, name: bytes, consumer: int) -> None:
+    """Delete a consumer with its pending entries."""
+    for id in [pending_id(c, rank) for rank in pendings(c, group, consumer)]:
+        delete_pending(c, group, id, consumer)
+    c.ordered_delete(TREE_EXTRA, _key(STREAM_NAME, group, consumer))
+    c.ordered_delete(TREE_EXTRA, _key(STREAM_CONSUMER, group) + name)
+
+
+# --- pending entries
+def _pending_key(group: int, consumer: int, id: int) -> bytes:
+    return (_key(STREAM_OWNED, group, consumer) if consumer else _key(STREAM_PENDING, group)) + id_key(id)
+
+
+def pending_of(c: Collection, group: int, id: int) -> Pending | None:
+    """Return the pending entry with that ID, or None."""
+    value = c.ordered_get(TREE_EXTRA, _pending_key(group, 0, id))
+    return None if value is None else Pending(*_unpack(_THREE, value))
+
+
+def pendings(c: Collection, group: int, consumer: int = 0, low: int = 0, high: int = ID_MAX) -> range:
+    """Return the ranks of the pending entries from one ID to another: of a consumer, or with 0 of all."""
+    return _between(c, _pending_key(group, consumer, low), _pending_key(group, consumer, high) + b"\0")
+
+
+def pending_id(c: Collection, rank: int) -> int:
+    """Return the ID of the pending entry of that rank."""
+    return id_of(c.ordered_at(TREE_EXTRA, rank).member)
+
+
+def pending_at(c: Collection, rank: int, group: int) -> tuple[int, Pending]:
+    """Return the pending entry of that rank, with its ID."""
+    id = pending_id(c, rank)
+    return id, pending_of(c, group, id) or Pending(0, 0, 0)
+
+
+def put_pending(c: Collection, group: int, id: int, pending: Pending) -> None:
+    """Add a pending entry, or store its changes, of which a new consumer may be one."""
+    old = pending_of(c, group, id)
+    if old is None or old.consumer != pending.consumer:
+        if old is not None:
+            c.ordered_delete(TREE_EXTRA, _pending_key(group, old.consumer, id))
+        c.ordered_put(TREE_EXTRA, _pending_key(group, pending.consumer, id), b"")
+    value = _THREE.pack(pending.consumer, pending.delivered_ms, pending.deliveries)
+    c.ordered_put(TREE_EXTRA, _pending_key(group, 0, id), value)
+
+
+def delete_pending(c: Collection, group: int, id: int, consumer: int) -> None:
+    """Delete a pending entry, which that consumer has."""
+    c.ordered_delete(TREE_EXTRA, _pending_key(group, consumer, id))
+    c.ordered_delete(TREE_EXTRA, _pending_key(group, 0, id))

@@ -1,0 +1,86 @@
+"""What the commands on streams share: IDs in requests, entries in replies, and errors that name an argument."""
+
+import re
+
+from ...codec.integer import INTEGER_MAX
+from ...codec.reply import SHOWN_BYTES_MAX, array, bulk
+from ...spec.types.streams import ERR_STREAM_END, ERR_STREAM_ID, ERR_STREAM_START, STREAM_ID_BYTES_MAX
+from ..store.collection import Collection
+from .request import Refused
+from .streams_records import ID_MAX, SEQUENCES, id_of
+
+_ID = re.compile(rb"\s*\+?(\d+)(?:-\s*\+?(\d+))?")  # Redis reads the numbers with strtoull
+
+
+def parse_id(text: bytes, missing: int = 0) -> int | None:
+    """Return an ID, or None. `missing` is its sequence number if the text has none."""
+    found = _ID.fullmatch(text) if len(text) <= STREAM_ID_BYTES_MAX else None
+    if found is None:
+        return None
+    ms, seq = int(found[1]), int(found[2] or missing)
+    return ms * SEQUENCES + seq if max(ms, seq) < SEQUENCES else None
+
+
+def strict_id(text: bytes, missing: int = 0) -> int:
+    """Return the same, or raise Refused."""
+    id = parse_id(text, missing)
+    if id is None:
+        raise Refused(ERR_STREAM_ID)
+    return id
+
+
+def loose_id(text: bytes, missing: int = 0) -> int:
+    """Return the same, where - and + are the lowest ID and the highest."""
+    return 0 if text == b"-" else ID_MAX if text == b"+" else strict_id(text, missing)
+
+
+def edge_id(text: bytes, is_end: bool) -> int:
+    """Return the first or the last ID of a range; an ID after a ( is outside it. Raises Refused."""
+    missing = SEQUENCES - 1 if is_end else 0
+    if not text.startswith(b"("):
+        return loose_id(text, missing)
+    id = strict_id(text[1:], missing) + (-1 if is_end else 1)
+    if not 0 <= id <= ID_MAX:
+        raise Refused(ERR_STREAM_END if is_end else ERR_STREAM_START)
+    return id
+
+
+def id_text(id: int) -> bytes:
+    """Return an ID as clients see it."""
+    return b"%d-%d" % divmod(id, SEQUENCES)
+
+
+def id_reply(id: int) -> bytes:
+    """Return an ID as a reply."""
+    return bulk(id_text(id))
+
+
+def entry_reply(id: int, fields: bytes) -> bytes:
+    """Return an entry as a reply."""
+    return array([id_reply(id), fields])
+
+
+def entry_replies(c: Collection, ranks: range) -> list[bytes]:
+    """Return the entries of these ranks as replies."""
+    return [entry_reply(id_of(record.member), record.value) for record in c.slice(ranks.start, ranks.stop)]
+
+
+def entry_bytes(c: Collection, ranks: range) -> int:
+    """Return the bytes of the entries of these ranks."""
+    return c.bytes_of(ranks.start, ranks.stop) if ranks else 0
+
+
+def limited(ranks: range, count: int) -> range:
+    """Return the first `count` ranks, or all if that is not positive."""
+    return ranks[:count] if count > 0 else ranks
+
+
+def one_more(counter: int) -> int:
+    """Return the next value of a counter, which a client may have set to the highest."""
+    return min(counter + 1, INTEGER_MAX)
+
+
+def naming(error: bytes, *names: bytes) -> Refused:
+    """Return an error that shows arguments: up to a NUL, without line ends."""
+    shown = (name.partition(b"\0")[0][:SHOWN_BYTES_MAX].replace(b"\r", b" ").replace(b"\n", b" ") for name in names)
+    return Refused(error % tuple(shown))
