@@ -67,6 +67,7 @@ C_HEADERS = {"sanitizer/asan_interface.h", "stdint.h", "stddef.h", "stdio.h", "s
 C_HEADERS |= {"immintrin.h", "arm_neon.h"}  # vector instructions
 # Files that only one core has. Python has all of core/base built in.
 C_ONLY = {
+    "store/typed",  # the reference has this in store/entry and store/store
     "api/ports",  # for compiled edges
     "api/counts",  # for benchmarks
     "replica/invariants",  # of debugging builds

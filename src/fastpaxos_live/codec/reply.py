@@ -1,6 +1,7 @@
 """Replies in RESP, the protocol of Redis."""
 
 OK = b"+OK\r\n"
+TYPE_NAMES = b"none", b"string", b"hash", b"set", b"list", b"zset", b"stream"  # by TYPE_NONE and so on
 SHOWN_BYTES_MAX = 128  # of a request, in an error about it
 
 

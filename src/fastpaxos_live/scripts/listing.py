@@ -1,7 +1,9 @@
 """DBSIZE, KEYS, SCAN and RANDOMKEY in a script: merge the real database with the keys that the batch has named."""
 
+from collections.abc import Callable
+
 from ..codec.ops import op_database, op_decode, op_encode, op_place
-from ..codec.reply import array, bulk, integer, null
+from ..codec.reply import TYPE_NAMES, array, bulk, integer, null
 from ..spec import operations as spec
 from .interface import Workspace
 
@@ -59,12 +61,19 @@ class _Merge:
             return array([*map(bulk, self._keys(items[0][0]))])
         if opcode == spec.OP_RANDOMKEY:
             return next(map(bulk, self._random(read)), null(resp))
-        # A key that the batch has created has no place in the real table, so it comes with the first page.
+        # A key that the batch has created, or given the type, is in no real page, so it comes with the first page.
         cursor, *keys = self._listed(self._real(read))
-        keys = [key for key in keys if key not in self._seen or self._workspace.stored(self._database, key) is not None]
-        if not arg >> spec.SCAN_COUNT_BITS and not flags & spec.SCAN_OTHERS:
-            keys += [key for key in self._listed(self._copied(self._all(items[0][0]))) if not self._count_real(key)]
+        keys = [key for key in keys if key not in self._seen or self._is_wanted(self._copied, key, flags)]
+        for key in self._listed(self._copied(self._all(items[0][0]))) if not arg >> spec.SCAN_COUNT_BITS else ():
+            if self._is_wanted(self._copied, key, flags) and not self._is_wanted(self._real, key, flags):
+                keys.append(key)
         return array([bulk(cursor), array([*map(bulk, keys)])])
+
+    def _is_wanted(self, run: Callable[[bytes], bytes], key: bytes, flags: int) -> bool:
+        # Returns whether the key exists there, with the type that the flags of a SCAN ask for.
+        self._workspace.charge(spec.COST_CALL)
+        kind = TYPE_NAMES.index(run(op_encode(spec.OP_TYPE, 0, 0, [(key, b"")], self._database))[1:-2])
+        return kind > 0 and (not flags or kind == flags >> spec.SCAN_TYPE_AT)
 
     def _real(self, read: bytes) -> bytes:
         return _checked(self._workspace.on_store(op_place(read, self._workspace.origin(self._database)), 2))

@@ -3,7 +3,6 @@
 cdef enum:
     CURSOR_BITS = 48  # few enough for clients that read a cursor as a 64-bit floating point number
     SCAN_COUNT = 10   # without COUNT
-    SCAN_TYPE_AT = 1  # where the wanted type begins in the flags
     FEISTEL_ROUNDS = 4
     FEISTEL_HALF = (64 - SCAN_COUNT_BITS) // 2   # bits
 

@@ -2,10 +2,10 @@
 
 from ...codec.integer import INTEGER_MIN
 from ...codec.ops import Operation
-from ...codec.reply import OK, integer, line
+from ...codec.reply import OK, TYPE_NAMES, integer, line
 from ...spec.errors import ERR_NO_KEY, ERR_SAME, ERR_SYNTAX
 from ...spec.operations import FLAG_ABSOLUTE, FLAG_GT, FLAG_LT, FLAG_NX, FLAG_XX, OP_COPY, OP_EXPIRE, OP_MOVE
-from ..store.entry import TYPE_NAMES, type_of
+from ..store.entry import type_of
 from ..store.store import Store
 from .call import Call
 from .databases import database_of

@@ -14,7 +14,7 @@ from xxhash import xxh64_intdigest
 
 from ...codec.glob import Glob, PatternTooLong, pattern_work
 from ...codec.ops import Operation, op_decode
-from ...codec.reply import array, bulk
+from ...codec.reply import TYPE_NAMES, array, bulk
 from ...spec.collections import TYPE_NONE, TYPE_STRING
 from ...spec.errors import ERR_KEYS, ERR_PATTERN, ERR_RANDOM, ERR_REPLY, ERR_SYNTAX, ERR_WORK
 from ...spec.limits import (
@@ -39,15 +39,15 @@ from ...spec.operations import (
     REPLY_BYTES_MAX,
     SCAN_COUNT_BITS,
     SCAN_OTHERS,
+    SCAN_TYPE_AT,
 )
-from ..store.entry import TYPE_NAMES, type_of
+from ..store.entry import type_of
 from ..store.store import PLACES, Listed, Store, scan
 from .call import Call, Handled
 from .request import Encoded, Refused, Request, on_keys, option_of
 
 CURSOR_BITS = 48  # few enough for clients that read a cursor as a 64-bit floating point number
 SCAN_COUNT = 10  # without COUNT
-SCAN_TYPE_AT = 1  # where the wanted type begins in the flags
 
 _CURSOR = re.compile(rb"([+-]?)(?=[0-9])0*([0-9]{0,20})|")
 _FEISTEL_ROUNDS = 4

@@ -10,8 +10,6 @@ from ...spec.formats import FORM_COLLECTION
 from ...spec.limits import BLOCK_HEAD, BLOCK_STEP, CHECKED_BYTES, ENTRY_FIELD, ENTRY_HEAD, ENTRY_LARGE, ENTRY_SIZE_MAX
 from .collection import Collection, value_memory
 
-TYPE_NAMES = b"none", b"string", b"hash", b"set", b"list", b"zset", b"stream"  # by type
-
 
 class WrongType(Exception):
     """A key has another type than the operation needs."""
@@ -52,7 +50,7 @@ def type_of(entry: Entry | None) -> int:
     """Return TYPE_NONE, TYPE_STRING, TYPE_HASH and so on."""
     if entry is None or not entry.is_collection:
         return TYPE_NONE if entry is None else TYPE_STRING
-    return entry.value[0] if entry.value and entry.value[0] < len(TYPE_NAMES) else TYPE_NONE  # memory may be corrupt
+    return entry.value[0] if entry.value and entry.value[0] <= TYPE_STREAM else TYPE_NONE  # memory may be corrupt
 
 
 def collection_of(entry: Entry) -> Collection:
