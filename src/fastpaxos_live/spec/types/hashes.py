@@ -1,6 +1,91 @@
-"""Hashes."""
+"""Hashes, and the operations that they share with sets and sorted sets."""
 
+from .. import properties
+from ..collections import TYPE_HASH
 from ..properties import *
 from ..rows import *
 
-COMMANDS: list[Command] = []
+# The flags of these are the type of the key.
+OP_MEMBERS_COUNT = row(80, READS, WORDS, level=2)
+OP_MEMBERS_EXIST = row(81, READS, WORDS, level=2, words=1)
+OP_MEMBERS_DELETE = row(82, WRITES, WORDS, level=2, words=1)
+OP_MEMBERS_ALL = row(83, READS, WORDS, level=2, visits="all")  # `arg`: SHOWS_MEMBERS and so on
+OP_MEMBERS_SCAN = row(84, READS, WORDS, level=2, words=1, visits="members_scan")
+OP_RANDOM_MEMBERS = row(85, READS, WORDS, properties.VARYING, level=2, visits="random_members")
+
+OP_HGET = row(86, READS, WORDS, level=2, words=1, visits="one")
+OP_HMGET = row(87, READS, WORDS, level=2, words=1, visits="words")
+OP_HSTRLEN = row(88, READS, WORDS, level=2, words=1)
+OP_HSET = row(89, WRITES, WORDS, NEEDS_MEMORY, level=2, words=2)
+OP_HSETNX = row(90, WRITES, WORDS, NEEDS_MEMORY, level=2, words=2)
+OP_HINCRBY = row(91, WRITES, WORDS, NEEDS_MEMORY, level=2, words=2)
+OP_HINCRBYFLOAT = row(
+    92, WRITES, WORDS, GIVES_VALUE, NEEDS_MEMORY, level=2, words=2, handled="incrbyfloat", cost="hincrbyfloat")
+
+SHOWS_MEMBERS = 1
+SHOWS_VALUES = 2  # or scores
+SHOWS_BOTH = 3
+HSET_OK = 1  # flag of HSET: it is HMSET
+RANDOM_MEMBERS_MAX = 300_000  # that one command chooses: each takes a look-up
+
+ERR_HSET_ARITY = b"-ERR wrong number of arguments for 'hset' command\r\n"
+ERR_HMSET_ARITY = b"-ERR wrong number of arguments for 'hmset' command\r\n"
+ERR_HASH_INTEGER = b"-ERR hash value is not an integer\r\n"
+ERR_HASH_REAL = b"-ERR hash value is not a float\r\n"
+ERR_HASH_INFINITE = b"-ERR value is NaN or Infinity\r\n"
+ERR_MEMBERS_CURSOR = b"-ERR invalid cursor\r\n"
+ERR_RANDOM_COUNT = b"-ERR value is out of range, value must between %d and %d\r\n" % (1 - (1 << 63), (1 << 63) - 1)
+ERR_RANDOM_MANY = b"-ERR value is out of range: a command may choose at most %d random members\r\n" % RANDOM_MEMBERS_MAX
+ERR_RANDOM_PAIRS = b"-ERR value is out of range\r\n"
+
+COMMANDS = [
+    Command(
+        "hdel", "key field...", DELETE, "2.0.0", "Deletes fields of a hash.",
+        Core("words", OP_MEMBERS_DELETE, TYPE_HASH), "O(A log M)", key_flags="RW delete"),
+    Command(
+        "hexists", "key field", READ, "2.0.0", "Returns whether a hash has a field.",
+        Core("words", OP_MEMBERS_EXIST, TYPE_HASH), "O(log M)", key_flags="RO"),
+    Command(
+        "hget", "key field", READ, "2.0.0", "Returns the value of a field.", Core("words", OP_HGET), "O(log M)",
+        key_flags="RO access"),
+    Command(
+        "hgetall", "key", "readonly", "2.0.0", "Returns all fields of a hash with their values.",
+        Core("words", OP_MEMBERS_ALL, TYPE_HASH, SHOWS_BOTH), "O(M)", key_flags="RO access", tips=UNORDERED),
+    Command(
+        "hincrby", "key field increment", WRITE, "2.0.0", "Adds a number to the integer in a field.",
+        Core("words", OP_HINCRBY), "O(log M)", key_flags="RW access update"),
+    Command(
+        "hincrbyfloat", "key field increment:double", WRITE, "2.6.0", "Adds a floating-point number to a field.",
+        Core("words", OP_HINCRBYFLOAT), "O(log M)", key_flags="RW access update"),
+    Command(
+        "hkeys", "key", "readonly", "2.0.0", "Returns all fields of a hash.",
+        Core("words", OP_MEMBERS_ALL, TYPE_HASH, SHOWS_MEMBERS), "O(M)", key_flags="RO access", tips=UNORDERED),
+    Command(
+        "hlen", "key", READ, "2.0.0", "Counts the fields of a hash.", Core("words", OP_MEMBERS_COUNT, TYPE_HASH),
+        "O(1)", key_flags="RO"),
+    Command(
+        "hmget", "key field...", READ, "2.0.0", "Returns the values of several fields.", Core("words", OP_HMGET),
+        "O(A log M)", key_flags="RO access"),
+    Command(
+        "hmset", "key <field value>...", WRITE, "2.0.0", "Sets fields, as HSET does, and replies OK.",
+        Core("words", OP_HSET, HSET_OK), "O(A log M)", key_flags="RW update"),
+    Command(
+        "hrandfield", "key [options=count:integer [WITHVALUES]]", "readonly", "6.2.0", "Returns random fields.",
+        Core("words", OP_RANDOM_MEMBERS, TYPE_HASH), "O(R log M)", key_flags="RO access", tips=VARYING),
+    Command(
+        "hscan", "key cursor:integer [MATCH pattern] [COUNT count:integer]", "readonly", "2.8.0",
+        "Lists the fields of a hash with their values, some at a time.", Core("words", OP_MEMBERS_SCAN, TYPE_HASH),
+        "O(log M + R)", key_flags="RO access", tips=VARYING),
+    Command(
+        "hset", "key <field value>...", WRITE, "2.0.0", "Sets fields of a hash, and counts the new ones.",
+        Core("words", OP_HSET), "O(A log M)", key_flags="RW update"),
+    Command(
+        "hsetnx", "key field value", WRITE, "2.0.0", "Sets a field if it does not exist.", Core("words", OP_HSETNX),
+        "O(log M)", key_flags="RW insert"),
+    Command(
+        "hstrlen", "key field", READ, "3.2.0", "Returns the length of a field's value.", Core("words", OP_HSTRLEN),
+        "O(log M)", key_flags="RO"),
+    Command(
+        "hvals", "key", "readonly", "2.0.0", "Returns all values of a hash.",
+        Core("words", OP_MEMBERS_ALL, TYPE_HASH, SHOWS_VALUES), "O(M)", key_flags="RO access", tips=UNORDERED),
+]
