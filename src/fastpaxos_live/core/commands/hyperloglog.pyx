@@ -1,1 +1,366 @@
-# HyperLogLog.
+# Commands on HyperLogLogs. spec/types/hyperloglog.py has the format.
+from libc.math cimport sqrt
+
+cdef extern from *:
+    """
+    #define HLL_MURMUR 0xC6A4A7935BD1E995ULL
+    #define HLL_SEED 0xADC83B19ULL
+    #define HLL_ALPHA 0.7213475204444817   /* 1 / (2 ln 2) */
+    #define hll_trailing_zeros(word) __builtin_ctzll(word)
+    """
+    uint64_t HLL_MURMUR, HLL_SEED
+    double HLL_ALPHA
+    int hll_trailing_zeros(uint64_t word) noexcept nogil
+
+cdef struct Sketch:  # the union of some HyperLogLogs
+    uint8_t registers[HLL_REGISTERS]  # a byte each
+    uint8_t head[HLL_HEAD_BYTES]      # that of the first key
+    bint is_dense                     # any of them is
+
+cdef struct HllRun:  # of a sparse value
+    uint8_t rank     # of its registers
+    uint32_t length  # their number
+    uint32_t size    # its bytes
+
+
+# The format.
+cdef inline HllRun hll_run(const uint8_t *value, size_t at, size_t size) noexcept nogil:
+    # Read the run at that offset. Its size may reach beyond the value.
+    cdef uint8_t code = value[at]
+    cdef HllRun run
+    run.rank, run.length, run.size = 0, <uint32_t>code + 1, 1
+    if code & 0x80:
+        run.rank, run.length = (code >> 2 & 31) + 1, (code & 3) + 1
+    elif code & 0x40:
+        run.length, run.size = ((code & 63) << 8 | (value[at + 1] if at + 1 < size else 0)) + 1, 2
+    return run
+
+
+cdef inline uint32_t hll_group(const uint8_t *group) noexcept nogil:
+    # Return the four registers in three bytes of a dense value.
+    return group[0] | group[1] << 8 | group[2] << 16
+
+
+cdef inline void hll_set_group(uint8_t *group, uint32_t bits) noexcept nogil:
+    group[0], group[1], group[2] = <uint8_t>bits, <uint8_t>(bits >> 8), <uint8_t>(bits >> 16)
+
+
+cdef void sketch_merge_dense(Sketch *sketch, const uint8_t *value) noexcept nogil:
+    cdef uint8_t more[HLL_REGISTERS]
+    cdef uint32_t bits, i
+    for i in range(HLL_REGISTERS // 4):
+        bits = hll_group(value + HLL_HEAD_BYTES + 3 * i)
+        bits = bits & 63 | bits << 2 & 0x3F00 | bits << 4 & 0x3F0000 | bits << 6 & 0x3F000000
+        memcpy(more + 4 * i, &bits, 4)
+    for i in range(HLL_REGISTERS):   # apart, so that the compiler takes many at a time
+        sketch.registers[i] = max(sketch.registers[i], more[i])
+    sketch.is_dense = True
+
+
+cdef bint sketch_merge_sparse(Sketch *sketch, const uint8_t *value, size_t size) noexcept nogil:
+    # Return False if the value is corrupt.
+    cdef size_t at = HLL_HEAD_BYTES, covered = 0, i
+    cdef HllRun run
+    while at < size:
+        run = hll_run(value, at, size)
+        if covered + run.length > HLL_REGISTERS:
+            return False
+        for i in range(covered, covered + run.length if run.rank else 0):
+            sketch.registers[i] = max(sketch.registers[i], run.rank)
+        at += run.size
+        covered += run.length
+    return at == size and covered == HLL_REGISTERS
+
+
+cdef size_t sketch_write_sparse(const Sketch *sketch, uint8_t *value, size_t size_max) noexcept nogil:
+    # Write the runs, and return the size of the value; 0 if that is too long, or a register is too large for a run.
+    cdef const uint8_t *registers = &sketch.registers[0]
+    cdef size_t size = HLL_HEAD_BYTES, first = 0, end, more
+    cdef uint8_t rank
+    while first < HLL_REGISTERS:
+        rank, end = registers[first], first + 1
+        while not rank and end + 8 <= HLL_REGISTERS and not xx_u64(<const char *>registers + end):
+            end += 8
+        while end < HLL_REGISTERS and registers[end] == rank and (not rank or end - first < 4):
+            end += 1
+        more, first = end - first - 1, end
+        if rank > HLL_SPARSE_RANK_MAX or size + 1 + (more >= 64) > size_max:
+            return 0
+        if more >= 64:
+            value[size] = <uint8_t>(0x40 | more >> 8)
+            size += 1
+        value[size] = <uint8_t>(0x80 | (rank - 1) << 2 | more if rank else more)
+        size += 1
+    return size
+
+
+cdef void db_put_sketch(DbCall *call, const Sketch *sketch, const Entry *old, int64_t sparse_bytes_max) noexcept nogil:
+    # Give the first key this value, with a stale count. As in Redis, an empty one is sparse whatever the limit is.
+    cdef size_t size = <size_t>max(min(sparse_bytes_max, HLL_DENSE_BYTES), HLL_HEAD_BYTES + 2)
+    cdef Text key = db_key_at(call, 0)
+    cdef uint8_t value[HLL_DENSE_BYTES]
+    cdef const uint8_t *four
+    cdef uint32_t i
+    size = 0 if sketch.is_dense else sketch_write_sparse(sketch, value, size)
+    memcpy(value, sketch.head, HLL_HEAD_BYTES)
+    value[HLL_ENCODING_AT] = HLL_SPARSE if size else HLL_DENSE
+    value[HLL_HEAD_BYTES - 1] |= 0x80
+    if not size:
+        size = HLL_DENSE_BYTES
+        for i in range(HLL_REGISTERS // 4):
+            four = &sketch.registers[4 * i]
+            hll_set_group(value + HLL_HEAD_BYTES + 3 * i, four[0] | four[1] << 6 | four[2] << 12 | four[3] << 18)
+    db_put(call.store, key.at, key.size, <char *>value, size, db_deadline_of(old) if old != NULL else 0, FORM_RAW)
+
+
+cdef bint db_find_hll(DbCall *call, uint32_t i, Entry **found) noexcept nogil:
+    # Find the entry of a key, or NULL. Return False after an error: it lacks the head of a HyperLogLog.
+    cdef Text key = db_key_at(call, i)
+    cdef Entry *entry = db_entry(call.store, key.at, key.size)
+    found[0] = entry
+    if db_call_opcode(call) == OP_PFCOUNT or db_call_opcode(call) == OP_PFMERGE:
+        db_count_some(call, 1, entry != NULL)
+    if entry == NULL:
+        return True
+    if db_is_wrong(call, entry):
+        return False
+    if HLL_HEAD_BYTES <= entry.value_size <= HLL_BYTES_MAX:
+        db_verify_long(call.store, entry)
+        if not memcmp(db_value(entry), <const char *>b"HYLL", 4) and (
+            db_value(entry)[HLL_ENCODING_AT] == HLL_SPARSE
+            or (hll_is_dense(entry) and entry.value_size == HLL_DENSE_BYTES)
+        ):
+            return True
+    reply_text(call.out, REPLY_ERR_HLL_TYPE)
+    return False
+
+
+cdef inline bint hll_is_dense(const Entry *entry) noexcept nogil:
+    return entry != NULL and db_value(entry)[HLL_ENCODING_AT] == HLL_DENSE
+
+
+cdef bint db_merge_hll(DbCall *call, Sketch *sketch, const Entry *entry) noexcept nogil:
+    # Add what db_find_hll has found. Return False after an error.
+    if hll_is_dense(entry):
+        sketch_merge_dense(sketch, <const uint8_t *>db_value(entry))
+    elif entry != NULL and not sketch_merge_sparse(sketch, <const uint8_t *>db_value(entry), entry.value_size):
+        reply_text(call.out, REPLY_ERR_HLL_CORRUPT)
+        return False
+    return True
+
+
+cdef bint db_begin_sketch(DbCall *call, Sketch *sketch, const Entry *entry) noexcept nogil:
+    # The same for the first key.
+    memset(sketch, 0, sizeof(Sketch))
+    if entry != NULL:
+        memcpy(sketch.head, db_value(entry), HLL_HEAD_BYTES)
+    else:
+        memcpy(sketch.head, <const char *>b"HYLL", 4)
+    return db_merge_hll(call, sketch, entry)
+
+
+cdef bint db_merge_keys(DbCall *call, Sketch *sketch, Entry **first) noexcept nogil:
+    # Make the union of all keys, and find the entry of the first one. Return False after an error.
+    cdef Entry *entry
+    cdef uint32_t i
+    if call.count > HLL_KEYS_MAX:
+        reply_text(call.out, REPLY_ERR_HLL_KEYS)
+        return False
+    if not db_find_hll(call, 0, first) or not db_begin_sketch(call, sketch, first[0]):
+        return False
+    for i in range(1, call.count):
+        if not db_find_hll(call, i, &entry) or not db_merge_hll(call, sketch, entry):
+            return False
+    return True
+
+
+cdef uint32_t hll_place(Text element, uint32_t *rank) noexcept nogil:
+    # Return the register of an element and its rank, both from MurmurHash64A.
+    cdef uint64_t hash = HLL_SEED ^ element.size * HLL_MURMUR, word
+    cdef size_t at = 0
+    while at + 8 <= element.size:
+        word = xx_u64(element.at + at) * HLL_MURMUR
+        hash = (hash ^ (word ^ word >> 47) * HLL_MURMUR) * HLL_MURMUR
+        at += 8
+    if at < element.size:
+        word = 0
+        memcpy(&word, element.at + at, element.size - at)
+        hash = (hash ^ word) * HLL_MURMUR
+    hash = (hash ^ hash >> 47) * HLL_MURMUR
+    hash ^= hash >> 47
+    rank[0] = 1 + hll_trailing_zeros(hash >> HLL_INDEX_BITS | <uint64_t>1 << (HLL_RANK_MAX - 1))
+    return hash & (HLL_REGISTERS - 1)
+
+
+# The estimate of Otmar Ertl, "New cardinality estimation algorithms for HyperLogLog sketches", which Redis uses.
+cdef double hll_sigma(double x) noexcept nogil:
+    cdef double total = x, before = -1, weight = 1
+    while total != before:
+        x *= x
+        before, total, weight = total, total + x * weight, 2 * weight
+    return total
+
+
+cdef double hll_tau(double x) noexcept nogil:
+    cdef double total = 1 - x, before = -1, weight = 1
+    while 0 < x and total != before:
+        x, weight = sqrt(x), weight / 2
+        before, total = total, total - (1 - x) * (1 - x) * weight
+    return total / 3 if x else 0
+
+
+cdef int64_t sketch_estimate(const Sketch *sketch) noexcept nogil:
+    cdef uint32_t lanes[4][64]   # most registers are alike, and an increment would wait for the one before
+    cdef double counts[64]
+    cdef double m = HLL_REGISTERS, z, exact
+    cdef int i, lane
+    memset(lanes, 0, sizeof(lanes))
+    for i in range(HLL_REGISTERS // 4):
+        for lane in range(4):
+            lanes[lane][sketch.registers[4 * i + lane]] += 1
+    for i in range(64):
+        counts[i] = lanes[0][i] + lanes[1][i] + lanes[2][i] + lanes[3][i]
+    if counts[0] == m:
+        return 0
+    z = m * hll_tau((m - counts[HLL_RANK_MAX]) / m)
+    for i in range(HLL_RANK_MAX - 1, 0, -1):
+        z = (z + counts[i]) / 2
+    z += m * hll_sigma(counts[0] / m)
+    exact = HLL_ALPHA * m * m / z if z else <double>INTEGER_MAX
+    if exact >= <double>INTEGER_MAX:   # no elements lead to such registers
+        return INTEGER_MAX
+    return <int64_t>exact + (exact - <double><int64_t>exact >= 0.5)
+
+
+# Commands.
+cdef int resp_hyperloglog(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    cdef uint32_t keys = 1 if row.opcode == OP_PFADD else q.argc - 1
+    return resp_keyed(q, row.opcode, 0, encoding_limits.hll_sparse_bytes, 1, keys, 0)
+
+
+cdef int64_t db_add_to_dense(DbCall *call, const Entry *entry) noexcept nogil:
+    # Add the elements in place, and return how many have raised a register.
+    cdef uint8_t *value = <uint8_t *>db_value(entry)
+    cdef uint32_t index, rank, bits, shift, at, i
+    cdef int64_t changes = 0
+    cdef Opened opened
+    cdef Item item
+    for i in range(call.words):
+        index = hll_place(db_word(call, i), &rank)
+        at, shift = HLL_HEAD_BYTES + 3 * (index >> 2), 6 * (index & 3)
+        bits = hll_group(value + at)
+        if rank <= bits >> shift & 63:
+            continue
+        if not changes:
+            db_item(call.items, &item)
+            db_open(call.store, &item, HLL_DENSE_BYTES, &opened)
+            value = <uint8_t *>db_expose(call.store, &opened, 0, HLL_DENSE_BYTES)
+            value[HLL_HEAD_BYTES - 1] |= 0x80
+        hll_set_group(value + at, bits & ~(<uint32_t>63 << shift) | rank << shift)
+        changes += 1
+    if changes:
+        db_close(call.store, &opened, True)
+    return changes
+
+
+cdef void db_run_pfadd(DbCall *call) noexcept nogil:
+    cdef uint32_t index, rank, i
+    cdef int64_t changes
+    cdef Sketch sketch
+    cdef Entry *entry
+    if not db_find_hll(call, 0, &entry):
+        return
+    if hll_is_dense(entry):
+        changes = db_add_to_dense(call, entry)
+    elif db_begin_sketch(call, &sketch, entry):
+        changes = entry == NULL
+        for i in range(call.words):
+            index = hll_place(db_word(call, i), &rank)
+            if rank > sketch.registers[index]:
+                sketch.registers[index] = <uint8_t>rank
+                changes += 1
+        if changes:
+            db_put_sketch(call, &sketch, entry, call.arg)
+    else:
+        return
+    db_changed(call, changes)
+    reply_integer(call.out, changes > 0)
+
+
+cdef void db_run_pfmerge(DbCall *call) noexcept nogil:
+    cdef Sketch sketch
+    cdef Entry *entry
+    if db_merge_keys(call, &sketch, &entry):
+        db_put_sketch(call, &sketch, entry, call.arg)
+        db_changed(call, 1)
+        reply_text(call.out, REPLY_OK)
+
+
+cdef void db_run_pfcount(DbCall *call) noexcept nogil:
+    cdef Sketch sketch
+    cdef Entry *entry
+    if call.out != NULL and db_merge_keys(call, &sketch, &entry):
+        reply_integer(call.out, sketch_estimate(&sketch))
+
+
+cdef void db_run_pfdebug(DbCall *call) noexcept nogil:
+    cdef bint lists = db_word_is(call, 0, b"GETREG"), was_dense
+    cdef Sketch sketch
+    cdef Entry *entry
+    cdef uint32_t i
+    if not db_merge_keys(call, &sketch, &entry):
+        return
+    was_dense, sketch.is_dense = sketch.is_dense, True
+    if entry == NULL:
+        reply_text(call.out, REPLY_ERR_HLL_MISSING)
+    elif db_word_is(call, 0, b"ENCODING"):
+        reply_line(call.out, b"dense" if was_dense else b"sparse")
+    elif db_word_is(call, 0, b"DECODE") and was_dense:
+        reply_text(call.out, REPLY_ERR_HLL_DENSE)
+    elif db_word_is(call, 0, b"DECODE"):
+        hll_reply_runs(call.out, <const uint8_t *>db_value(entry), entry.value_size)
+    elif not lists and not db_word_is(call, 0, b"TODENSE"):
+        reply_text(call.out, REPLY_ERR_HLL_SUBCOMMAND)
+    else:
+        if not was_dense:
+            db_put_sketch(call, &sketch, entry, 0)
+            db_changed(call, 1)
+        reply_number(call.out, c'*' if lists else c':', HLL_REGISTERS if lists else not was_dense)
+        for i in range(HLL_REGISTERS if lists else 0):
+            reply_integer(call.out, sketch.registers[i])
+
+
+cdef void hll_reply_runs(Buf *out, const uint8_t *value, size_t size) noexcept nogil:
+    cdef size_t at = HLL_HEAD_BYTES
+    cdef char text[32]
+    cdef HllRun run
+    cdef Buf shown
+    memset(&shown, 0, sizeof(Buf))
+    while at < size:
+        run = hll_run(value, at, size)
+        if run.rank:
+            snprintf(text, sizeof(text), b"v:%u,%u ", <uint32_t>run.rank, run.length)
+        else:
+            snprintf(text, sizeof(text), b"%c:%u ", c'z' if run.size == 1 else c'Z', run.length)
+        reply_text(&shown, text)
+        at += run.size
+    reply_bulk(out, shown.data, buf_size(&shown) - 1)
+    buf_free(&shown)
+
+
+# Bounds.
+cdef uint64_t db_length_hyperloglog(const char *op) noexcept nogil:
+    return HLL_DENSE_BYTES
+
+
+cdef uint64_t db_handled_hyperloglog(const char *op, const Lengths *lengths, uint64_t *read) noexcept nogil:
+    read[0] = u64_min(db_op_count(op), HLL_KEYS_MAX) * HLL_REGISTERS
+    return 0
+
+
+cdef uint64_t db_handled_pfdebug(const char *op, const Lengths *lengths, uint64_t *read) noexcept nogil:
+    return HLL_DEBUG_BYTES
+
+
+cdef uint64_t db_cost_hyperloglog(Store *s, const Lengths *lengths, uint64_t usual) noexcept nogil:
+    return HLL_COST + HLL_COST_BYTE * lengths.sum
