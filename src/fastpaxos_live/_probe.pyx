@@ -7,6 +7,7 @@ from ._core cimport Applying  # no-cython-lint: the log has it
 
 include "core/layers.pxi"
 include "core/api/probe.pyx"
+include "core/api/collection_probe.pyx"
 
 
 def xxh3_variants(data: bytes, start: int, seed: int) -> dict[str, int]:

@@ -72,6 +72,8 @@ C_ONLY = {
     "api/counts",  # for benchmarks
     "replica/invariants",  # of debugging builds
     "store/block", "store/edit",  # Python manages its own memory
+    "store/tree", "store/tree_change", "store/tree_check", "store/tree_node", "store/tree_pack",  # and has no tree
+    "api/collection_probe",
 }  # fmt: skip
 PYTHON_ONLY = {"log/machines", "replica/connection"}  # the compiled core includes the generated files itself
 PYTHON_ONLY |= {"commands/groups", "codec/chunks"}  # the build links its groups, and its store reads chunks in place
@@ -323,7 +325,7 @@ def included(path: Path) -> Iterator[Path]:
 
 def test_every_file_of_the_core_is_included_once() -> None:
     files = {*CORE.rglob("*.p*"), *GENERATED.glob("*.pxi")}
-    elsewhere = {CORE / "api/probe.pyx", GENERATED / "mutants.pxi"}
+    elsewhere = {CORE / "api/probe.pyx", CORE / "api/collection_probe.pyx", GENERATED / "mutants.pxi"}
     assert sorted(included(PACKAGE / "_core.pyx")) == sorted(files - elsewhere)
 
 

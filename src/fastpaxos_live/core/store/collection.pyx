@@ -33,7 +33,7 @@ cdef struct Collection:
 cdef enum:
     PACK_AT = 2  # in a packed value: after the type and the layout
 
-cdef PackEnd pack_of_nothing = 0
+cdef PackEnd pack_of_nothing[2]  # zeros
 
 
 cdef inline PackShape shape_of_packed(int type, int layout) noexcept nogil:
@@ -93,7 +93,8 @@ cdef void trees_drop(Forest *f, Trees *trees) noexcept nogil:
 cdef inline void coll_begin(Collection *c, Forest *f, int type, int layout) noexcept nogil:
     c.type, c.layout, c.forest = type, layout, f
     c.exists = c.changed = False
-    c.trees, c.pack, c.buffer = NULL, <const char *>&pack_of_nothing, NULL
+    c.trees, c.pack, c.buffer = NULL, <const char *>pack_of_nothing, NULL
+    f.trusted = NULL
 
 
 cdef void coll_init_large(Collection *c, Forest *f, int type) noexcept nogil:
@@ -247,6 +248,7 @@ cdef void coll_flip(Collection *c, uint64_t n) noexcept nogil:
         return
     tree_descend(&tree, n % coll_count(c), &place)
     place_own(c.forest, &place, place.depth + 1)
+    c.forest.trusted = NULL
     pack_read(place_pack(&place), tree.shape, place.index, &record)
     text = record.value if record.value.size else record.member
     if text.size:
@@ -587,10 +589,11 @@ cdef bint ordered_get(const Collection *c, int t, Text key, Text *value) noexcep
 cdef bint ordered_put(Collection *c, int t, Text key, Text value) noexcept nogil:
     # Add a key or replace its value, and return whether it is new.
     cdef Tree tree = coll_tree(c, t)
+    cdef PackKey wanted = pack_key(prefix_of_member(key), key)
     cdef TreeRecord new
     tree_record(&new, key, value, 0)
     c.changed = True
-    return tree_put(&tree, pack_key(prefix_of_member(key), key), &new)
+    return (t == TREE_MAIN and tree_append(&tree, wanted, &new)) or tree_put(&tree, wanted, &new)
 
 
 cdef bint ordered_delete(Collection *c, int t, Text key) noexcept nogil:

@@ -101,10 +101,10 @@ cdef void place_split(const Tree *tree, const TreePlace *place) noexcept nogil:
     sibling.node = leaf_new(tree.forest, shape, span)
     pack_extend(leaf_pack(sibling.node), shape, pack, kept, count)
     sibling.node.size += span
-    leaf_seal(sibling.node)
+    leaf_seal(tree.forest, sibling.node)
     pack_splice(pack, shape, kept, count - kept, NULL)
     child.node.size -= span
-    leaf_seal(leaf_resize(tree.forest, child, child.node.size))
+    leaf_seal(tree.forest, leaf_resize(tree.forest, child, child.node.size))
     if 2 * kept < count:   # hash the records of the smaller part only
         leaf_sum(child.node, shape, 0, kept, &left)
         sibling.prefix, sibling.sum, child.sum = node_prefix(sibling.node, shape), child.sum, left
@@ -141,7 +141,7 @@ cdef bint inner_join(const Tree *tree, TreeNode *parent, TreeChild *left) noexce
         node = leaf_resize(f, left, size - sizeof(PackEnd))
         pack_extend(leaf_pack(node), tree.shape, leaf_pack(right.node), 0, right.sum.count)
         node.size = size - sizeof(PackEnd)
-        leaf_seal(node)
+        leaf_seal(f, node)
     sum_add(&left.sum, &right.sum)
     forest_release(f, right.node, right.node.room)
     inner_delete(parent, right)
@@ -170,6 +170,11 @@ cdef void place_mend(const Tree *tree, const TreePlace *place) noexcept nogil:
         tree.root.node.refs += 1
         child_drop(tree.forest, &old)
         forest_sweep(tree.forest, 1)   # that very node, if it is garbage: its child must not look shared
+
+
+cdef inline bint place_is_outer(const TreePlace *place) noexcept nogil:
+    # Whether its leaf is one of the two outer ones among several. A queue changes these, so they keep their full size.
+    return place.depth > 0 and (place_is_at_edge(place, False) or place_is_at_edge(place, True))
 
 
 cdef void place_splice(const Tree *tree, TreePlace *place, size_t removed, const TreeRecord *new) noexcept nogil:
@@ -204,16 +209,16 @@ cdef void place_splice(const Tree *tree, TreePlace *place, size_t removed, const
             record.blobs[1] = blob_new(f, record.value, new.value_hash)
         size += pack_needs(shape, &record)
         if sizeof(TreeNode) + size > leaf.room:
-            leaf = leaf_resize(f, child, size)
+            leaf = leaf_resize(f, child, u64_max(size, LEAF_BYTES_MAX) if place_is_outer(place) else size)
     pack_splice(leaf_pack(leaf), shape, place.index, removed, &record if new != NULL else NULL)
     leaf.size = size
     place_account(tree, place, place.depth + 1, &gone, &added)
     if size > LEAF_BYTES_MAX and new != NULL:
         place_split(tree, place)
         return
-    if size + LEAF_SLACK_MAX < leaf.room:
+    if size + LEAF_SLACK_MAX < leaf.room and not place_is_outer(place):
         leaf = leaf_resize(f, child, size)
-    leaf_seal(leaf)
+    leaf_seal(f, leaf)
 
 
 cdef uint64_t place_cut(const Tree *tree, TreePlace *place, uint64_t most) noexcept nogil:
@@ -279,6 +284,16 @@ cdef bint tree_put(const Tree *tree, PackKey key, const TreeRecord *new) noexcep
     cdef bint found = tree_search(tree, &key, &place)
     place_splice(tree, &place, found, new)
     return not found
+
+
+cdef bint tree_append(const Tree *tree, PackKey key, const TreeRecord *new) noexcept nogil:
+    # Add a record if its key comes after all others, and return whether it does.
+    cdef TreePlace place
+    tree_locate(tree, tree.root.sum.count, &place)
+    if place.index and pack_compare(place_pack(&place), tree.shape, place.index - 1, &key) >= 0:
+        return False
+    place_splice(tree, &place, 0, new)
+    return True
 
 
 cdef bint tree_delete(const Tree *tree, PackKey key) noexcept nogil:

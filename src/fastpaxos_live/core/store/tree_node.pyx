@@ -1,5 +1,6 @@
 # The nodes of trees, and their memory. Trees share nodes: one with more than one reference is copied before a change.
 # An inner node without references is garbage, which is freed in steps.
+include "tree_check.pyx"
 
 cdef enum:
     TREE_FANOUT = 32         # children of an inner node
@@ -15,13 +16,14 @@ cdef struct Forest:
     TreeNode *garbage  # inner nodes whose children still count their reference
     int64_t owed       # bytes to free for the allocations that were made while there was garbage
     void *buffers      # spare ones for changes of packed collections; each begins with the address of the next
+    TreeNode *trusted  # the leaf that was last verified or sealed, since a collection was last opened
     uint64_t held      # bytes of all nodes and blobs
     uint64_t copied    # bytes of the shared nodes that changes have copied, ever
     bint damaged       # something that was used is corrupt (PML 6.2)
 
 # The head of a node. A leaf has its pack right after it.
 cdef packed struct TreeNode:
-    uint64_t check   # leaf: XXH3 of the pack; garbage: the address of the next
+    uint64_t check   # leaf: the checksum of the pack; garbage: the address of the next
     uint32_t refs    # parents and roots that have it
     uint16_t size    # leaf: bytes of the pack; inner node: children
     uint16_t room    # bytes of the block
@@ -58,17 +60,27 @@ cdef inline size_t leaf_room(size_t size) noexcept nogil:
     return ((sizeof(TreeNode) + size + BLOCK_HEAD + LEAF_STEP - 1) & ~<size_t>(LEAF_STEP - 1)) - BLOCK_HEAD
 
 
-cdef inline void leaf_seal(TreeNode *leaf) noexcept nogil:
+cdef inline void leaf_seal(Forest *f, TreeNode *leaf) noexcept nogil:
     # Run this after each change of a leaf.
-    leaf.check = xxh3(leaf_pack(leaf), leaf.size, 0)
+    leaf.check, f.trusted = leaf_checksum(leaf_pack(leaf), leaf.size), leaf
 
 
-cdef void leaf_verify(Forest *f, PackShape shape, const TreeChild *child) noexcept nogil:
+cdef inline void leaf_verify(Forest *f, PackShape shape, const TreeChild *child) noexcept nogil:
+    # A command often reads a leaf and then changes it. Once is enough for both.
+    cdef const char *pack = leaf_pack(child.node)
+    cdef size_t size = child.node.size
+    if child.node != f.trusted:
+        f.trusted = child.node
+        if size >= child.node.room or pack_count(pack) != child.sum.count or (
+            leaf_checksum(pack, size) != child.node.check
+        ):
+            leaf_blame(f, shape, child)
+
+
+cdef void leaf_blame(Forest *f, PackShape shape, const TreeChild *child) noexcept nogil:
     # After a fault the operation runs to its end, so that the store can name the key. That needs readable leaves.
     cdef const TreeNode *leaf = child.node
     cdef const char *pack = leaf_pack(leaf)
-    if leaf.size < leaf.room and xxh3(pack, leaf.size, 0) == leaf.check and pack_count(pack) == child.sum.count:
-        return
     f.damaged = True
     expect(
         leaf.size < leaf.room and pack_count(pack) == child.sum.count and pack_is_framed(pack, shape, leaf.size, True),
