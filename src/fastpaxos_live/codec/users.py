@@ -9,6 +9,7 @@ from ..spec.commands import COMMANDS, Command
 from ..spec.formats import packing
 from ..spec.limits import PATTERN_BYTES_MAX, PATTERN_WORK_MAX
 from ..spec.operations import ON_OTHER_KEYS, PUBLISHES
+from ..spec.types.sort import SORT_GETS_FIRST
 from .glob import Glob
 from .integer import parse_integer
 from .ops import op_decode, part_keys
@@ -139,7 +140,9 @@ def keys_in(part: bytes, first: int, rest: int) -> list[tuple[bytes, int]]:
     op = op_decode(part, 0)
     items = op.items if part_keys(part) or op.opcode in PUBLISHES else []
     keys = [(key, rest if at else first) for at, (key, _) in enumerate(items)]
-    return keys + [(b"*", spec.KEY_READ | spec.KEYS_ALL)] * (op.opcode in ON_OTHER_KEYS)
+    if op.opcode in ON_OTHER_KEYS:
+        keys.append((b"GET *" if op.flags & SORT_GETS_FIRST else b"BY *", spec.KEY_READ | spec.KEYS_ALL))
+    return keys
 
 
 def command_of(args: Sequence[bytes]) -> Command | None:
@@ -195,7 +198,7 @@ class Check:
     def __init__(self, grant: Grant) -> None:
         self.grant = grant
         self.work = PATTERN_WORK_MAX  # comparisons left
-        self.key = b""  # after DENIED_KEY or DENIED_CHANNEL: which
+        self.key, self.uses = b"", 0  # after DENIED_KEY or DENIED_CHANNEL: which, and for what
         self._globs: dict[bytes, Glob] = {}
 
     def denial(self, demand: Demand) -> int:
@@ -213,8 +216,8 @@ class Check:
             if bad is None:
                 return 0
             if bad > furthest:
-                furthest, (self.key, uses) = bad, demand.keys[bad]
-                reason = spec.DENIED_CHANNEL if uses & spec.KEY_CHANNEL else spec.DENIED_KEY
+                furthest, (self.key, self.uses) = bad, demand.keys[bad]
+                reason = spec.DENIED_CHANNEL if self.uses & spec.KEY_CHANNEL else spec.DENIED_KEY
         return reason if self.work >= 0 else spec.DENIED_COST
 
     def _allows_key(self, selector: Sequence[Rule], key: bytes, uses: int) -> bool:

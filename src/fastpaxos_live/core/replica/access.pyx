@@ -266,7 +266,8 @@ cdef void access_demand_keys(Access *access, const char *part, uint32_t uses, ui
         demand_key(&access.demand, item.key, item.key_size, uses)
         uses = other_uses
     if ON_OTHER_KEYS[db_op_code(part)]:
-        demand_key(&access.demand, b"*", 1, KEY_READ | KEYS_ALL)
+        at = b"GET *" if db_op_flags(part) & SORT_GETS_FIRST else b"BY *"
+        demand_key(&access.demand, at, strlen(at), KEY_READ | KEYS_ALL)
 
 
 cdef inline uint32_t access_declared(int64_t count, uint32_t words) noexcept nogil:
@@ -394,7 +395,9 @@ cdef void access_refuse(ReplicaState *replica, Client *c, int reason, bint is_ex
         access_note(replica, c, reason, in_multi, &denial)
         snprintf(
             named, sizeof(named), b"-NOPERM this user has no permissions to run the '%s' command\r\n", denial.command)
-        if reason != DENIED_COMMAND:
+        if reason == DENIED_KEY and replica.access.demand.denied.uses & KEYS_ALL:
+            error = REPLY_ERR_SORT_GET_DENIED if denial.key[0] == c'G' else REPLY_ERR_SORT_BY_DENIED
+        elif reason != DENIED_COMMAND:
             error = REPLY_ERR_KEY_DENIED if reason == DENIED_KEY else REPLY_ERR_CHANNEL_DENIED
     if not is_exec:
         client_reject(c, error)

@@ -25,6 +25,7 @@ from ...spec.errors import (
 )
 from ...spec.limits import INSTANCE_MAX, NUMBER_BYTES, PATTERN_WORK_MAX
 from ...spec.operations import FLAG_GET, OP_LITERAL, OP_SCRIPT, OP_SESSION_OPEN, OP_SET, OP_USERS
+from ...spec.types.sort import ERR_SORT_BY_DENIED, ERR_SORT_GET_DENIED
 from ..commands.dispatch import operation_of
 from ..commands.parse import BROKEN, REQUEST, TOO_LARGE
 from ..commands.request import CALL, DEPART, EXEC, NEWER, READ, REPLY, UNWATCH, WATCH, WRITE
@@ -40,6 +41,7 @@ from .replies import ERR_NOT_DONE, MASTER_CHANGED
 
 ABOUT_DATA = (READ, WRITE, WATCH, DEPART, NEWER)
 _IN_SCRIPTS = {ERR_KEY_DENIED: ERR_SCRIPT_KEY, ERR_CHANNEL_DENIED: ERR_SCRIPT_CHANNEL, ERR_COST: ERR_COST}
+_IN_SCRIPTS |= {ERR_SORT_BY_DENIED: ERR_SCRIPT_KEY, ERR_SORT_GET_DENIED: ERR_SCRIPT_KEY}
 
 
 class Access:
@@ -174,6 +176,8 @@ class Access:
             FORWARDED if client.peer else client.id, client.grant.user, reason, name,
             key[: spec.DENIAL_BYTES_MAX] if reason != spec.DENIED_COMMAND else b"", client.database, in_multi,
             self.clock.now))
+        if reason == spec.DENIED_KEY and check.uses & spec.KEYS_ALL:
+            return ERR_SORT_GET_DENIED if key.startswith(b"G") else ERR_SORT_BY_DENIED
         if reason != spec.DENIED_COMMAND:
             return ERR_KEY_DENIED if reason == spec.DENIED_KEY else ERR_CHANNEL_DENIED
         return b"-NOPERM this user has no permissions to run the '%b' command\r\n" % name.encode()

@@ -104,7 +104,7 @@ class Selector(Struct, array_like=True):
     def rules(self) -> list[Rule]:
         """Return it as the cores read it."""
         keys = {b"": READ_WRITE | spec.KEYS_ALL} if self.keys is None else self.keys
-        rules = [Rule(spec.RULE_KEYS, uses, text) for text, uses in keys.items()]
+        rules = [Rule(spec.RULE_KEYS, uses | spec.KEYS_ALL * (text == b"*"), text) for text, uses in keys.items()]
         if self.channels is None:
             rules.append(Rule(spec.RULE_KEYS, CHANNELS | spec.KEYS_ALL))
         rules += [Rule(spec.RULE_KEYS, CHANNELS, text) for text in self.channels or ()]
