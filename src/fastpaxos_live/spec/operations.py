@@ -110,6 +110,7 @@ IN_SESSION = WRITES - SESSIONS
 ON_MEMBERS = WORDS - opcodes_of("hyperloglog")  # whose values are strings
 VISITS = set(FUNCTIONS["visits"])
 BY_WORDS = {opcode for opcode, name in FUNCTIONS["visits"].items() if name == "words"}
+REVISITS = opcodes_of("generic")  # SORT takes several steps for each member
 CHANGES_EACH = (VISITS & WRITES) - opcodes_of("list")  # a list loses a range of members at once
 STORES_FIRST = COPIES & storing_first()  # the others of COPIES and MOVES give their last key the members
 GAINS = (ON_MEMBERS & (NEEDS_MEMORY | MOVES)) | {OP_COPY, OP_RENAME, OP_MOVE}  # a collection may get members

@@ -27,7 +27,7 @@ def core(request: pytest.FixtureRequest) -> str:
 
 def test_events(core: str) -> None:
     cell = Watched(core, 1).ready()
-    cell[1].listen_to_changes(True)
+    cell.replicas[1].listen_to_changes(True)
     for line, expected in EVENTS.items():
         cell.do(1, *words(line))
         assert ", ".join(f"{events.NAMES[one.event]} {one.key.decode()}" for one in cell.changes(1)) == expected, line
@@ -63,3 +63,12 @@ def test_patterns_need_the_right_to_read_all_keys(core: str) -> None:
     admin.must("ACL SETUSER bob resetkeys ~l")
     cell.settle()
     assert say(client, "EXEC") == ["-EXECABORT"]
+
+
+def test_a_transaction_counts_what_patterns_may_find(core: str) -> None:
+    cell = Guarded(core, redirect=2)
+    client = cell.connect(cell.serving)
+    say(client, "RPUSH l 1")
+    assert say(client, "MULTI", *["SORT l GET w*"] * 3, "EXEC")[-1] == "[[-] [-] [-]]"
+    assert say(client, "MULTI", "SORT l GET w* STORE m", "LRANGE m 0 -1", "EXEC")[-1] == "[1 []]"
+    assert say(client, "MULTI", "SORT l GET w* STORE m", *["LRANGE m 0 -1"] * 3, "EXEC")[-1] == "-ERR"

@@ -418,7 +418,7 @@ cdef uint64_t cost_of_part(Databases *all, const char *part, Costing *costing) n
         return cost
     cost += COST_COPIED_KIB * u64_min(db_members_handled(all, part, &costing.before), REPLY_BYTES_MAX) >> 10
     if ON_MEMBERS[opcode]:
-        return cost
+        return cost + (db_cost_of[opcode](s, NULL, 0) if db_cost_of[opcode] != NULL else 0)
     db_lengths(all, part, &costing.before, &lengths)
     cost += COST_READ_KIB * lengths.checked >> 10
     usual = cost_of_values(all, part, &lengths, costing)

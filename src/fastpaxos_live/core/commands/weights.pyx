@@ -142,7 +142,7 @@ cdef void db_weigh_visits(
         count = u64_min(count, VISITED_MAX + 1)
         whole = count * sum.weight.longest
     else:
-        count = u64_min(count, sum.weight.members)
+        count = u64_min(count, VISITED_MAX + 1 if REVISITS[opcode] else sum.weight.members)
     visited.members, visited.longest = count, sum.weight.longest
     visited.bytes = u64_min(count * sum.weight.longest, whole)
 
@@ -173,6 +173,8 @@ cdef void db_gains_note(Databases *all, const char *part, Growth *growth, const 
         else:
             db_weigh_keys(all, part, 0, 1, growths, &source)
             copied = source.weight
+        if ON_OTHER_KEYS[opcode]:
+            copied.bytes = copied.longest = SORT_BYTES_MAX
         if MOVES[opcode]:
             added.members, added.bytes, added.longest = 1, copied.longest, copied.longest
             copied.members = copied.bytes = 0

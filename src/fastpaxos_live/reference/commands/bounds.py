@@ -336,7 +336,7 @@ class _Costing:
             members = members_handled(self._all, part, [self._growth])
             cost += spec.COST_COPIED_KIB * min(members, spec.REPLY_BYTES_MAX) >> 10
         if op.opcode in spec.ON_MEMBERS:
-            return cost
+            return cost + (_COST[op.opcode](store, op, [], 0) if op.opcode in _COST else 0)
         lengths = _lengths(self._all, part, op, [self._growth])
         cost += spec.COST_READ_KIB * sum(size for size in lengths if size <= CHECKED_BYTES) >> 10
         usual = self._of_values(part, op, sum(lengths))

@@ -15,6 +15,7 @@ from ...codec.ops import op_code, op_database, op_decode
 from ...codec.words import unpack_words
 from ...spec import operations as spec
 from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, GAINED_PLACES, GROWN_MEMBER
+from ...spec.types.sort import SORT_BYTES_MAX
 from ..store.databases import Databases
 from ..store.entry import Weight, weight
 from .call import Call
@@ -109,7 +110,7 @@ def _visited(all: Databases, part: bytes, keys: Sequence[bytes], growths: Sequen
         count = min(count, spec.VISITED_MAX + 1)
         whole = count * longest
     else:
-        count = min(count, members)
+        count = min(count, spec.VISITED_MAX + 1 if op.opcode in spec.REVISITS else members)
     return Weight(count, min(count * longest, whole), longest)
 
 
@@ -132,6 +133,8 @@ def note_gains(all: Databases, part: bytes, gains: Gains, growths: Sequence[Pend
             members, size, longest = _visited(all, part, keys[:target] if target else keys[1:], growths)
         else:
             members, size, longest = _weigh(all, part, keys[:1], growths).weight
+        if opcode in spec.ON_OTHER_KEYS:
+            size = longest = SORT_BYTES_MAX
         gain = Gain(0, 0, 1, longest) if opcode in spec.MOVES else Gain(members, size)
     else:
         gain, longest = Gain(0, 0, len(unpack_words(items[0][1])), len(part)), len(part)
