@@ -10,7 +10,7 @@ from .formats import packing
 from .numbering import LATER
 from .types import DEFINED, MODULES
 
-NAME_BYTES_MAX = 16  # of a command that the core finds itself
+NAME_BYTES_MAX = 24  # of a command that the core finds itself
 GENERIC = {"keys", "pairs", "number", "words", "blocking"}  # encoders that take the opcode from the row
 WITH_UNIT = {operations.OP_TTL}  # they divide by `arg`
 

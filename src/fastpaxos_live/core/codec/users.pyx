@@ -3,7 +3,7 @@
 cdef struct Rule:
     uint32_t kind     # RULE_SELECTOR and so on
     uint32_t bits     # categories, or uses of keys
-    uint64_t name[2]  # of a command, as a RespName; zeros: none
+    uint64_t name[3]  # of a command, as a RespName; zeros: none
     const char *word  # its subcommand or first argument, in upper case, ...
     size_t word_size  # ... 0: any
     Glob glob         # of RULE_KEYS
@@ -21,7 +21,7 @@ cdef struct Use:     # of a key
     uint32_t uses    # KEY_READ, KEY_WRITE, both or none
 
 cdef struct Demand:      # what one command needs; a single selector must allow all of it
-    uint64_t name[2]     # of the command
+    uint64_t name[3]     # of the command
     uint32_t categories  # as bits
     const char *word     # its first argument; NULL: it is not known any more
     size_t word_size     # of that
@@ -159,7 +159,7 @@ cdef bint rules_allow_command(const Rule *rules, size_t count, const Demand *dem
         if rule.kind != RULE_ALLOW and rule.kind != RULE_DENY:
             continue
         if rule.bits & demand.categories or (
-            rule.name[0] == demand.name[0] and rule.name[1] == demand.name[1] and rule_fits_word(rule, demand)
+            memcmp(rule.name, demand.name, sizeof(rule.name)) == 0 and rule_fits_word(rule, demand)
         ):
             return rule.kind == RULE_ALLOW
     return False

@@ -10,7 +10,7 @@ cdef inline RespCommand *resp_row(const RespName *name) noexcept nogil:
     cdef RespCommand *row
     while True:
         row = &resp_commands[i & (RESP_ROWS - 1)]
-        if not row.arity or (row.name.head == name.head and row.name.tail == name.tail):
+        if not row.arity or resp_same(&row.name, name):
             return row
         i += 1
 
@@ -111,9 +111,7 @@ cdef bint resp_is_absent(const RespRequest *q) noexcept nogil:
         end = at
         while end[0] != c' ':
             end += 1
-        if <uint32_t>(end - at) == size and resp_name(at, size, &absent) and (
-            name.head == absent.head and name.tail == absent.tail
-        ):
+        if <uint32_t>(end - at) == size and resp_name(at, size, &absent) and resp_same(&name, &absent):
             return True
         at = end + 1
     return False

@@ -13,7 +13,7 @@ cdef enum:
     RESP_ARGS_KEPT = 1024  # an array for more arguments than this is freed with the next request
     RESP_GO_ON = -1        # of a step: nothing to report yet
     USUAL_DIGITS = 7       # of a length in resp_take_usual: it stays below BULK_BYTES_MAX
-    NAME_BYTES_MAX = 16    # of a RespName
+    NAME_BYTES_MAX = 24    # of a RespName
 
 cdef struct RespArg:  # of ARGUMENT_BYTES
     size_t offset     # from `base`
@@ -38,10 +38,11 @@ cdef struct RespParser:
     Buf words                 # unquoted words of an inline command
     char unexpected[48]       # text of the one error that shows input
 
-# The name of a command or an option as two integers, for fast comparison: in upper case, and padded with zeros.
+# The name of a command or an option as three integers, for fast comparison: in upper case, and padded with zeros.
 cdef struct RespName:
     uint64_t head  # the first 8 bytes
-    uint64_t tail  # the other 8 bytes
+    uint64_t tail  # the next 8 bytes
+    uint64_t rest  # the last 8 bytes, which few names reach
 
 
 cdef inline bint resp_name(const char *text, size_t size, RespName *name) noexcept nogil:
@@ -50,7 +51,7 @@ cdef inline bint resp_name(const char *text, size_t size, RespName *name) noexce
     cdef char padded[NAME_BYTES_MAX]
     cdef size_t i
     cdef char c
-    name.head = name.tail = 0
+    name.head = name.tail = name.rest = 0
     if size > NAME_BYTES_MAX:
         return False
     memset(padded, 0, NAME_BYTES_MAX)
@@ -63,7 +64,12 @@ cdef inline bint resp_name(const char *text, size_t size, RespName *name) noexce
         padded[i] = c
     name.head = xx_u64(padded)
     name.tail = xx_u64(padded + 8)
+    name.rest = xx_u64(padded + 16)
     return True
+
+
+cdef inline bint resp_same(const RespName *name, const RespName *other) noexcept nogil:
+    return name.head == other.head and name.tail == other.tail and name.rest == other.rest
 
 
 cdef inline bint resp_is(const RespName *name, const char *word) noexcept nogil:
@@ -77,7 +83,7 @@ cdef inline bint resp_is(const RespName *name, const char *word) noexcept nogil:
 cdef inline bint resp_is_long(const RespName *name, const char *word) noexcept nogil:
     # The same for a word of more than 8 bytes.
     cdef RespName other
-    return resp_name(word, strlen(word), &other) and name.head == other.head and name.tail == other.tail
+    return resp_name(word, strlen(word), &other) and resp_same(name, &other)
 
 
 cdef void resp_init(RespParser *p, size_t value_bytes_max, size_t request_bytes_max) noexcept nogil:

@@ -199,7 +199,7 @@ cdef const RespRights *access_demand(
 ) noexcept nogil:
     # Begin the demand of a command, without keys.
     cdef const RespRights *rights = &resp_rights_of[row - resp_commands]
-    access.demand.name[0], access.demand.name[1] = row.name.head, row.name.tail
+    memcpy(access.demand.name, &row.name, sizeof(RespName))
     access.demand.categories, access.is_container = rights.categories, rights.is_container
     access.demand.word, access.demand.word_size = word, word_size
     buf_clear(&access.demand.keys)
