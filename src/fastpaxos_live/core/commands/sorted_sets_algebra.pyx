@@ -1,0 +1,268 @@
+# Sorted sets: union, intersection and difference. A plain set counts as one whose scores are 1.
+
+cdef enum:
+    ZSET_SUM = 0
+    ZSET_MIN = 1
+    ZSET_MAX = 2
+
+cdef struct Zsource:
+    Collection *c    # a sorted set, ...
+    bint is_set      # ... or a plain one
+    uint32_t index   # among the sources of the request
+    uint64_t count   # of its members
+    double weight    # of its scores
+
+# The sources and options of a request, and its work so far. The result is detached, so it may end at a limit.
+cdef struct Zcombination:
+    DbCall *call        # the request
+    bint stores         # whether its first key is a destination
+    Zsource *sources    # allocated
+    uint32_t count      # of these
+    int aggregate       # ZSET_SUM and so on
+    bint with_scores    # the option
+    int64_t limit       # of `common`; 0: none
+    Collection *result  # NULL for ZINTERCARD, ...
+    int64_t common      # ... which only counts
+    uint64_t visited    # members
+    uint64_t changed    # members of the result
+    uint64_t bytes      # of the visited members
+
+
+cdef inline double zsource_number(double score) noexcept nogil:
+    return 0.0 if isnan(score) else score
+
+
+cdef inline double zsource_score(const Zsource *source, const Cursor *cur) noexcept nogil:
+    return source.weight if source.is_set else zsource_number(source.weight * cur.score)
+
+
+cdef inline bint zsource_get(const Zsource *source, Text member, double *score) noexcept nogil:
+    # The weighted score may be NaN.
+    score[0] = 1
+    if not (map_get(source.c, member, NULL) if source.is_set else zset_get(source.c, member, score)):
+        return False
+    score[0] *= source.weight
+    return True
+
+
+cdef int zsource_order(const void *one, const void *other) noexcept nogil:
+    cdef const Zsource *a = <const Zsource *>one
+    cdef const Zsource *b = <const Zsource *>other
+    if a.count != b.count:
+        return -1 if a.count < b.count else 1
+    return (a.index > b.index) - (a.index < b.index)
+
+
+# The request. Functions that return whether they succeed reply with the error if they do not.
+cdef bint zcombine_open(DbCall *call, Zcombination *z) noexcept nogil:
+    # The caller frees the sources in any case.
+    cdef Zsource *source
+    cdef uint32_t i
+    memset(z, 0, sizeof(Zcombination))
+    z.call, z.stores = call, db_call_opcode(call) == OP_ZCOMBINESTORE
+    z.count = call.count - z.stores
+    z.sources = <Zsource *>memory_resize(NULL, z.count * sizeof(Zsource))
+    for i in range(z.count):
+        source = &z.sources[i]
+        source.is_set = db_type_at(call, i + z.stores) == TYPE_SET
+        source.c = db_collection(call, i + z.stores, TYPE_SET if source.is_set else TYPE_ZSET)
+        if source.c == NULL:
+            return False
+        source.index, source.count, source.weight = i, coll_count(source.c), 1
+    if not zcombine_read_options(call, z):
+        return False
+    if not call.flags & ZSET_DIFF:
+        qsort(z.sources, z.count, sizeof(Zsource), zsource_order)   # Redis adds in this order, which rounding shows
+    return True
+
+
+cdef bint zcombine_read_options(DbCall *call, Zcombination *z) noexcept nogil:
+    cdef uint8_t opcode = db_call_opcode(call)
+    cdef bint weighs = opcode != OP_ZINTERCARD and not call.flags & ZSET_DIFF
+    cdef uint32_t at = 1, left, i   # after numkeys
+    while at < call.words:
+        left = call.words - at - 1
+        if weighs and left >= z.count and db_word_is(call, at, b"WEIGHTS"):
+            for i in range(z.count):
+                at += 1
+                if not db_word_real(call, at, &z.sources[i].weight, REPLY_ERR_ZSET_WEIGHT):
+                    return False
+        elif weighs and db_word_is(call, at, b"AGGREGATE"):
+            at += 1
+            if db_word_is(call, at, b"SUM"):
+                z.aggregate = ZSET_SUM
+            elif db_word_is(call, at, b"MIN"):
+                z.aggregate = ZSET_MIN
+            elif db_word_is(call, at, b"MAX"):
+                z.aggregate = ZSET_MAX
+            else:
+                return db_refuse(call, REPLY_ERR_SYNTAX)
+        elif opcode == OP_ZCOMBINE and db_word_is(call, at, b"WITHSCORES"):
+            z.with_scores = True
+        elif opcode == OP_ZINTERCARD and left and db_word_is(call, at, b"LIMIT"):
+            at += 1
+            if not db_word_integer(call, at, &z.limit) or z.limit < 0:
+                return db_refuse(call, REPLY_ERR_ZSET_LIMIT)
+        else:
+            return db_refuse(call, REPLY_ERR_SYNTAX)
+        at += 1
+    return True
+
+
+# The work.
+cdef inline double zcombine_scores(const Zcombination *z, double old, double score) noexcept nogil:
+    if z.aggregate == ZSET_SUM:
+        return zsource_number(old + score)
+    return score if (score < old if z.aggregate == ZSET_MIN else score > old) else old
+
+
+cdef inline bint zcombine_visit(Zcombination *z, Text member) noexcept nogil:
+    z.visited += 1
+    z.bytes += member.size
+    return db_affords(z.call, z.visited, z.changed, z.bytes)
+
+
+cdef inline bint zcombine_put(Zcombination *z, Text member, double score) noexcept nogil:
+    z.changed += 1
+    zset_put(z.result, member, score + 0.0 if z.stores else score)   # no key gets a -0
+    return db_affords(z.call, z.visited, z.changed, z.bytes)
+
+
+cdef bint zcombine_intersect(Zcombination *z) noexcept nogil:
+    cdef double score, other
+    cdef uint32_t i
+    cdef Cursor cur
+    cdef bint more = coll_at(z.sources[0].c, 0, &cur)
+    while more:
+        if not zcombine_visit(z, cur.member):
+            return False
+        score = zsource_score(&z.sources[0], &cur)
+        for i in range(1, z.count):
+            if not zcombine_visit(z, cur.member):
+                return False
+            if not zsource_get(&z.sources[i], cur.member, &other):
+                break
+            score = zcombine_scores(z, score, other)
+        else:
+            if z.result != NULL and not zcombine_put(z, cur.member, score):
+                return False
+            z.common += 1
+            if z.common == z.limit:
+                break
+        more = cursor_next(&cur)
+    return True
+
+
+cdef bint zcombine_unite(Zcombination *z) noexcept nogil:
+    cdef uint64_t members = 0, size = 0
+    cdef double score, old
+    cdef uint32_t i
+    cdef Cursor cur
+    cdef bint more
+    for i in range(z.count):
+        members += z.sources[i].count
+        size += coll_bytes(z.sources[i].c, 0, z.sources[i].count)
+    if not db_affords(z.call, 0, members, size):
+        return False
+    for i in range(z.count):
+        more = coll_at(z.sources[i].c, 0, &cur)
+        while more:
+            score = zsource_score(&z.sources[i], &cur)
+            if i and zset_get(z.result, cur.member, &old):
+                score = zcombine_scores(z, old, score)
+            zcombine_put(z, cur.member, score)
+            more = cursor_next(&cur)
+    return True
+
+
+cdef inline bint zcombine_is_large(const Zcombination *z, uint32_t i) noexcept nogil:
+    return 2 * z.sources[i].count >= z.sources[0].count
+
+
+cdef bint zcombine_subtract(Zcombination *z) noexcept nogil:
+    # Large sources are searched, and small ones removed from the result.
+    cdef uint32_t large = 1, i
+    cdef Zsource source
+    cdef double other
+    cdef Cursor cur
+    cdef bint more = coll_at(z.sources[0].c, 0, &cur)
+    for i in range(1, z.count):   # the large ones to the front, in their order
+        if zcombine_is_large(z, i):
+            source = z.sources[i]
+            z.sources[i] = z.sources[large]
+            z.sources[large] = source
+            large += 1
+    while more:
+        if not zcombine_visit(z, cur.member):
+            return False
+        for i in range(1, large):
+            if not zcombine_visit(z, cur.member):
+                return False
+            if zsource_get(&z.sources[i], cur.member, &other):
+                break
+        else:
+            if not zcombine_put(z, cur.member, zsource_score(&z.sources[0], &cur)):
+                return False
+        more = cursor_next(&cur)
+    qsort(z.sources + large, z.count - large, sizeof(Zsource), zsource_order)
+    for i in range(large, z.count):
+        more = coll_at(z.sources[i].c, 0, &cur)
+        while more:
+            z.changed += zset_delete(z.result, cur.member)
+            if not zcombine_visit(z, cur.member):
+                return False
+            more = cursor_next(&cur)
+    return True
+
+
+cdef int resp_zcombine(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    cdef uint32_t stores = row.opcode == OP_ZCOMBINESTORE
+    cdef int64_t keys
+    if not resp_integer(q, 1 + stores, &keys):
+        return resp_error(q, REPLY_ERR_INTEGER)
+    if keys < 1:
+        return resp_name_error(q, b"-ERR at least 1 input key is needed for '")
+    if keys > <int64_t>(q.argc - 2 - stores):
+        return resp_error(q, REPLY_ERR_SYNTAX)
+    return resp_keyed(q, row.opcode, row.flags, 0, 2 + stores, <uint32_t>keys, stores)
+
+
+cdef uint64_t db_visits_zcombine(DbCall *call) noexcept nogil:
+    cdef uint64_t visits = 0
+    cdef Zcombination z
+    cdef bint searched
+    cdef uint32_t i
+    if zcombine_open(call, &z):
+        for i in range(z.count):
+            searched = zcombine_is_large(&z, i) if call.flags & ZSET_DIFF else call.flags & ZSET_INTER
+            visits += z.sources[0 if searched else i].count
+    else:
+        visits = INTEGER_MAX   # a key of the wrong type may be gone by then
+    free(z.sources)
+    return visits
+
+
+cdef void db_run_zcombine(DbCall *call) noexcept nogil:
+    cdef Zcombination z
+    cdef uint8_t event
+    cdef bint done
+    if zcombine_open(call, &z):
+        z.result = db_new_collection(call, TYPE_ZSET)
+        if call.flags & ZSET_DIFF:
+            done, event = zcombine_subtract(&z), EVENT_ZDIFFSTORE
+        elif call.flags & ZSET_INTER:
+            done, event = zcombine_intersect(&z), EVENT_ZINTERSTORE
+        else:
+            done, event = zcombine_unite(&z), EVENT_ZUNIONSTORE
+        if done and z.stores:
+            zset_store_result(call, 0, z.result, event, 1)
+        elif done:
+            zset_reply_range(call, z.result, 0, coll_count(z.result), False, z.with_scores, call.resp == 3)
+    free(z.sources)
+
+
+cdef void db_run_zintercard(DbCall *call) noexcept nogil:
+    cdef Zcombination z
+    if zcombine_open(call, &z) and zcombine_intersect(&z):
+        reply_integer(call.out, z.common)
+    free(z.sources)
