@@ -1,0 +1,284 @@
+# Positions on the earth: the members in a circle or a box.
+
+cdef enum:
+    GEO_CIRCLE = 1
+    GEO_BOX = 2
+
+cdef struct GeoSearch:
+    Collection *c         # the source
+    GeoPosition center    # of the shape
+    int origin            # the option that named it: GEO_AT_POSITION, GEO_AT_MEMBER or 0
+    int shape             # likewise: GEO_CIRCLE, GEO_BOX or 0
+    double across         # from the center to the east and west, in the unit
+    double along          # to the north and south
+    double unit_m         # of these, and of the distances in the result
+    bint with_distance    # the option
+    bint with_hash        # the option
+    bint with_position    # the option
+    int order             # 1: ascending, -1: descending, 0: none
+    int64_t count         # at most; 0: all
+    bint any              # the first `count` that are found, not the nearest
+    bint stores_distance  # in place of the geohash
+
+cdef struct GeoCandidates:  # the members in the cells around a shape
+    int cells                      # their number
+    uint64_t first[GEO_CELLS_MAX]  # the first rank in each
+    uint64_t size[GEO_CELLS_MAX]   # the members in each
+    uint64_t total                 # in all
+
+cdef struct GeoFound:
+    Text member        # in the source
+    double score       # its geohash
+    double distance_m  # from the center
+    uint64_t visited   # when it was found
+
+
+# The request. Functions that return whether they succeed reply with the error if they do not.
+cdef bint geo_read_member(DbCall *call, GeoSearch *s, uint32_t at) noexcept nogil:
+    return geo_find(s.c, db_word(call, at), &s.center) or not coll_count(s.c) or db_refuse(call, REPLY_ERR_GEO_MEMBER)
+
+
+cdef bint geo_read_radius(DbCall *call, GeoSearch *s, uint32_t at) noexcept nogil:
+    if not db_word_real(call, at, &s.across, REPLY_ERR_GEO_RADIUS):
+        return False
+    if s.across < 0:
+        return db_refuse(call, REPLY_ERR_GEO_NEGATIVE_RADIUS)
+    s.along = s.across
+    return geo_word_unit(call, at + 1, &s.unit_m)
+
+
+cdef bint geo_read_box(DbCall *call, GeoSearch *s, uint32_t at) noexcept nogil:
+    cdef double width, height
+    if not db_word_real(call, at, &width, REPLY_ERR_GEO_WIDTH):
+        return False
+    if not db_word_real(call, at + 1, &height, REPLY_ERR_GEO_HEIGHT):
+        return False
+    if width < 0 or height < 0:
+        return db_refuse(call, REPLY_ERR_GEO_NEGATIVE_BOX)
+    s.across, s.along = width / 2, height / 2
+    return geo_word_unit(call, at + 2, &s.unit_m)
+
+
+cdef uint32_t geo_read_area(DbCall *call, GeoSearch *s, uint32_t at) noexcept nogil:
+    # Return the number of words that the option has, or 0 after an error.
+    cdef uint32_t left = call.words - at - 1
+    if call.flags:
+        return db_refuse(call, REPLY_ERR_SYNTAX)
+    if left >= 1 and s.origin != GEO_AT_POSITION and db_word_is(call, at, b"FROMMEMBER"):
+        s.origin = GEO_AT_MEMBER
+        return 2 if geo_read_member(call, s, at + 1) else 0
+    if left >= 2 and s.origin != GEO_AT_MEMBER and db_word_is(call, at, b"FROMLONLAT"):
+        s.origin = GEO_AT_POSITION
+        return 3 if geo_word_position(call, at + 1, &s.center) else 0
+    if left >= 2 and s.shape != GEO_BOX and db_word_is(call, at, b"BYRADIUS"):
+        s.shape = GEO_CIRCLE
+        return 3 if geo_read_radius(call, s, at + 1) else 0
+    if left >= 3 and s.shape != GEO_CIRCLE and db_word_is(call, at, b"BYBOX"):
+        s.shape = GEO_BOX
+        return 4 if geo_read_box(call, s, at + 1) else 0
+    return db_refuse(call, REPLY_ERR_SYNTAX)
+
+
+cdef uint32_t geo_read_option(DbCall *call, GeoSearch *s, uint32_t at) noexcept nogil:
+    # Likewise.
+    cdef uint8_t opcode = db_call_opcode(call)
+    if db_word_is(call, at, b"WITHDIST"):
+        s.with_distance = True
+    elif db_word_is(call, at, b"WITHHASH"):
+        s.with_hash = True
+    elif db_word_is(call, at, b"WITHCOORD"):
+        s.with_position = True
+    elif db_word_is(call, at, b"ASC"):
+        s.order = 1
+    elif db_word_is(call, at, b"DESC"):
+        s.order = -1
+    elif db_word_is(call, at, b"ANY"):
+        s.any = True
+    elif at + 1 < call.words and db_word_is(call, at, b"COUNT"):
+        if not db_word_integer(call, at + 1, &s.count):
+            return db_refuse(call, REPLY_ERR_INTEGER)
+        return 2 if s.count > 0 else db_refuse(call, REPLY_ERR_GEO_COUNT)
+    elif opcode == OP_GEORADIUSSTORE and (db_word_is(call, at, b"STORE") or db_word_is(call, at, b"STOREDIST")):
+        s.stores_distance = db_word_is(call, at, b"STOREDIST")
+        if <int64_t>at != call.arg:   # the last destination is a key, and no word
+            return 2 if at + 1 < call.words else db_refuse(call, REPLY_ERR_SYNTAX)
+    elif opcode == OP_GEOSEARCHSTORE and db_word_is(call, at, b"STOREDIST"):
+        s.stores_distance = True
+    else:
+        return geo_read_area(call, s, at)
+    return 1
+
+
+cdef bint geo_read_search(DbCall *call, GeoSearch *s) noexcept nogil:
+    cdef uint8_t opcode = db_call_opcode(call)
+    cdef uint32_t at = 0, taken
+    memset(s, 0, sizeof(GeoSearch))
+    s.unit_m = 1
+    s.c = db_collection(call, opcode == OP_GEOSEARCHSTORE, TYPE_ZSET)
+    if s.c == NULL:
+        return False
+    if call.flags & GEO_AT_POSITION:
+        at = 4
+        if call.words < at:
+            return db_refuse(call, REPLY_ERR_SYNTAX)
+        if not geo_word_position(call, 0, &s.center) or not geo_read_radius(call, s, 2):
+            return False
+    elif call.flags & GEO_AT_MEMBER:
+        at = 3
+        if coll_count(s.c) and not (geo_read_member(call, s, 0) and geo_read_radius(call, s, 1)):
+            return False
+    while at < call.words:
+        taken = geo_read_option(call, s, at)
+        if not taken:
+            return False
+        at += taken
+    if opcode != OP_GEOSEARCH and (s.with_distance or s.with_hash or s.with_position):
+        return db_refuse(call, REPLY_ERR_GEO_SEARCH_WITH if opcode == OP_GEOSEARCHSTORE else REPLY_ERR_GEO_RADIUS_WITH)
+    if not call.flags and not (s.origin and s.shape):
+        reply_text(call.out, REPLY_ERR_GEO_SHAPE if s.origin else REPLY_ERR_GEO_CENTER)
+        return db_refuse(call, b"GEOSEARCH\r\n" if opcode == OP_GEOSEARCH else b"GEOSEARCHSTORE\r\n")
+    return not s.any or s.count or db_refuse(call, REPLY_ERR_GEO_ANY)
+
+
+# The search.
+cdef void geo_candidates(const GeoSearch *s, GeoCandidates *found) noexcept nogil:
+    cdef double reach = sqrt(s.across * s.across + s.along * s.along) if s.shape == GEO_BOX else s.across
+    cdef GeoCell cells[GEO_CELLS_MAX]
+    cdef int i
+    found.cells = geo_covering(s.center, s.across * s.unit_m, s.along * s.unit_m, reach * s.unit_m, cells)
+    found.total = 0
+    for i in range(found.cells):
+        found.first[i] = zset_rank_of_score(s.c, cells[i].low, False)
+        found.size[i] = zset_rank_of_score(s.c, cells[i].high, False) - found.first[i]
+        found.total += found.size[i]
+
+
+cdef bint geo_is_inside(const GeoSearch *s, GeoPosition position, double *distance_m) noexcept nogil:
+    cdef double across_m = s.across * s.unit_m
+    cdef GeoPosition abreast = position
+    abreast.longitude = s.center.longitude
+    if s.shape == GEO_BOX and (
+        geo_meridian_m(position.latitude, s.center.latitude) > s.along * s.unit_m
+        or geo_distance_m(position, abreast) > across_m
+    ):
+        return False
+    distance_m[0] = geo_distance_m(s.center, position)
+    return s.shape == GEO_BOX or distance_m[0] <= across_m
+
+
+cdef bint geo_collect(DbCall *call, const GeoSearch *s, Buf *found) noexcept nogil:
+    # Add a GeoFound for each member in the shape.
+    cdef GeoCandidates candidates
+    cdef int64_t count = 0
+    cdef GeoFound one
+    cdef Cursor cur
+    cdef uint64_t _
+    cdef int i
+    geo_candidates(s, &candidates)
+    if not s.any and not db_affords(call, candidates.total, 0, 0):
+        return False
+    one.visited = 0
+    for i in range(candidates.cells):
+        coll_at(s.c, candidates.first[i], &cur)
+        for _ in range(candidates.size[i]):
+            one.visited += 1
+            if not db_affords(call, one.visited, 0, 0):
+                return False
+            if geo_is_inside(s, geo_position_of(cur.score), &one.distance_m):
+                one.member, one.score = cur.member, cur.score
+                buf_add(found, &one, sizeof(GeoFound))
+                count += 1
+                if s.any and count == s.count:
+                    return True
+            cursor_next(&cur)
+    return True
+
+
+cdef inline int geo_order(const GeoFound *a, const GeoFound *b, int order) noexcept nogil:
+    if a.distance_m != b.distance_m:
+        return -order if a.distance_m < b.distance_m else order
+    return (a.visited > b.visited) - (a.visited < b.visited)
+
+
+cdef int geo_ascending(const void *one, const void *other) noexcept nogil:
+    return geo_order(<const GeoFound *>one, <const GeoFound *>other, 1)
+
+
+cdef int geo_descending(const void *one, const void *other) noexcept nogil:
+    return geo_order(<const GeoFound *>one, <const GeoFound *>other, -1)
+
+
+cdef void geo_reply_found(DbCall *call, const GeoSearch *s, const GeoFound *found, uint64_t count) noexcept nogil:
+    cdef int extras = s.with_distance + s.with_hash + s.with_position
+    cdef uint64_t i
+    reply_array(call.out, count)
+    for i in range(count):
+        if extras:
+            reply_array(call.out, 1 + extras)
+        reply_bulk(call.out, found[i].member.at, found[i].member.size)
+        if s.with_distance:
+            geo_reply_distance(call.out, found[i].distance_m / s.unit_m)
+        if s.with_hash:
+            reply_integer(call.out, geo_whole(found[i].score))
+        if s.with_position:
+            geo_reply_position(call, geo_position_of(found[i].score))
+
+
+cdef void geo_store_found(DbCall *call, const GeoSearch *s, const GeoFound *found, uint64_t count) noexcept nogil:
+    cdef Collection *result = db_new_collection(call, TYPE_ZSET)
+    cdef uint64_t i
+    for i in range(count):
+        zset_put(result, found[i].member, found[i].distance_m / s.unit_m if s.stores_distance else found[i].score)
+    if db_call_opcode(call) == OP_GEOSEARCHSTORE:
+        zset_store_result(call, 0, result, EVENT_GEOSEARCHSTORE, <int64_t>count)
+    else:
+        zset_store_result(call, 1, result, EVENT_GEORADIUSSTORE, <int64_t>count)
+
+
+cdef void geo_finish(DbCall *call, const GeoSearch *s, GeoFound *found, uint64_t count) noexcept nogil:
+    cdef uint64_t size = 0, i
+    if count and s.order < 0:
+        qsort(found, count, sizeof(GeoFound), geo_descending)
+    elif count and (s.order or (s.count and not s.any)):
+        qsort(found, count, sizeof(GeoFound), geo_ascending)
+    if s.count:
+        count = u64_min(count, <uint64_t>s.count)
+    for i in range(count):
+        size += found[i].member.size
+    if db_call_opcode(call) != OP_GEOSEARCH:
+        if db_affords(call, 0, count, size):
+            geo_store_found(call, s, found, count)
+    elif db_affords(call, 0, 0, size):
+        geo_reply_found(call, s, found, count)
+
+
+cdef int resp_georadius(const RespRequest *q, const RespCommand *row) noexcept nogil:
+    cdef uint32_t at = 6 if row.flags & GEO_AT_POSITION else 5, destination = 0
+    cdef RespName option
+    while at + 1 < q.argc:
+        resp_option(q, at, &option)
+        if resp_is(&option, b"STORE") or resp_is_long(&option, b"STOREDIST"):
+            at += 1
+            destination = at
+        at += 1
+    if not destination:
+        return resp_keyed(q, OP_GEOSEARCH, row.flags, 0, 1, 1, 0)
+    return resp_keyed(q, OP_GEORADIUSSTORE, row.flags, destination - 3, 1, 1, destination)
+
+
+cdef uint64_t db_visits_geosearch(DbCall *call) noexcept nogil:
+    cdef GeoCandidates candidates
+    cdef GeoSearch s
+    if not geo_read_search(call, &s):
+        return 0
+    geo_candidates(&s, &candidates)
+    return candidates.total
+
+
+cdef void db_run_geosearch(DbCall *call) noexcept nogil:
+    cdef GeoSearch s
+    cdef Buf found
+    memset(&found, 0, sizeof(Buf))
+    if geo_read_search(call, &s) and geo_collect(call, &s, &found):
+        geo_finish(call, &s, <GeoFound *>found.data, buf_size(&found) // sizeof(GeoFound))
+    buf_free(&found)

@@ -1,0 +1,229 @@
+"""Positions on the earth: the members in a circle or a box."""
+
+from math import sqrt
+from typing import NamedTuple
+
+from ...codec.reply import array, bulk, integer
+from ...spec.collections import TYPE_ZSET
+from ...spec.errors import ERR_SYNTAX
+from ...spec.events import EVENT_GEORADIUSSTORE, EVENT_GEOSEARCHSTORE
+from ...spec.types.geo import (
+    ERR_GEO_ANY,
+    ERR_GEO_CENTER,
+    ERR_GEO_COUNT,
+    ERR_GEO_HEIGHT,
+    ERR_GEO_MEMBER,
+    ERR_GEO_NEGATIVE_BOX,
+    ERR_GEO_NEGATIVE_RADIUS,
+    ERR_GEO_RADIUS,
+    ERR_GEO_RADIUS_WITH,
+    ERR_GEO_SEARCH_WITH,
+    ERR_GEO_SHAPE,
+    ERR_GEO_WIDTH,
+    GEO_AT_MEMBER,
+    GEO_AT_POSITION,
+    OP_GEORADIUSSTORE,
+    OP_GEOSEARCH,
+    OP_GEOSEARCHSTORE,
+)
+from .call import Call
+from .collections import collection, new_collection
+from .geo import distance_reply, position_reply, word_position, word_unit_m
+from .geo_grid import Position, covering, position_of_score, whole
+from .geo_sphere import distance_m, meridian_m
+from .request import Encoded, Refused, Request, option_of
+from .sorted_sets import store_result, word_score
+
+_STORES = b"STORE", b"STOREDIST"
+
+
+class _Found(NamedTuple):
+    member: bytes
+    score: float
+    distance_m: float
+
+
+class _Search:
+    """The arguments of a search."""
+
+    def __init__(self, call: Call) -> None:
+        self.call = call
+        self.members = collection(call, int(call.opcode == OP_GEOSEARCHSTORE), TYPE_ZSET)
+        self.center: Position = 0.0, 0.0
+        self.origin = self.shape = b""  # the options that named them
+        self.across = self.along = 0.0  # from the center to the edges, in the unit
+        self.unit_m = 1.0
+        self.extras: set[bytes] = set()  # WITHDIST and the like
+        self.order = self.count = 0  # 1: ascending, -1: descending; 0: none, and no count
+        self.any = self.stores_distance = False
+        at = self._read_circle()
+        while at < len(call.words):
+            at += 1 + self._read_option(at, option_of(call.words[at]), len(call.words) - at - 1)
+        self._check()
+
+    def _read_circle(self) -> int:
+        """Read the first words of GEORADIUS and its kin, and return their number."""
+        if self.call.flags & GEO_AT_POSITION:
+            if len(self.call.words) < 4:
+                raise Refused(ERR_SYNTAX)
+            self.center = word_position(self.call, 0)
+            self._read_radius(2)
+            return 4
+        if self.call.flags & GEO_AT_MEMBER:
+            if self.members.count:
+                self._read_member(0)
+                self._read_radius(1)
+            return 3
+        return 0
+
+    def _read_member(self, at: int) -> None:
+        score = self.members.score_of(self.call.words[at])
+        if score is not None:
+            self.center = position_of_score(score)
+        elif self.members.count:
+            raise Refused(ERR_GEO_MEMBER)
+
+    def _read_radius(self, at: int) -> None:
+        self.across = self.along = word_score(self.call, at, ERR_GEO_RADIUS)
+        if self.across < 0:
+            raise Refused(ERR_GEO_NEGATIVE_RADIUS)
+        self.unit_m = word_unit_m(self.call, at + 1)
+
+    def _read_box(self, at: int) -> None:
+        width, height = word_score(self.call, at, ERR_GEO_WIDTH), word_score(self.call, at + 1, ERR_GEO_HEIGHT)
+        if width < 0 or height < 0:
+            raise Refused(ERR_GEO_NEGATIVE_BOX)
+        self.across, self.along, self.unit_m = width / 2, height / 2, word_unit_m(self.call, at + 2)
+
+    def _read_option(self, at: int, option: bytes, left: int) -> int:
+        """Return the number of its arguments."""
+        call = self.call
+        if option in (b"WITHDIST", b"WITHHASH", b"WITHCOORD"):
+            self.extras.add(option)
+        elif option in (b"ASC", b"DESC"):
+            self.order = 1 if option == b"ASC" else -1
+        elif option == b"ANY":
+            self.any = True
+        elif option == b"COUNT" and left:
+            self.count = call.integer(at + 1)
+            if self.count <= 0:
+                raise Refused(ERR_GEO_COUNT)
+            return 1
+        elif call.opcode == OP_GEORADIUSSTORE and option in _STORES and (left or at == call.arg):
+            self.stores_distance = option == b"STOREDIST"
+            return int(at != call.arg)  # the last destination is a key, and no word
+        elif call.opcode == OP_GEOSEARCHSTORE and option == b"STOREDIST":
+            self.stores_distance = True
+        else:
+            return self._read_area(at, option, left)
+        return 0
+
+    def _read_area(self, at: int, option: bytes, left: int) -> int:
+        if self.call.flags:
+            raise Refused(ERR_SYNTAX)
+        if option == b"FROMMEMBER" and left >= 1 and self.origin in (b"", option):
+            self.origin = option
+            self._read_member(at + 1)
+            return 1
+        if option == b"FROMLONLAT" and left >= 2 and self.origin in (b"", option):
+            self.origin, self.center = option, word_position(self.call, at + 1)
+            return 2
+        if option == b"BYRADIUS" and left >= 2 and self.shape in (b"", option):
+            self.shape = option
+            self._read_radius(at + 1)
+            return 2
+        if option == b"BYBOX" and left >= 3 and self.shape in (b"", option):
+            self.shape = option
+            self._read_box(at + 1)
+            return 3
+        raise Refused(ERR_SYNTAX)
+
+    def _check(self) -> None:
+        opcode = self.call.opcode
+        if self.extras and opcode != OP_GEOSEARCH:
+            raise Refused(ERR_GEO_SEARCH_WITH if opcode == OP_GEOSEARCHSTORE else ERR_GEO_RADIUS_WITH)
+        if not self.call.flags and not (self.origin and self.shape):
+            name = b"GEOSEARCH\r\n" if opcode == OP_GEOSEARCH else b"GEOSEARCHSTORE\r\n"
+            raise Refused((ERR_GEO_SHAPE if self.origin else ERR_GEO_CENTER) + name)
+        if self.any and not self.count:
+            raise Refused(ERR_GEO_ANY)
+
+    def candidates(self) -> list[range]:
+        """Return the ranks of the members in the cells around the shape."""
+        reach = sqrt(self.across * self.across + self.along * self.along) if self.shape == b"BYBOX" else self.across
+        cells = covering(self.center, self.across * self.unit_m, self.along * self.unit_m, reach * self.unit_m)
+        return [range(self.members.rank_of_score(low), self.members.rank_of_score(high)) for low, high in cells]
+
+    def _distance_inside_m(self, position: Position) -> float | None:
+        across_m = self.across * self.unit_m
+        if self.shape != b"BYBOX":
+            distance = distance_m(self.center, position)
+            return distance if distance <= across_m else None
+        if meridian_m(position[1], self.center[1]) > self.along * self.unit_m:
+            return None
+        if distance_m(position, (self.center[0], position[1])) > across_m:
+            return None
+        return distance_m(self.center, position)
+
+    def find(self) -> list[_Found]:
+        """Return the result, in its order."""
+        candidates = self.candidates()
+        if not self.any:
+            self.call.afford(sum(map(len, candidates)), 0, 0)
+        found: list[_Found] = []
+        for visited, rank in enumerate((rank for ranks in candidates for rank in ranks), 1):
+            self.call.afford(visited, 0, 0)
+            record = self.members.at(rank)
+            distance = self._distance_inside_m(position_of_score(record.score))
+            if distance is not None:
+                found.append(_Found(record.member, record.score, distance))
+                if self.any and len(found) == self.count:
+                    break
+        if self.order or (self.count and not self.any):
+            found.sort(key=lambda one: one.distance_m, reverse=self.order < 0)
+        return found[: self.count or None]
+
+    def reply(self, one: _Found) -> bytes:
+        """Return a member with what the options ask for."""
+        parts = [bulk(one.member)]
+        if b"WITHDIST" in self.extras:
+            parts.append(distance_reply(one.distance_m / self.unit_m))
+        if b"WITHHASH" in self.extras:
+            parts.append(integer(whole(one.score)))
+        if b"WITHCOORD" in self.extras:
+            parts.append(position_reply(self.call, position_of_score(one.score)))
+        return array(parts) if self.extras else parts[0]
+
+
+def encode_georadius(request: Request) -> Encoded:
+    args, flags = request.args, request.row.flags
+    at, destination = 6 if flags & GEO_AT_POSITION else 5, 0
+    while at + 1 < len(args):
+        if option_of(args[at]) in _STORES:
+            at = destination = at + 1
+        at += 1
+    if not destination:
+        return request.keyed(OP_GEOSEARCH, flags, 0, 1, 1)
+    return request.keyed(OP_GEORADIUSSTORE, flags, destination - 3, 1, 1, destination)
+
+
+def visits_geosearch(call: Call) -> int:
+    try:
+        return sum(map(len, _Search(call).candidates()))
+    except Refused:
+        return 0
+
+
+def run_geosearch(call: Call) -> bytes:
+    search = _Search(call)
+    found = search.find()
+    stores = call.opcode != OP_GEOSEARCH
+    call.afford(0, len(found) if stores else 0, sum(len(one.member) for one in found))
+    if not stores:
+        return array([search.reply(one) for one in found])
+    result = new_collection(call, TYPE_ZSET)
+    for one in found:
+        result.put_score(one.member, one.distance_m / search.unit_m if search.stores_distance else one.score)
+    if call.opcode == OP_GEOSEARCHSTORE:
+        return store_result(call, 0, result, EVENT_GEOSEARCHSTORE, len(found))
+    return store_result(call, 1, result, EVENT_GEORADIUSSTORE, len(found))
