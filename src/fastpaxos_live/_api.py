@@ -330,6 +330,14 @@ class Notice(NamedTuple):
     data: bytes  # the message, or the operation
 
 
+class Waiting(NamedTuple):
+    """The blocking requests of a replica's own clients."""
+
+    clients: int  # as many as `blocked` returns
+    timeouts: int  # of these, those with a timeout
+    keys: int  # that requests wait for
+
+
 class Buffers(NamedTuple):
     """The bytes that a replica holds for a connection."""
 
@@ -756,6 +764,17 @@ class ReplicaTools(Protocol):
     def postponed(self) -> list[int]:
         """Return the connections that wait for the end of the pause."""
 
+    def blocked(self) -> list[int]:
+        """Return the connections whose blocking requests have found nothing so far, the oldest request first."""
+
+    def waiting(self) -> Waiting: ...
+
+    def unblock_client(self, conn: int, how: int) -> bool:
+        """End a blocking request with UNBLOCK_TIMEOUT or UNBLOCK_ERROR; return whether there is one.
+
+        If a try is under way and takes something, the client gets that instead. A turn must follow.
+        """
+
 
 class ReplicaDriver(LogInterface, ReplicaTools, Protocol):
     """A replica, which a driver feeds and drains.
@@ -883,6 +902,9 @@ class ReplicaDriver(LogInterface, ReplicaTools, Protocol):
 
     def limit_idle(self, us: int) -> None:
         """Close each client that neither sends nor reads anything for `us`, and waits for nothing; 0: never."""
+
+    def limit_encodings(self, limits: dict[str, int]) -> None:
+        """Change Redis's settings of encodings, by the names in commands/encodings.py, for the whole process."""
 
     def limit_memory(self, size: int) -> None:
         """Refuse writes that need memory while the store needs more than `size` bytes; 0: never.

@@ -18,6 +18,9 @@ reply differently: `ttl`, `pttl`, `object`, `scan`, `keys`, `randomkey` and `pub
 instead of `ttl`, and publish with a script. A command with wrong arguments makes the whole pipeline raise an error, and
 nothing is executed. So does one that is not about data, such as `time`, `wait` or `info`.
 
+A blocking command such as `blpop` waits for as long as it is told to, whatever `socket_timeout` is, and gets its
+element exactly once. It asks again every ten seconds, so that it notices a replica that has fallen silent.
+
 `watch` returns every change of the matching keys, in order, whichever replicas die meanwhile.
 
 There is no SELECT, since requests use many connections: the option `db` chooses the database. Without the options
@@ -35,7 +38,7 @@ from collections import deque
 from collections.abc import Generator
 from contextlib import closing, suppress
 from ipaddress import ip_address
-from math import inf
+from math import ceil, inf
 from typing import Any, NamedTuple, NoReturn
 from urllib.parse import urlencode
 
@@ -70,6 +73,7 @@ WAIT_S_MAX = 1e9  # `retry_timeout` may be infinite, but not the timeout of a lo
 FRESH_S = SESSION_MS / 2000  # a session that was not used for longer may expire soon
 UNREACHED_S = 10.0  # after a failed attempt at the master, other replicas forward requests to it for that long
 LISTED_S = 1.0  # after this time the members are listed again; a new one takes longer to start and catch up
+BLOCK_S = 10.0  # of one request of a blocking command
 NODE = re.compile(r"\b([0-9a-f]{40}) (\S+)@")  # in CLUSTER NODES: a replica's id, and its address for clients
 TLS_AUTHORITIES = ("ssl_ca_certs", "ssl_ca_data", "ssl_ca_path")
 TLS_FILES = (*TLS_AUTHORITIES, "ssl_certfile", "ssl_keyfile")  # each of these options turns TLS on
@@ -96,6 +100,11 @@ OF_CONNECTION = {
     **dict.fromkeys(("subscribe", "psubscribe", "ssubscribe"), "use pubsub()"),
 }
 UNFLAGGED_WRITES = {"eval", "evalsha", "fcall", "function load", "function delete", "function restore"}
+# Which argument of a blocking command is its timeout, in seconds. XREAD and XREADGROUP have an option instead.
+TIMEOUTS = {
+    **dict.fromkeys(("blpop", "brpop", "blmove", "brpoplpush", "bzpopmin", "bzpopmax"), -1), "blmpop": 1, "bzmpop": 1,
+}  # fmt: skip
+READ_OPTIONS = {b"GROUP": 2, b"COUNT": 1, b"BLOCK": 1, b"NOACK": 0}  # of these two, with the numbers of their values
 
 Stack = list[Any]
 """The commands of a pipeline, each with its options for redis-py."""
@@ -171,6 +180,36 @@ def is_write(name: str | bytes) -> bool:
     return name_of(name) in UNFLAGGED_WRITES or (command is not None and "write" in command.flags.split())
 
 
+class Wait(NamedTuple):
+    """What the arguments of a blocking command say about its wait."""
+
+    at: int  # the timeout
+    per_second: int  # its unit
+    seconds: float  # may be infinite
+    streams: int  # of XREAD: their keys and then their ids are the last arguments
+
+
+def bytes_of(word: Any) -> bytes:
+    """Return an argument, about as it is sent."""
+    return bytes(word) if isinstance(word, bytes | bytearray | memoryview) else str(word).encode(errors="replace")
+
+
+def wait_of(words: list[Any]) -> Wait | None:
+    """Return the wait of a request. None: it has none, or a mistake that the cell will name."""
+    name = name_of(words[0])
+    at, per_second, streams = TIMEOUTS.get(name, 0), 1, 0
+    with suppress(IndexError, KeyError, ValueError):
+        if name in ("xread", "xreadgroup"):
+            per_second, next = 1000, 1
+            while (option := bytes_of(words[next]).upper()) != b"STREAMS":
+                at = next + 1 if option == b"BLOCK" else at
+                next += 1 + READ_OPTIONS[option]
+            streams = (len(words) - next - 1) // 2 if name == "xread" else 0
+        if at and 0 <= (timeout := (int if per_second > 1 else float)(bytes_of(words[at]))) < inf:
+            return Wait(at, per_second, timeout / per_second or inf, streams)
+    return None
+
+
 class Following:
     """What both clients do: choose the replica for a request, and repeat the request. The generators yield attempts."""
 
@@ -205,7 +244,7 @@ class Following:
         self._nodes: dict[str, str] = {}  # by address, the ids of the members that were listed and not given
         self._listed = "", 0.0  # which replica was last asked for the members, and when
         self._places: dict[Any, Any] = {}  # see `_places_of`
-        self._replicas: dict[tuple[str, bool], Any] = {}
+        self._replicas: dict[tuple[str, bool, bool], Any] = {}
         self._unreached: dict[str, float] = {}  # when an attempt at an address failed last
         self._sessions: deque[Session] = deque()  # those that no request uses
         self.response_callbacks["FPL.SESSION"] = self._parsed
@@ -220,24 +259,26 @@ class Following:
         callback = self.response_callbacks.get(inner)
         return reply if callback is None else callback(reply, **options)
 
-    def _replica(self, address: str, forwards: bool = False) -> Any:
+    def _replica(self, address: str, forwards: bool = False, blocks: bool = False) -> Any:
         # Returns the client of a replica. If it `forwards`, it forwards requests instead of answering MOVED.
-        if (address, forwards) not in self._replicas:
+        if (address, forwards, blocks) not in self._replicas:
             host, port = parse_address(address)
             options = self._options | ({"redis_connect_func": None} if forwards else {})
+            if blocks and options["socket_timeout"]:
+                options["socket_timeout"] += BLOCK_S
             replica = self._kind(host=host, port=port, **options)
             replica.response_callbacks = self.response_callbacks
-            self._replicas[address, forwards] = replica
-        return self._replicas[address, forwards]
+            self._replicas[address, forwards, blocks] = replica
+        return self._replicas[address, forwards, blocks]
 
     def _subscribers(self, is_async: bool) -> Any:
         # Returns the client for `pubsub`. It keeps to the given addresses, at which no other cell answers.
-        if ("", True) not in self._replicas:
+        if ("", True, False) not in self._replicas:
             replica = self._kind(**subscriber_options(self._options, self._retry_s, is_async))
             pool, subclass = replica.connection_pool, roaming_async if is_async else roaming
             pool.connection_class = subclass(pool.connection_class, [*map(parse_address, self._given)])
-            self._replicas["", True] = replica
-        return self._replicas["", True]
+            self._replicas["", True, False] = replica
+        return self._replicas["", True, False]
 
     def _leave(self, address: str) -> None:
         # Chooses the next replica, unless another request has done so.
@@ -275,9 +316,34 @@ class Following:
         self, args: tuple[Any, ...], options: dict[str, Any], deadline: float
     ) -> Generator[Attempt, Any, Any]:
         """Return the reply to a command."""
-        reply = yield from self._executed(args, options, deadline)
+        words = list(split(args))
+        if wait := wait_of(words):
+            reply = yield from self._awaited(words, wait, options, deadline)
+        else:
+            reply = yield from self._executed(args, options, deadline)
         yield from self._list_members()
         return reply
+
+    def _awaited(
+        self, words: list[Any], wait: Wait, options: dict[str, Any], deadline: float
+    ) -> Generator[Attempt, Any, Any]:
+        # Returns the reply to a blocking command, which may take several requests.
+        left_s, ends_at = wait.seconds, time.monotonic() + wait.seconds
+        for at in range(len(words) - wait.streams, len(words)):
+            if bytes_of(words[at]) == b"$":  # a later request would skip the entries that come in between
+                request = "XREVRANGE", words[at - wait.streams], "+", "-", "COUNT", 1
+                last = yield from self._repeated(request, {}, deadline)
+                words[at] = last[0][0] if last else "0-0"
+        while True:
+            ms = ceil(1000 * min(left_s, BLOCK_S))
+            words[wait.at] = ms if wait.per_second > 1 else ms / 1000
+            blocks = ms / 1000 > (self._options["socket_timeout"] or inf) / 2
+            reply = yield from self._executed(tuple(words), options, deadline + ms / 1000, blocks)
+            is_last, left_s = left_s <= BLOCK_S, ends_at - time.monotonic()
+            if reply not in (None, [], {}) or is_last or left_s <= 0:
+                return reply
+            yield from self._list_members()
+            deadline = time.monotonic() + self._retry_s
 
     def _changes(self, args: tuple[Any, ...]) -> Generator[Attempt, Any, Any]:
         """Return the reply to FPL.CHANGES. A replica that has restarted may have fewer changes than the others."""
@@ -295,7 +361,7 @@ class Following:
         raise lost
 
     def _executed(
-        self, args: tuple[Any, ...], options: dict[str, Any], deadline: float
+        self, args: tuple[Any, ...], options: dict[str, Any], deadline: float, blocks: bool = False
     ) -> Generator[Attempt, Any, Any]:
         words = split(args)
         name = name_of(words[0])
@@ -303,14 +369,14 @@ class Following:
         if full_name in OF_CONNECTION:
             raise refusal(full_name)
         if not is_write(full_name if full_name in UNFLAGGED_WRITES else name):
-            return (yield from self._repeated(args, options, deadline))
+            return (yield from self._repeated(args, options, deadline, blocks))
         while True:
             session = yield from self._session(deadline)
             session.number += 1
             request = "FPL.SESSION", session.id, session.number, *words
             gone = False
             try:
-                return (yield from self._repeated(request, {**options, "inner": args[0]}, deadline))
+                return (yield from self._repeated(request, {**options, "inner": args[0]}, deadline, blocks))
             except redis.ResponseError as error:
                 gone = code_of(error) == "NOSESSION"  # nothing was done: begin another one
                 if not gone:
@@ -330,7 +396,7 @@ class Following:
                 return session
 
     def _repeated(
-        self, args: tuple[Any, ...], options: dict[str, Any], deadline: float
+        self, args: tuple[Any, ...], options: dict[str, Any], deadline: float, blocks: bool = False
     ) -> Generator[Attempt, Any, Any]:
         pause_s = 0.0
         forwards = False  # the next replica is asked to forward the request
@@ -339,7 +405,7 @@ class Following:
             address = self._address
             try:
                 yield from self._identify(address, pause_s)
-                return (yield Attempt(self._replica(address, forwards), args, options, pause_s))
+                return (yield Attempt(self._replica(address, forwards, blocks), args, options, pause_s))
             except (AuthenticationError, AuthorizationError) as error:  # for redis-py these are errors of connections
                 if unknown is not None:
                     raise unknown from error

@@ -51,6 +51,8 @@ cdef inline void replica_run_fed(ReplicaState *replica, Client *c) noexcept nogi
 cdef void replica_client_end(ReplicaState *replica, uint32_t conn) noexcept nogil:
     cdef Client *c = replica.clients.items[conn]
     connection_end(c)
+    if c.waiter != NULL:
+        replica_queue(replica, c)
     replica_run_fed(replica, c)
 
 

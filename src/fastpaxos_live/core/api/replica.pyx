@@ -258,6 +258,9 @@ cdef class Replica(LogInterface):
         self.state.idle_us = us
         self.state.idle_at = self.state.now
 
+    def limit_encodings(self, dict limits not None):
+        limit_encodings(limits)
+
     def limit_memory(self, uint64_t size):
         self.state.settings.memory_bytes_max = size or <uint64_t>INSTANCE_MAX
 
@@ -303,6 +306,22 @@ cdef class Replica(LogInterface):
     def postponed(self) -> list:
         cdef Clients *clients = &self.state.clients
         return [id for id in range(clients.capacity) if client_is_postponed(clients.items[id])]
+
+    def blocked(self) -> list:
+        cdef Waiter *w = <Waiter *>self.state.waiters.all.next.owner
+        conns = []
+        while w != NULL:
+            if w.is_blocked:
+                conns.append(w.client.id)
+            w = <Waiter *>w.listed.next.owner
+        return conns
+
+    def waiting(self):
+        cdef Waiters *all = &self.state.waiters
+        return new_record(_api.Waiting, (all.blocked, deadlines_count(all), all.keys_count))
+
+    def unblock_client(self, uint32_t conn, int how) -> bool:
+        return blocking_unblock(&self.state, self.client(conn), how)
 
     def backlog(self):
         cdef Backlog backlog = replica_backlog(&self.state)

@@ -1,4 +1,6 @@
 # The operations of blocking commands, which never block themselves (docs/internals/blocking.md).
+include "awaited.pyx"
+
 
 cdef inline bint db_is_woken(const DbCall *call) noexcept nogil:
     # Whether the client has waited already, so that a key of another type counts as empty.

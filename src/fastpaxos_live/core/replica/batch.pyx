@@ -236,6 +236,7 @@ cdef void replica_deliver(void *self, uint64_t instance, const char *value, size
     if replica.dbs.has_new_users:
         access_load(replica)
         pushes_note_users(&replica.pushes)
+        blocking_on_users(replica)
 
 
 cdef void replica_open_epoch(ReplicaState *replica, const char *value, size_t size) noexcept nogil:
@@ -290,6 +291,8 @@ cdef void replica_apply_with_hooks(ReplicaState *replica, const char *value, siz
             count_reply(&replica.counts, output, before, hook.command)
             if buf_size(&replica.dbs.shared.failures):
                 count_failures(&replica.counts, &replica.dbs.shared.failures, b.extra.data + hook.offset, hook.size)
+            if db_unlikely(c.waiter != NULL):
+                blocking_take_output(replica, c, before)
         elif hook.kind == LITERAL_HOOK:
             client_write(c, b.extra.data + hook.offset, hook.size)
         elif hook.kind == SCRIPT_HOOK:

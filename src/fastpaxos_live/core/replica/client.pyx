@@ -26,6 +26,7 @@ cdef struct Batch:        # the operations of one log entry, and the clients tha
     size_t changes_at     # ... up to this byte of its operations
     Hashes written        # of the keys that it writes, once watch.pyx has asked
     size_t indexed        # bytes of the operations whose keys are in `written`
+    size_t offers_at      # bytes of the operations that waiters.pyx has looked at
     bint force            # seal it even without operations, to advance the log time
     uint64_t checksum     # of the log entry, once sealed
     uint64_t sealed_us    # 0: not sealed
@@ -85,6 +86,8 @@ cdef struct Stream:
     uint64_t read_bytes      # of these, read by the client
     int end_reason           # why the connection ends, for the origin
 
+cdef struct Waiter
+
 cdef struct Client:         # a connection to this replica, or one that a peer forwards to it
     uint32_t refs           # references, including that of the table
     Counts *counts          # of this replica
@@ -125,6 +128,10 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint64_t stuck_at       # when it first had to wait for anything, or a pause ended; outdated unless it has waited
     bint is_postponed       # it waits for the end of CLIENT PAUSE
     bint is_tapped          # the driver is shown all requests of the connection
+    # Its blocking request (blocking.pyx).
+    Waiter *waiter          # from its first try until it ends; only at the replica that has the connection
+    uint64_t waiter_bytes   # that this takes
+    uint8_t attempt         # which try is executed: TRY_FIRST and so on
     # Its scripts (scripts.pyx).
     uint8_t is_script       # the request that is being executed has one, ...
     uint8_t has_read        # ... and it may have read keys, which CLIENT TRACKING must note
@@ -271,7 +278,7 @@ cdef inline uint64_t client_bytes(const Client *c) noexcept nogil:
     if c.parser.left or c.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING:
         bytes += <uint64_t>ARGUMENT_BYTES * c.parser.argc
     if c.kind != RESP_NOTHING:
-        bytes += buf_size(&c.data)
+        bytes += buf_size(&c.data) + c.waiter_bytes
     return bytes
 
 
@@ -349,6 +356,7 @@ cdef inline void client_account(ReplicaState *replica, Client *c) noexcept nogil
 cdef void replica_forget(ReplicaState *replica, Client *c) noexcept nogil:
     # The client is gone. Lists and hooks that still refer to it find it empty.
     connection_gone(c)
+    blocking_drop(replica, c)
     client_empty(c)
     client_account(replica, c)
 

@@ -2,14 +2,14 @@
 # made.
 
 cdef enum:
-    ERROR_CODES = 14
+    ERROR_CODES = 18
     RATE_US = 1_000_000
 
 cdef extern from *:
     """
     static const char *const COUNTED_ERRORS[] = {
         "ERR", "MOVED", "TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "NOPROTO", "WRONGPASS", "EXECABORT", "BUSYKEY",
-        "NOSESSION", "OOM", "NOAUTH", "NOPERM", "OTHER"};
+        "NOSESSION", "OOM", "NOAUTH", "NOPERM", "WRONGTYPE", "NOGROUP", "BUSYGROUP", "UNBLOCKED", "OTHER"};
     """
     const char **COUNTED_ERRORS
 

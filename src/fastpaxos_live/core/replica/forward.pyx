@@ -14,7 +14,7 @@ cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char 
         # A request has more than one byte.
         if h.instance > size and h.instance - size > h.sent:
             return False
-        if not 2 <= h.flags & 15 <= 3 or <uint32_t>h.extra >= <uint32_t>STREAMS_MAX:
+        if h.flags & 3 < 2 or h.flags >> 2 & 3 > TRY_LAST or <uint32_t>h.extra >= <uint32_t>STREAMS_MAX:
             return False
         if h.instance:
             stream_on_requests(replica, peer, h, payload, size)
@@ -29,6 +29,8 @@ cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char 
         assembly_drop(&replica.assemblies[peer], h.extra)
     if h.type == STREAM_REPLIES:
         stream_on_replies(replica, peer, h, payload, size)
+    elif h.type == STREAM_WINDOW and not h.extra:   # clients wait at that replica
+        replica.pushes.announces_until = replica.now + ANNOUNCE_US
     elif h.type == PUBLISHED:
         return pushes_on_frame(replica, h, payload, size)
     elif h.type == COMPARE:
@@ -111,6 +113,8 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
         if log_level(&replica.log) < LEVEL_NUMBERS:
             transaction_shorten_numbers(&c.data)
         transaction_pack(c)
+    elif db_unlikely(c.waiter != NULL) and buf_size(&c.waiter.request):
+        buf_add(&c.stream.outbox, c.waiter.request.data, buf_size(&c.waiter.request))
     else:
         reply_number(&c.stream.outbox, b'*', c.parser.argc)
         for i in range(c.parser.argc):
@@ -190,7 +194,7 @@ cdef bint stream_offer_data(ReplicaState *replica, Client *c, uint32_t count, si
     debug_expect(size <= buf_size(&c.stream.outbox), b"a stream's data frame must be within its outbox")
     h.instance = count
     h.sent = replica.parted_bytes if c.stream.id == replica.parted else 0
-    h.flags = <uint8_t>(<uint32_t>c.resp | c.database << 4)
+    h.flags = <uint8_t>(<uint32_t>c.resp | <uint32_t>c.attempt << 2 | c.database << 4)
     h.commit = c.login if log_level(&replica.log) >= LEVEL_USERS else LOGIN_UNNAMED
     h.extra = c.stream.id
     if not log_offer(&replica.log, c.stream.master, 1, &h, c.stream.outbox.data + c.stream.outbox.start, size):
@@ -273,7 +277,8 @@ cdef void stream_on_replies(
     if h.number > c.stream.answered or h.sent != c.stream.received_bytes or not asked:
         stream_end(replica, c, CUT_OFF)
         return
-    stream_relay(c, payload, size, <uint32_t>h.instance)
+    if c.waiter == NULL or not blocking_take_reply(replica, c, payload, size, h.instance > 0, h.commit):
+        stream_relay(c, payload, size, <uint32_t>h.instance)
     c.stream.received_bytes += size
     c.stream.answered += h.instance
     c.stream.unanswered -= h.instance
@@ -365,7 +370,8 @@ cdef void stream_on_requests(
         replica_close(replica, c, CUT_OFF)
         return
     c.stream.expected += h.instance
-    c.resp = h.flags & 15
+    c.resp = h.flags & 3
+    c.attempt = h.flags >> 2 & 3
     c.database = h.flags >> 4
     if h.commit != c.login:
         access_log_in(replica, c, h.commit, 0)
@@ -395,6 +401,7 @@ cdef bint stream_send_replies(ReplicaState *replica, Client *c) noexcept nogil:
         h.sent = c.stream.sent_bytes
         h.flags = <uint8_t>(1 + c.stream.end_reason) if last and c.connection == CONNECTION_CLOSING else 0
         h.extra = c.stream.id
+        h.commit = log_applied(&replica.log) if c.attempt else 0
         if not log_offer(&replica.log, c.peer, 1, &h, c.output.data + c.output.start, size):
             return False
         if is_bulk:

@@ -20,7 +20,8 @@ cdef struct Pushes:
     uint64_t serial         # of the last frame that was sent
     uint64_t newest_epoch   # of the newest messages that were taken here, ...
     uint64_t newest_serial  # ... and the serial of their frame
-    bint announces          # followers learn of each commit at once
+    bint announces          # followers learn of each commit at once, ...
+    uint64_t announces_until  # ... as they do until then, since clients wait there
     uint64_t announced      # the last instance for which they did
 
 
@@ -40,7 +41,7 @@ cdef inline void pushes_end_turn(ReplicaState *replica) noexcept nogil:
     debug_expect(replica.pushes.announced <= log_applied(log), b"only an applied entry is announced")
     pushes_take_changes(replica, NOBODY_ID)
     pushes_send(replica)
-    if replica.pushes.announces and log_serving(log):
+    if (replica.pushes.announces or replica.now < replica.pushes.announces_until) and log_serving(log):
         if replica.pushes.announced < log_applied(log) and log_applied(log) == log_proposed(log):
             replica.pushes.announced = log_applied(log)
             log_tick(log, True)

@@ -102,6 +102,8 @@ cdef inline void replica_answer_read(
     count_reply(&replica.counts, output, before, command)
     if buf_size(&replica.dbs.shared.failures):
         count_failures(&replica.counts, &replica.dbs.shared.failures, read + db_op_size(read), size - db_op_size(read))
+    if db_unlikely(c.waiter != NULL):
+        blocking_take_output(replica, c, before)
     replica.reads += 1
     if hold:
         replica_hold(replica, c)
@@ -214,5 +216,6 @@ cdef inline void replica_ended(ReplicaState *replica, Client *c, int what, int r
     if what & DO_DROP:
         client_drop_replies(c)
     if what & DO_LOOK:
+        blocking_drop(replica, c)
         c.stream.end_reason = reason
         client_touch(replica, c)

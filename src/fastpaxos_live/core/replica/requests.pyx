@@ -23,7 +23,7 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
             connection_busy(c)
             replica_queue(replica, c)
             break
-        if client_unread_bytes(c) > OUTPUT_BYTES_MAX:
+        if client_unread_bytes(c) > OUTPUT_BYTES_MAX and c.waiter == NULL:   # a waiter holds up its lines
             connection_untaken(c)
             break
         client_look_ahead(c, &replica.dbs, &ahead)
@@ -57,6 +57,8 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef bint replica_look_again(ReplicaState *replica, Client *c) noexcept nogil:
     # Check the request against new users, and against a pause. Return whether it has to wait.
+    if c.waiter != NULL:
+        return False   # it does that before each try
     if c.is_unchecked:
         access_check_again(replica, c)
     return replica.postponing.mode and postpone_takes(replica, c)
@@ -159,6 +161,8 @@ cdef inline void replica_mark_newer(ReplicaState *replica, Client *c) noexcept n
         c.kind = RESP_NEWER
     elif c.kind == RESP_WRITE and db_op_has(c.data.data, SCRIPTS):
         c.kind = RESP_NEWER
+    elif c.kind <= RESP_WRITE and blocking_may_block(c.data.data):
+        c.kind = RESP_NEWER
 
 
 cdef inline bint client_is_invalid(const Client *c) noexcept nogil:
@@ -192,7 +196,7 @@ cdef bint replica_execute_other(ReplicaState *replica, Client *c) noexcept nogil
     if c.kind == RESP_DEPART:
         return transaction_exec_with_select(replica, c)
     if c.kind == RESP_NEWER:
-        return replica_execute_newer(replica, c)
+        return blocking_execute(replica, c) if blocking_may_block(c.data.data) else replica_execute_newer(replica, c)
     if c.kind == RESP_REPLY:
         return replica_reply(replica, c, c.data.data, buf_size(&c.data))
     if c.kind == RESP_SELECT:

@@ -82,6 +82,7 @@ cdef struct ReplicaState:
     Access access                          # the users of the connections
     Postponing postponing                  # CLIENT PAUSE
     Watchers watchers                      # calls of FPL.CHANGES
+    Waiters waiters                        # blocking requests
     Scripts scripts                        # the clients that wait for a batch of scripts
     Pushes pushes                          # notices for the driver, and messages for the peers
     # Forwarding.
@@ -126,6 +127,7 @@ cdef void replica_init(ReplicaState *replica) noexcept nogil:
     access_init(&replica.access)
     tap_arm(&replica.tap)
     pushes_init(replica)
+    waiters_init(&replica.waiters)
     replica.open = batch_new()
 
 
@@ -133,6 +135,7 @@ cdef void replica_free(ReplicaState *replica) noexcept nogil:
     cdef uint32_t i
     if replica.open == NULL:
         return
+    waiters_free(replica)
     list_drop(&replica.ready)
     list_drop(&replica.waiting)
     list_drop(&replica.held)
@@ -199,6 +202,8 @@ cdef uint64_t replica_wakeup(ReplicaState *replica) noexcept nogil:
     at = u64_min(u64_min(log_wakeup(&replica.log), replica.timeouts_at), watchers_wakeup(replica))
     if buf_size(&replica.forwarded_touched) or buf_size(&replica.blocked) or db_untidy(&replica.dbs):
         at = u64_min(at, replica.now + RETRY_US)
+    if replica.waiters.count:
+        at = u64_min(at, blocking_wakeup(replica))
     if replica.seal_at:
         at = u64_min(at, replica.seal_at)
     if replica.comparing.diverged:
@@ -262,6 +267,8 @@ cdef void replica_schedule(ReplicaState *replica) noexcept nogil:
     # forever; later, a client that always has more requests would starve them.
     cdef Client *c
     replica.work = 0
+    if replica.waiters.count:
+        blocking_turn(replica)
     if not replica.ahead:
         replica_retry_waiting(replica)
     while True:
@@ -275,6 +282,8 @@ cdef void replica_schedule(ReplicaState *replica) noexcept nogil:
                 replica.ahead -= 1
             replica_run(replica, c)
             client_unref(c)
+        if db_unlikely(replica.waiters.count != 0) and waiters_serve(replica):
+            continue
         if db_unlikely(replica.scripts.waiting.end != 0) and not scripts_fill(replica):
             return
         if not replica_seal(replica) or not buf_size(&replica.waiting) or replica_is_busy(replica):

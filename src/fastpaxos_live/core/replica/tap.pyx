@@ -81,7 +81,7 @@ cdef void tap_take(ReplicaState *replica, Client *c, uint64_t work, size_t repli
     cdef bint is_sample = tap.period_us == 1 or not tap.sampled[c.command]
     cdef uint64_t size = 0
     cdef TapRecord *r
-    if c.kind == RESP_CALL or not c.command:   # then it may have been too large to keep
+    if c.kind in (RESP_CALL, RESP_NOTHING) or not c.command:   # then it may have been too large to keep
         return
     if tap.shows_all or c.is_tapped:
         tap_record(&tap.shown, c, replied, 0xFFFFFFFFU, 0xFFFFFFFFU, &size)

@@ -15,6 +15,7 @@ from ...spec.limits import (
     STALLED_BYTES_MAX,
 )
 from ...spec.pushes import CACHING_NEXT, CACHING_NONE, MARK_CACHING, MARK_TRACKED, PUSH_BYTES_LONG
+from ..commands.encodings import limit_encodings
 from ..replica import connection as machine
 from ..replica.client import IN_READY, IN_TOUCHED, Client
 from ..replica.state import ReplicaState
@@ -48,8 +49,11 @@ class Replica(LogInterface, ReplicaTools):
         self.limits.limit_input(client)
 
     def end_client(self, conn: int) -> None:
-        machine.connection_end(self.clients.local[conn])
-        self._run(self.clients.local[conn])
+        client = self.clients.local[conn]
+        machine.connection_end(client)
+        if client.waiter is not None:
+            self.scheduler.queue(client)
+        self._run(client)
 
     def _run(self, client: Client) -> None:
         if machine.connection_waits(client) or client.lists & IN_READY:
@@ -198,6 +202,9 @@ class Replica(LogInterface, ReplicaTools):
     def limit_idle(self, us: int) -> None:
         self.limits.idle_us = us
         self.limits.idle_at = self.times.now
+
+    def limit_encodings(self, limits: dict[str, int]) -> None:
+        limit_encodings(limits)
 
     def limit_memory(self, size: int) -> None:
         self.admission.memory_max = size or INSTANCE_MAX

@@ -1,6 +1,6 @@
 """The reference core's `_api.ReplicaTools`."""
 
-from ..._api import Buffers, Tapped, Timed
+from ..._api import Buffers, Tapped, Timed, Waiting
 from ..commands.request import NOTHING
 from ..replica import connection as machine
 from ..replica.state import ReplicaState
@@ -43,3 +43,12 @@ class ReplicaTools(ReplicaState):
 
     def postponed(self) -> list[int]:
         return self.postponing.postponed()
+
+    def blocked(self) -> list[int]:
+        return [waiter.client.id for waiter in self.waiters.all if waiter.is_blocked]
+
+    def waiting(self) -> Waiting:
+        return Waiting(self.waiters.blocked, len(self.waiters.deadlines), len(self.waiters.keys))
+
+    def unblock_client(self, conn: int, how: int) -> bool:
+        return self.blocking.unblock(self.clients.local[conn], how)

@@ -3,6 +3,7 @@
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from ..._api import FORWARDED, Complaint
 from ...codec.ops import op_code
@@ -25,6 +26,9 @@ from ..commands.parse import Parser
 from ..commands.request import NOTHING, REPLY
 from . import connection as machine
 from .counts import Counts
+
+if TYPE_CHECKING:
+    from .waiters import Waiter
 
 # Kinds of hooks. A hook is a deferred reply: it is written, in order, when its batch is applied.
 WRITE_HOOK, READ_HOOK, LATE_READ_HOOK, LITERAL_HOOK = range(4)  # late: the read came after its batch was sealed
@@ -155,6 +159,10 @@ class Client:
     stuck_at: int = 0  # when it first had to wait for anything, or a pause ended; outdated unless it has waited
     is_postponed: bool = False  # it waits for the end of CLIENT PAUSE
     is_tapped: bool = False  # the driver is shown all requests of the connection
+    # Its blocking request (blocking.py).
+    waiter: "Waiter | None" = None  # from its first try until it ends; only at the replica that has the connection
+    waiter_bytes: int = 0  # that this takes
+    attempt: int = 0  # which try is executed: TRY_FIRST and so on
     # Its scripts (scripts.py).
     is_script: bool = False  # the request that is being executed has one, ...
     has_read: bool = False  # ... and it may have read keys, which CLIENT TRACKING must note
@@ -245,7 +253,8 @@ class Client:
         if self.kind != NOTHING or calling:
             size += self.consumed  # the arguments are part of these
         if self.kind != NOTHING:
-            size += len(self.data) + (0 if self.listing is None else LISTING_BYTES + len(self.listing.keys))
+            size += len(self.data) + self.waiter_bytes
+            size += 0 if self.listing is None else LISTING_BYTES + len(self.listing.keys)
         return size
 
     def drop_requests(self) -> None:
@@ -295,6 +304,7 @@ class Batch:
     changes_at: int = 0  # ... up to this byte of its operations
     written: set[int] = field(default_factory=set)  # hashes of the keys that it writes, once `watch.py` has asked
     indexed: int = 0  # bytes of the operations whose keys are in `written`
+    offers_at: int = 0  # bytes of the operations that `waiters.py` has looked at
     force: bool = False  # seal it even without operations, to advance the log time
     checksum: int = 0  # of the log entry, once sealed
     sealed_us: int = 0
@@ -375,6 +385,7 @@ class Clients:
         self.bytes = 0  # in all buffers, as last accounted
         self.complaints: list[Complaint] = []
         self.log_in: Callable[[Client, int], None]  # `Access` sets it
+        self.drop_waiter: Callable[[Client], None]  # `Blocking` sets it
 
     def open(self, id: int, peer: int = 0, stream: int = 0) -> Client:
         """Add a client of this replica, or one that `peer` forwards."""
@@ -404,6 +415,7 @@ class Clients:
     def forget(self, client: Client) -> None:
         """Mark a client as gone, and free its buffers; hooks may still refer to it."""
         machine.connection_gone(client)
+        self.drop_waiter(client)
         client.drop_requests()
         client.output.clear()
         self.account(client)

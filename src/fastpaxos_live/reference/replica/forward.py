@@ -19,6 +19,7 @@ from ...spec.limits import (
     UNCOUNTED,
 )
 from ...spec.rights import LOGIN_UNNAMED
+from ...spec.types.blocking import ANNOUNCE_US, TRY_LAST
 from ..commands.request import WATCH
 from ..log.paxos import PaxosLog
 from . import connection as machine
@@ -38,6 +39,17 @@ def _with_short_numbers(data: bytes) -> bytes:
     return data[:size] + bytes(min(number, UNCOUNTED) for number in numbers)
 
 
+def _relay(client: Client, payload: bytes, count: int) -> None:
+    # Adds replies that another replica wrote: the last bytes of `count` replies, and perhaps the beginning of another.
+    client.note_exec_reply(payload)
+    client.output += payload
+    client.replies += count
+    if count:
+        machine.connection_whole(client)
+    elif payload:
+        machine.connection_part(client)
+
+
 class Forwarding:
     """The streams of one replica, in both directions."""
 
@@ -55,7 +67,7 @@ class Forwarding:
         if frame.type == STREAM_DATA:
             if frame.instance > frame.sent + len(frame.payload):  # a request has more than one byte
                 return False
-            if frame.flags & 15 not in (2, 3) or frame.extra & ID_MASK >= STREAMS_MAX:
+            if frame.flags & 3 < 2 or frame.flags >> 2 & 3 > TRY_LAST or frame.extra & ID_MASK >= STREAMS_MAX:
                 return False
             if frame.instance:
                 self._on_requests(peer, frame)
@@ -68,6 +80,8 @@ class Forwarding:
             self.assemblies[peer].drop(frame.extra)
         if frame.type == STREAM_REPLIES:
             self._on_replies(peer, frame)
+        elif frame.type == STREAM_WINDOW and not frame.extra:  # clients wait at that replica
+            self.replies.pushes.announces_until = self.clock.now + ANNOUNCE_US
         elif (client := self.clients.forwarded[peer].get(frame.extra & ID_MASK)) and client.stream.id == frame.extra:
             if frame.type == STREAM_RESET:
                 self.clients.forget(client)  # its entry stays: late frames must not begin the stream again
@@ -142,6 +156,8 @@ class Forwarding:
             most = client.parser.value_bytes_max
             args = [FORWARDED_EXEC, *(client.data[at : at + most] for at in range(0, len(client.data), most))]
         request = b"*%d\r\n" % len(args) + b"".join(b"$%d\r\n%b\r\n" % (len(arg), arg) for arg in args)
+        if client.waiter is not None and client.waiter.request:
+            request = client.waiter.request
         stream.outbox += request
         stream.unsent += 1
         if client.marks and client.kind != WATCH:
@@ -190,7 +206,8 @@ class Forwarding:
         stream = client.stream
         return self.log.frame(
             STREAM_DATA, number=stream.sent, instance=count, sent=self.parted_bytes if stream.id == self.parted else 0,
-            flags=client.resp | client.database << 4, extra=stream.id, payload=bytes(stream.outbox[:size]),
+            flags=client.resp | client.attempt << 2 | client.database << 4, extra=stream.id,
+            payload=bytes(stream.outbox[:size]),
             commit=client.login if self.log.level() >= LEVEL_USERS else LOGIN_UNNAMED)
 
     def _send_part(self, client: Client) -> bool:
@@ -254,13 +271,8 @@ class Forwarding:
         if frame.number > stream.answered or frame.sent != stream.received_bytes or not asked:
             self._end(client, CUT_OFF)
             return
-        client.note_exec_reply(payload)
-        client.output += payload
-        client.replies += count
-        if count:
-            machine.connection_whole(client)
-        elif payload:
-            machine.connection_part(client)
+        if client.waiter is None or not self.replies.take_reply(client, payload, count > 0, frame.commit):
+            _relay(client, payload, count)
         stream.received_bytes += len(payload)
         stream.answered += count
         stream.unanswered -= count
@@ -321,7 +333,7 @@ class Forwarding:
             self.replies.close(client, CUT_OFF)
             return
         stream.expected += frame.instance
-        client.resp, client.database = frame.flags & 15, frame.flags >> 4
+        client.resp, client.attempt, client.database = frame.flags & 3, frame.flags >> 2 & 3, frame.flags >> 4
         if frame.commit != client.login:
             self.clients.log_in(client, frame.commit)
         client.input += before + frame.payload
@@ -345,7 +357,8 @@ class Forwarding:
             ends = last and client.connection == machine.CONNECTION_CLOSING
             frame = self.log.frame(
                 STREAM_REPLIES, number=stream.answered, instance=count, sent=stream.sent_bytes,
-                flags=1 + stream.end_reason if ends else 0, extra=stream.id, payload=payload)
+                flags=1 + stream.end_reason if ends else 0, extra=stream.id, payload=payload,
+                commit=self.log.applied() if client.attempt else 0)
             if not self.log.offer(client.peer, 1, frame):
                 return False
             if is_bulk:

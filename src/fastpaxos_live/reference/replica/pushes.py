@@ -36,16 +36,18 @@ class Pushes:
         self.outbox_epoch = 0  # ... of this epoch
         self.serial = 0  # of the last frame that was sent
         self.newest = 0, 0  # epoch and serial of the newest messages that were taken here
-        self.announces = False  # followers learn of each commit at once
+        self.announces = False  # followers learn of each commit at once, ...
+        self.announces_until = 0  # ... as they do until then, since clients wait there
         self.announced = 0  # the last instance for which they did
         dbs.publish = self.publish
 
-    def end_turn(self) -> None:
+    def end_turn(self, now: int) -> None:
         """Queue the changes, and send the messages: they go before the replies to their publishers, on one channel."""
         log = self.log
         self.take_changes()
         self.send()
-        if self.announces and log.serving() and self.announced < log.applied() == log.proposed():
+        announces = self.announces or now < self.announces_until
+        if announces and log.serving() and self.announced < log.applied() == log.proposed():
             self.announced = log.applied()
             log.tick(nudge=True)
 

@@ -4,6 +4,8 @@ If the outcome of a request is unknown, the client gets an error that says so, i
 nothing follows a missing reply.
 """
 
+from collections.abc import Callable
+
 from ...codec.ops import op_size
 from ...spec.limits import HOOKED_BYTES_MAX
 from ..commands.apply import run
@@ -33,6 +35,7 @@ class Replies:
         self.clients = clients
         self.scheduler = scheduler
         self.held: list[Client] = []  # their replies wait for the lease check
+        self.take_reply: Callable[[Client, bytes, bool, int], bool]  # `Blocking` sets it
 
     # --- writing replies
     def reply(self, client: Client, reply: bytes) -> bool:
@@ -68,10 +71,13 @@ class Replies:
         reply = bytes(client.output[before:])
         client.note_exec_reply(reply)
         client.counts.result(reply, command, parts, self.dbs.shared)
+        if client.waiter is not None and self.take_reply(client, reply, True, 0):
+            del client.output[before:]
+            client.replies -= 1
         return True
 
     def write_result(self, client: Client, command: str, reply: bytes) -> None:
-        """Write the reply that a script has made."""
+        """Write the reply of a request that was executed earlier, such as a script."""
         if machine.connection_hears(client):
             client.replies += 1
             client.output += reply
@@ -171,5 +177,6 @@ class Replies:
         if what & machine.DO_DROP:
             client.drop_replies()
         if what & machine.DO_LOOK:
+            self.clients.drop_waiter(client)
             client.stream.end_reason = reason
             self.clients.touch(client)

@@ -34,6 +34,7 @@ from ..store.databases import Databases
 from . import connection as machine
 from .access import Access
 from .admission import LEVEL_AWAITED, LEVEL_LACKING, LEVEL_PASSED_ON, Admission
+from .blocking import Blocking, may_block
 from .client import Client, Clients, Scheduler, has_arity, is_exec, is_reset
 from .follower_reads import FollowerReads
 from .forward import Forwarding
@@ -54,12 +55,13 @@ class Requests:
     def __init__(
         self, log: PaxosLog, dbs: Databases, clients: Clients, scheduler: Scheduler, replies: Replies,
         forwarding: Forwarding, admission: Admission, reads: Reads, follower_reads: FollowerReads,
-        transactions: Transactions, access: Access, tap: Tap, postponing: Postponing,
+        transactions: Transactions, access: Access, tap: Tap, postponing: Postponing, blocking: Blocking,
     ) -> None:
         self.log, self.dbs, self.clients, self.scheduler, self.replies = log, dbs, clients, scheduler, replies
         self.forwarding, self.admission, self.reads, self.transactions = forwarding, admission, reads, transactions
         self.follower_reads, self.access = follower_reads, access
-        self.tap, self.postponing = tap, postponing
+        self.tap, self.postponing, self.blocking = tap, postponing, blocking
+        blocking.execute_once = self._execute_newer
         self.calls: deque[Client] = deque()  # the driver answers their requests
         self.call_work = 0  # for these requests, since the last turn
         self.is_stopping = False  # requests about data are refused
@@ -77,16 +79,15 @@ class Requests:
                 machine.connection_busy(client)
                 self.scheduler.queue(client)
                 break
-            if client.unread_bytes() > OUTPUT_BYTES_MAX:
+            if client.unread_bytes() > OUTPUT_BYTES_MAX and client.waiter is None:  # a waiter holds up its lines
                 machine.connection_untaken(client)
                 break
             fresh = client.kind == NOTHING
             if fresh and not self._parse(client):
                 break
-            if client.is_unchecked:
-                self.access.check_again(client)
+            is_postponed = client.waiter is None and self._look_again(client)
             replied = len(client.output)
-            if self.postponing.mode and self.postponing.takes(client) or not self._execute(client):
+            if is_postponed or not self._execute(client):
                 if fresh:
                     client.stuck_at = self.tap.clock.now
                 if fresh or client.kind in (READ, DEPART):  # parsing it, or looking up its keys, was work, too
@@ -102,6 +103,12 @@ class Requests:
                 self.replies.omit(client)
         self.forwarding.flush(client)
         self.clients.account(client)
+
+    def _look_again(self, client: Client) -> bool:
+        # Checks the request against new users, and against a pause. Returns whether it has to wait.
+        if client.is_unchecked:
+            self.access.check_again(client)
+        return bool(self.postponing.mode) and self.postponing.takes(client)
 
     def _charge(self, client: Client, replied: int) -> int:
         size = max(client.consumed, len(client.data) if client.kind == WRITE else 0)  # RESTORE may unpack to more
@@ -162,7 +169,7 @@ class Requests:
 
     def _kind_of(self, operation: bytes) -> int:
         is_plain = op_level(operation) <= self.log.level() and not op_has(operation, SCRIPTS)
-        return plain_kind(op_code(operation, 0)) if is_plain else NEWER
+        return plain_kind(op_code(operation, 0)) if is_plain and not may_block(operation) else NEWER
 
     def _end_input(self, client: Client, last_reply: bytes) -> None:
         # Reads no more requests: the connection ends when all earlier ones are answered.
@@ -176,7 +183,7 @@ class Requests:
         if client.kind == DEPART:
             return self._exec_with_select(client)
         if client.kind == NEWER:
-            return self._execute_newer(client)
+            return self.blocking.execute(client) if may_block(client.data) else self._execute_newer(client)
         if client.kind == REPLY:
             return self.replies.reply(client, client.data)
         if client.kind == SELECT:

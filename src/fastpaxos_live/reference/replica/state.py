@@ -17,6 +17,7 @@ from ..store.databases import Databases
 from .access import Access
 from .admission import Admission, ClientLimits
 from .batch import Batches
+from .blocking import Blocking
 from .client import Clients, Scheduler
 from .clock import Clock
 from .compare import Comparing
@@ -32,6 +33,7 @@ from .requests import Requests
 from .scripts import Scripts
 from .tap import Tap
 from .transaction import Transactions
+from .waiters import Waiters
 from .watchers import Watchers
 from .workspace import Workspace
 
@@ -66,9 +68,11 @@ class ReplicaState:
         self.postponing = Postponing(config, clock, log, clients, scheduler, forwarding)
         workspace = partial(Workspace, config, dbs, self.access, self.tap, self.pushes)  # made for the first script
         self.scripts = Scripts(config, clock, log, dbs, scheduler, batches, admission, workspace)
+        self.waiters = Waiters(clock, log, dbs, scheduler, batches)
+        self.blocking = Blocking(self.waiters, admission, self.access, self.tap, self.postponing)
         self.requests = Requests(
             log, dbs, clients, scheduler, replies, forwarding, admission, self.reads, self.follower_reads, transactions,
-            self.access, self.tap, self.postponing)
+            self.access, self.tap, self.postponing, self.blocking)
         dbs.shared.feed.bytes_max = config.get("feed_bytes", FEED_BYTES)
         self.watchers = Watchers(clock, log, dbs, admission, self.requests)
         # Callbacks of the log that concern a single part; the others are methods.
@@ -114,7 +118,7 @@ class ReplicaState:
         self.limits.evict()
         if self.replies.held:
             self.reads.release()
-        self.pushes.end_turn()
+        self.pushes.end_turn(self.times.now)
         self.forwarding.send()
         if self.log.awaits_quiet() and self.pause.settle():
             self.log.note_quiet(not self.requests.is_stopping)
@@ -128,6 +132,8 @@ class ReplicaState:
         at = min(self.log.wakeup(), self.timeouts_at, self.watchers.wakeup())
         if self.clients.forwarded_touched or self.forwarding.blocked or self.dbs.is_untidy():
             at = min(at, now + RETRY_US)
+        if self.waiters.all:
+            at = min(at, self.blocking.wakeup())
         if self.batches.seal_at:
             at = min(at, self.batches.seal_at)
         if self.comparing.diverged:
@@ -162,11 +168,15 @@ class ReplicaState:
         # alternate forever; if later, clients that always send more requests would starve them.
         scheduler = self.scheduler
         scheduler.spent = 0
+        if self.waiters.all:
+            self.blocking.turn(self.requests.is_stopping)
         if not scheduler.ahead:
             scheduler.retry_waiting()
         while True:
             while scheduler.ready and not scheduler.is_busy():
                 self.requests.run(scheduler.pop())
+            if self.waiters.all and self.waiters.serve():
+                continue
             if self.scripts.waiting and not self.scripts.fill(self.requests.run):
                 return
             if not self.batches.seal() or not scheduler.waiting or scheduler.is_busy():
@@ -183,6 +193,7 @@ class ReplicaState:
             if self.dbs.has_new_users:
                 self.access.load()
                 self.pushes.note_users()
+                self.blocking.on_users()
 
     def is_sound(self, value: bytes) -> bool:
         most = self.log.level_supported()

@@ -15,7 +15,7 @@ from ...spec.limits import (
     WORK_TAP,
     WORK_TAP_BYTE,
 )
-from ..commands.request import CALL, REPLY, UNWATCH
+from ..commands.request import CALL, NOTHING, REPLY, UNWATCH
 from ..log.paxos import PaxosLog
 from . import connection as machine
 from .batch import Batches
@@ -53,7 +53,7 @@ class Tap:
 
     def take(self, client: Client, work: int, replied: int, fresh: bool) -> None:
         """Look at a request that has just been executed; `replied` is the size of the client's output before."""
-        if client.kind == CALL or not client.command:
+        if client.kind in (CALL, NOTHING) or not client.command:
             return
         if self.shows_all or client.is_tapped:
             in_multi = machine.transaction_queues(client)

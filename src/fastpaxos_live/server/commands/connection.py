@@ -180,13 +180,13 @@ def _refuse_in_transaction(context: Context, client: Client) -> None:
 
 def _lines(context: Context, clients: Iterable[Client]) -> str:
     lines, now, seen = [], time.monotonic(), context.replica.client_seen
-    postponed = set(context.tools.pause.postponed())
+    blocked = {*context.tools.pause.postponed(), *context.replica.blocked()}
     buffers, monitors = context.replica.client_buffers, context.tools.monitors.conns
     for client in clients:
         try:
             line = described(context, client, client.line(now, seen(client.conn)))
-            if buffers(client.conn).total or client.switches or client.conn in monitors:  # a postponed one has buffers
-                line = with_state(context, client, line, postponed)
+            if buffers(client.conn).total or client.switches or client.conn in monitors:  # a blocked one has buffers
+                line = with_state(context, client, line, blocked)
             lines.append(line)
         except KeyError:  # it is gone, but `on_close` has not run yet
             continue

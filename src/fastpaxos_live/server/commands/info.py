@@ -17,7 +17,7 @@ from hashlib import sha256
 from typing import NamedTuple
 
 from ... import __version__
-from ..._api import Checks, Levels, Memory, Status
+from ..._api import Checks, Levels, Memory, Status, Waiting
 from ..._api import Counts as CoreCounts
 from ...host.pushes.hub import NO_PUSHES, PushCounts
 from ...host.saving import Saving
@@ -38,6 +38,7 @@ AS_IN_REDIS = "As in Redis."
 CONSTANT = "Constant, for monitors that expect Redis's fields."
 
 FIRST_LEVELS = Levels(1, 1, 1, [])  # for callers that were written before there were levels
+NO_WAITING = Waiting(0, 0, 0)
 
 CONTAINERS = {name for name, command in COMMANDS.items() if command.subcommands and not command.core}
 
@@ -102,6 +103,8 @@ class View:
     stored: catalog.Counts = catalog.NOTHING
     secret_step: str | None = None
     tools: Tools | None = None
+    waiting: Waiting = NO_WAITING
+    blocked: int = 0  # clients that wait, or that CLIENT PAUSE has postponed
 
     @cached_property
     def assessment(self) -> Assessment:
@@ -124,6 +127,11 @@ class View:
         return self.cell.by_id(self.status["master"])
 
 
+def _blocked_clients(context: Context) -> int:
+    postponed = context.tools.pause.postponed()
+    return len({*postponed, *context.replica.blocked()}) if postponed else context.replica.waiting().clients
+
+
 def view_of(context: Context) -> View:
     """Take the readings of a replica."""
     replica = context.replica
@@ -134,6 +142,7 @@ def view_of(context: Context) -> View:
         failover=(context.failover.state(), context.failover.error), assess=context.readiness.assess,
         certificate_days=context.certificates.days_left if context.certificates else None, pushes=context.hub.counts(),
         stored=catalog.counts_of(replica.get), secret_step=context.secret_step, tools=context.tools,
+        waiting=replica.waiting(), blocked=_blocked_clients(context),
     )  # fmt: skip
 
 
@@ -368,12 +377,14 @@ clients_section = Section(
     Field("connected_clients", lambda v: v.status["clients"], "Clients connected here, even if they are forwarded.",
           metric="redis_connected_clients"),
     Field("maxclients", lambda v: v.cell.limits.clients_max, "`[limits] clients_max`.", metric="redis_max_clients"),
-    *_constants(clients_in_timeout_table=0),
+    Field("clients_in_timeout_table", lambda v: v.waiting.timeouts, "Clients that wait here with a timeout."),
+    Field("total_blocking_keys", lambda v: v.waiting.keys, "Keys that clients wait for here.",
+          metric="redis_total_blocking_keys"),
     Field("tracking_clients", lambda v: v.pushes.tracked, AS_IN_REDIS, metric="redis_tracking_clients"),
     Field("pubsub_clients", lambda v: v.pushes.subscribers, AS_IN_REDIS, metric="redis_pubsub_clients"),
-    Field("blocked_clients", lambda v: len(v.tools.pause.postponed()) if v.tools else 0,
-          "Clients connected here whose requests CLIENT PAUSE has postponed. Those that wait in FPL.CHANGES are not "
-          "counted.", metric="redis_blocked_clients"),
+    Field("blocked_clients", lambda v: v.blocked,
+          "Clients connected here that wait in a blocking command, or whose requests CLIENT PAUSE has postponed. Those "
+          "that wait in FPL.CHANGES are not counted.", metric="redis_blocked_clients"),
 )  # fmt: skip
 memory_section = Section(
     "Memory",

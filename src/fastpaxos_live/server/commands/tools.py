@@ -1,8 +1,9 @@
-"""MONITOR, SLOWLOG, LATENCY and CLIENT PAUSE; server/tools/ has their state."""
+"""MONITOR, SLOWLOG, LATENCY, CLIENT PAUSE and UNBLOCK; server/tools/ has their state."""
 
 from collections.abc import Container
 
 from ...spec.limits import PAUSE_ALL, PAUSE_WRITE
+from ...spec.types.blocking import UNBLOCK_ERROR, UNBLOCK_TIMEOUT
 from .arguments import BAD_INTEGER, c_text, option, parse_integer, parse_timeout_ms, text
 from .context import Args, Client, Context
 from .info import command_calls, view_of
@@ -10,6 +11,7 @@ from .reply import OK, CommandError, Encoded, Verbatim
 
 ENTRIES_SHOWN = 10  # by a plain SLOWLOG GET
 PAUSES = {b"WRITE": PAUSE_WRITE, b"ALL": PAUSE_ALL}
+UNBLOCKS = {b"TIMEOUT": UNBLOCK_TIMEOUT, b"ERROR": UNBLOCK_ERROR}
 
 
 def _too_long(args: Args) -> CommandError:
@@ -26,7 +28,7 @@ def monitor(context: Context, client: Client, args: Args) -> object:
     return OK
 
 
-def with_state(context: Context, client: Client, line: str, postponed: Container[int]) -> str:
+def with_state(context: Context, client: Client, line: str, blocked: Container[int]) -> str:
     """Return a line of CLIENT LIST with the sizes of the connection's buffers, and the flags of these tools."""
     size = context.replica.client_buffers(client.conn)
     line = line.replace(
@@ -34,7 +36,7 @@ def with_state(context: Context, client: Client, line: str, postponed: Container
         f" qbuf={size.input} qbuf-free=0 argv-mem={size.arguments} multi-mem={size.transaction} ",
     ).replace(" omem=0 ", f" omem={size.output} ").replace(" tot-mem=0 ", f" tot-mem={size.total} ")
     first = "O" * (client.conn in context.tools.monitors.conns)
-    last = "b" * (client.conn in postponed) + client.switches
+    last = "b" * (client.conn in blocked) + client.switches
     if first or last:
         head, _, rest = line.partition(" flags=")
         flags, _, tail = rest.partition(" ")
@@ -119,8 +121,12 @@ def client_unpause(context: Context, client: Client, args: Args) -> object:
 def client_unblock(context: Context, client: Client, args: Args) -> object:
     if len(args) > 4:
         raise _too_long(args)
-    if len(args) == 4 and option(args[3]) not in (b"TIMEOUT", b"ERROR"):
+    how = UNBLOCKS.get(option(args[3])) if len(args) == 4 else UNBLOCK_TIMEOUT
+    if how is None:
         raise CommandError("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
-    if parse_integer(args[2]) is None:
+    if (id := parse_integer(args[2])) is None:
         raise CommandError(BAD_INTEGER)
-    return 0
+    try:
+        return int(context.replica.unblock_client(context.numbered[id].conn, how))
+    except KeyError:  # there is no such client, or it is gone and `on_close` has not run yet
+        return 0

@@ -21,8 +21,8 @@ UNBLOCK_TIMEOUT = 1
 UNBLOCK_ERROR = 2
 
 PLACES_MAX = 1_000_000  # keys of all waiters of a replica
-PLACE_BYTES = 256  # of a client's memory for each key that it waits for, besides the key itself
-TIMEOUT_MS_MAX = 1 << 40  # longer ones are cut to this: 34 years
+AWAITED_KEY_BYTES = 256  # of a client's memory for each key that it waits for, besides the key itself
+TIMEOUT_S_MAX = 1 << 30  # longer ones are cut to this: 34 years
 ANNOUNCE_US = 3_000_000  # for how long a master announces each commit after a follower has said that it has waiters
 
 ERR_UNBLOCKED = b"-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"

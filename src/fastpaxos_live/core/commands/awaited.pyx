@@ -1,0 +1,43 @@
+# What a blocking operation waits for, and what would serve it (docs/internals/blocking.md).
+
+cdef int db_awaited(const char *pop, Text *group, uint32_t *keys) noexcept nogil:
+    # Return what an operation of BLOCKS waits for (AWAITS_LIST and so on), with its consumer group, and how many of its
+    # first keys count.
+    cdef uint8_t opcode = db_op_code(pop)
+    cdef DbCall call
+    group[0], keys[0] = text_of(b"", 0), 1 if MOVES[opcode] else db_op_count(pop)
+    if opcode == OP_XREADGROUP:
+        call.items, call.count = pop + OP_BYTES, db_op_count(pop)
+        db_begin_words(&call)
+        group[0] = xread_group(&call)
+        return AWAITS_GROUP
+    if opcode == OP_XREAD:
+        return AWAITS_ENTRIES
+    return AWAITS_ZSET if opcode == OP_BZPOP or opcode == OP_BZMPOP else AWAITS_LIST
+
+
+cdef inline uint64_t db_offered(const char *write, Text *key) noexcept nogil:
+    # Return how many elements a write probably adds, and to which key. This is a guess: 0 is always right.
+    cdef uint8_t opcode = db_op_code(write)
+    cdef const char *second
+    cdef Item item
+    if not (opcode == OP_LIST_PUSH or opcode == OP_ZADD or opcode == OP_XADD or MOVES[opcode]):
+        return 0
+    second = db_item(write + OP_BYTES, &item)
+    if MOVES[opcode]:
+        db_item(second, &item)
+    key[0] = text_of(item.key, item.key_size)
+    return db_op_words(write) if opcode == OP_LIST_PUSH else db_op_words(write) // 2 if opcode == OP_ZADD else 1
+
+
+cdef uint64_t db_servable(Store *s, Text key, int awaits, Text group) noexcept nogil:
+    # Return at most how many such waiters of a key would get a reply now.
+    cdef int kind = TYPE_LIST if awaits == AWAITS_LIST else TYPE_ZSET if awaits == AWAITS_ZSET else TYPE_STREAM
+    cdef Collection found
+    cdef int64_t unread
+    if not db_peek_collection(s, key.at, key.size, &found) or found.type != kind:
+        return <uint64_t>INSTANCE_MAX if awaits == AWAITS_GROUP else 0   # its consumers get an error
+    if awaits != AWAITS_GROUP:
+        return coll_count(&found)
+    unread = stream_unread(&found, group)
+    return <uint64_t>INSTANCE_MAX if unread < 0 else <uint64_t>unread

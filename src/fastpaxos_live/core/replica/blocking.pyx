@@ -1,0 +1,238 @@
+# Blocking requests: a client waits at the replica that has its connection (docs/internals/blocking.md).
+#
+# The request stays the client's current one. Each try executes it as an ordinary request, here or at the master. The
+# reply of a try that found nothing is taken away, and waiters.pyx decides when the next one is due.
+
+cdef inline char *blocking_pop(const char *op) noexcept nogil:
+    cdef Item request
+    if db_op_code(op) != OP_SESSION:
+        return <char *>op
+    db_item(op + OP_BYTES, &request)
+    return <char *>request.value
+
+
+cdef inline bint blocking_may_block(const char *op) noexcept nogil:
+    # Whether the request of this operation waits if it finds nothing. In a MultiOp none does.
+    op = blocking_pop(op)
+    return BLOCKS[db_op_code(op)] and db_op_flags(op) & FLAG_BLOCKS != 0
+
+
+# The request.
+cdef bint blocking_execute(ReplicaState *replica, Client *c) noexcept nogil:
+    # Take the next step of a request that may block; return whether it has its reply.
+    cdef bint done
+    if c.peer:
+        done = blocking_send(replica, c)
+        if done and c.attempt != TRY_FIRST:
+            c.kind = RESP_NOTHING   # the tap has seen the first one
+        return done
+    if not connection_quiet(c):
+        return False   # its replies give it a turn
+    if c.waiter == NULL:
+        if replica.waiters.places + db_op_count(blocking_pop(c.data.data)) > PLACES_MAX:
+            return replica_refuse(replica, c, REPLY_ERR_MANY_WAITERS)
+        c.waiter = waiters_join(replica, c, blocking_pop(c.data.data))
+        c.stuck_at = replica.now
+        if blocking_has_rivals(c.waiter):
+            waiters_serve(replica)
+            replica_queue(replica, c)   # behind those who came earlier, if they are woken
+            return False
+    if not blocking_step(replica, c, c.waiter):
+        return False
+    blocking_drop(replica, c)
+    c.kind = RESP_NOTHING   # the tap has seen it at its first try
+    return True
+
+
+cdef bint blocking_has_rivals(const Waiter *w) noexcept nogil:
+    cdef uint32_t i
+    for i in range(w.count):
+        if w.places[i].listed.previous.owner != NULL:
+            return True
+    return False
+
+
+cdef bint blocking_step(ReplicaState *replica, Client *c, Waiter *w) noexcept nogil:
+    cdef size_t before = buf_size(&c.output)
+    cdef char end = 0
+    if w.state == WAITER_TRYING or w.state == WAITER_ANSWERED:
+        return True   # nothing is outstanding, so the try has had a reply, or an error in its place
+    if w.is_blocked and c.receiving == RECEIVING_ENDED:
+        blocking_drop(replica, c)
+        connection_finish(c)   # later requests might take elements for a client that is gone, too
+        client_touch(replica, c)
+        return False
+    if c.is_unchecked:
+        access_check_again(replica, c)
+        if c.kind != RESP_NEWER:
+            buf_add(&c.data, &end, 1)
+            return replica_refuse(replica, c, c.data.data)
+    if w.ending == UNBLOCK_ERROR or (w.ending and db_op_code(c.data.data) != OP_SESSION):
+        if w.ending == UNBLOCK_ERROR:
+            reply_text(client_begin_reply(c), REPLY_ERR_UNBLOCKED)
+        else:
+            reply_null_array(client_begin_reply(c), c.resp)
+        count_reply(&replica.counts, &c.output, before, c.command)
+        client_touch(replica, c)
+        return True
+    if w.ending:
+        waiters_wake(replica, w)   # the session must keep the null, or a late copy of the request could still pop
+    if w.state == WAITER_PARKED or (replica.postponing.mode and postpone_takes(replica, c)):
+        return False
+    return blocking_try(replica, c, w) and w.state != WAITER_PARKED and connection_quiet(c)
+
+
+cdef bint blocking_try(ReplicaState *replica, Client *c, Waiter *w) noexcept nogil:
+    # Return False if it has to wait for admission.
+    cdef size_t replied = buf_size(&c.output)
+    cdef uint64_t work
+    cdef bint is_sent
+    debug_expect(w.state == WAITER_DUE, b"a waiter has one try at a time")
+    if buf_size(&w.fruitless):
+        blocking_replace_arguments(c, w)
+    c.attempt = TRY_LAST if w.ending else TRY_WOKEN if w.is_blocked else TRY_FIRST
+    c.caching = w.caching
+    w.state, w.tried_at = WAITER_TRYING, replica.waiters.tick
+    is_sent = blocking_send(replica, c)
+    expect(c.waiter == w, b"a try must not end its connection at once")
+    c.kind = RESP_NEWER
+    if not is_sent:
+        w.state = WAITER_DUE
+        return False
+    c.waiting_since = c.reply_bound = 0
+    work = WORK_REQUEST + buf_size(&c.data)
+    replica_charge(replica, work + buf_size(&c.output) - replied)
+    if c.attempt == TRY_FIRST and tap_wants(&replica.tap, c, work):
+        tap_take(replica, c, work, replied, False)
+    return True
+
+
+cdef bint blocking_send(ReplicaState *replica, Client *c) noexcept nogil:
+    cdef int64_t arg = -1 - <int64_t>c.attempt
+    memcpy(blocking_pop(c.data.data) + OPERATION_ARG_AT, &arg, sizeof(arg))
+    if replica_execute_newer(replica, c):
+        return True
+    c.kind = RESP_NEWER
+    return False
+
+
+cdef void blocking_replace_arguments(Client *c, Waiter *w) noexcept nogil:
+    # The words of a fruitless reply replace the last arguments: so XREAD resolves `$` only once.
+    cdef const char *data = c.input.data + c.input.start
+    cdef const char *words = w.fruitless.data + 1
+    cdef size_t size = u64_max(buf_size(&w.fruitless), 3) - 3, at, begun = 0
+    cdef RespParser parser = c.parser
+    cdef uint32_t count = 1, i
+    cdef uint16_t command
+    cdef Buf op
+    for at in range(size):
+        count += words[at] == c' '
+    if count < parser.argc and not buf_size(&w.request):
+        parser.args, parser.base = <RespArg *>memory_zeroed(parser.argc * sizeof(RespArg)), NULL
+        reply_number(&w.request, b'*', parser.argc)
+        for i in range(parser.argc):
+            if i < parser.argc - count:
+                parser.args[i].size = c.parser.args[i].size
+                reply_bulk(&w.request, resp_arg(&c.parser, data, i), parser.args[i].size)
+            else:
+                while begun + parser.args[i].size < size and words[begun + parser.args[i].size] != c' ':
+                    parser.args[i].size += 1
+                reply_bulk(&w.request, words + begun, parser.args[i].size)
+                begun += parser.args[i].size + 1
+            parser.args[i].offset = buf_size(&w.request) - 2 - parser.args[i].size
+        memset(&op, 0, sizeof(op))
+        if resp_encode(&parser, w.request.data, c.resp, c.database, &op, &op, &command) <= RESP_WRITE and (
+            blocking_may_block(op.data)
+        ):
+            op, c.data = c.data, op
+        else:
+            buf_clear(&w.request)
+        buf_free(&op)
+        free(parser.args)
+        c.waiter_bytes += buf_size(&w.request)
+    c.waiter_bytes -= buf_size(&w.fruitless)
+    buf_trim(&w.fruitless, 0)
+
+
+cdef bint blocking_take_reply(
+    ReplicaState *replica, Client *c, const char *reply, size_t size, bint is_whole, uint64_t instance
+) noexcept nogil:
+    # Look at the reply to a try, or a part of it. Return True if it found nothing: the client must not get that.
+    # `instance`: the last one that another replica had applied when it replied, or 0.
+    cdef Waiter *w = c.waiter
+    if w.state != WAITER_TRYING or not size:
+        return False
+    replica.waiters.behind = u64_max(replica.waiters.behind, instance)
+    if not buf_size(&w.fruitless) and reply[0] != FRUITLESS:
+        waiters_leave(replica, w)
+        return False
+    if buf_size(&w.fruitless) or not is_whole or size > 3:
+        buf_add(&w.fruitless, reply, size)
+        c.waiter_bytes += size
+    if is_whole:
+        waiters_park(replica, w)
+        replica_queue(replica, c)   # it may have to end by now
+    return True
+
+
+cdef void blocking_take_output(ReplicaState *replica, Client *c, size_t before) noexcept nogil:
+    # The same for a reply that this replica has written after the first `before` bytes of the output.
+    if blocking_take_reply(replica, c, c.output.data + c.output.start + before, buf_size(&c.output) - before, True, 0):
+        c.output.end = c.output.start + before
+        c.replies -= 1
+
+
+cdef void blocking_drop(ReplicaState *replica, Client *c) noexcept nogil:
+    # Forget the client's waiter, if it has one.
+    cdef Waiter *w = c.waiter
+    if w == NULL:
+        return
+    waiters_leave(replica, w)
+    buf_free(&w.fruitless)
+    buf_free(&w.request)
+    free(w.places)
+    free(w)
+    c.waiter, c.waiter_bytes, c.attempt, c.is_postponed = NULL, 0, TRY_FIRST, False
+
+
+cdef bint blocking_unblock(ReplicaState *replica, Client *c, int how) noexcept nogil:
+    # See `_api.ReplicaTools.unblock_client`.
+    cdef Waiter *w = c.waiter
+    if w == NULL or w.state == WAITER_ANSWERED or (w.state == WAITER_DUE and not w.is_blocked):
+        return False
+    if not w.ending:
+        w.ending = how
+    replica_queue(replica, c)
+    return True
+
+
+# All of them.
+cdef void blocking_turn(ReplicaState *replica) noexcept nogil:
+    # Look at the clock, and at reasons why nobody can wait here any more.
+    cdef Waiter *w = <Waiter *>replica.waiters.all.next.owner
+    waiters_time_out(replica)
+    waiters_tell_master(replica)
+    if replica.stopping or replica.now >= blocking_outage_at(replica):
+        while w != NULL:
+            waiters_wake(replica, w)   # its try is refused
+            w = <Waiter *>w.listed.next.owner
+    waiters_serve(replica)
+
+
+cdef inline uint64_t blocking_outage_at(const ReplicaState *replica) noexcept nogil:
+    return replica.masterless + replica.settings.wait_master_us + 1 if replica.masterless else <uint64_t>INSTANCE_MAX
+
+
+cdef uint64_t blocking_wakeup(ReplicaState *replica) noexcept nogil:
+    # Return when blocking_turn has something to do.
+    cdef uint64_t outage_at = blocking_outage_at(replica)
+    return u64_min(waiters_wakeup(replica), outage_at if outage_at > replica.now else <uint64_t>INSTANCE_MAX)
+
+
+cdef void blocking_on_users(ReplicaState *replica) noexcept nogil:
+    # Let the waiters that may have lost their rights be checked again.
+    cdef Waiter *w = <Waiter *>replica.waiters.all.next.owner
+    while w != NULL:
+        if w.client.is_guarded:
+            replica_queue(replica, w.client)
+        w = <Waiter *>w.listed.next.owner

@@ -1,0 +1,207 @@
+"""Blocking requests: a client waits at the replica that has its connection (docs/internals/blocking.md).
+
+The request stays the client's current one. Each *try* executes it as an ordinary request, here or at the master. The
+reply of a try that found nothing is taken away, and `waiters.py` decides when the next one is due.
+"""
+
+from collections.abc import Callable
+
+from ...codec.ops import op_code, op_count, op_decode, op_inner, op_size
+from ...codec.reply import array, bulk, null_array
+from ...spec.limits import INSTANCE_MAX, WORK_REQUEST
+from ...spec.operations import BLOCKS, FLAG_BLOCKS, OP_SESSION
+from ...spec.types.blocking import (
+    ERR_MANY_WAITERS,
+    ERR_UNBLOCKED,
+    FRUITLESS,
+    PLACES_MAX,
+    TRY_FIRST,
+    TRY_LAST,
+    TRY_WOKEN,
+    UNBLOCK_ERROR,
+)
+from ..commands.dispatch import encode
+from ..commands.request import NEWER, NOTHING, READ, WRITE
+from . import connection as machine
+from .access import Access
+from .admission import Admission
+from .client import Client
+from .postpone import Postponing
+from .tap import Tap
+from .waiters import ANSWERED, DUE, PARKED, TRYING, Waiter, Waiters
+
+
+def _pop_at(operation: bytes) -> int:
+    return op_inner(operation, 0) if op_code(operation, 0) == OP_SESSION else 0
+
+
+def may_block(operation: bytes) -> bool:
+    """Return whether the request of this operation waits if it finds nothing. In a MultiOp none does."""
+    at = _pop_at(operation)
+    return op_code(operation, at) in BLOCKS and operation[at + 17] & FLAG_BLOCKS > 0
+
+
+class Blocking:
+    """The blocking requests of one replica's clients, and the tries that other replicas forward."""
+
+    def __init__(
+        self, waiters: Waiters, admission: Admission, access: Access, tap: Tap, postponing: Postponing
+    ) -> None:
+        self.waiters, self.admission, self.access = waiters, admission, access
+        self.tap, self.postponing = tap, postponing
+        self.clock, self.scheduler, self.replies = waiters.clock, waiters.scheduler, admission.replies
+        self.execute_once: Callable[[Client], bool]  # `Requests` sets it
+        self.replies.take_reply = self.take_reply
+        self.replies.clients.drop_waiter = self.drop
+
+    # --- the request
+    def execute(self, client: Client) -> bool:
+        """Take the next step of a request that `may_block`; return whether it has its reply."""
+        if client.peer:
+            done = self._send(client)
+            if done and client.attempt != TRY_FIRST:
+                client.kind = NOTHING  # the tap has seen the first one
+            return done
+        if not machine.connection_quiet(client):
+            return False  # its replies give it a turn
+        if client.waiter is None:
+            at = _pop_at(client.data)
+            pop = client.data[at : at + op_size(client.data, at)]
+            if self.waiters.places + op_count(pop) > PLACES_MAX:
+                return self.admission.refuse(client, ERR_MANY_WAITERS)
+            client.waiter = self.waiters.join(client, pop, op_decode(pop, 0).arg)
+            client.stuck_at = self.clock.now
+            if any(len(line.waiters) > 1 for line in client.waiter.lines):
+                self.waiters.serve()
+                self.scheduler.queue(client)  # behind those who came earlier, if they are woken
+                return False
+        if not self._step(client, client.waiter):
+            return False
+        self.drop(client)
+        client.kind = NOTHING  # the tap has seen it at its first try
+        return True
+
+    def _step(self, client: Client, waiter: Waiter) -> bool:
+        if waiter.state in (TRYING, ANSWERED):
+            return True  # nothing is outstanding, so the try has had a reply, or an error in its place
+        if waiter.is_blocked and client.receiving == machine.RECEIVING_ENDED:
+            self.drop(client)
+            machine.connection_finish(client)  # later requests might take elements for a client that is gone, too
+            self.replies.clients.touch(client)
+            return False
+        if client.is_unchecked:
+            self.access.check_again(client)
+            if client.kind != NEWER:
+                return self.admission.refuse(client, client.data)
+        if waiter.ending == UNBLOCK_ERROR or waiter.ending and op_code(client.data, 0) != OP_SESSION:
+            reply = ERR_UNBLOCKED if waiter.ending == UNBLOCK_ERROR else null_array(client.resp)
+            self.replies.write_result(client, client.command, reply)
+            self.replies.clients.touch(client)
+            return True
+        if waiter.ending:
+            self.waiters.wake(waiter)  # the session must keep the null, or a late copy of the request could still pop
+        if waiter.state == PARKED or self.postponing.mode and self.postponing.takes(client):
+            return False
+        return self._try(client, waiter) and waiter.state != PARKED and machine.connection_quiet(client)
+
+    def _try(self, client: Client, waiter: Waiter) -> bool:
+        # Returns False if it has to wait for admission.
+        if waiter.fruitless:
+            self._replace_arguments(client, waiter)
+        client.attempt = TRY_LAST if waiter.ending else TRY_WOKEN if waiter.is_blocked else TRY_FIRST
+        client.caching = waiter.caching
+        waiter.state, waiter.tried_at = TRYING, self.waiters.tick
+        replied = len(client.output)
+        is_sent = self._send(client)
+        client.kind = NEWER
+        if not is_sent:
+            waiter.state = DUE
+            return False
+        client.waiting_since = client.reply_bound = 0
+        work = WORK_REQUEST + len(client.data)
+        self.scheduler.charge(work + len(client.output) - replied)
+        if client.attempt == TRY_FIRST:
+            self.tap.take(client, work, replied, fresh=False)
+        return True
+
+    def _send(self, client: Client) -> bool:
+        at, arg = _pop_at(client.data) + 8, (-1 - client.attempt).to_bytes(8, "little", signed=True)
+        client.data = client.data[:at] + arg + client.data[at + 8 :]
+        done = self.execute_once(client)
+        if not done:
+            client.kind = NEWER
+        return done
+
+    def _replace_arguments(self, client: Client, waiter: Waiter) -> None:
+        # The words of a fruitless reply replace the last arguments: so XREAD resolves `$` only once.
+        args, words = client.parser.args, bytes(waiter.fruitless[1:-2]).split(b" ")
+        client.waiter_bytes -= len(waiter.fruitless)
+        waiter.fruitless.clear()
+        if len(words) >= len(args) or waiter.request:
+            return
+        args = [*args[: -len(words)], *words]
+        encoded = encode(args, client.resp, client.parser.value_bytes_max, client.database)
+        if encoded.kind in (READ, WRITE) and may_block(encoded.data):
+            client.data, waiter.request = encoded.data, array([*map(bulk, args)])
+            client.waiter_bytes += len(waiter.request)
+
+    def take_reply(self, client: Client, reply: bytes, is_whole: bool, instance: int) -> bool:
+        """Look at the reply to a try, or a part of it. Return True if it found nothing: the client must not get that.
+
+        `instance`: the last one that another replica had applied when it replied, or 0.
+        """
+        waiter = client.waiter
+        if waiter is None or waiter.state != TRYING or not reply:
+            return False
+        self.waiters.behind = max(self.waiters.behind, instance)
+        if not waiter.fruitless and reply[0] != FRUITLESS:
+            self.waiters.leave(waiter)
+            return False
+        if waiter.fruitless or not is_whole or len(reply) > 3:
+            waiter.fruitless += reply
+            client.waiter_bytes += len(reply)
+        if is_whole:
+            self.waiters.park(waiter)
+            self.scheduler.queue(client)  # it may have to end by now
+        return True
+
+    def drop(self, client: Client) -> None:
+        """Forget the client's waiter, if it has one."""
+        if client.waiter is not None:
+            self.waiters.leave(client.waiter)
+            client.waiter, client.waiter_bytes = None, 0
+            client.attempt, client.is_postponed = TRY_FIRST, False
+
+    def unblock(self, client: Client, how: int) -> bool:
+        """See `_api.ReplicaTools.unblock_client`."""
+        waiter = client.waiter
+        if waiter is None or waiter.state == ANSWERED or waiter.state == DUE and not waiter.is_blocked:
+            return False
+        waiter.ending = waiter.ending or how
+        self.scheduler.queue(client)
+        return True
+
+    # --- all of them
+    def turn(self, is_stopping: bool) -> None:
+        """Look at the clock, and at reasons why nobody can wait here any more."""
+        self.waiters.time_out()
+        self.waiters.tell_master()
+        if is_stopping or self.clock.now >= self._outage_at():
+            for waiter in self.waiters.all:
+                self.waiters.wake(waiter)  # its try is refused
+        self.waiters.serve()
+
+    def _outage_at(self) -> int:
+        since = self.admission.masterless
+        return since + self.admission.config["wait_master_us"] + 1 if since else INSTANCE_MAX
+
+    def wakeup(self) -> int:
+        """Return when `turn` has something to do."""
+        outage_at = self._outage_at()
+        return min(self.waiters.wakeup(), outage_at if outage_at > self.clock.now else INSTANCE_MAX)
+
+    def on_users(self) -> None:
+        """Let the waiters that may have lost their rights be checked again."""
+        for waiter in self.waiters.all:
+            if waiter.client.is_guarded:
+                self.scheduler.queue(waiter.client)

@@ -1,0 +1,270 @@
+"""Waiters: which clients wait for which keys, and whom a change wakes (docs/internals/blocking.md).
+
+`blocking.py` has the course of one request.
+"""
+
+from bisect import bisect_left, insort
+from dataclasses import dataclass, field
+
+from ...codec.ops import op_database, op_parts, op_places
+from ...spec import events
+from ...spec.formats import STREAM_WINDOW
+from ...spec.limits import INSTANCE_MAX, WORK_TRY
+from ...spec.types.blocking import ANNOUNCE_US, AWAITED_KEY_BYTES, AWAITS_ENTRIES, TIMEOUT_S_MAX, UNBLOCK_TIMEOUT
+from ..commands.awaited import awaited, offered, servable
+from ..log.paxos import PaxosLog
+from ..store.databases import Databases
+from .batch import Batches
+from .client import Client, Scheduler
+from .clock import Clock
+
+# The states of a waiter.
+DUE = 0  # its next try has to be sent
+TRYING = 1  # a try is under way
+PARKED = 2  # its last try found nothing
+ANSWERED = 3  # it has its reply, and is in no line any more
+
+_SERVES_NOBODY = (events.EVENT_XACK, events.EVENT_XCLAIM, events.EVENT_XREADGROUP)
+
+
+@dataclass(slots=True, eq=False)
+class AwaitedKey:
+    """A key that has waiters."""
+
+    database: int
+    name: bytes
+    lines: dict["Line", None] = field(default_factory=dict)
+    changed_at: int = 0  # the tick of its last change
+    offered: int = 0  # elements that writes of the open batch add, and for which nobody was woken yet
+    joined_by: int = 0  # the serial of its newest waiter
+
+
+@dataclass(slots=True, eq=False)
+class Line:
+    """The waiters that compete for the same elements of a key, the oldest first."""
+
+    key: AwaitedKey
+    awaits: int  # AWAITS_LIST and so on
+    group: bytes
+    waiters: dict["Waiter", None] = field(default_factory=dict)
+    empty_at: int = 0  # no change up to this tick has left anything for them
+    woken: int = 0  # of the waiters, those whose tries have no outcome yet ...
+    round: int = 0  # ... and the `Waiters._round` in which the first was woken
+
+
+@dataclass(slots=True, eq=False)
+class Waiter:
+    """A blocking request of a client of this replica."""
+
+    client: Client
+    serial: int
+    timeout_ms: int  # 0: none
+    caching: int  # of the client, when the request came
+    lines: list[Line] = field(default_factory=list)
+    state: int = DUE
+    is_woken: bool = False  # its lines count it in `woken`
+    is_blocked: bool = False  # a try has found nothing
+    tried_at: int = 0  # the tick when its last try was sent
+    deadline: int = 0  # while it is in `Waiters.deadlines`
+    ending: int = 0  # UNBLOCK_TIMEOUT or UNBLOCK_ERROR, once it has to stop waiting
+    fruitless: bytearray = field(default_factory=bytearray)  # the reply of a try that found nothing, so far
+    request: bytes = b""  # in RESP, if that reply has changed its arguments
+
+
+class Waiters:
+    """The waiters of one replica."""
+
+    def __init__(self, clock: Clock, log: PaxosLog, dbs: Databases, scheduler: Scheduler, batches: Batches) -> None:
+        self.clock, self.log, self.dbs, self.scheduler, self.batches = clock, log, dbs, scheduler, batches
+        self.all: dict[Waiter, None] = {}  # that are in lines, the oldest first
+        self.keys: dict[tuple[int, bytes], AwaitedKey] = {}
+        self.places = 0  # in all lines
+        self.blocked = 0  # waiters with `is_blocked`
+        self.tick = 0  # counts changes of awaited keys
+        self.serial = 0  # counts waiters
+        self.due: dict[AwaitedKey, None] = {}  # `serve` has to look at them ...
+        self.due_databases = 0  # ... and at all keys of the databases with these bits
+        self.behind = 0  # nobody is woken before this instance is applied: a try has seen it
+        self.deadlines: list[tuple[int, int, Waiter]] = []  # sorted
+        self.told = 0  # the master that knows of these waiters ...
+        self.tell_at = 0  # ... and when to remind it
+
+    # --- coming and going
+    def join(self, client: Client, pop: bytes, timeout_ms: int) -> Waiter:
+        """Put a client at the end of the lines for the keys of its operation."""
+        self.serial += 1
+        waiter = Waiter(client, self.serial, min(timeout_ms, 1000 * TIMEOUT_S_MAX), client.caching)
+        if not self.all:
+            self.dbs.shared.feed.await_changes(self._on_change)
+        self.all[waiter] = None
+        database, (awaits, group, names) = op_database(pop, 0), awaited(self.dbs, pop)
+        for name in names:
+            key = self.keys.get((database, name)) or self.keys.setdefault((database, name), AwaitedKey(database, name))
+            if key.joined_by != waiter.serial:
+                key.joined_by = waiter.serial
+                line = self._line(key, awaits, group)
+                line.waiters[waiter] = None
+                waiter.lines.append(line)
+                client.waiter_bytes += AWAITED_KEY_BYTES + len(name) + len(group)
+        self.places += len(waiter.lines)
+        return waiter
+
+    def _line(self, key: AwaitedKey, awaits: int, group: bytes) -> Line:
+        if awaits != AWAITS_ENTRIES:  # readers don't compete, so each has a line of its own
+            for line in key.lines:
+                self.scheduler.charge(1)
+                if line.awaits == awaits and line.group == group:
+                    return line
+        line = Line(key, awaits, group)
+        key.lines[line] = None
+        return line
+
+    def leave(self, waiter: Waiter) -> None:
+        """Take a waiter out of its lines. What it was woken for and did not take goes to the next one."""
+        if waiter.state == ANSWERED:
+            return
+        waiter.state = ANSWERED
+        self._drop_deadline(waiter)
+        for line in waiter.lines:
+            key = line.key
+            del line.waiters[waiter]
+            line.woken -= waiter.is_woken
+            if line.waiters:
+                self._review(line)
+                continue
+            del key.lines[line]
+            if not key.lines:
+                del self.keys[key.database, key.name]
+                self.due.pop(key, None)
+        self.places -= len(waiter.lines)
+        self.blocked -= waiter.is_blocked
+        waiter.lines.clear()
+        del self.all[waiter]
+        if not self.all:
+            self.dbs.shared.feed.await_changes(None)
+            self.due_databases = 0
+
+    def park(self, waiter: Waiter) -> None:
+        """Note that a waiter's try has found nothing."""
+        for line in waiter.lines:
+            line.woken -= waiter.is_woken
+            line.empty_at = max(line.empty_at, waiter.tried_at)
+            self._review(line)
+        waiter.state, waiter.is_woken = PARKED, False
+        if not waiter.is_blocked:
+            waiter.is_blocked = True
+            self.blocked += 1
+            if waiter.timeout_ms:
+                waiter.deadline = self.clock.now + 1000 * waiter.timeout_ms
+                insort(self.deadlines, (waiter.deadline, waiter.serial, waiter))
+
+    def _review(self, line: Line) -> None:
+        if line.empty_at < line.key.changed_at:
+            self.due[line.key] = None
+
+    def _drop_deadline(self, waiter: Waiter) -> None:
+        if waiter.deadline:
+            del self.deadlines[bisect_left(self.deadlines, (waiter.deadline, waiter.serial))]
+            waiter.deadline = 0
+
+    # --- changes
+    def _on_change(self, event: int, database: int, name: bytes) -> None:
+        if event >= events.EVENT_FLUSHDB:
+            self.due_databases |= -1 if event >= events.EVENT_FLUSHALL else 1 << database
+        elif event not in _SERVES_NOBODY and (key := self.keys.get((database, name))):
+            self._note_change(key)
+
+    def _note_change(self, key: AwaitedKey) -> None:
+        self.tick += 1
+        key.changed_at = self.tick
+        self.due[key] = None
+
+    def _note_offers(self) -> None:
+        # A pop that joins the batch of its push saves a round of Paxos, and no read can come between the two.
+        batch = self.batches.open
+        writes = bytes(batch.body[batch.offers_at :])
+        batch.offers_at = len(batch.body)
+        for at in op_places(writes, 0):
+            for part in op_parts(writes, at):
+                name, count = offered(part)
+                if count and (key := self.keys.get((op_database(part, 0), name))):
+                    key.offered += count
+                    self.due[key] = None
+
+    # --- waking
+    def serve(self) -> bool:
+        """Wake the waiters for which there is something now, as far as the turn allows. Return whether any was."""
+        if self.log.applied() < self.behind:
+            return False
+        if self.due_databases:
+            for key in self.keys.values():
+                if self.due_databases >> key.database & 1:
+                    self._note_change(key)
+            self.scheduler.charge(len(self.keys))
+            self.due_databases = 0
+        self._note_offers()
+        woken = 0
+        while self.due and not self.scheduler.is_busy():
+            key = next(iter(self.due))
+            del self.due[key]
+            woken += sum(self._serve_line(line) for line in key.lines)
+            key.offered = 0
+        return woken > 0
+
+    def _round(self) -> int:
+        # Tries that are woken with the same number enter one batch, in order. 0: that is not known.
+        return self.log.proposed() if self.log.serving() else 0
+
+    def _serve_line(self, line: Line) -> int:
+        # Returns how many it woke.
+        key, round = line.key, self._round()
+        self.scheduler.charge(WORK_TRY)
+        if line.woken and (not round or line.round != round):
+            return 0  # if one of those finds nothing, a later waiter must not have taken the next element
+        wanted = 0 if line.awaits == AWAITS_ENTRIES else key.offered
+        if line.empty_at < key.changed_at:
+            count = servable(self.dbs.of(key.database), key.name, line.awaits, line.group)
+            if not count:
+                line.empty_at = key.changed_at
+            wanted += max(count - line.woken, 0)
+        woken = 0
+        for waiter in line.waiters:
+            if woken == wanted:
+                break
+            self.scheduler.charge(1)
+            woken += self.wake(waiter)
+        return woken
+
+    def wake(self, waiter: Waiter) -> bool:
+        """Let a waiter try again, if it is parked."""
+        if waiter.state != PARKED:
+            return False
+        waiter.state, waiter.is_woken = DUE, True
+        for line in waiter.lines:
+            if not line.woken:
+                line.round = self._round()
+            line.woken += 1
+        self.scheduler.queue(waiter.client)
+        return True
+
+    # --- time
+    def time_out(self) -> None:
+        """Give a turn to the waiters whose time is up."""
+        while self.deadlines and self.deadlines[0][0] <= self.clock.now:
+            waiter = self.deadlines[0][2]
+            self._drop_deadline(waiter)
+            waiter.ending = waiter.ending or UNBLOCK_TIMEOUT
+            self.scheduler.queue(waiter.client)
+
+    def tell_master(self) -> None:
+        """Ask the master to announce each commit at once. Otherwise a wake-up would wait for its next heartbeat."""
+        master, now = self.log.master(), self.clock.now
+        if self.blocked and master and (master != self.told or now >= self.tell_at):
+            if self.log.is_open(master, 1) and self.log.offer(master, 1, self.log.frame(STREAM_WINDOW)):
+                self.told, self.tell_at = master, now + ANNOUNCE_US // 3
+
+    def wakeup(self) -> int:
+        """Return when `serve` or `time_out` has something to do."""
+        if (self.due or self.due_databases) and self.log.applied() >= self.behind:
+            return 0
+        return self.deadlines[0][0] if self.deadlines else INSTANCE_MAX
