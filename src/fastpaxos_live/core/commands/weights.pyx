@@ -183,7 +183,8 @@ cdef void db_gains_note(Databases *all, const char *part, Growth *growth, const 
         added.bytes = added.longest = db_op_size(part)
     if not copied.members and not added.members:
         return
-    for _ in range(target + 1):
+    at = db_item(at, &item)
+    for _ in range(target):
         at = db_item(at, &item)
     gains_note(&growth.gains, gain_place(&item), &copied, &added)
     if NEEDS_MEMORY[opcode]:
