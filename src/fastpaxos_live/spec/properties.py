@@ -35,6 +35,7 @@ NEEDS_MEMORY = set()  # refused when the memory is full
 LENGTHENS = set()  # can leave a long value under a key although the operation is short; implied by the next four
 COPIES = set()  # gives a key the value of other keys
 MOVES = set()  # takes one member from the collection of its first key to that of its second
+REGROUPS = set()  # changes which entries of its streams a group has yet to deliver, or has pending
 FILLS = set()  # pads the value with zeros up to the offset that it changes
 APPENDS = set()  # adds the value of its item to the stored one
 KEEPS_LENGTH = set()  # never shortens a value; implied by FILLS and APPENDS
