@@ -4,17 +4,21 @@ import json
 import math
 import re
 from base64 import b64decode, b64encode
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from decimal import Decimal
 from enum import StrEnum
 from typing import Any
 
+from ..codec.rdb_items import TYPES, Item
 from ..disk.snapshots import Entry
 from ..spec.limits import DATABASES_MAX
 from ..text import did_you_mean, quoted
+from .compound import Compound, Items
+from .compound_json import Bytes, described, items_of, value_of
+from .compound_requests import requests_of
 from .sources.tally import check_deadline
 
-FIELDS = ("key", "value", "expires_ms", "database", "key_base64", "value_base64")
+FIELDS = ("key", "value", "expires_ms", "database", "key_base64", "value_base64", "type", "more")
 GAPS = ("", "null", "none", "nan", "na", "n/a", "\\n")  # as tables and databases write a missing number
 
 # A number keeps its text: 1.10 is another value than 1.1.
@@ -24,27 +28,46 @@ DECODER = json.JSONDecoder(parse_int=str, parse_float=str, parse_constant=lambda
 class Format(StrEnum):
     """How keys are written."""
 
-    JSON = "json"  # an object a line
-    RESP = "resp"  # SET requests
+    JSON = "json"  # an object a line; several for a large collection
+    RESP = "resp"  # requests such as SET and HSET
 
 
-def fields_of(entry: Entry) -> dict[str, Any]:
+def found_of(entry: Entry | Compound) -> Entry | Compound:
+    """Return a key of a snapshot: a collection as its items."""
+    if isinstance(entry, Compound) or entry.collection is None:
+        return entry
+    from ..reference.commands.dump_items import NAMES, items_in  # this takes long, and strings don't need it
+
+    items = Items(items_in(*entry.collection))
+    return Compound(entry.key, NAMES[entry.collection.type], items, entry.deadline, entry.database)
+
+
+def fields_of(entry: Entry | Compound) -> dict[str, Any]:
     """Return a key as an object for JSON; bytes that are not UTF-8 come as `key_base64` or `value_base64`."""
+    entry = found_of(entry)
+    return _fields(entry, entry.items if isinstance(entry, Compound) else ())
+
+
+def _fields(entry: Entry | Compound, items: Iterable[Item]) -> dict[str, Any]:
+    if isinstance(entry, Compound):
+        type = entry.type
+        value = {"type": type, **_text("value", lambda text: value_of(type, items, text))}
+    else:
+        data = entry.value
+        value = _text("value", lambda text: text(data))
     more = {"expires_ms": entry.deadline, "database": entry.database}
-    return {
-        **_text("key", entry.key), **_text("value", entry.value),
-        **{name: number for name, number in more.items() if number},
-    }  # fmt: skip
+    key = _text("key", lambda text: text(entry.key))
+    return {**key, **value, **{name: number for name, number in more.items() if number}}
 
 
-def _text(name: str, data: bytes) -> dict[str, str]:
+def _text(name: str, make: Callable[[Callable[[bytes], str]], Any]) -> dict[str, Any]:
     try:
-        return {name: data.decode()}
+        return {name: make(bytes.decode)}
     except UnicodeDecodeError:
-        return {f"{name}_base64": b64encode(data).decode()}
+        return {f"{name}_base64": make(lambda data: b64encode(data).decode())}
 
 
-def parse_line(line: str) -> Entry:
+def parse_line(line: str) -> Entry | Compound:
     """Return the key that a line of JSON describes. Raises ValueError, with a reason for the user."""
     try:
         fields = DECODER.decode(line)
@@ -53,7 +76,7 @@ def parse_line(line: str) -> Entry:
     return entry_of(fields)
 
 
-def entry_of(fields: Any) -> Entry:
+def entry_of(fields: Any) -> Entry | Compound:
     """Return the key that a record describes; its numbers are text. Raises ValueError, with a reason for the user."""
     if not isinstance(fields, dict):
         raise ValueError('expected an object such as {"key": "a", "value": "1"}')
@@ -63,6 +86,13 @@ def entry_of(fields: Any) -> Entry:
     deadline = _number("expires_ms", fields, -1, (1 << 63) - 1, "milliseconds since 1970")  # -1: PEXPIRETIME's none
     database = _number("database", fields, 0, DATABASES_MAX - 1, f"a number from 0 to {DATABASES_MAX - 1}")
     deadline = check_deadline(deadline, "expires_ms") if deadline > 0 else 0
+    type = str(fields.get("type")).strip().lower()
+    if type in TYPES:
+        return Compound(_bytes("key", fields), type, _items(type, fields), deadline, database)
+    if type not in ("string", *GAPS):
+        raise ValueError(f"type is string, {', '.join(TYPES[:-1])} or {TYPES[-1]}, not {quoted(type)}")
+    if has_more(fields):
+        raise ValueError("only a collection can have more")
     return Entry(_bytes("key", fields), _bytes("value", fields), deadline, database)
 
 
@@ -79,20 +109,48 @@ def _number(name: str, fields: dict[str, Any], least: int, most: int, form: str)
     raise ValueError(f"{name} is {form}, not {quoted(text)}")
 
 
-def _bytes(name: str, fields: dict[str, Any]) -> bytes:
+def has_more(fields: dict[str, Any]) -> bool:
+    """Return whether the next record has more of the same collection. Raises ValueError."""
+    text = str(fields.get("more")).strip().lower()
+    if text not in ("true", "1", "1.0", "false", "0", "0.0", *GAPS):
+        raise ValueError(f"more is true or false, not {quoted(text)}")
+    return text in ("true", "1", "1.0")
+
+
+def _either(name: str, fields: dict[str, Any]) -> tuple[Any, Bytes]:
+    # Returns what is written for the key or the value, and the function that reads the texts in it.
     text, coded = fields.get(name), fields.get(f"{name}_base64")
     if (text is None) == (coded is None):
         raise ValueError(f"expected either {name} or {name}_base64")
-    if not isinstance(written := coded if text is None else text, str):
-        kinds: dict[type, str] = {dict: "an object", list: "an array"}
-        kind = kinds.get(type(written)) or json.dumps(written)
-        raise ValueError(f"the {name} is {kind}: it must be a string, in quotes")
-    try:
-        return b64decode("".join(written.split()), validate=True) if text is None else text.encode()
-    except UnicodeEncodeError:
-        raise ValueError(f"{name} has half of a character: bytes that are no text belong into {name}_base64") from None
-    except ValueError:
-        raise ValueError(f"{name}_base64 is not base64: {quoted(written)}") from None
+
+    def read(written: Any, what: str) -> bytes:
+        if not isinstance(written, str):
+            hint = ", or the record needs a type" if what == "the value" and isinstance(written, dict | list) else ""
+            raise ValueError(f"{what} is {described(written)}: it must be a string, in quotes{hint}")
+        try:
+            return b64decode("".join(written.split()), validate=True) if text is None else written.encode()
+        except UnicodeEncodeError:
+            reason = f"{name} has half of a character: bytes that are no text belong into {name}_base64"
+        except ValueError:
+            reason = f"{name}_base64 is not base64: {quoted(written)}"
+        raise ValueError(reason)
+
+    return coded if text is None else text, read
+
+
+def _bytes(name: str, fields: dict[str, Any]) -> bytes:
+    written, read = _either(name, fields)
+    return read(written, f"the {name}")
+
+
+def _items(type: str, fields: dict[str, Any]) -> Items:
+    value, read = _either("value", fields)
+    if isinstance(value, str):  # as in a cell of a table
+        try:
+            value = DECODER.decode(value)
+        except (ValueError, RecursionError):
+            raise ValueError(f"the value of a {type} is an array or an object in JSON, not {quoted(value)}") from None
+    return Items(items_of(type, value, read))
 
 
 def json_line(fields: dict[str, Any]) -> str:
@@ -102,23 +160,37 @@ def json_line(fields: dict[str, Any]) -> str:
 
 
 def request_of(entry: Entry) -> list[bytes]:
-    """Return the request that sets a key."""
+    """Return the request that sets a string."""
     return [b"SET", entry.key, entry.value, *([b"PXAT", b"%d" % entry.deadline] if entry.deadline else [])]
 
 
-def lines_of(entries: Iterable[Entry], format: Format) -> Iterator[bytes]:
+def lines_of(entries: Iterable[Entry | Compound], format: Format) -> Iterator[bytes]:
     """Yield the text of keys in that format."""
     database = -1  # the connection may have chosen any
-    for entry in entries:
+    for entry in map(found_of, entries):
         if format == Format.JSON:
-            yield json_line(fields_of(entry)).encode() + b"\n"
+            yield from (json_line(fields).encode() + b"\n" for fields in _records(entry))
             continue
         if entry.database != database:
             database = entry.database
             yield _encoded([b"SELECT", b"%d" % database])
-        yield _encoded([b"SET", entry.key, entry.value])
+        if isinstance(entry, Compound):
+            yield _encoded([b"DEL", entry.key])
+            yield from map(_encoded, requests_of(entry.key, entry.type, entry.items))
+        else:
+            yield _encoded([b"SET", entry.key, entry.value])
         if entry.deadline:  # not within SET: a redis-server before 6.2 would refuse that
             yield _encoded([b"PEXPIREAT", entry.key, b"%d" % entry.deadline])
+
+
+def _records(entry: Entry | Compound) -> Iterator[dict[str, Any]]:
+    if isinstance(entry, Entry):
+        yield _fields(entry, ())
+        return
+    left = entry.items.count
+    for piece in entry.items.pieces():
+        left -= len(piece)
+        yield _fields(entry, piece) | ({"more": True} if left else {})
 
 
 def _encoded(parts: list[bytes]) -> bytes:

@@ -99,7 +99,7 @@ def is_ours(stream: Stream) -> bool:
 def of_redis(label: str, what: str) -> CommandFailed:
     """Return the error for a file or a directory of Redis in the place of a backup."""
     return CommandFailed(
-        f"{label} is a {what} of Redis, not a backup: `fastpaxos-live import` writes its strings to a running cell")
+        f"{label} is a {what} of Redis, not a backup: `fastpaxos-live import` writes its keys to a running cell")
 
 
 def _seekable(path: Path, label: str) -> ReadFile:

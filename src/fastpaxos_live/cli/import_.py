@@ -4,21 +4,28 @@ import json
 import os
 import sys
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
+from functools import partial
 from itertools import groupby
-from typing import Annotated, Any
+from typing import Annotated, Any, NamedTuple
 
 import redis
 import typer
+from rich import markup
 
 from ..client import code_of
+from ..codec.rdb_write import pack_collection
 from ..disk.snapshots import Entry
 from ..login import Login
 from ..spec.limits import VALUE_BYTES_MAX
+from ..spec.operations import LEVELS
+from ..spec.types.dump import OP_RESTORE_WORDS
 from ..text import STANDARD, Address, InputError, escape, is_url, parse_addresses, parse_url, read_text
+from .compound import Compound, distinct
 from .entries import request_of
 from .errors import CommandFailed
+from .pieces import write_in_pieces
 from .query import ADDRESS_HELP, Asker, answering, members_of
 from .sources import files, server
 from .sources.tally import PASSED, Tally, shown
@@ -30,11 +37,23 @@ TIMEOUT_S = 30.0
 PASSWORD_BYTES_MAX = 1 << 16  # of its file
 RETRY_S = 30.0  # while the cell elects a master
 PAUSE_S = 0.1  # between two attempts
-TRANSIENT = {"TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MOVED"}  # errors after which a SET may be repeated
+TRANSIENT = {"TRYAGAIN", "CLUSTERDOWN", "UNKNOWN", "MOVED"}  # errors after which a write may be repeated
 
 
 class TryAgain(CommandFailed):
     """The cell is electing a master."""
+
+
+class Packed(NamedTuple):
+    """A key with a collection that one RESTORE can carry."""
+
+    key: bytes
+    value: bytes  # the payload
+    deadline: int
+    database: int
+
+
+Single = Entry | Packed
 
 
 class Target:
@@ -47,6 +66,7 @@ class Target:
         if info is None:
             raise CommandFailed(asker.no_answer(address))
         self._info = info
+        self.takes_collections = int(info.get("level", 1)) >= LEVELS[OP_RESTORE_WORDS]
         self._connect(address)
 
     def _connect(self, address: Address) -> None:
@@ -88,13 +108,14 @@ def import_(
 
     Existing keys are overwritten; all others stay. A file with an error writes nothing.
 
-    From Redis it copies strings and their expiry times, from all databases or the one in the URL (redis://HOST:PORT/3).
-    Keys that change during the import may have either value.
+    From Redis it copies strings, hashes, lists, sets, sorted sets and streams with their expiry times, from all
+    databases or the one in the URL (redis://HOST:PORT/3). Keys that change during the import may have either value.
     """
     if address is None and not dry_run:
         raise typer.BadParameter("name the cell's address after the source, or use --dry-run")
     target = None if address is None else Target(answering(address))
     tally = Tally(VALUE_BYTES_MAX if target is None else longest_value(target.client))
+    tally.takes_collections = target is None or target.takes_collections
     count = copy(entries_of(source, tally, password_file, one_node), tally, None if dry_run else target)
     for note in tally.notes:
         print(escape(note), file=sys.stderr)
@@ -109,8 +130,8 @@ def import_(
         raise CommandFailed(f"{missing} keys were left out")
 
 
-def entries_of(source: str, tally: Tally, password_file: str | None, one_node: bool) -> Iterator[Entry]:
-    """Yield the strings of a source. Raises InputError, CommandFailed."""
+def entries_of(source: str, tally: Tally, password_file: str | None, one_node: bool) -> Iterator[Entry | Compound]:
+    """Yield the keys of a source. Raises InputError, CommandFailed."""
     if not is_url(source) and not is_address(source):
         yield from files.entries(source, tally)
         return
@@ -131,17 +152,22 @@ def is_address(source: str) -> bool:
         return False
 
 
-def copy(entries: Iterable[Entry], tally: Tally, target: Target | None) -> int:
+def copy(entries: Iterable[Entry | Compound], tally: Tally, target: Target | None) -> int:
     """Write the entries that the tally admits, if there is a target; return their number. Raises CommandFailed."""
     count, has_begun = 0, False
     with progress() as bar:
         task = bar.add_task("reading", total=None)
+        tally.show = lambda text: bar.update(task, description=markup.escape(text))
+        admitted = filter(tally.admits, entries)  # a key may expire while the source is read
         try:
-            for batch in batches(filter(tally.admits, entries)):  # a key may expire while the source is read
+            for batch in batches(packed(entry, tally.longest) for entry in admitted):
                 if target is not None:
                     has_begun = True
-                    write(target, batch)
-                count += len(batch)
+                    if isinstance(batch, Compound):
+                        write_large(target, batch, tally)
+                    else:
+                        write(target, batch)
+                count += 1 if isinstance(batch, Compound) else len(batch)
                 bar.update(task, completed=count, description=f"{count} keys")
         except (redis.RedisError, CommandFailed, InputError, KeyboardInterrupt) as error:
             done = f"{count} keys had been written" if has_begun else "no key was written"
@@ -149,11 +175,24 @@ def copy(entries: Iterable[Entry], tally: Tally, target: Target | None) -> int:
     return count
 
 
-def batches(entries: Iterable[Entry]) -> Iterator[list[Entry]]:
-    """Yield entries in lists with a limited size."""
-    batch: list[Entry] = []
+def packed(entry: Entry | Compound, longest: int) -> Single | Compound:
+    """Return a key in the form in which it is written: a short collection as a payload of at most that length."""
+    if isinstance(entry, Compound) and entry.items.is_short:
+        payload = pack_collection(entry.type, distinct(entry.type, entry.items), for_7_2=True)
+        if len(payload) <= longest:
+            return Packed(entry.key, payload, entry.deadline, entry.database)
+    return entry
+
+
+def batches(entries: Iterable[Single | Compound]) -> Iterator[list[Single] | Compound]:
+    """Yield entries in lists with a limited size, and each large collection alone, in their order."""
+    batch: list[Single] = []
     size = 0
     for entry in entries:
+        if isinstance(entry, Compound):
+            yield from [batch, entry] if batch else [entry]
+            batch, size = [], 0
+            continue
         batch.append(entry)
         size += len(entry.key) + len(entry.value)
         if len(batch) == BATCH_KEYS or size >= BATCH_BYTES:
@@ -172,26 +211,43 @@ def longest_value(target: redis.Redis) -> int:
         raise CommandFailed(f"can't read the cell's limit for values: {error}") from None
 
 
-def write(target: Target, batch: list[Entry]) -> None:
+def write(target: Target, batch: list[Single]) -> None:
     """Write some keys, if need be again with the next master.
 
     Raises RedisError, and CommandFailed with the first key that was refused.
     """
+    repeated(target, lambda: write_once(target.client, batch))
+
+
+def write_large(target: Target, found: Compound, tally: Tally) -> None:
+    """Write a large collection. Raises as `write`."""
+    def once(*request: Any) -> Any:
+        try:
+            target.client.execute_command("SELECT", found.database)
+            return target.client.execute_command(*request)
+        except redis.ResponseError as error:
+            if code_of(error) in TRANSIENT:
+                raise redis.ConnectionError(str(error)) from None
+            raise
+
+    write_in_pieces(lambda *request: repeated(target, partial(once, *request)), once, found, tally.longest, tally.show)
+
+
+def repeated(target: Target, attempt: Callable[[], Any]) -> Any:
+    """Return the result of an attempt, which is repeated while the cell elects a master. Raises as `write`."""
     retry_until = 0.0
     while True:
         try:
-            write_once(target.client, batch)
+            return attempt()
         except (redis.ConnectionError, redis.TimeoutError, TryAgain):
             retry_until = retry_until or time.monotonic() + RETRY_S  # a time-out alone takes that long
             if time.monotonic() > retry_until:
                 raise
             time.sleep(PAUSE_S)
             target.follow_master()
-        else:
-            return
 
 
-def write_once(target: redis.Redis, batch: list[Entry]) -> None:
+def write_once(target: redis.Redis, batch: list[Single]) -> None:
     """Write some keys. Raises as `write`, and TryAgain."""
     for database, group in groupby(batch, lambda entry: entry.database):
         entries = list(group)
@@ -200,7 +256,10 @@ def write_once(target: redis.Redis, batch: list[Entry]) -> None:
         pipeline = target.pipeline(transaction=False)
         pipeline.execute_command("SELECT", database)
         for entry in entries:
-            pipeline.execute_command(*request_of(entry))
+            if isinstance(entry, Packed):
+                pipeline.execute_command("RESTORE", entry.key, entry.deadline, entry.value, "REPLACE", "ABSTTL")
+            else:
+                pipeline.execute_command(*request_of(entry))
         for entry, reply in zip(entries, pipeline.execute(raise_on_error=False)[1:], strict=True):
             if isinstance(reply, redis.RedisError):
                 kind = TryAgain if code_of(reply) in TRANSIENT else CommandFailed

@@ -34,7 +34,9 @@ def replay(
             metavar="INSTANCE|TIME", help="When: an instance, a time such as '2026-03-01 14:05', or an age such as "
             "90s, 5m, 2h, 3d; without this, after the last entry."),
     ] = None,
-    get: Annotated[str | None, typer.Option(metavar="KEY", help="Print the value that this key had.")] = None,
+    get: Annotated[
+        str | None, typer.Option(metavar="KEY", help="Print the value that this key had; a collection as JSON.")
+    ] = None,
     database: Annotated[
         int, typer.Option("--database", "-n", min=0, max=DATABASES_MAX - 1, help="The database of that key.")
     ] = 0,
@@ -151,6 +153,9 @@ def show(point: PointInTime, key: str, database: int, as_json: bool) -> None:
         raise CommandFailed(f"there was no key {key!r} after instance {point.instance}, at {time_text(point.time_ms)}")
     if as_json:
         print(json.dumps({"instance": point.instance, "time": time_text(point.time_ms), **fields_of(found)}, indent=2))
+    elif found.collection is not None:
+        fields = fields_of(found)
+        print(json_line({name: fields[name] for name in fields if name.startswith(("type", "value"))}))
     else:
         put(found.value + b"\n")
 

@@ -3,8 +3,6 @@
 After the value come the version of the format and a checksum.
 """
 
-from struct import Struct
-
 from ..spec.limits import BULK_BYTES_MAX
 from ..spec.operations import MISTAKE_DATA, MISTAKE_DUMP, MISTAKE_LENGTH
 from .crc64 import crc64
@@ -22,47 +20,64 @@ RDB_LZF = 3  # ... but a compressed text, or else a number
 
 NO_LENGTH = 1 << 64  # above any length
 
-_END = Struct("<HQ")
-
 
 def pack(value: bytes) -> bytes:
     """Return the payload for a value. Redis would compress some of those with more than 20 bytes, but need not."""
-    return seal(bytes([RDB_STRING]) + (_as_number(value) or _add_length(len(value)) + value))
+    return seal(bytes([RDB_STRING]) + packed_string(value))
+
+
+def packed_string(value: bytes) -> bytes:
+    """Return a string as it is stored."""
+    return _as_number(value) or packed_length(len(value)) + value
 
 
 def packed_bytes(value: bytes) -> int:
     """Return how long the value itself is in its payload."""
-    return len(_as_number(value)) or len(_add_length(len(value))) + len(value)
+    return len(_as_number(value)) or len(packed_length(len(value))) + len(value)
 
 
-def seal(body: bytes) -> bytes:
+def seal(body: bytes, version: int = RDB_VERSION) -> bytes:
     """Return a payload with the version and the checksum."""
-    body += RDB_VERSION.to_bytes(2, "little")
+    body += version.to_bytes(2, "little")
     return body + crc64(body).to_bytes(8, "little")
 
 
 def _as_number(value: bytes) -> bytes:
     """Return a value as it is stored if it is a number that is not too large, or nothing."""
     number = parse_integer(value) if len(value) <= RDB_NUMBER_BYTES else None
+    if number is None:
+        return b""
     for kind in range(3):
         bits = 8 << kind
-        if number is not None and -(1 << bits - 1) <= number < 1 << bits - 1:
+        if -(1 << bits - 1) <= number < 1 << bits - 1:
             return bytes([RDB_ENCODED << 6 | kind]) + number.to_bytes(bits // 8, "little", signed=True)
     return b""
 
 
-def _add_length(length: int) -> bytes:
+def packed_length(length: int) -> bytes:
+    """Return a length, or another number of 64 bits, as it is stored."""
     if length < 1 << 6:
         return bytes([length])
-    return (1 << 14 | length).to_bytes(2, "big") if length < 1 << 14 else b"\x80" + length.to_bytes(4, "big")
+    if length < 1 << 14:
+        return (1 << 14 | length).to_bytes(2, "big")
+    return b"\x80" + length.to_bytes(4, "big") if length < 1 << 32 else b"\x81" + length.to_bytes(8, "big")
+
+
+def version_of(payload: bytes) -> int:
+    """Return the version of a payload's format."""
+    return int.from_bytes(payload[-RDB_END_BYTES:-8], "little")
+
+
+def is_sealed(payload: bytes) -> bool:
+    """Return whether a payload ends with a known version and its checksum."""
+    version = version_of(payload)
+    is_known = len(payload) >= RDB_END_BYTES and (version <= RDB_VERSION_MAX or version == RDB_VALKEY)
+    return is_known and crc64(payload[:-8]) == int.from_bytes(payload[-8:], "little")
 
 
 def unpack(payload: bytes, size_max: int) -> tuple[int, bytes]:
-    """Return the error in a payload (MISTAKE_DUMP and so on) or 0, and the value in it."""
-    if len(payload) < RDB_END_BYTES:
-        return MISTAKE_DUMP, b""
-    version, checksum = _END.unpack_from(payload, len(payload) - RDB_END_BYTES)
-    if (version > RDB_VERSION_MAX and version != RDB_VALKEY) or crc64(payload[:-8]) != checksum:
+    """Return the error in a payload (MISTAKE_DUMP and so on) or 0, and the string in it."""
+    if not is_sealed(payload):
         return MISTAKE_DUMP, b""
     if payload[0] != RDB_STRING:
         return MISTAKE_DATA, b""
@@ -99,32 +114,32 @@ def _unpack_lzf(payload: bytes, size_max: int) -> tuple[int, bytes]:
         return MISTAKE_DATA, b""
     if size > size_max:
         return MISTAKE_LENGTH, b""
-    value = _expanded(payload[at : at + packed], size) if size else b""  # as in Redis, whatever they are
+    value = expand_lzf(payload[at : at + packed], size) if size else b""  # as in Redis, whatever they are
     return (MISTAKE_DATA, b"") if value is None else (0, value)
 
 
-def _expanded(data: bytes, size: int) -> bytes | None:
-    """Return the compressed text if it has this size, else None."""
+def expand_lzf(data: bytes, size: int) -> bytes | None:
+    """Return the text that LZF has compressed if it has this size, else None."""
     value = bytearray()
     at = 0
-    while at < len(data):
-        control = data[at]
-        at += 1
-        if control < 32:  # new bytes
-            count = control + 1
-            value += data[at : at + count]
-            at += count
-        else:  # a copy of earlier ones, which may overlap with it
+    try:
+        while at < len(data) and len(value) <= size:
+            control = data[at]
+            if control < 32:  # new bytes
+                value += data[at + 1 : at + control + 2]
+                at += control + 2
+                continue
             count = (control >> 5) + 2
             if count == 9:
-                count += data[at] if at < len(data) else 0
                 at += 1
-            back = ((control & 31) << 8 | data[at]) + 1 if at < len(data) else NO_LENGTH
-            at += 1
-            if back > len(value):
+                count += data[at]
+            back = ((control & 31) << 8 | data[at + 1]) + 1
+            at += 2
+            start = len(value) - back
+            if start < 0:
                 return None
-            for _ in range(min(count, size + 1 - len(value))):
-                value.append(value[-back])
-        if at > len(data) or len(value) > size:
-            return None
-    return bytes(value) if len(value) == size else None
+            # A copy that overlaps itself repeats its beginning.
+            value += value[start : start + count] if count <= back else (value[start:] * (count // back + 1))[:count]
+    except IndexError:
+        return None
+    return bytes(value) if at == len(data) and len(value) == size else None

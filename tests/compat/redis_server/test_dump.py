@@ -2,12 +2,14 @@
 
 from collections.abc import Iterator
 from random import Random
+from typing import Any
 
 import pytest
 from tests.compat.redis_server.witness import Reader, Redis
 from tests.core.store.probes import PROBES, T
+from tests.kit.payloads import content, filling
 
-from fastpaxos_live.codec.rdb import seal
+from fastpaxos_live.codec.rdb import RDB_VERSION, seal, version_of
 from fastpaxos_live.testing import request
 
 VALUE_BYTES_MAX = 1 << 20
@@ -41,6 +43,31 @@ def test_values_travel_both_ways(make, redis: Redis) -> None:
             assert redis.ask(b"GET", b"copy") == probe.feed(request(b"GET", b"copy"), T) == b"$%d\r\n%b\r\n" % (
                 len(value), value,
             )  # fmt: skip
+
+
+@PROBES
+def test_collections_travel_both_ways(make, redis: Redis) -> None:
+    probe = make(1, VALUE_BYTES_MAX, 2)
+
+    def here(*args: bytes) -> Any:
+        return Reader(probe.feed(request(*args), T)).next()
+
+    def there(*args: bytes) -> Any:
+        return Reader(redis.ask(*args)).next()
+
+    there(b"CONFIG", b"SET", b"sanitize-dump-payload", b"yes")
+    for args in filling(130):
+        there(*args)
+    for key in there(b"KEYS", b"*"):
+        assert here(b"RESTORE", key, b"0", there(b"DUMP", key)).text == b"+OK", key
+        if key == b"stream:disputed" and version_of(there(b"DUMP", key)) != RDB_VERSION:
+            assert content(there, key) == content(here, key)
+            continue
+        assert there(b"RESTORE", b"copy", b"0", here(b"DUMP", key), b"REPLACE").text == b"+OK", key
+        assert content(there, key) == content(here, key) == content(there, b"copy"), key
+        if key.startswith(b"stream"):  # this walks backwards
+            assert there(b"XREVRANGE", b"copy", b"+", b"-") == there(b"XREVRANGE", key, b"+", b"-")
+    there(b"CONFIG", b"SET", b"sanitize-dump-payload", b"no")
 
 
 def malformed(random: Random) -> bytes:

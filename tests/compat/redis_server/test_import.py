@@ -1,4 +1,4 @@
-"""`import` finds in the files of a redis-server the strings that the server has.
+"""`import` finds in the files of a redis-server the keys that the server has.
 
 To add a release to tests/data/dumps, put its redis-server first in PATH, and run this file with FPL_REWRITE=1.
 """
@@ -7,15 +7,19 @@ import json
 import os
 import shutil
 from collections import Counter
+from itertools import islice
 from random import Random
 
 import pytest
-from tests.compat.redis_server.witness import redis_server
+from tests.compat.redis_server.types.beside import NAMES, generator
+from tests.compat.redis_server.witness import Redis, redis_server
 from tests.kit import ROOT
 
+from fastpaxos_live.cli.compound import Compound
 from fastpaxos_live.cli.sources import files
 from fastpaxos_live.cli.sources.tally import Tally
 from fastpaxos_live.codec.crc64 import crc64
+from fastpaxos_live.codec.rdb_items import Consumer, Group
 from fastpaxos_live.testing import connect
 
 LATE = 4_000_000_000_000
@@ -116,3 +120,32 @@ def test_the_strings_after_random_writes(tmp_path, seed):
             send(client, [["flushdb"], *requests] if turn % 3 else [["multi"], requests[0], ["exec"], *requests])
             client.execute_command("DEBUG", "LOADAOF")  # Redis logs no BITFIELD that only creates a key
             assert found_in(append_only_files(tmp_path))[0] == state_of(port)[0]
+
+
+def collections_in(path):
+    """Return the collections in a file, without what a server does not log, and the numbers of those left out."""
+    tally, found = Tally(1 << 20, takes_collections=True), {}
+    for key in files.entries(str(path), tally):
+        if isinstance(key, Compound):
+            items = [item[:2] if isinstance(item, Group) else item for item in key.items if type(item) is not Consumer]
+            found[key.database, key.key] = key.type, items if key.type == "list" else sorted(items, key=repr)
+    return found, tally.left
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", NAMES)
+def test_the_collections_after_random_writes(tmp_path, name):
+    requests, count = generator(name).requests(Random(1), False), 0
+    with redis_server(tmp_path, "--appendonly", "yes", "--appendfsync", "no") as port:
+        server = Redis(port)
+        for _ in range(3):
+            for args in islice(requests, 500):
+                server.ask(*args)
+            server.ask(b"DEBUG", b"LOADAOF")
+            server.ask(b"SAVE")
+            (saved, _), (logged, left) = map(collections_in, (tmp_path / "dump.rdb", append_only_files(tmp_path)))
+            assert logged == {key: saved.get(key) for key in logged}
+            assert len(saved) - len(logged) <= left.total() and (not left or name == "sort")
+            count += len(logged)
+        server.close()
+    assert count or name == "hyperloglog"

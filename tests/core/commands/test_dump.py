@@ -36,7 +36,7 @@ def payloads() -> dict[str, bytes]:
         "CUT": VALUE[:-1],
         "NEWER": with_version(15),
         "OLDER": with_version(6),
-        "LIST": seal(b"\x01\x01\x01a"),
+        "UNKNOWN": seal(b"\x08\x01\x01a"),
         "LONGER": seal(b"\0\xc3\x05\x43\xe9\0a\xe0\xff\0"),  # 1001 bytes, it says
         "HUGE": seal(b"\0\xc3\x05\x80\xff\xff\xff\xff\0a\xe0\xff\0"),
     }
@@ -68,7 +68,7 @@ def ask(probe: Any, line: str, payloads: dict[str, bytes], time_ms: int = T) -> 
         ("RESTORE k 0 CUT", WRONG),
         ("RESTORE k 0 NEWER", WRONG),
         ("RESTORE k 0 NOTHING", WRONG),
-        ("RESTORE k 0 LIST", BAD),
+        ("RESTORE k 0 UNKNOWN", BAD),
         ("RESTORE k 0 HUGE", BAD),
         ("RESTORE k 0 LONGER", "-ERR string exceeds maximum allowed size (proto-max-bulk-len)"),
         ("RESTORE k 0 VALUE IDLETIME 1 FREQ 1", "-ERR syntax error"),

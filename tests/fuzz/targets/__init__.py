@@ -5,6 +5,7 @@ from tests.fuzz.targets.access import Logins, Rules
 from tests.fuzz.targets.disk import Directories, Groups
 from tests.fuzz.targets.frames import Frames, Peer, Values
 from tests.fuzz.targets.handshake import Handshakes
+from tests.fuzz.targets.payloads import Payloads, Words
 from tests.fuzz.targets.resp import Resp
 from tests.fuzz.targets.texts import Configurations, Specifications
 
@@ -12,6 +13,6 @@ TARGETS: dict[str, Target] = {
     target.name: target
     for target in (
         Resp(), Frames(), Values(), Peer(), Groups(), Directories(), Handshakes(), Configurations(), Specifications(),
-        Rules(), Logins(),
+        Rules(), Logins(), Payloads(), Words(),
     )
 }  # fmt: skip

@@ -1,51 +1,73 @@
 """The keys of a file or an appendonlydir. The content decides the format, not the name."""
 
-import marshal
+import pickle
 import re
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing
 from io import BytesIO
 from itertools import chain, islice
 from pathlib import Path
+from typing import IO, Any
 
 from ...disk.datadir import META
 from ...disk.snapshots import BadSnapshot, Entry
 from ...text import STANDARD, InputError, Stream, open_bytes
+from ..compound import Compound, Items
+from ..entries import found_of
 from ..files import is_ours, lack_of_room, spooled
 from ..libraries import keys_in
 from . import records
 from .keyspace import Keyspace, is_command
 from .rdb import MAGIC, Rdb
 from .requests import of_lines, of_resp, parts_of
-from .tally import Other, Tally
+from .tally import Found, Tally
 
 SPOOL_BYTES = 32 << 20  # in memory; more go to a temporary file
+SHOWN_KEYS = 1000
 LOOK_LINES = 100  # for the first one that is not blank or a comment
 
 _RESP = re.compile(rb"(\xef\xbb\xbf)?(\s|#.*\n)*\*[0-9]+\r?\n")
 
 
-def entries(name: str, tally: Tally) -> Iterator[Entry]:
-    """Yield the strings, the first one only after the whole source is validated. Raises InputError, CommandFailed.
+def entries(name: str, tally: Tally) -> Iterator[Entry | Compound]:
+    """Yield the keys, the first one only after the whole source is validated. Raises InputError, CommandFailed.
 
     A dump has its checksum at the end, and half of an import is hard to take back.
     """
     try:
         with tempfile.SpooledTemporaryFile(SPOOL_BYTES, prefix="fastpaxos-") as spool:
-            for found in _keys(name, tally):
+            for count, found in enumerate(_keys(name, tally), 1):
+                if count % SHOWN_KEYS == 0:
+                    tally.show(f"reading: {count} keys")
                 if tally.admits(found):
-                    data = marshal.dumps(tuple(found))
-                    spool.write(len(data).to_bytes(4, "little") + data)
+                    _save(found, spool)
             spool.seek(0)
-            while size := int.from_bytes(spool.read(4), "little"):
-                yield Entry(*marshal.loads(spool.read(size)))
+            while (head := _load(spool)) is not None:
+                if isinstance(head[1], bytes):
+                    yield Entry(*head)
+                else:
+                    items = Items(chain.from_iterable(iter(lambda: _load(spool), [])))
+                    yield Compound(head[0], head[1], items, *head[2:])
     except OSError as error:
         raise lack_of_room(error) from None
 
 
-def _keys(name: str, tally: Tally) -> Iterator[Entry | Other]:
+def _save(found: Found, spool: IO[bytes]) -> None:
+    parts: Iterable[object] = [tuple(found)]
+    if isinstance(found, Compound):
+        parts = chain([(*found[:2], *found[3:])], found.items.pieces(), [[]])
+    for data in map(pickle.dumps, parts):
+        spool.write(len(data).to_bytes(4, "little") + data)
+
+
+def _load(spool: IO[bytes]) -> Any:
+    size = int.from_bytes(spool.read(4), "little")
+    return pickle.loads(spool.read(size)) if size else None
+
+
+def _keys(name: str, tally: Tally) -> Iterator[Found]:
     if name == STANDARD and sys.stdin.isatty():
         print("reading keys from the terminal; Ctrl-D ends them", file=sys.stderr)
     try:
@@ -87,7 +109,7 @@ def _manifest(path: Path, tally: Tally) -> Path | None:
     return None
 
 
-def _of_stream(stream: Stream, tally: Tally) -> Iterator[Entry | Other]:
+def _of_stream(stream: Stream, tally: Tally) -> Iterator[Found]:
     if is_ours(stream):
         return _of_backup(stream, tally)
     if MAGIC.match(stream.head):
@@ -98,15 +120,15 @@ def _of_stream(stream: Stream, tally: Tally) -> Iterator[Entry | Other]:
     return _of_text(stream, tally)
 
 
-def _of_backup(stream: Stream, tally: Tally) -> Iterator[Entry]:
+def _of_backup(stream: Stream, tally: Tally) -> Iterator[Found]:
     try:
         with closing(spooled(stream)) as file:
-            yield from keys_in(file, tally.note_libraries)
+            yield from map(found_of, keys_in(file, tally.note_libraries))
     except BadSnapshot as error:
         raise InputError(f"{stream.label}: {error}") from None
 
 
-def _of_dump(stream: Stream, tally: Tally) -> Iterator[Entry | Other]:
+def _of_dump(stream: Stream, tally: Tally) -> Iterator[Found]:
     # Before Redis 7 an append-only file was a dump and then requests. Only then must the keys be in memory.
     rdb = Rdb(stream, stream.label)
     if not re.search(rb"aof-(preamble|base)\xc0\x01", stream.head):
@@ -123,7 +145,7 @@ def _of_dump(stream: Stream, tally: Tally) -> Iterator[Entry | Other]:
     yield from _drained(keyspace, tally)
 
 
-def _of_text(stream: Stream, tally: Tally) -> Iterator[Entry | Other]:
+def _of_text(stream: Stream, tally: Tally) -> Iterator[Found]:
     label, pieces = stream.label, stream.pieces()
     if b"\0\0\0\0" in stream.head and not stream.head.startswith((b"\xff\xfe", b"\0\0\xfe\xff")):
         raise InputError(f"{label} is not text, an RDB file or a backup")
@@ -146,13 +168,13 @@ def _of_text(stream: Stream, tally: Tally) -> Iterator[Entry | Other]:
     return records.entries(records.of_csv(lines, label), label, tally)
 
 
-def _replayed(requests: Iterator[list[bytes]], label: str, tally: Tally) -> Iterator[Entry | Other]:
+def _replayed(requests: Iterator[list[bytes]], label: str, tally: Tally) -> Iterator[Found]:
     keyspace = Keyspace(is_logged=".aof" in Path(label).suffixes)
     keyspace.replay(requests, label)
     return _drained(keyspace, tally)
 
 
-def _drained(keyspace: Keyspace, tally: Tally) -> Iterator[Entry | Other]:
+def _drained(keyspace: Keyspace, tally: Tally) -> Iterator[Found]:
     if keyspace.has_libraries:
         tally.note_libraries()
     return keyspace.drain()

@@ -2,6 +2,9 @@
 
 The requests never reach the cell: a FLUSHALL or a DEL among them must not remove keys that the cell has, and an INCR
 must count from the value in the file. As when Redis loads a file, no key expires meanwhile: PERSIST may follow.
+
+The reference core executes the commands on collections. A key that a command of a later Redis has changed becomes an
+Other: its value is unknown from then on, and so is that of each key that it feeds.
 """
 
 import operator
@@ -13,14 +16,19 @@ from typing import NamedTuple
 
 from ...codec.integer import parse_integer
 from ...codec.ops import DEADLINE_MAX
+from ...codec.rdb import version_of
+from ...codec.rdb_items import TYPES
 from ...codec.real import add_reals, format_real, parse_real
 from ...disk.snapshots import Entry
 from ...spec.limits import BULK_BYTES_MAX
+from ...spec.types import GROUPS
 from ...text import InputError
-from .rdb import Rdb, extend
-from .tally import Other, check_deadline, now_ms, shown
+from ..compound import Compound
+from .executor import Executor, Live
+from .rdb import MEMBERS_EXPIRE, Rdb, extend
+from .tally import FIELDS_EXPIRE, Found, Other, check_deadline, now_ms, shown
 
-# Commands that may create a key of another type: the type, and the place of that key among the arguments.
+# Commands that may create a collection or a HyperLogLog: the type, and the place of that key among the arguments.
 CREATORS = {
     name.encode(): (kind, place)
     for kind, place, names in (
@@ -33,14 +41,14 @@ CREATORS = {
     for name in names.split()
 }  # fmt: skip
 STORES = {b"sort": "list", b"georadius": "zset", b"georadiusbymember": "zset"}  # at the key after STORE
-# Commands that change no string and create no key. They may empty a collection, which is still counted then.
-WITHOUT_EFFECT = set(
-    b"""ping echo publish spublish script pfcount pfdebug get
-    lpushx rpushx linsert lset lrem ltrim lpop rpop blpop brpop lmpop blmpop srem spop spexpireat spersist
-    zrem zremrangebyscore zremrangebyrank zremrangebylex zpopmin zpopmax bzpopmin bzpopmax zmpop bzmpop
-    hdel hgetdel hgetex hexpire hpexpire hexpireat hpexpireat hpersist vrem vsetattr ardel ardelrange arseek
-    xdel xdelex xtrim xsetid xack xackdel xnack xclaim xautoclaim xreadgroup xcfgset xidmprecord""".split()
-)
+WITHOUT_EFFECT = set(b"ping echo publish spublish script pfdebug get hpersist spersist xcfgset xidmprecord".split())
+# Commands of later releases that change the key in their first argument, and why that is left out then.
+LATER = {
+    **dict.fromkeys(b"hexpire hpexpire hexpireat hpexpireat hgetex hsetex".split(), FIELDS_EXPIRE),
+    **dict.fromkeys(b"spexpireat saddex".split(), MEMBERS_EXPIRE),
+    **dict.fromkeys(b"hgetdel lmovem zmove xdelex xackdel xnack vrem vsetattr ardel ardelrange arseek".split(), ""),
+}
+EXECUTED = {command.name.encode() for commands in GROUPS.values() for command in commands}
 TIMES = {b"ex": (1000, False), b"px": (1, False), b"exat": (1000, True), b"pxat": (1, True)}  # ms a unit; since 1970?
 EXPIRES = {b"expire": b"ex", b"pexpire": b"px", b"expireat": b"exat", b"pexpireat": b"pxat"}
 BIT_OPERATIONS: dict[bytes, Callable[[list[int]], int]] = {
@@ -58,7 +66,7 @@ BIT_OPERATIONS: dict[bytes, Callable[[list[int]], int]] = {
 class Held(NamedTuple):
     """The content of a key."""
 
-    value: bytes | bytearray | str  # a str is the name of another type
+    value: bytes | bytearray | Compound | Live | Other  # the key, the deadline and the database in it do not count
     deadline: int = 0
 
 
@@ -69,6 +77,7 @@ class Keyspace:
         """`is_logged`: a server has accepted the requests, so an unlikely deadline is no mistake in the file."""
         self._is_logged = is_logged
         self._databases: defaultdict[int, dict[bytes, Held]] = defaultdict(dict)
+        self._executor = Executor()
         self._selected = 0
         self._in_transaction = False
         self.has_libraries = False  # also if FUNCTION DELETE has removed the last one
@@ -76,8 +85,7 @@ class Keyspace:
     def load(self, dump: Rdb) -> None:
         """Add the keys of a dump."""
         for found in dump.keys():
-            value = found.type if isinstance(found, Other) else found.value
-            self._databases[found.database][found.key] = Held(value, found.deadline)
+            self._hold(found)
         self.has_libraries |= dump.has_libraries
 
     def replay(self, requests: Iterable[list[bytes]], label: str) -> None:
@@ -95,12 +103,14 @@ class Keyspace:
         if self._in_transaction:
             raise InputError(f"{label} ends between MULTI and EXEC; `redis-check-aof --fix` removes such an end")
 
-    def drain(self) -> Iterator[Entry | Other]:
+    def drain(self) -> Iterator[Found]:
         """Yield all keys, and forget them."""
         for database in sorted(self._databases):
             for key, (value, deadline) in self._databases.pop(database).items():
-                if isinstance(value, str):
-                    yield Other(key, value, deadline, database)
+                if isinstance(value, Other | Compound):
+                    yield value._replace(key=key, deadline=deadline, database=database)
+                elif isinstance(value, Live):
+                    yield Compound(key, value.type, value.items(), deadline, database)
                 else:
                     yield Entry(key, bytes(value), deadline, database)
 
@@ -108,21 +118,23 @@ class Keyspace:
     def _keys(self) -> dict[bytes, Held]:
         return self._databases[self._selected]
 
+    def _hold(self, found: Found) -> None:
+        value = found.value if isinstance(found, Entry) else found
+        self._databases[found.database][found.key] = Held(value, found.deadline)
+
     def _execute(self, name: bytes, args: list[bytes]) -> None:
         try:
             if method := getattr(self, f"run_{name.decode('latin-1')}", None):
                 method(*args)
             elif name in EXPIRES:
                 self._expire(EXPIRES[name], *args)
-            elif name in CREATORS:
-                self._create(CREATORS[name][0], args[CREATORS[name][1]], name.endswith(b"store"))
-            elif name in STORES:
-                for word, key in zip(args[1:], args[2:], strict=False):
-                    if word.lower() in (b"store", b"storedist"):
-                        self._create(STORES[name], key, True)
+            elif name in EXECUTED:
+                self._on_collections(name, args)
+            elif name in LATER or name in CREATORS:
+                self._lose(name, args, args[:1])
             elif b"." in name and not name.startswith(b"fpl."):  # of a module; those of search name no keys
                 if not name.lstrip(b"_").startswith(b"ft.") and args[0] not in self._keys:
-                    self._create("module", args[0], False)
+                    self._keys[args[0]] = Held(Other(b"", "module", 0, 0))
             elif name not in WITHOUT_EFFECT:
                 raise ValueError("its effect on strings is unknown; import a dump.rdb, or from redis://HOST:PORT")
         except (TypeError, IndexError):
@@ -130,21 +142,59 @@ class Keyspace:
         except ValueError as error:
             raise ValueError(f"{shown(name.upper())}: {error}") from None
 
-    def _create(self, kind: str, key: bytes, anew: bool) -> None:
-        old = self._keys.get(key)
-        stays = old is not None and not anew and (old.value == kind or kind == "hyperloglog")
-        self._keys[key] = Held(kind, old.deadline if old and stays else 0)
+    def _on_collections(self, name: bytes, args: list[bytes]) -> None:
+        keys = self._executor.prepare([name, *args])
+        known = {key: self._keys[key] for key in keys if key in self._keys}
+        has_patterns = name == b"sort" and {b"by", b"get"} & {word.lower() for word in args[1:]}
+        if has_patterns or any(isinstance(held.value, Other) for held in known.values()):
+            self._lose(name, args, [] if name in STORES or name.endswith((b"store", b"merge", b"count")) else keys)
+            return
+        for key, (value, deadline) in known.items():
+            assert not isinstance(value, Other)
+            self._executor.put(key, bytes(value) if isinstance(value, bytearray) else value, deadline > 0)
+        error = self._executor.execute()
+        for key in keys:
+            after, expires = self._executor.take(key)
+            if after is None:
+                self._keys.pop(key, None)
+            else:
+                self._keys[key] = Held(after, known[key].deadline if expires else 0)
+        if error is not None and not self._is_logged:
+            raise error
+        if error is not None:  # a server has taken it: it has a later option, or exceeds a limit of a cell
+            self._lose(name, args, keys)
+
+    def _lose(self, name: bytes, args: list[bytes], changed: list[bytes]) -> None:
+        # Notes that a request with an unknown effect has changed these keys, and the one that it may create.
+        why = LATER.get(name) or f"after {name.upper().decode()} in a file of requests"
+        types = {key: _type_of(self._keys[key]) for key in changed if key in self._keys}
+        if name in CREATORS:
+            types[args[CREATORS[name][1]]] = CREATORS[name][0]
+        elif name in STORES:
+            pairs = zip(args[1:], args[2:], strict=False)
+            types |= {key: STORES[name] for word, key in pairs if word.lower() in (b"store", b"storedist")}
+        elif name == b"xgroup" and b"mkstream" in map(bytes.lower, args[2:]):
+            types[args[1]] = "stream"
+        for key, type in types.items():
+            old = self._keys.get(key)
+            stays = old is not None and (_type_of(old) == type or type == "hyperloglog")
+            stays &= name not in STORES and not name.endswith(b"store")
+            if not (old and stays and isinstance(old.value, Other)):
+                other = Other(b"", type, 0, 0, why if type in (*TYPES, "hyperloglog") else "")
+                self._keys[key] = Held(other, old.deadline if old and stays else 0)
 
     def _string(self, key: bytes) -> Held | None:
-        # A file has only requests that succeeded. So a collection here had lost its last element.
+        # A file has only requests that succeeded. So a collection with unknown members had lost its last one.
         held = self._keys.get(key)
-        if held is not None and held.value == "hyperloglog":
+        if held is not None and _type_of(held) == "hyperloglog":
             raise ValueError("it reads a HyperLogLog; import a dump.rdb, or from redis://HOST:PORT")
-        return None if held is None or isinstance(held.value, str) else held
+        if held is not None and isinstance(held.value, Compound | Live):
+            raise ValueError(f"the key {shown(key)} is a {held.value.type}")
+        return None if held is None or isinstance(held.value, Other) else held
 
     def _value(self, key: bytes, missing: bytes = b"") -> bytes:
         held = self._string(key)
-        return missing if held is None or isinstance(held.value, str) else bytes(held.value)
+        return bytes(held.value) if held and isinstance(held.value, bytes | bytearray) else missing
 
     def _change(self, key: bytes, value: bytes | bytearray) -> None:
         held = self._string(key)
@@ -168,7 +218,7 @@ class Keyspace:
         return max(1, min(ms if is_absolute else now_ms() + ms, DEADLINE_MAX))
 
     def _has(self, keys: dict[bytes, Held], key: bytes) -> bool:
-        return key in keys and not isinstance(keys[key].value, str)  # see `_string`
+        return key in keys and not isinstance(keys[key].value, Other)  # see `_string`
 
     def run_select(self, database: bytes) -> None:
         self._selected = _natural(database)
@@ -218,14 +268,15 @@ class Keyspace:
         there = self._databases[_natural(words[words.index(b"db") + 1])] if b"db" in words else self._keys
         if key in self._keys and (b"replace" in words or not self._has(there, to)):
             value, deadline = self._keys[key]
-            there[to] = Held(bytes(value) if isinstance(value, bytearray) else value, deadline)
+            there[to] = Held(value.copy() if isinstance(value, bytearray | Live) else value, deadline)
 
     def run_restore(self, key: bytes, time: bytes, payload: bytes, *options: bytes) -> None:
         if len(payload) < 11 or int.from_bytes(payload[-8:], "little") not in (0, extend(0, payload[:-8])):
             raise ValueError("the checksum of its payload is wrong")
-        value = Rdb(BytesIO(payload[:-10]), "its payload").payload(int.from_bytes(payload[-10:-8], "little"))
         unit = b"pxat" if b"absttl" in [option.lower() for option in options] else b"px"
-        self._keys[key] = Held(value, self._deadline(unit, time) if _natural(time) else 0)
+        deadline = self._deadline(unit, time) if _natural(time) else 0
+        reader = Rdb(BytesIO(payload[:-10]), "its payload")
+        self._hold(reader.payload(version_of(payload), key, deadline, self._selected))
 
     def _expire(self, unit: bytes, key: bytes, time: bytes, *options: bytes) -> None:
         if (held := self._keys.get(key)) is None:
@@ -234,16 +285,18 @@ class Keyspace:
         holds = {b"nx": not old, b"xx": bool(old), b"gt": 0 < old < new, b"lt": not old or new < old}
         if unknown := [option for option in options if option.lower() not in holds]:
             raise ValueError(f"unknown option {shown(unknown[0])}")
-        if isinstance(held.value, str) or all(holds[option.lower()] for option in options):
+        if isinstance(held.value, Other) or all(holds[option.lower()] for option in options):
             self._keys[key] = Held(held.value, new)
 
     def run_persist(self, key: bytes) -> None:
         if key in self._keys:
             self._keys[key] = Held(self._keys[key].value)
 
-    def run_xgroup(self, _: bytes, key: bytes, *options: bytes) -> None:
-        if b"mkstream" in [option.lower() for option in options]:
-            self._create("stream", key, False)
+    def run_hsetex(self, key: bytes, *args: bytes) -> None:
+        if [word.lower() for word in args[:2]] == [b"keepttl", b"fields"]:  # Redis 8 logs HINCRBYFLOAT so
+            self._on_collections(b"hset", [key, *args[3:]])
+        else:
+            self._lose(b"hsetex", [key], [key])
 
     def run_set(self, key: bytes, value: bytes, *options: bytes) -> None:
         if options:
@@ -377,6 +430,10 @@ def is_command(word: bytes) -> bool:
     """Return whether a file of requests may begin with that word."""
     name = word.lower()
     return hasattr(Keyspace, f"run_{name.decode('latin-1')}") or name in EXPIRES or name in CREATORS
+
+
+def _type_of(held: Held) -> str:
+    return "string" if isinstance(held.value, bytes | bytearray) else held.value.type
 
 
 def _integer(text: bytes) -> int:

@@ -1,10 +1,11 @@
 """The keys of a dump.rdb, up to version 17 of Redis's format and 81 of Valkey's.
 
-Values have no length, so the reader must know the layout of each type in order to skip it. It refuses unknown types.
+Values have no length, so the reader must know the layout even of a type that it skips. It refuses unknown types.
 """
 
 import re
 from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import cache
 from io import BufferedIOBase
 from typing import Any
@@ -12,16 +13,21 @@ from typing import Any
 import numpy as np
 
 from ...codec.crc64 import crc64
+from ...codec.rdb_items import SET, STREAM, TYPES, sound_stream
+from ...codec.rdb_packed import Malformed
+from ...codec.rdb_read import Reader, has_expiring_fields, type_of
 from ...disk.snapshots import Entry
 from ...text import InputError
-from .tally import Other
+from ..compound import Compound, Items
+from .tally import FIELDS_EXPIRE, Found, Other
 
 MAGIC = re.compile(rb"REDIS([0-9]{4})|VALKEY([0-9]{3})")
 PART_BYTES = 1 << 20
 STRING, LIBRARY = 0, 245
 DEADLINE_MS, DEADLINE_S, SELECT, END = 252, 253, 254, 255
 WITH_CHECKSUM = 5  # the first version that has one
-LZF_RATIO_MAX = 88  # three bytes repeat at most 264
+MEMBERS_EXPIRE = "with members that expire"
+UNREAD = "in an encoding that only its server reads"
 
 # A layout is a tuple of: "s", a string; "n", a number in the form of a length; an int, that many bytes; a list, a
 # count and then that many times the layout in the list; another word, the method of `Rdb` that skips something.
@@ -31,25 +37,10 @@ LANE_BYTES = 512
 
 _TABLE = [crc64(bytes([byte])) for byte in range(256)]
 
-
-def _stream(version: int) -> Layout:
-    def since(first: int, *layout: Any) -> Layout:
-        return layout if version >= first else ()
-
-    consumer = ["s", 8, *since(3, 8), [16]]
-    group = ["s", "n", "n", *since(2, "n"), [16, 8, "n"], consumer, *since(5, [16])]
-    producers = ["s", ["s", "n", "n"]]
-    return (["s", "s"], *"nnn", *since(2, *"nnnnn"), group, *since(4, "n", "n", producers, "n", "n"))
-
-
-# By the number of a type: its name in TYPE, and its layout. Without a name it is a record that is not a key.
+# What is skipped, by its number: the name of the type, and its layout. Without a name it is a record that is no key.
 Types = dict[int, tuple[str, Layout]]
 COMMON: Types = {
-    1: ("list", (["s"],)), 2: ("set", (["s"],)), 3: ("zset", (["s", "score"],)), 4: ("hash", (["s", "s"],)),
-    5: ("zset", (["s", 8],)), 7: ("module", ("n", "module")), 9: ("hash", ("s",)), 10: ("list", ("s",)),
-    11: ("set", ("s",)), 12: ("zset", ("s",)), 13: ("hash", ("s",)), 14: ("list", (["s"],)),
-    15: ("stream", _stream(1)), 16: ("hash", ("s",)), 17: ("zset", ("s",)), 18: ("list", (["n", "s"],)),
-    19: ("stream", _stream(2)), 20: ("set", ("s",)), 21: ("stream", _stream(3)),
+    7: ("module", ("n", "module")), 9: ("hash", ("s",)),
     244: ("", ("n", "n", "n")),  # the sizes of a slot
     LIBRARY: ("", ("s",)),
     247: ("", ("n", "module")),  # the state of a module
@@ -60,7 +51,7 @@ COMMON: Types = {
 }  # fmt: skip
 OF_REDIS: Types = COMMON | {
     22: ("hash", (["n", "s", "s"],)), 23: ("hash", ("s",)), 24: ("hash", (8, ["n", "s", "s"])), 25: ("hash", (8, "s")),
-    26: ("stream", _stream(4)), 27: ("stream", _stream(5)), 28: ("array", ("array",)), 30: ("hash", ("s",)),
+    28: ("array", ("array",)), 30: ("hash", ("s",)),
     32: ("hash", ("templated",)), 33: ("bitmap", ("n", "s")), 34: ("set", (8, "s")), 35: ("set", (8, ["n", "s"])),
     36: ("gcra", ("n",)),
     241: ("", ()),  # the next key is never evicted
@@ -76,7 +67,7 @@ OF_MODULES: dict[int, Layout] = {1: ("n",), 2: ("n",), 3: (4,), 4: (8,), 5: ("s"
 OF_ARRAYS: dict[int, Layout] = {0: ("s",), 1: (8,), 2: (8,), 3: ("s",)}
 
 
-class Rdb:
+class Rdb(Reader):
     """A reader of a dump. It takes no byte after the end, where the requests of an append-only file may follow."""
 
     def __init__(self, file: BufferedIOBase, label: str) -> None:
@@ -86,126 +77,116 @@ class Rdb:
         self._templates: dict[int, int] = {}  # the number of fields, by id
         self.has_libraries = False  # in what `keys` has read
 
-    def keys(self) -> Iterator[Entry | Other]:
-        """Yield all keys. Raises InputError; for a wrong checksum only after the last key."""
-        magic = MAGIC.fullmatch(self._take(9))
+    def keys(self) -> Iterator[Found]:
+        """Yield all keys. Raises InputError, for a wrong checksum only after the last key; and CommandFailed."""
+        with self._naming_damage():
+            yield from self._keys()
+
+    def _keys(self) -> Iterator[Found]:
+        magic = MAGIC.fullmatch(self.take(9))
         if magic is None:
-            raise self._damage("it is not an RDB file")
+            raise Malformed("it is not an RDB file")
         version = int(magic[1] or magic[2])
-        types = OF_VALKEY if version >= VALKEY_FIRST else OF_REDIS
+        types = _types_of(version)
         database = deadline = 0
-        while (kind := self._take(1)[0]) != END:
+        while (kind := self.take(1)[0]) != END:
             if kind == SELECT:
-                database = self._number()
+                database = self.number()
             elif kind in (DEADLINE_MS, DEADLINE_S):
-                deadline = max(1, self._signed(8) if kind == DEADLINE_MS else 1000 * self._signed(4))
-            elif kind == STRING:
-                yield Entry(self._string(), self._string(), deadline, database)
+                deadline = max(1, self.signed(8) if kind == DEADLINE_MS else 1000 * self.signed(4))
+            elif kind == STRING or type_of(kind, version >= VALKEY_FIRST):
+                found = self._value(kind, version, self.string(), deadline, database)
+                if not isinstance(found, Compound) or found.items.count:  # Redis drops an empty one, too
+                    yield found
                 deadline = 0
             elif kind not in types:
                 raise InputError(
                     f"{self._label}, byte {self._place() - 1}: unknown type {kind} in a dump of version {version}; if "
                     "the file is intact, start its server on it, and import from redis://HOST:PORT")
             else:
-                name, layout = types[kind]
                 self.has_libraries |= kind == LIBRARY
-                if name:
-                    yield Other(self._string(), name, deadline, database)
+                if types[kind][0]:
+                    yield self._value(kind, version, self.string(), deadline, database)
                     deadline = 0
-                self._skip(layout)
+                self._skip(types[kind][1])
         crc = extend(self._crc, self._unsummed)
-        if version >= WITH_CHECKSUM and int.from_bytes(self._take(8), "little") not in (0, crc):  # 0: rdbchecksum no
+        if version >= WITH_CHECKSUM and int.from_bytes(self.take(8), "little") not in (0, crc):  # 0: rdbchecksum no
             raise InputError(f"{self._label}: its checksum is wrong: the file is damaged")
 
-    def payload(self, version: int) -> bytes | str:
-        """Return the string in a payload of DUMP, or the name of its other type. Raises InputError."""
-        types = OF_VALKEY if version >= VALKEY_FIRST else OF_REDIS
-        while (kind := self._take(1)[0]) != STRING:
-            name, layout = types.get(kind, ("unknown", ()))
-            if name:
-                return name
-            self._skip(layout)
-        return self._string()
+    def payload(self, version: int, key: bytes, deadline: int, database: int) -> Found:
+        """Return a key with the value in a payload of DUMP. Raises InputError, CommandFailed."""
+        types = _types_of(version)
+        with self._naming_damage():
+            while (kind := self.take(1)[0]) in types and not types[kind][0]:
+                self._skip(types[kind][1])
+            found = self._value(kind, version, key, deadline, database)
+            if isinstance(found, Compound) and not found.items.count:
+                raise Malformed("a collection is empty")
+        return found
+
+    def _value(self, kind: int, version: int, key: bytes, deadline: int, database: int) -> Found:
+        # The value of an Other stays unread.
+        if kind == STRING:
+            return Entry(key, self.string(), deadline, database)
+        if type := type_of(kind, version >= VALKEY_FIRST):
+            items = self.items(kind)
+            return Compound(key, type, Items(sound_stream(items) if type == STREAM else items), deadline, database)
+        name = _types_of(version).get(kind, ("unknown",))[0]
+        why = FIELDS_EXPIRE if has_expiring_fields(kind, version >= VALKEY_FIRST) else UNREAD * (name in TYPES)
+        return Other(key, name, deadline, database, MEMBERS_EXPIRE if name == SET else why)
+
+    @contextmanager
+    def _naming_damage(self) -> Iterator[None]:
+        try:
+            yield
+        except Malformed as error:
+            raise InputError(f"{self._label} is damaged before byte {self._place()}: {error}") from None
 
     def _skip(self, layout: Layout | list[Any]) -> None:
         for part in layout:
             if part == "s":
-                self._string(wanted=False)
+                self.string()
             elif part == "n":
-                self._number()
+                self.number()
             elif isinstance(part, int):
-                self._take(part)
+                self.take(part)
             elif isinstance(part, list):
-                for _ in range(self._number()):
+                for _ in range(self.number()):
                     self._skip(part)
             else:
                 getattr(self, f"_skip_{part}")()
 
-    def _skip_score(self) -> None:
-        size = self._take(1)[0]
-        self._take(size if size < 253 else 0)  # the others mean NaN and the infinities
-
     def _skip_module(self) -> None:
-        while tag := self._number():
+        while tag := self.number():
             self._skip(self._known(OF_MODULES, tag))
 
     def _skip_array(self) -> None:
-        count = self._number()
-        if self._number():
-            self._number()  # where the next element goes
+        count = self.number()
+        if self.number():
+            self.number()  # where the next element goes
         for _ in range(count):
-            self._number()
-            self._skip(self._known(OF_ARRAYS, self._number()))
+            self.number()
+            self._skip(self._known(OF_ARRAYS, self.number()))
 
     def _skip_template(self) -> None:
-        template, count = self._number(), self._number()
+        template, count = self.number(), self.number()
         self._templates[template] = count
         for _ in range(count):
-            self._string(wanted=False)
+            self.string()
 
     def _skip_templated(self) -> None:
-        for _ in range(self._known(self._templates, self._number())):
-            self._string(wanted=False)
+        for _ in range(self._known(self._templates, self.number())):
+            self.string()
 
     def _known(self, table: dict[int, Any], tag: int) -> Any:
         if tag not in table:
-            raise self._damage(f"unknown tag {tag}")
+            raise Malformed(f"unknown tag {tag}")
         return table[tag]
 
-    def _number(self, first: int | None = None) -> int:
-        first = self._take(1)[0] if first is None else first
-        if first < 0x40:
-            return first
-        if first < 0x80:
-            return (first & 0x3F) << 8 | self._take(1)[0]
-        if first > 0x81:
-            raise self._damage("a length is malformed")
-        return int.from_bytes(self._take(8 if first & 1 else 4), "big")
-
-    def _signed(self, size: int) -> int:
-        return int.from_bytes(self._take(size), "little", signed=True)
-
-    def _string(self, wanted: bool = True) -> bytes:
-        first = self._take(1)[0]
-        if 0xC0 <= first <= 0xC2:
-            return b"%d" % self._signed(1 << (first & 3))
-        if first != 0xC3:
-            return self._long(self._number(first), wanted)
-        packed, size = self._number(), self._number()
-        data = self._long(packed, wanted)
-        value = expand_lzf(data, size) if wanted else b""
-        if value is None:
-            raise self._damage("a compressed string is malformed")
-        return value
-
-    def _long(self, size: int, wanted: bool) -> bytes:
-        # In parts: a damaged length must not allocate more than the file has.
-        if size <= PART_BYTES:
-            return self._take(size)
-        parts = (self._take(min(PART_BYTES, size - at)) for at in range(0, size, PART_BYTES))
-        return b"".join(part for part in parts if wanted)
-
-    def _take(self, size: int) -> bytes:
+    def take(self, size: int) -> bytes:
+        """See `Reader`. Raises InputError."""
+        if size > PART_BYTES:  # a damaged length must not allocate more than the file has
+            return b"".join(self.take(min(PART_BYTES, size - at)) for at in range(0, size, PART_BYTES))
         data = self._file.read(size)
         self._unsummed += data
         if len(data) < size:
@@ -218,37 +199,9 @@ class Rdb:
     def _place(self) -> int:
         return self._summed + len(self._unsummed)
 
-    def _damage(self, reason: str) -> InputError:
-        return InputError(f"{self._label} is damaged before byte {self._place()}: {reason}")
 
-
-def expand_lzf(data: bytes, size: int) -> bytes | None:
-    """Return the text that LZF has compressed if it has this size, else None."""
-    if size > LZF_RATIO_MAX * len(data):
-        return None
-    value = bytearray()
-    at = 0
-    try:
-        while at < len(data):
-            control = data[at]
-            if control < 32:  # new bytes
-                value += data[at + 1 : at + control + 2]
-                at += control + 2
-                continue
-            count = (control >> 5) + 2
-            if count == 9:
-                at += 1
-                count += data[at]
-            back = ((control & 31) << 8 | data[at + 1]) + 1
-            at += 2
-            start = len(value) - back
-            if start < 0:
-                return None
-            # A copy that overlaps itself repeats its beginning.
-            value += value[start : start + count] if count <= back else (value[start:] * (count // back + 1))[:count]
-    except IndexError:
-        return None
-    return bytes(value) if at == len(data) and len(value) == size else None
+def _types_of(version: int) -> Types:
+    return OF_VALKEY if version >= VALKEY_FIRST else OF_REDIS
 
 
 def extend(crc: int, data: bytes | bytearray) -> int:

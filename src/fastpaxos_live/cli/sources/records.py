@@ -7,10 +7,13 @@ from collections.abc import Iterable, Iterator
 from itertools import chain, islice
 from typing import Any
 
+from ...codec.rdb_items import STREAM, sound_stream
 from ...disk.snapshots import Entry
 from ...text import InputError, did_you_mean, quoted
-from ..entries import DECODER, FIELDS, entry_of
-from .tally import Tally, shown
+from ..compound import Compound, Items
+from ..compound_json import with_state
+from ..entries import DECODER, FIELDS, entry_of, has_more
+from .tally import Tally, longest_of, shown
 
 RECORD_CHARACTERS_MAX = 400 << 20  # the longest key and the longest value, with each byte escaped
 READ_CHARACTERS = 1 << 16
@@ -23,16 +26,41 @@ _BLANK = re.compile(r"[\s,\ufeff]*")  # files that were joined have several byte
 Record = tuple[int, Any]  # the number of its first line, and its fields
 
 
-def entries(records: Iterable[Record], label: str, tally: Tally) -> Iterator[Entry]:
-    """Yield the key of each record. Raises InputError."""
+def entries(records: Iterable[Record], label: str, tally: Tally) -> Iterator[Entry | Compound]:
+    """Yield the key of each record, or of several that `more` joins. Raises InputError, CommandFailed."""
+    begun: Compound | None = None
     for number, fields in records:
         try:
-            entry = entry_of(fields)
-            if (size := max(len(entry.key), len(entry.value))) > tally.longest:
+            entry = _joined(begun, entry_of(fields))
+            if (size := longest_of(entry)) > tally.longest:
                 raise ValueError(f"key {shown(entry.key)}: {size} bytes, and `value_bytes_max` is {tally.longest}")
+            begun = entry if has_more(fields) and isinstance(entry, Compound) else None
+            if begun is not None:
+                continue
+            if isinstance(entry, Compound):
+                entry = _completed(entry)
         except ValueError as error:
             raise InputError(f"{label}, line {number}: {error}") from None
         yield entry
+    if begun is not None:
+        raise InputError(f"{label}: the rest of key {shown(begun.key)} is missing: the file is cut short")
+
+
+def _joined(begun: Compound | None, entry: Entry | Compound) -> Entry | Compound:
+    if begun is None:
+        return entry
+    if not isinstance(entry, Compound) or entry[:2] + entry[3:] != begun[:2] + begun[3:]:
+        raise ValueError(f"expected the rest of key {shown(begun.key)}, since the record before has `more`")
+    begun.items.extend(entry.items)
+    return begun
+
+
+def _completed(entry: Compound) -> Compound:
+    if entry.type == STREAM:
+        return entry._replace(items=Items(sound_stream(with_state(entry.items))))
+    if not entry.items.count:
+        raise ValueError(f"key {shown(entry.key)}: a {entry.type} can't be empty")
+    return entry
 
 
 class _Json:

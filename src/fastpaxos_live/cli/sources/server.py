@@ -7,7 +7,8 @@ restarted meanwhile, or that holds only some of the keys. So each step also chec
 import os
 import re
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, suppress
+from io import BytesIO
 from typing import Any, NamedTuple
 from urllib.parse import urlencode
 
@@ -18,15 +19,26 @@ from redis.retry import Retry
 
 from ...client import code_of
 from ...codec.ops import DEADLINE_MAX
+from ...codec.rdb import version_of
+from ...codec.rdb_items import STREAM, TYPES, Item, sound_stream
+from ...codec.rdb_packed import Malformed
 from ...disk.snapshots import Entry
 from ...spec.limits import DATABASES_MAX
 from ...text import Address, InputError, Url, parse_address
+from ..compound import Compound, Items
 from ..errors import CommandFailed
-from .tally import TOO_LONG, Tally, now_ms, shown
+from . import paging
+from .rdb import UNREAD, Rdb
+from .tally import FIELDS_EXPIRE, TOO_LONG, Found, Other, Tally, now_ms, shown
 
 STEP_KEYS = 500
 STEP_BYTES = 1 << 20
+DUMP_BYTES_MAX = 32 << 20  # of memory for a collection; DUMP of a larger one holds the server up for too long
+UNKNOWN_BYTES = STEP_BYTES // 16  # assumed for a collection if the server refuses MEMORY USAGE
+PAGED_ATTEMPTS = 3
 TIMEOUT_S = 30.0
+DUMP_TIMEOUT_S = 600.0
+STRING = "string"
 GONE = -2  # the reply to PTTL: the key was removed meanwhile
 CLUSTER_SLOTS = 16384
 PASSWORD_VARIABLES = ("REDISCLI_AUTH", "VALKEYCLI_AUTH")
@@ -45,8 +57,8 @@ class Master(NamedTuple):
     slots: tuple[str, ...]
 
 
-def entries(url: Url, tally: Tally, one_node: bool = False) -> Iterator[Entry]:
-    """Yield the strings that fit the cell, and count the other keys. Raises CommandFailed."""
+def entries(url: Url, tally: Tally, one_node: bool = False) -> Iterator[Entry | Compound]:
+    """Yield the keys that fit the cell, and count the other keys. Raises CommandFailed."""
     place = url
     try:
         url = _reachable(url)
@@ -67,8 +79,8 @@ def entries(url: Url, tally: Tally, one_node: bool = False) -> Iterator[Entry]:
         raise CommandFailed(f"{place}: {error}") from None
 
 
-def _connect(url: Url, database: int = 0) -> redis.Redis:
-    options: dict[str, Any] = {"socket_timeout": TIMEOUT_S, "socket_connect_timeout": TIMEOUT_S, "protocol": 2}
+def _connect(url: Url, database: int = 0, timeout_s: float = TIMEOUT_S) -> redis.Redis:
+    options: dict[str, Any] = {"socket_timeout": timeout_s, "socket_connect_timeout": TIMEOUT_S, "protocol": 2}
     options |= parse_url(f"redis://?{urlencode(url.options)}")  # gives them their types
     if url.scheme == "unix":
         options["unix_socket_path"] = url.path
@@ -147,7 +159,7 @@ def _identity(info: dict[str, Any]) -> object:
     return info.get("run_id"), info.get("master_replid")
 
 
-def _of_server(url: Url, tally: Tally, master: Master | None) -> Iterator[Entry]:
+def _of_server(url: Url, tally: Tally, master: Master | None) -> Iterator[Entry | Compound]:
     with closing(_connect(url)) as server:
         info: Any = server.info()
         identity = _identity(info)
@@ -185,63 +197,137 @@ def _check_identity(server: redis.Redis, identity: object) -> None:
         raise Incomplete(f"the server was restarted or replaced during the import, {AGAIN}")
 
 
-def _of_database(url: Url, database: int, identity: object, tally: Tally) -> Iterator[Entry]:
-    with closing(_connect(url, database)) as server:
+def _of_database(url: Url, database: int, identity: object, tally: Tally) -> Iterator[Entry | Compound]:
+    with closing(_connect(url, database)) as server, closing(_connect(url, database, DUMP_TIMEOUT_S)) as patient:
+        patient.response_callbacks.clear()
+        reader = _Reader(server, patient, database, tally)
         cursor = None
         while cursor != 0:
             step: Any = server.scan(cursor or 0, count=STEP_KEYS)
             cursor, keys = step
-            for group in _short_strings(server, keys, tally):
-                yield from _strings(server, database, group)
+            for found in reader.read(keys):
+                if tally.admits(found) and not isinstance(found, Other):
+                    yield found
             _check_identity(server, identity)  # redis-py reconnects silently
 
 
-def _short_strings(server: redis.Redis, keys: list[bytes], tally: Tally) -> Iterator[list[bytes]]:
-    # Yields those of some keys that are strings and fit the cell, in lists whose values are not too many bytes.
-    pipeline = server.pipeline(transaction=False)
-    for key in keys:
-        pipeline.type(key)
-    found = []
-    for key, kind in zip(keys, pipeline.execute(), strict=True):
-        if kind == b"string":
-            found.append(key)
-            pipeline.strlen(key)
-        elif kind != b"none":  # it is gone
-            tally.left[f"of type {kind.decode(errors='replace')}"] += 1
-    group: list[bytes] = []
-    size = 0
-    for key, length in zip(found, pipeline.execute(raise_on_error=False), strict=True):
-        if not _is_string(key, length):
-            continue
-        if length > tally.longest:
-            tally.left[TOO_LONG] += 1
-            continue
-        if group and size + length > STEP_BYTES:
-            yield group
-            group, size = [], 0
-        group.append(key)
-        size += length
-    if group:
-        yield group
+class _Reader:
+    """Reads keys of one database. Each gets a value that it had at one instant. Each method raises RedisError."""
+
+    def __init__(self, server: redis.Redis, patient: redis.Redis, database: int, tally: Tally) -> None:
+        """`patient` is a client for single long values, which does not convert replies."""
+        self._server, self._patient, self._database, self._tally = server, patient, database, tally
+
+    def read(self, keys: list[bytes]) -> Iterator[Found]:
+        """Yield these keys, except for those that are gone, and for long strings, which are counted."""
+        pipeline = self._server.pipeline(transaction=False)
+        for key in keys:
+            pipeline.type(key)
+        wanted = []
+        for key, reply in zip(keys, pipeline.execute(), strict=True):
+            type = reply.decode(errors="replace")
+            if type == STRING or type in TYPES and self._tally.takes_collections:
+                wanted.append((key, type))
+                pipeline.execute_command(*(["STRLEN"] if type == STRING else ["MEMORY", "USAGE"]), key)
+            elif type != "none":  # it is gone
+                yield Other(key, type, 0, self._database)
+        group: list[tuple[bytes, str]] = []
+        total = 0
+        for (key, type), reply in zip(wanted, pipeline.execute(raise_on_error=False), strict=True):
+            size = reply if isinstance(reply, int) else UNKNOWN_BYTES
+            if type == STRING and isinstance(reply, int) and size > self._tally.longest:
+                self._tally.left[TOO_LONG] += 1
+            elif type != STRING and size > DUMP_BYTES_MAX:
+                yield from self._alone(key, may_dump=True)
+            else:
+                if total + size > STEP_BYTES:
+                    yield from self._together(group)
+                    group, total = [], 0
+                group.append((key, type))
+                total += size
+        yield from self._together(group)
+
+    def _together(self, keys: list[tuple[bytes, str]]) -> Iterator[Found]:
+        pipeline = self._server.pipeline(transaction=False)
+        for key, type in keys:
+            pipeline.execute_command("GET" if type == STRING else "DUMP", key)
+            pipeline.pttl(key)
+        replies: list[Any] = pipeline.execute(raise_on_error=False)
+        now = now_ms()  # after the replies: a key may live a little longer, but not shorter
+        for (key, type), value, left_ms in zip(keys, replies[::2], replies[1::2], strict=True):
+            if isinstance(left_ms, redis.RedisError):
+                raise _refusal(key, left_ms)
+            if value is None or left_ms == GONE:
+                continue
+            if isinstance(value, bytes) and type == STRING:
+                yield Entry(key, value, _deadline(now, left_ms), self._database)
+            elif isinstance(value, bytes) and (found := self._of_payload(key, value, _deadline(now, left_ms))):
+                yield found
+            elif type == STRING and code_of(value) != "WRONGTYPE":
+                raise _refusal(key, value)
+            else:
+                yield from self._alone(key, may_dump=type == STRING)
+
+    def _of_payload(self, key: bytes, payload: bytes, deadline: int) -> Found | None:
+        # Returns None for an encoding that is not read here.
+        reader = Rdb(BytesIO(payload), f"the DUMP of {shown(key)}")
+        found = reader.payload(version_of(payload), key, deadline, self._database)
+        return None if isinstance(found, Other) and (found.type == "unknown" or found.why == UNREAD) else found
+
+    def _alone(self, key: bytes, may_dump: bool) -> Iterator[Found]:
+        # Pages take little memory on both sides, but count only if the key has not changed meanwhile.
+        for _ in range(PAGED_ATTEMPTS):
+            try:
+                return iter(self._paged(key))
+            except redis.WatchError:
+                pass
+            except (redis.ResponseError, Malformed) as error:
+                raise _refusal(key, error) from None
+            if may_dump and (found := self._dumped(key)):
+                return iter([found])
+            may_dump = False
+        raise Incomplete(f"key {shown(key)} keeps changing, and DUMP does not return it: import while it rests")
+
+    def _dumped(self, key: bytes) -> Found | None:
+        with suppress(redis.ResponseError):
+            payload, left_ms = self._patient.pipeline(transaction=False).dump(key).pttl(key).execute()
+            if payload is not None and left_ms != GONE:
+                return self._of_payload(key, payload, _deadline(now_ms(), left_ms))
+        return None
+
+    def _paged(self, key: bytes) -> list[Found]:
+        # Raises WatchError, Malformed.
+        with self._patient.pipeline() as pipeline:
+            pipeline.execute_command("WATCH", key)
+            try:
+                found = self._value(pipeline.execute_command, key)
+            finally:  # after a change, that is the error
+                pipeline.multi()
+                [left_ms] = pipeline.pttl(key).execute()
+        return [] if left_ms == GONE else [found._replace(deadline=_deadline(now_ms(), left_ms))]
+
+    def _value(self, ask: paging.Ask, key: bytes) -> Found:
+        type = ask("TYPE", key).decode(errors="replace")
+        if type == STRING:
+            return Entry(key, ask("GET", key), 0, self._database)
+        if type not in TYPES:
+            return Other(key, type, 0, self._database)
+        items = self._shown(key, paging.items_of(ask, key, type))
+        try:
+            return Compound(key, type, Items(sound_stream(items) if type == STREAM else items), 0, self._database)
+        except paging.FieldsExpire:
+            return Other(key, type, 0, self._database, FIELDS_EXPIRE)
+
+    def _shown(self, key: bytes, items: Iterator[Item]) -> Iterator[Item]:
+        for count, item in enumerate(items, 1):
+            if count % paging.PAGE_ITEMS_MAX == 0:
+                self._tally.show(f"reading {shown(key)}: {count} members")
+            yield item
 
 
-def _strings(server: redis.Redis, database: int, keys: list[bytes]) -> Iterator[Entry]:
-    # Yields the strings with these keys, except for those that are gone.
-    pipeline = server.pipeline(transaction=False)
-    for key in keys:
-        pipeline.get(key)
-        pipeline.pttl(key)
-    replies: list[Any] = pipeline.execute(raise_on_error=False)
-    now = now_ms()  # after the replies: a key may live a little longer, but not shorter
-    for key, value, left_ms in zip(keys, replies[::2], replies[1::2], strict=True):
-        if _is_string(key, value) and _is_string(key, left_ms) and left_ms != GONE:
-            yield Entry(key, value, min(now + left_ms, DEADLINE_MAX) if left_ms >= 0 else 0, database)
+def _deadline(now: int, left_ms: int) -> int:
+    return min(now + left_ms, DEADLINE_MAX) if left_ms >= 0 else 0
 
 
-def _is_string(key: bytes, reply: object) -> bool:
-    # Returns whether a key may still be a string, by a reply about it. Raises RedisError if the server does not say.
-    if not isinstance(reply, redis.RedisError):
-        return reply is not None
-    if code_of(reply) != "WRONGTYPE":
-        raise redis.RedisError(f"key {shown(key)}: {reply}")
-    return False
+def _refusal(key: bytes, error: Exception) -> redis.RedisError:
+    return redis.RedisError(f"key {shown(key)}: {error}")

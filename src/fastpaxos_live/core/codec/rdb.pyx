@@ -8,6 +8,7 @@ cdef enum:
     RDB_MORE_BYTES = 16     # by which a payload may be longer than its value
     RDB_STRING = 0          # the type of a value
     RDB_END_BYTES = 10      # after the value
+    RDB_HEAD_BYTES = 9      # of the longest length
     RDB_NUMBER_BYTES = 11   # of the longest text that is stored as a number: of 8, 16 or 32 bits
     RDB_ENCODED = 3         # in the high bits of the first byte: no length follows, ...
     RDB_LZF = 3             # ... but a compressed text, or else a number
@@ -29,9 +30,9 @@ cdef size_t rdb_add_number(char *to, int64_t number) noexcept nogil:
     return 0
 
 
-cdef size_t rdb_add_length(char *to, uint32_t length) noexcept nogil:
-    # Write the length of a text that follows, the highest byte first.
-    cdef int i
+cdef size_t rdb_add_length(char *to, uint64_t length) noexcept nogil:
+    # Write the length of a text that follows, or another number, the highest byte first.
+    cdef int size = 8 if length >> 32 else 4, i
     if length < 1 << 6:
         to[0] = <char>length
         return 1
@@ -39,10 +40,10 @@ cdef size_t rdb_add_length(char *to, uint32_t length) noexcept nogil:
         to[0] = <char>(1 << 6 | length >> 8)
         to[1] = <char>length
         return 2
-    to[0] = <char>0x80
-    for i in range(4):
-        to[1 + i] = <char>(length >> (24 - 8 * i))
-    return 5
+    to[0] = <char>(0x80 + (size == 8))
+    for i in range(size):
+        to[size - i] = <char>(length >> 8 * i)
+    return 1 + size
 
 
 cdef size_t rdb_add_head(char *to, const char *value, size_t *size) noexcept nogil:
@@ -52,25 +53,36 @@ cdef size_t rdb_add_head(char *to, const char *value, size_t *size) noexcept nog
     if size[0] <= RDB_NUMBER_BYTES and integer_parse(value, size[0], &number):
         count = rdb_add_number(to, number)
     if not count:
-        return rdb_add_length(to, <uint32_t>size[0])
+        return rdb_add_length(to, size[0])
     size[0] = 0
     return count
 
 
-cdef void rdb_pack(Buf *to, const char *value, size_t size) noexcept nogil:
-    # Add the payload for a value. Redis would compress some of those with more than 20 bytes, but need not.
-    cdef size_t begin = buf_size(to), count
-    cdef char head[8]
+cdef void rdb_put_number(Buf *to, uint64_t number) noexcept nogil:
+    buf_reserve(to, RDB_HEAD_BYTES)
+    to.end += rdb_add_length(to.data + to.end, number)
+
+
+cdef void rdb_put_string(Buf *to, const char *value, size_t size) noexcept nogil:
+    # Redis would compress some of those with more than 20 bytes, but need not.
+    buf_reserve(to, RDB_HEAD_BYTES + size + RDB_END_BYTES)
+    to.end += rdb_add_head(to.data + to.end, value, &size)
+    buf_add(to, value, size)
+
+
+cdef void rdb_seal(Buf *payload) noexcept nogil:
+    # Add the version and the checksum.
     cdef uint16_t version = RDB_VERSION
     cdef uint64_t checksum
-    head[0] = RDB_STRING
-    count = rdb_add_head(head + 1, value, &size)
-    buf_reserve(to, 1 + count + size + RDB_END_BYTES)
-    buf_add(to, head, 1 + count)
-    buf_add(to, value, size)
-    buf_add(to, &version, sizeof(version))
-    checksum = crc64(to.data + to.start + begin, buf_size(to) - begin)
-    buf_add(to, &checksum, sizeof(checksum))
+    buf_add(payload, &version, sizeof(version))
+    checksum = crc64(payload.data + payload.start, buf_size(payload))
+    buf_add(payload, &checksum, sizeof(checksum))
+
+
+cdef inline uint16_t rdb_version(const char *payload, size_t size) noexcept nogil:
+    cdef uint16_t version
+    memcpy(&version, payload + size - RDB_END_BYTES, sizeof(version))
+    return version
 
 
 cdef uint64_t rdb_length(RdbInput *from_) noexcept nogil:
@@ -150,19 +162,15 @@ cdef int64_t rdb_unpack_lzf(RdbInput *from_, size_t size_max, Buf *value) noexce
 
 
 cdef int64_t rdb_unpack_number(RdbInput *from_, int kind, Buf *value) noexcept nogil:
-    cdef int64_t number = 0
-    cdef int unused   # bits
     if kind > 2 or from_.end - from_.at < 1 << kind:
         return MISTAKE_DATA
-    unused = 64 - (8 << kind)
-    memcpy(&number, from_.at, 1 << kind)
     buf_reserve(value, 20)
-    value.end += integer_format(<int64_t>(<uint64_t>number << unused) >> unused, value.data + value.end)
+    value.end += integer_format(rdb_signed(from_.at, 1 << kind), value.data + value.end)
     return 0
 
 
 cdef int64_t rdb_unpack(const char *payload, size_t size, size_t size_max, Buf *value) noexcept nogil:
-    # Add the value in a payload to an empty buffer. Return 0, or the error (MISTAKE_DUMP and so on).
+    # Add the string in a payload to an empty buffer. Return 0, or the error (MISTAKE_DUMP and so on).
     cdef RdbInput from_
     cdef const char *end = payload + size
     cdef uint64_t length
@@ -170,7 +178,7 @@ cdef int64_t rdb_unpack(const char *payload, size_t size, size_t size_max, Buf *
     cdef uint8_t kind
     if size < RDB_END_BYTES:
         return MISTAKE_DUMP
-    memcpy(&version, end - RDB_END_BYTES, sizeof(version))
+    version = rdb_version(payload, size)
     if (version > RDB_VERSION_MAX and version != RDB_VALKEY) or crc64(payload, size - 8) != xx_u64(end - 8):
         return MISTAKE_DUMP
     from_.at = payload + 1
@@ -188,3 +196,7 @@ cdef int64_t rdb_unpack(const char *payload, size_t size, size_t size_max, Buf *
         return MISTAKE_DATA
     buf_add(value, from_.at, length)
     return 0
+
+
+include "rdb_packed.pyx"
+include "rdb_read.pyx"

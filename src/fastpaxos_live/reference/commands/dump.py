@@ -1,14 +1,25 @@
 """DUMP and RESTORE, with the payloads of Redis."""
 
+from contextlib import suppress
+
 from ...codec.integer import parse_integer
-from ...codec.rdb import pack, unpack
-from ...codec.reply import bulk
-from ...spec.errors import ERR_BUSY, ERR_SYNTAX
+from ...codec.ops import Operation
+from ...codec.rdb import RDB_END_BYTES, RDB_STRING, RDB_VALKEY, pack, unpack, version_of
+from ...codec.rdb_packed import Malformed
+from ...codec.rdb_read import RDB_ARRAY, RDB_OF_MODULES, Payload, TooLarge, has_expiring_fields, type_of
+from ...codec.rdb_write import pack_collection
+from ...codec.reply import OK, bulk
+from ...codec.words import pack_words
+from ...spec.collections import TREE_EXTRA, TYPE_STREAM
+from ...spec.errors import ERR_BUSY, ERR_DATA, ERR_SYNTAX
+from ...spec.events import EVENT_RESTORE
 from ...spec.limits import REQUEST_SLACK
 from ...spec.operations import (
+    CHANGED_MAX,
     FLAG_ABSOLUTE,
     FLAG_NX,
     FLAG_RELATIVE,
+    MISTAKE_DATA,
     MISTAKE_INTEGER,
     MISTAKE_LENGTH,
     MISTAKE_TTL,
@@ -16,15 +27,33 @@ from ...spec.operations import (
     OP_RESTORE,
     OP_SET,
 )
+from ...spec.types.dump import (
+    ERR_RESTORE_ARRAY,
+    ERR_RESTORE_FIELDS,
+    ERR_RESTORE_LARGE,
+    ERR_RESTORE_MODULE,
+    OP_RESTORE_WORDS,
+    RESTORE_TYPE_AT,
+    RESTORE_TYPE_MASK,
+)
 from .call import Call
+from .collections import new_collection, store
+from .dump_items import KINDS, NAMES, fill, items_of, items_of_words, words_of
 from .request import Encoded, Refused, Request, option_of
 from .strings import run_set
 
 
 def run_dump(call: Call) -> bytes:
-    call.read()
-    value = call.store.whole(call.items[0][0])
-    return call.null if value is None else bulk(pack(value))
+    [key], [entry] = call.keys, call.find()
+    if entry is None or not entry.is_collection:
+        value = call.store.whole(key)
+        return call.null if value is None else bulk(pack(value))
+    c = call.store.collection(key)
+    if c is None:  # the memory is corrupt
+        return call.null
+    extra = c.ordered_count(TREE_EXTRA) if c.type == TYPE_STREAM else 0
+    call.afford(c.count + extra, 0, c.total_bytes)
+    return bulk(pack_collection(NAMES[c.type], items_of(c)))
 
 
 def _options(request: Request) -> set[bytes]:
@@ -50,24 +79,77 @@ def _options(request: Request) -> set[bytes]:
 def encode_restore(request: Request) -> Encoded:
     args, options, longest = request.args, _options(request), request.value_bytes_max
     ttl, value = parse_integer(args[2]), b""
+    size_max = longest + REQUEST_SLACK - len(args[1])  # key and value are as long as in a request that is not packed
+    nx = 0 if b"REPLACE" in options else FLAG_NX
     if ttl is None:
         mistake = MISTAKE_INTEGER
     elif ttl < 0:
         mistake = MISTAKE_TTL
     else:
-        # Key and value have no more bytes than in a request that is not packed.
-        mistake, value = unpack(args[3], min(longest, longest + REQUEST_SLACK - len(args[1])))
+        mistake, value = unpack(args[3], min(longest, size_max))
         if len(value) > longest:  # the parser allows a payload to be longer
             mistake = MISTAKE_LENGTH
-    if ttl is None or mistake:
-        return request.single(OP_MISTAKE, 0 if b"REPLACE" in options else FLAG_NX, mistake)
     flags = 0 if not ttl else FLAG_ABSOLUTE if b"ABSTTL" in options else FLAG_RELATIVE
-    return request.single(OP_SET if b"REPLACE" in options else OP_RESTORE, flags, ttl, value)
+    if mistake == MISTAKE_DATA and args[3][0] != RDB_STRING:
+        with suppress(Malformed):
+            kind, value = _words(args[3], size_max)
+            flags = nx | kind << RESTORE_TYPE_AT | flags & FLAG_RELATIVE
+            return request.single(OP_RESTORE_WORDS, flags, ttl or 0, value)
+    if ttl is None or mistake:
+        return request.single(OP_MISTAKE, nx, mistake)
+    return request.single(OP_RESTORE if nx else OP_SET, flags, ttl, value)
+
+
+def _words(payload: bytes, size_max: int) -> tuple[int, bytes]:
+    """Return the type of the collection in a sealed payload, and its words. Raises Malformed, Refused."""
+    encoding, is_valkey = payload[0], version_of(payload) == RDB_VALKEY
+    if has_expiring_fields(encoding, is_valkey):
+        raise Refused(ERR_RESTORE_FIELDS)
+    if encoding in RDB_OF_MODULES or encoding == RDB_ARRAY and not is_valkey:
+        raise Refused(ERR_RESTORE_ARRAY if encoding == RDB_ARRAY else ERR_RESTORE_MODULE)
+    if (name := type_of(encoding, is_valkey)) is None:
+        raise Malformed("the type is unknown")
+    words: list[bytes] = []
+    size = 4
+    try:
+        for count, item in enumerate(Payload(payload[1:-RDB_END_BYTES], size_max).items(encoding), 1):
+            more = words_of(KINDS[name], item)
+            words += more
+            size += sum(map(len, more)) + 4 * len(more)
+            if count > CHANGED_MAX or size > size_max:
+                raise TooLarge
+    except TooLarge:
+        raise Refused(ERR_RESTORE_LARGE) from None
+    if not words:
+        raise Malformed("the collection is empty")
+    return KINDS[name], pack_words(words)
+
+
+def check_restore_words(op: Operation) -> bool:
+    return op.arg >= 0 and op.flags >> RESTORE_TYPE_AT & RESTORE_TYPE_MASK in NAMES
+
+
+def run_restore_words(call: Call) -> bytes:
+    [key] = call.keys
+    if call.flags & FLAG_NX and call.store.find(key) is not None:
+        return ERR_BUSY
+    c = new_collection(call, call.flags >> RESTORE_TYPE_AT & RESTORE_TYPE_MASK)
+    try:
+        fill(c, items_of_words(c.type, call.words))
+    except Malformed:
+        return ERR_DATA
+    deadline = call.deadline()
+    if 0 < deadline <= call.time_ms:
+        call.changed(call.store.delete(key))
+    else:
+        store(call, 0, c, EVENT_RESTORE, deadline)
+        call.changed()
+    return OK
 
 
 def run_restore(call: Call) -> bytes:
-    return run_set(call) if call.store.get(call.items[0][0]) is None else ERR_BUSY
+    return run_set(call) if call.store.find(call.keys[0]) is None else ERR_BUSY
 
 
 def run_mistake(call: Call) -> bytes:
-    return ERR_BUSY if call.flags & FLAG_NX and call.store.get(call.items[0][0]) is not None else call.mistake()
+    return ERR_BUSY if call.flags & FLAG_NX and call.store.find(call.keys[0]) is not None else call.mistake()

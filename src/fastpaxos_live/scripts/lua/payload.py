@@ -1,7 +1,6 @@
 """The payload of FUNCTION DUMP and RESTORE, in Redis's format: the code of each library as a string of an RDB file."""
 
 from ...codec import rdb
-from ...codec.crc64 import crc64
 from .limits import PAYLOAD_BYTES_MAX
 from .shebang import Refused
 
@@ -14,19 +13,15 @@ def pack(codes: list[bytes]) -> bytes:
     """Return the payload for these libraries. Raises Refused."""
     if sum(map(len, codes)) > PAYLOAD_BYTES_MAX:
         raise Refused(TOO_LONG % PAYLOAD_BYTES_MAX)
-    return rdb.seal(b"".join(bytes([LIBRARY]) + rdb._add_length(len(code)) + code for code in codes))
+    return rdb.seal(b"".join(bytes([LIBRARY]) + rdb.packed_length(len(code)) + code for code in codes))
 
 
 def unpack(payload: bytes) -> list[bytes]:
     """Return the code of each library. Raises Refused."""
     if len(payload) > 2 * PAYLOAD_BYTES_MAX:
         raise Refused(TOO_LONG % PAYLOAD_BYTES_MAX)
-    body, version = payload[: -rdb.RDB_END_BYTES], int.from_bytes(payload[-rdb.RDB_END_BYTES : -8], "little")
-    if (
-        len(payload) < rdb.RDB_END_BYTES
-        or (version > rdb.RDB_VERSION_MAX and version != rdb.RDB_VALKEY)
-        or crc64(payload[:-8]) != int.from_bytes(payload[-8:], "little")
-    ):
+    body = payload[: -rdb.RDB_END_BYTES]
+    if not rdb.is_sealed(payload):
         raise Refused(b"ERR DUMP payload version or checksum are wrong")
     codes: list[bytes] = []
     at, room = 0, PAYLOAD_BYTES_MAX
@@ -50,7 +45,7 @@ def _string(body: bytes, at: int, room: int) -> tuple[bytes, int]:
     if stored <= len(body) - at:
         if size > room:
             raise Refused(TOO_LONG % PAYLOAD_BYTES_MAX)
-        code = rdb._expanded(body[at : at + stored], size) if is_compressed else body[at : at + stored]
+        code = rdb.expand_lzf(body[at : at + stored], size) if is_compressed else body[at : at + stored]
     if code is None:
         raise Refused(b"ERR Failed loading library payload")
     return code, at + stored

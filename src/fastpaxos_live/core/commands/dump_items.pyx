@@ -1,0 +1,278 @@
+# Makes a collection from the words of OP_RESTORE_WORDS, and a payload from a collection: in the plainest encodings that
+# Redis 7.0 reads.
+
+cdef enum:
+    RDB_NODE_MESSAGES = 100  # a node of a stream ends after this many, ...
+    RDB_NODE_BYTES = 4096    # ... or after this many bytes of fields, as in Redis
+
+
+# RESTORE. Each function takes any words, and returns False unless commands could have made such a collection.
+cdef bint restore_members(DbCall *call, Collection *c) noexcept nogil:
+    cdef uint32_t step = 1 + (c.type == TYPE_HASH or c.type == TYPE_ZSET), at = 0
+    cdef Text member, value
+    cdef double score
+    if not call.words or call.words % step:
+        return False
+    while at < call.words:
+        member, value = db_word(call, at), db_word(call, at + 1) if step == 2 else text_of(b"", 0)
+        if c.type == TYPE_LIST:
+            list_insert(c, at, member)
+        elif c.type != TYPE_ZSET:
+            if not map_put(c, member, value):
+                return False
+        else:
+            if value.size != sizeof(score) or rdb_is_nan(value.at):
+                return False
+            memcpy(&score, value.at, sizeof(score))
+            if not zset_put(c, member, score):
+                return False
+        at += step
+    return True
+
+
+cdef inline StreamId restore_id(const int64_t *numbers) noexcept nogil:
+    return stream_id(numbers[0], numbers[1])
+
+
+cdef uint8_t restore_record(DbCall *call, uint32_t at, int64_t *numbers) noexcept nogil:
+    # Return the tag of the record that begins with this word, and its numbers.
+    cdef Text word = db_word(call, at)
+    memset(numbers, 0, 8 * RESTORE_NUMBERS_MAX)
+    if not word.size:
+        return 0
+    memcpy(numbers, word.at + 1, u64_min(word.size - 1, 8 * RESTORE_NUMBERS_MAX))
+    return word.at[0]
+
+
+cdef uint32_t restore_messages(DbCall *call, Collection *c) noexcept nogil:
+    # Return the first word that belongs to no valid message.
+    cdef int64_t numbers[RESTORE_NUMBERS_MAX]
+    cdef uint32_t at = 0, _
+    cdef Text word
+    cdef Buf fields
+    cdef StreamId top = stream_id(0, 0)
+    memset(&fields, 0, sizeof(fields))
+    while at < call.words and restore_record(call, at, numbers) == RESTORE_MESSAGE:
+        if not stream_is_below(top, restore_id(numbers)) or not 0 < numbers[2] < call.words - at or numbers[2] & 1:
+            break
+        buf_clear(&fields)
+        reply_array(&fields, numbers[2])
+        for _ in range(numbers[2]):
+            at += 1
+            word = db_word(call, at)
+            reply_bulk(&fields, word.at, word.size)
+        top = restore_id(numbers)
+        stream_put_entry(c, top, text_of(fields.data, buf_size(&fields)))
+        at += 1
+    buf_free(&fields)
+    return at
+
+
+cdef bint restore_stream(DbCall *call, Collection *c) noexcept nogil:
+    cdef int64_t numbers[RESTORE_NUMBERS_MAX]
+    cdef uint32_t at = restore_messages(call, c), texts
+    cdef uint8_t tag
+    cdef StreamHead head
+    if at == call.words or restore_record(call, at, numbers) != RESTORE_STATE:
+        return False
+    head.last, head.max_deleted, head.added, head.numbers = restore_id(numbers), restore_id(numbers + 2), numbers[4], 0
+    if stream_entries_after(c, head.last).first < coll_count(c) or head.added < <int64_t>coll_count(c):
+        return False
+    at += 1
+    while at < call.words:
+        tag = restore_record(call, at, numbers)
+        texts = 1 if tag == RESTORE_GROUP else 2
+        head.numbers += tag != RESTORE_PENDING
+        if call.words - at <= texts or not restore_of_group(
+            c, tag, numbers, db_word(call, at + 1), db_word(call, at + texts), head.numbers
+        ):
+            return False
+        at += 1 + texts
+    stream_put_head(c, &head)
+    return True
+
+
+cdef bint restore_of_group(
+    Collection *c, uint8_t tag, const int64_t *numbers, Text group_name, Text name, uint64_t number
+) noexcept nogil:
+    # Add a group or a consumer, which gets that number, or a pending entry.
+    cdef StreamGroup group
+    cdef StreamConsumer consumer
+    cdef StreamPending pending
+    if not stream_group(c, group_name, &group):
+        if tag != RESTORE_GROUP or numbers[2] < -1:
+            return False
+        group.number, group.last, group.read = number, restore_id(numbers), numbers[2]
+        stream_put_group(c, group_name, &group)
+    elif not stream_consumer(c, group.number, name, &consumer):
+        if tag != RESTORE_CONSUMER or numbers[0] < 0 or numbers[1] < -1:
+            return False
+        consumer.number, consumer.seen_ms, consumer.active_ms = number, numbers[0], numbers[1]
+        stream_add_consumer(c, group.number, name, &consumer)
+    else:
+        if tag != RESTORE_PENDING or numbers[2] < 0 or numbers[3] < 0:
+            return False
+        if stream_pending(c, group.number, restore_id(numbers), &pending):
+            return False
+        pending.consumer, pending.delivered_ms, pending.deliveries = consumer.number, numbers[2], numbers[3]
+        stream_put_pending(c, group.number, restore_id(numbers), &pending)
+    return True
+
+
+# DUMP.
+cdef void dump_collection(Buf *to, Collection *c) noexcept nogil:
+    # Add a payload without its end.
+    cdef Cursor cur
+    cdef uint8_t kind = RDB_STREAM_2
+    cdef bint has_more
+    if c.type == TYPE_STREAM:
+        buf_add(to, &kind, 1)
+        dump_stream(to, c)
+        return
+    kind = RDB_HASH if c.type == TYPE_HASH else RDB_SET if c.type == TYPE_SET else RDB_LIST
+    kind = RDB_ZSET if c.type == TYPE_ZSET else kind
+    buf_add(to, &kind, 1)
+    rdb_put_number(to, coll_count(c))
+    has_more = coll_at(c, 0, &cur)
+    while has_more:
+        rdb_put_string(to, cur.member.at, cur.member.size)
+        if kind == RDB_HASH:
+            rdb_put_string(to, cur.value.at, cur.value.size)
+        elif kind == RDB_ZSET:
+            buf_add(to, &cur.score, sizeof(double))
+        has_more = cursor_next(&cur)
+
+
+cdef void dump_id(Buf *to, StreamId id) noexcept nogil:
+    rdb_put_number(to, id.ms)
+    rdb_put_number(to, id.seq)
+
+
+cdef void dump_raw_id(Buf *to, StreamId id) noexcept nogil:
+    cdef char raw[RDB_ID_BYTES]
+    stream_write_number(raw, id.ms)
+    stream_write_number(raw + 8, id.seq)
+    buf_add(to, raw, RDB_ID_BYTES)
+
+
+cdef uint64_t dump_line(Text *array) noexcept nogil:
+    # Take the line with a count or a length from the fields of a message. Even if corrupt, it ends within them.
+    cdef uint64_t number = 0, at = 1
+    while at < array.size and array.at[at] != c'\r':
+        number = 10 * number + (array.at[at] & 15)
+        at += 1
+    dump_drop(array, at + 2)
+    return u64_min(number, array.size)
+
+
+cdef inline void dump_drop(Text *array, uint64_t size) noexcept nogil:
+    size = u64_min(size, array.size)
+    array.at += size
+    array.size -= size
+
+
+cdef uint64_t dump_message(Buf *node, StreamId base, StreamId id, Text array) noexcept nogil:
+    # Return the bytes of its fields. Without a node, only count them.
+    cdef uint64_t count = dump_line(&array), total = 0, size, _
+    if node != NULL:
+        rdb_listpack_number(node, 0)
+        rdb_listpack_number(node, <int64_t>(id.ms - base.ms))
+        rdb_listpack_number(node, <int64_t>(id.seq - base.seq))
+        rdb_listpack_number(node, count // 2)
+    for _ in range(count):
+        size = dump_line(&array)
+        if node != NULL:
+            rdb_listpack_text(node, array.at, size)
+        dump_drop(&array, size + 2)
+        total += size
+    if node != NULL:
+        rdb_listpack_number(node, count + 4)   # the elements of this message
+    return total
+
+
+cdef void dump_nodes(Buf *to, Collection *c) noexcept nogil:
+    cdef Buf sizes, node
+    cdef Cursor cur
+    cdef StreamId base = stream_id(0, 0)
+    cdef uint64_t size = 0, at, _
+    cdef uint8_t count = 0
+    cdef bint has_more = ordered_at(c, TREE_MAIN, 0, &cur)
+    memset(&sizes, 0, sizeof(sizes))
+    memset(&node, 0, sizeof(node))
+    while has_more:   # the numbers of nodes and of their messages come first
+        size += dump_message(NULL, base, base, cur.value)
+        count += 1
+        has_more = cursor_next(&cur)
+        if count == RDB_NODE_MESSAGES or size >= RDB_NODE_BYTES or not has_more:
+            buf_add(&sizes, &count, 1)
+            size = count = 0
+    rdb_put_number(to, buf_size(&sizes))
+    ordered_at(c, TREE_MAIN, 0, &cur)
+    for at in range(buf_size(&sizes)):
+        base, count = stream_id_of(cur.member), sizes.data[at]
+        rdb_listpack_begin(&node)
+        rdb_listpack_number(&node, count)
+        for _ in range(3):   # none is deleted, and they share no names
+            rdb_listpack_number(&node, 0)
+        for _ in range(count):
+            dump_message(&node, base, stream_id_of(cur.member), cur.value)
+            cursor_next(&cur)
+        rdb_listpack_end(&node)
+        rdb_put_number(to, RDB_ID_BYTES)
+        dump_raw_id(to, base)
+        rdb_put_number(to, buf_size(&node))
+        buf_add(to, node.data, buf_size(&node))
+    buf_free(&sizes)
+    buf_free(&node)
+
+
+cdef void dump_stream(Buf *to, Collection *c) noexcept nogil:
+    cdef StreamHead head = stream_head(c)
+    cdef StreamSpan groups = stream_groups(c)
+    cdef StreamGroup group
+    cdef Text name
+    cdef uint64_t rank
+    dump_nodes(to, c)
+    rdb_put_number(to, coll_count(c))
+    dump_id(to, head.last)
+    dump_id(to, stream_id_at(c, TREE_MAIN, 0))
+    dump_id(to, head.max_deleted)
+    rdb_put_number(to, head.added)
+    rdb_put_number(to, groups.end - groups.first)
+    for rank in range(groups.first, groups.end):
+        name = stream_group_at(c, rank, &group)
+        rdb_put_string(to, name.at, name.size)
+        dump_id(to, group.last)
+        rdb_put_number(to, <uint64_t>group.read)
+        dump_group(to, c, group.number)
+
+
+cdef void dump_pending(Buf *to, Collection *c, uint64_t group, uint64_t consumer) noexcept nogil:
+    # Add the ids that a consumer has; for 0, all entries of the group with their facts. Each is a range of records.
+    cdef StreamSpan span = stream_pendings(c, group, consumer)
+    cdef StreamPending pending
+    cdef Cursor cur
+    cdef uint64_t _
+    rdb_put_number(to, span.end - span.first)
+    ordered_at(c, TREE_EXTRA, span.first, &cur)
+    for _ in range(span.first, span.end):
+        dump_raw_id(to, stream_id_of(cur.member))
+        if not consumer:
+            stream_unpack(cur.value, &pending, sizeof(pending))
+            buf_add(to, &pending.delivered_ms, 8)
+            rdb_put_number(to, pending.deliveries)
+        cursor_next(&cur)
+
+
+cdef void dump_group(Buf *to, Collection *c, uint64_t group) noexcept nogil:
+    cdef StreamSpan consumers = stream_consumers(c, group)
+    cdef StreamConsumer consumer
+    cdef Text name
+    cdef uint64_t rank
+    dump_pending(to, c, group, 0)
+    rdb_put_number(to, consumers.end - consumers.first)
+    for rank in range(consumers.first, consumers.end):
+        name = stream_consumer_at(c, rank, &consumer)
+        rdb_put_string(to, name.at, name.size)
+        buf_add(to, &consumer.seen_ms, 8)
+        dump_pending(to, c, group, consumer.number)

@@ -1,0 +1,170 @@
+"""Converts between a collection, its items (`codec.rdb_items`), and the words of OP_RESTORE_WORDS."""
+
+import math
+import struct
+from collections.abc import Iterable, Iterator
+from itertools import islice
+
+from ...codec import rdb_items as items
+from ...codec.rdb_items import ID_HALF, Item, sound_stream
+from ...codec.rdb_packed import Malformed
+from ...codec.rdb_read import DOUBLE
+from ...codec.reply import bulk
+from ...spec.collections import TREE_EXTRA, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_STREAM, TYPE_ZSET
+from ...spec.types.dump import (
+    RESTORE_CONSUMER,
+    RESTORE_GROUP,
+    RESTORE_MESSAGE,
+    RESTORE_NUMBERS_MAX,
+    RESTORE_PENDING,
+    RESTORE_STATE,
+)
+from ..store.collection import Collection
+from . import streams_records as records
+
+NAMES = {
+    TYPE_HASH: items.HASH, TYPE_LIST: items.LIST, TYPE_SET: items.SET, TYPE_ZSET: items.ZSET, TYPE_STREAM: items.STREAM,
+}  # fmt: skip
+KINDS = {name: kind for kind, name in NAMES.items()}
+
+_HEAD = struct.Struct(f"<B{RESTORE_NUMBERS_MAX}q")
+
+
+# --- words
+def words_of(kind: int, item: Item) -> list[bytes]:
+    """Return the words for an item."""
+    match item:
+        case items.Message(id, fields):
+            return [_head(RESTORE_MESSAGE, id >> 64, id, len(fields)), *fields]
+        case items.State(last, deleted, added):
+            return [_head(RESTORE_STATE, last >> 64, last, deleted >> 64, deleted, added)]
+        case items.Group(name, last, read):
+            return [_head(RESTORE_GROUP, last >> 64, last, read), name]
+        case items.Consumer(group, name, seen_ms, active_ms):
+            return [_head(RESTORE_CONSUMER, seen_ms, active_ms), group, name]
+        case items.Pending(group, consumer, id, delivered_ms, deliveries):
+            return [_head(RESTORE_PENDING, id >> 64, id, delivered_ms, deliveries), group, consumer]
+    return [item[0], DOUBLE.pack(item[1])] if kind == TYPE_ZSET else list(item)
+
+
+def _head(tag: int, *numbers: int) -> bytes:
+    return bytes([tag]) + b"".join((number & ID_HALF).to_bytes(8, "little") for number in numbers)
+
+
+def items_of_words(kind: int, words: list[bytes]) -> Iterator[Item]:
+    """Yield the items in any words. Raises Malformed."""
+    rest = iter(words)
+
+    def take(count: int) -> list[bytes]:
+        taken = list(islice(rest, count)) if count >= 0 else []
+        if len(taken) != count:
+            raise Malformed("words are missing")
+        return taken
+
+    for word in rest:
+        if kind == TYPE_ZSET:
+            [score] = take(1)
+            if len(score) != DOUBLE.size or math.isnan(DOUBLE.unpack(score)[0]):
+                raise Malformed("a score is not a number")
+            yield word, *DOUBLE.unpack(score)
+        elif kind != TYPE_STREAM:
+            yield word, *take(int(kind == TYPE_HASH))
+        else:
+            tag, a, b, c, d, e = _HEAD.unpack_from(word.ljust(_HEAD.size, b"\0"))
+            if tag == RESTORE_MESSAGE:
+                yield items.Message(_id(a, b), take(c))
+            elif tag == RESTORE_STATE:
+                yield items.State(_id(a, b), _id(c, d), e)
+            elif tag == RESTORE_GROUP:
+                yield items.Group(take(1)[0], _id(a, b), c)
+            elif tag == RESTORE_CONSUMER:
+                yield items.Consumer(take(1)[0], take(1)[0], a, b)
+            elif tag == RESTORE_PENDING:
+                yield items.Pending(take(1)[0], take(1)[0], _id(a, b), c, d)
+            else:
+                raise Malformed("a record has an unknown tag")
+
+
+def _id(ms: int, sequence: int) -> int:
+    return (ms & ID_HALF) << 64 | sequence & ID_HALF
+
+
+# --- the store's form
+def fill(c: Collection, source: Iterable[Item]) -> None:
+    """Add items to an empty collection. Raises Malformed, also for a member that is there twice."""
+    if c.type == TYPE_STREAM:
+        _fill_stream(c, sound_stream(source))
+        return
+    for item in source:
+        if c.type == TYPE_LIST:
+            c.insert(c.count, *item)
+        elif not (c.put_score(*item) if c.type == TYPE_ZSET else c.put(*item)):
+            raise Malformed("a member is there twice")
+    if not c.count:
+        raise Malformed("a collection is empty")
+
+
+def items_of(c: Collection) -> Iterator[Item]:
+    """Yield the items of a collection."""
+    if c.type == TYPE_STREAM:
+        yield from (items.Message(records.id_of(key), _fields(value)) for key, value, _ in c.walk())
+        yield from _groups(c)
+        return
+    for member, value, score in c.walk():
+        yield (member, value) if c.type == TYPE_HASH else (member, score) if c.type == TYPE_ZSET else (member,)
+
+
+def items_in(kind: int, main: list[tuple[bytes, bytes]], extra: list[tuple[bytes, bytes]]) -> Iterator[Item]:
+    """Yield the items of a collection in a snapshot (`disk.snapshots.Members`)."""
+    for member, value in main:
+        if kind == TYPE_STREAM:
+            yield items.Message(records.id_of(member), _fields(value))
+        else:
+            yield (member, value) if kind == TYPE_HASH else (member, *DOUBLE.unpack(value)) if value else (member,)
+    if kind == TYPE_STREAM:
+        c = Collection(kind)
+        for key, value in extra:
+            c.ordered_put(TREE_EXTRA, key, value)
+        yield from _groups(c)
+
+
+def _fields(array: bytes) -> list[bytes]:
+    fields, at = [], array.find(b"\n") + 1
+    while at < len(array):
+        start = array.index(b"\n", at) + 1
+        at = start + int(array[at + 1 : start]) + 2
+        fields.append(array[start : at - 2])
+    return fields
+
+
+def _fill_stream(c: Collection, source: Iterable[Item]) -> None:
+    groups: dict[bytes, int] = {}  # their numbers
+    consumers: dict[Item, int] = {}
+    for item in source:
+        match item:
+            case items.Message(id, fields):
+                records.put_entry(c, id, b"*%d\r\n" % len(fields) + b"".join(map(bulk, fields)))
+            case items.State(last, deleted, added):
+                records.put_head(c, records.Head(last, deleted, added))
+            case items.Group(name, last, read):
+                groups[name] = records.new_number(c)
+                records.put_group(c, name, records.Group(groups[name], last, read))
+            case items.Consumer(group, name, seen_ms, active_ms):
+                number = consumers[group, name] = records.new_number(c)
+                records.add_consumer(c, groups[group], name, records.Consumer(number, seen_ms, active_ms))
+            case items.Pending(group, name, id, delivered_ms, deliveries):
+                pending = records.Pending(consumers[group, name], delivered_ms, deliveries)
+                records.put_pending(c, groups[group], id, pending)
+
+
+def _groups(c: Collection) -> Iterator[Item]:
+    # Yields all items of a stream but its messages.
+    head = records.head_of(c)
+    yield items.State(head.last, head.max_deleted, head.added)
+    for name, group in (records.group_at(c, rank) for rank in records.groups(c)):
+        yield items.Group(name, group.last, group.read)
+        for owner, consumer in (records.consumer_at(c, rank) for rank in records.consumers(c, group.number)):
+            yield items.Consumer(name, owner, consumer.seen_ms, consumer.active_ms)
+            for rank in records.pendings(c, group.number, consumer.number):
+                id, pending = records.pending_at(c, rank, group.number)
+                yield items.Pending(name, owner, id, pending.delivered_ms, pending.deliveries)
