@@ -14,6 +14,8 @@ from fastpaxos_live.cli.application import run
 from fastpaxos_live.cli.sources import paging, server
 from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, connect
 
+pytestmark = pytest.mark.long
+
 LATE = 4_000_000_000_000
 DATABASE = 2
 
@@ -39,6 +41,7 @@ def source(tmp_path_factory):
             ask(*args)
         for key in b"list:many", b"set:short":
             ask(b"PEXPIREAT", key, LATE)
+        ask(b"DEBUG", b"LOADAOF")  # Redis 7.0 does not log how many entries a group has read
         ask(b"SAVE")
         yield folder, port, state(port)
 
@@ -62,7 +65,6 @@ def small_pieces(monkeypatch):
     monkeypatch.setattr(pieces, "PIECE_REQUESTS", 50)
 
 
-@pytest.mark.sample(1)
 @pytest.mark.parametrize("name", ["", "dump.rdb", "appendonlydir"])
 def test_a_whole_redis_moves(source, port, capsys, small_pieces, name):
     folder, there, wanted = source
@@ -72,7 +74,6 @@ def test_a_whole_redis_moves(source, port, capsys, small_pieces, name):
     assert state(port) == wanted
 
 
-@pytest.mark.long
 def test_back_through_files(source, port, capsysbinary, small_pieces, tmp_path):
     _, there, wanted = source
     address = f"{HOST}:{port}"
@@ -91,7 +92,6 @@ def test_back_through_files(source, port, capsysbinary, small_pieces, tmp_path):
         assert state(other) == wanted
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("way", ["DUMP is forbidden", "all are large", "they keep changing"])
 def test_reading_in_pages(source, port, capsys, monkeypatch, way):
     _, there, wanted = source
@@ -113,7 +113,6 @@ def test_reading_in_pages(source, port, capsys, monkeypatch, way):
     assert state(port) == wanted
 
 
-@pytest.mark.long
 def test_a_failure_or_a_repetition_leaves_a_whole_value(source, port, capsys, small_pieces, monkeypatch):
     _, there, wanted = source
     words, ask, repeated = ["import", f"redis://{HOST}:{there}", f"{HOST}:{port}"], asker(port), import_.repeated
@@ -133,7 +132,6 @@ def test_a_failure_or_a_repetition_leaves_a_whole_value(source, port, capsys, sm
     assert state(port) == wanted
 
 
-@pytest.mark.long
 def test_a_list_above_the_limits_of_a_request_through_a_failover(capsys, monkeypatch, tmp_path):
     count, repeated, calls = 1_100_000, import_.repeated, []
     with redis_server(tmp_path) as there, Cell(tmp_path / "cell") as cell:
@@ -156,7 +154,6 @@ def test_a_list_above_the_limits_of_a_request_through_a_failover(capsys, monkeyp
         assert "1 keys" in asked(capsys, "import", f"{HOST}:{cell.ports[cell.master()]}", "--dry-run", "--strict")
 
 
-@pytest.mark.long
 def test_replay_shows_collections(capsys, tmp_path):
     with Cell(tmp_path, 1, lease=LONG_LEASE) as cell:
         cell.wait_ready()

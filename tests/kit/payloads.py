@@ -60,10 +60,10 @@ def filling(count: int) -> Iterator[list[bytes]]:
             yield [b"XADD", b"stream:" + name, id, *(text for name in names for text in (name, member))]
     lines = f"""XADD s 1-1 a 1; XADD s 1-{TOP} a 2; XADD s 2-0 b 3; XADD s 3-0 a 4
         XADD s {TOP}-5 a 5; XADD s {TOP}-6 a 6
-        XGROUP CREATE s g 0; XGROUP CREATE s 12 $; XGROUP CREATE s midway 2-0; XGROUP CREATECONSUMER s g idle
+        XGROUP CREATE s g 0; XGROUP CREATE s 12 $; XGROUP CREATE s midway 2-0 ENTRIESREAD 3
         XREADGROUP GROUP g z COUNT 2 STREAMS s >; XREADGROUP GROUP g a STREAMS s >; XACK s g 1-{TOP}
         XCLAIM s g z 0 {TOP}-5 TIME 1600000000000 RETRYCOUNT 70000; XTRIM s MINID 1-2; XDEL s 3-0 {TOP}-6
-        XGROUP CREATE empty g $ MKSTREAM; XADD emptied MAXLEN 0 5-5 a 1
+        XGROUP CREATECONSUMER s g idle; XGROUP CREATE empty g $ MKSTREAM; XADD emptied MAXLEN 0 5-5 a 1
         XGROUP CREATE stream:many g 0; XREADGROUP GROUP g c COUNT {count // 2} STREAMS stream:many >"""
     yield from (line.encode().split() for line in lines.replace("\n", ";").split(";"))
 
