@@ -111,14 +111,15 @@ cdef const char *sort_read_options(DbCall *call, Sorting *s) noexcept nogil:
 
 cdef bint sort_open(DbCall *call, Sorting *s) noexcept nogil:
     # Read the request, and open its collection. Return False after an error. sort_free must follow in any case.
-    cdef int kind = db_type_at(call, 0)
     cdef const char *error
     cdef int64_t size
+    cdef int kind
     memset(s, 0, sizeof(Sorting))
     error = sort_read_options(call, s)
     if error != NULL:
         reply_text(call.out, error)
         return False
+    kind = db_type_at(call, 0)
     s.c = db_collection(call, 0, kind if kind == TYPE_SET or kind == TYPE_ZSET else TYPE_LIST)
     if s.c == NULL:
         return False

@@ -127,11 +127,8 @@ def visits_members_scan(call: Call) -> int:
     cursor = parse_cursor(call.words[0])
     if cursor is None:
         return 0
-    try:
-        c = _members_of(call)
-        count = _scan_options(call)[1] if c.exists else SCAN_COUNT
-    except Refused:
-        return 0
+    c = _members_of(call)
+    count = _scan_options(call)[1] if c.exists else SCAN_COUNT
     return max(len(_page(c, cursor, count).records), min(count, c.count))
 
 
@@ -190,7 +187,4 @@ def visits_random_members(call: Call) -> int:
     count = parse_integer(call.words[0]) or 0 if call.words else 1
     if count <= 1:
         return abs(count) if count >= -RANDOM_MEMBERS_MAX else 0
-    try:
-        return min(count, _members_of(call).count)  # more would count as repetitions
-    except Refused:
-        return 0
+    return min(count, _members_of(call).count)  # more would count as repetitions

@@ -174,10 +174,7 @@ def run_sintercard(call: Call) -> bytes:
 
 
 def _visits(call: Call, first: int) -> int:
-    try:
-        base, *others = _sources(call, first)
-    except Refused:
-        return 0
+    base, *others = _sources(call, first)
     if call.flags == SETS_UNION or call.flags == SETS_DIFF and _merges_first(base, others):
         return base.count + sum(c.count for c in others)
     return base.count * max(len(others), 1)

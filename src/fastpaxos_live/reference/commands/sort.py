@@ -168,10 +168,7 @@ def run_sortstore(call: Call) -> bytes:
 
 def visits_sort(call: Call) -> int:
     sorting = _Sorting(call)
-    try:
-        return spec.SORT_STEP_VISITS * sorting.steps(sorting.open())
-    except Refused:
-        return 0
+    return spec.SORT_STEP_VISITS * sorting.steps(sorting.open())
 
 
 def handled_sort(op: Operation, lengths: list[int]) -> Handled:
