@@ -162,19 +162,22 @@ EFFECTIVE = {
     "slowlog-log-slower-than": _integer(10000, -1),
     "slowlog-max-len": _integer(128),
 }
-# Programs that were written for Redis change these, but they have no effect here. Each is about values of another type,
-# about work that this program does in its own way, or about safety: a write is always in the log before its reply.
+ENCODINGS = {  # with the names that the core has for them (commands/encodings.py)
+    "hash-max-listpack-entries": ("hash_entries", _integer(512)),
+    "hash-max-listpack-value": ("hash_bytes", _memory(64)),
+    "hll-sparse-max-bytes": ("hll_sparse_bytes", _memory(3000)),
+    "set-max-intset-entries": ("set_integers", _integer(512)),
+    "stream-node-max-entries": ("stream_entries", _integer(100)),
+    "zset-max-listpack-entries": ("zset_entries", _integer(128)),
+    "zset-max-listpack-value": ("zset_bytes", _memory(64)),
+}
+EFFECTIVE |= {name: setting for name, (_, setting) in ENCODINGS.items()}
+# Programs that were written for Redis change these, but they have no effect here. Each is about work that this program
+# does in its own way, or about safety: a write is always in the log before its reply.
 WITHOUT_EFFECT = {
-    "hash-max-listpack-entries": _integer(512),
-    "hash-max-listpack-value": _memory(64),
-    "hll-sparse-max-bytes": _memory(3000),
     "list-compress-depth": _integer(0, 0, INT_MAX),
     "list-max-listpack-size": _integer(-2, ~INT_MAX, INT_MAX),
-    "set-max-intset-entries": _integer(512),
     "stream-node-max-bytes": _memory(4096),
-    "stream-node-max-entries": _integer(100),
-    "zset-max-listpack-entries": _integer(128),
-    "zset-max-listpack-value": _memory(64),
     "acllog-max-len": _integer(128),
     "active-expire-effort": _integer(1, 1, 10),
     "activerehashing": _flag("yes"),
@@ -220,7 +223,7 @@ WITHOUT_EFFECT = {
     "save": Setting("", _save),
     "stop-writes-on-bgsave-error": _flag("yes"),
 }
-OLD_NAMES = {name.replace("listpack", "ziplist"): name for name in WITHOUT_EFFECT if "listpack" in name}
+OLD_NAMES = {name.replace("listpack", "ziplist"): name for name in EFFECTIVE | WITHOUT_EFFECT if "listpack" in name}
 OLD_NAMES |= {name.replace("replica-", "slave-"): name for name in WITHOUT_EFFECT if "replica-" in name}
 OLD_NAMES["lua-time-limit"] = "busy-reply-threshold"
 OLD_NAMES |= {f"min-slaves-{end}": f"min-replicas-{end}" for end in ("to-write", "max-lag")}
@@ -266,6 +269,10 @@ class Settings:
         if hub is not None:
             hub.keyspace.choose(cell.keyspace_events)
         self._change({"client-query-buffer-limit": str(cell.limits.client_bytes_max)})
+        self._limit_encodings()
+
+    def _limit_encodings(self) -> None:
+        self._replica.limit_encodings({field: int(self.values[name]) for name, (field, _) in ENCODINGS.items()})
 
     def _change(self, values: dict[str, str]) -> None:
         self.values |= values
@@ -295,6 +302,8 @@ class Settings:
             except ValueError as error:
                 raise _refused(lower, str(error)) from None
         self._change(changed)
+        if changed.keys() & ENCODINGS:
+            self._limit_encodings()
         if "timeout" in changed:
             self._replica.limit_idle(int(changed["timeout"]) * 1_000_000)
         if "maxmemory" in changed:
