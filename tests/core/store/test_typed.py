@@ -269,7 +269,8 @@ def test_a_malformed_collection_is_not_loaded(core: str) -> None:
 
 # --- memory corruption
 READS = {
-    "hash": "HGETALL k", "set": "SMEMBERS k", "list": "LRANGE k 0 -1", "zset": "ZRANGE k 0 -1", "stream": "XRANGE k - +",
+    "hash": "HGETALL k", "set": "SMEMBERS k", "list": "LRANGE k 0 -1", "zset": "ZRANGE k 0 -1",
+    "stream": "XRANGE k - +",
 }  # fmt: skip
 
 
