@@ -10,7 +10,7 @@ from fastpaxos_live.codec.reply import array, bulk
 from fastpaxos_live.spec import handover_codes
 from fastpaxos_live.spec.formats import STREAM_DATA, STREAM_REPLIES
 from fastpaxos_live.spec.levels import LEVEL_MAX
-from fastpaxos_live.spec.limits import PAUSE_NONE, PAUSE_WRITE
+from fastpaxos_live.spec.limits import PAUSE_NONE, PAUSE_WRITE, REPLIES_BYTES_MAX
 from fastpaxos_live.spec.types.blocking import ERR_UNBLOCKED, UNBLOCK_ERROR, UNBLOCK_TIMEOUT
 
 pytestmark = pytest.mark.sample(2)
@@ -114,6 +114,15 @@ def test_no_push_around_the_first_try_is_missed(cell: Queues, me: int) -> None:
         cell.run(1000 * steps)
         cell.send(cell.master(), "RPUSH q a")
         assert cell.reply(conn) == popped("q", "a")
+
+
+def test_requests_that_arrive_together_keep_their_order(cell: Queues) -> None:
+    lines = "BLPOP q 0", "BLPOP q 0", "RPUSH q a"
+    first, second, _ = (cell.send(cell.master(), line) for line in lines)
+    assert cell.reply(first) == popped("q", "a")
+    _, third = (cell.send(cell.master(), line) for line in ("RPUSH q b", "BLPOP q 0"))
+    assert cell.reply(second) == popped("q", "b")
+    assert cell.replicas[cell.master()].blocked() == [third]
 
 
 def test_a_chain_of_moves_at_the_master_shares_the_entry_of_the_push(cell: Queues) -> None:
@@ -317,6 +326,20 @@ def test_the_last_id_is_that_of_the_master(cell: Queues) -> None:
     cell.settle()
     cell.do("XADD s 2-0 f v")
     assert cell.reply(conn) == entries("s", "2-0")
+
+
+@pytest.mark.long
+def test_the_ids_of_many_streams_may_fill_several_frames(cell: Queues) -> None:
+    me, count = cell.place("follower"), REPLIES_BYTES_MAX // 40
+    cell.do("XADD s 1-0 f v")
+    keys, ids = " ".join(f"k{number}" for number in range(count)), f"{1 << 63}-{1 << 63} " * count
+    conn = cell.send(me, f"XREAD BLOCK 0 STREAMS s {keys} $ {ids}")
+    cell.until(lambda: cell.replicas[me].blocked())
+    assert len(cell.sent(STREAM_REPLIES)) > 1
+    cell.do("XADD s 2-0 f v")
+    assert cell.reply(conn, 4 * BEAT_US) == entries("s", "2-0")
+    cell.step()
+    assert cell.replicas[me].memory()["clients"] == 0
 
 
 def random_run(core: str, seed: int) -> list[object]:

@@ -33,9 +33,9 @@ cdef bint blocking_execute(ReplicaState *replica, Client *c) noexcept nogil:
             return replica_refuse(replica, c, REPLY_ERR_MANY_WAITERS)
         c.waiter = waiters_join(replica, c, blocking_pop(c.data.data))
         c.stuck_at = replica.now
-        if blocking_has_rivals(c.waiter):
-            waiters_serve(replica)
-            replica_queue(replica, c)   # behind those who came earlier, if they are woken
+        waiters_serve(replica)
+        if blocking_has_woken_rivals(c.waiter):
+            replica_queue(replica, c)   # behind those who came earlier
             return False
     if not blocking_step(replica, c, c.waiter):
         return False
@@ -44,10 +44,10 @@ cdef bint blocking_execute(ReplicaState *replica, Client *c) noexcept nogil:
     return True
 
 
-cdef bint blocking_has_rivals(const Waiter *w) noexcept nogil:
+cdef bint blocking_has_woken_rivals(const Waiter *w) noexcept nogil:
     cdef uint32_t i
     for i in range(w.count):
-        if w.places[i].listed.previous.owner != NULL:
+        if w.places[i].line.woken:
             return True
     return False
 

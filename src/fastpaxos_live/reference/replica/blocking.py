@@ -71,9 +71,9 @@ class Blocking:
                 return self.admission.refuse(client, ERR_MANY_WAITERS)
             client.waiter = self.waiters.join(client, pop, op_decode(pop, 0).arg)
             client.stuck_at = self.clock.now
-            if any(len(line.waiters) > 1 for line in client.waiter.lines):
-                self.waiters.serve()
-                self.scheduler.queue(client)  # behind those who came earlier, if they are woken
+            self.waiters.serve()
+            if any(line.woken for line in client.waiter.lines):
+                self.scheduler.queue(client)  # behind those who came earlier
                 return False
         if not self._step(client, client.waiter):
             return False
