@@ -68,6 +68,17 @@ def test_ids_follow_the_log_time_and_never_go_back():
     assert ask("XADD s * f v") == f"{T + 10}-1"
 
 
+def test_counters_stop_at_the_highest_integer():
+    top = 2**63 - 1
+    ask = Both("XADD s 1 f v", f"XSETID s 1 ENTRIESADDED {top}", f"XGROUP CREATE s g 1 ENTRIESREAD {top}")
+    for line in "XADD s 2 f v", "XADD s MAXLEN 2 3 f v", "XREADGROUP GROUP g c STREAMS s >":
+        ask(line)
+    assert ask(f"XCLAIM s g c 0 2 RETRYCOUNT {top}") == ask("XCLAIM s g c 0 2")
+    stream = fields(ask("XINFO STREAM s FULL"))
+    group = fields(stream["groups"][0])
+    assert stream["entries-added"] == group["entries-read"] == group["pending"][0][3] == top
+
+
 def test_idle_times():
     ask = Both("XADD s 1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g ann STREAMS s >")
     ask.now += 70

@@ -89,11 +89,13 @@ cdef uint64_t stream_whole_nodes(
     node = u64_max(length * STREAM_NODE_BYTES // u64_max(coll_bytes(c, 0, length), 1), 1)
     if setting > 0:
         node = u64_min(node, <uint64_t>setting)
-    rest = ((<uint64_t>added - length if added > <int64_t>length else 0) + surplus) % node
+    rest = (<uint64_t>added - length + surplus) % node
     return surplus - u64_min(surplus, rest)
 
 
-cdef inline uint64_t stream_trim(DbCall *call, Collection *c, const StreamTrim *trim, int64_t added) noexcept nogil:
+cdef inline uint64_t stream_trim(
+    DbCall *call, Collection *c, const StreamTrim *trim, const StreamHead *head
+) noexcept nogil:
     # Return how many entries it has removed.
     cdef uint64_t surplus = 0
     if trim.length >= 0:
@@ -101,21 +103,24 @@ cdef inline uint64_t stream_trim(DbCall *call, Collection *c, const StreamTrim *
     elif trim.has_low:
         surplus = stream_entries(c, trim.low, stream_id_max()).first
     if surplus and trim.is_rough:
-        surplus = stream_whole_nodes(c, surplus, trim.limit, call.arg, added)
+        surplus = stream_whole_nodes(c, surplus, trim.limit, call.arg, head.added)
     if surplus:
         coll_remove(c, 0, surplus)
+        stream_put_head(c, head)
     return surplus
 
 
 cdef void db_run_xtrim(DbCall *call) noexcept nogil:
     cdef StreamTrim trim
     cdef Collection *c
+    cdef StreamHead head
     cdef int64_t trimmed
     if not stream_trim_options(call, False, &trim) or not stream_check_trim(call, False, &trim):
         return
     c = db_collection(call, 0, TYPE_STREAM)
     if c != NULL:
-        trimmed = <int64_t>stream_trim(call, c, &trim, stream_head(c).added)
+        head = stream_head(c)
+        trimmed = <int64_t>stream_trim(call, c, &trim, &head)
         db_commit(call, c, EVENT_XTRIM)
         db_changed(call, trimmed)
         reply_integer(call.out, trimmed)
@@ -194,8 +199,9 @@ cdef void db_run_xadd(DbCall *call) noexcept nogil:
     head.last = low if stream_is_below(head.last, low) else stream_next_id(head.last)
     head.added = stream_one_more(head.added)
     stream_append(call, c, head.last, trim.end + 1)
-    stream_put_head(c, &head)
-    trimmed = stream_trim(call, c, &trim, head.added)
+    if not c.exists:
+        stream_put_head(c, &head)
+    trimmed = stream_trim(call, c, &trim, &head)
     db_commit(call, c, EVENT_XADD)
     if trimmed:
         db_report(call, 0, EVENT_XTRIM)

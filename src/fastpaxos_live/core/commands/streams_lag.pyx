@@ -21,7 +21,7 @@ cdef int64_t stream_position(const StreamExtent *extent, StreamId id) noexcept n
         return -1
     if not stream_is_zero(id) and stream_is_below(id, head.max_deleted):
         return -1
-    return max(head.added - extent.length, 0) + stream_is_same(id, extent.first)
+    return head.added - extent.length + stream_is_same(id, extent.first)
 
 
 cdef inline bint stream_is_counted(const StreamExtent *extent, const StreamGroup *group) noexcept nogil:

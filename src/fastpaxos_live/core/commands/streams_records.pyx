@@ -9,7 +9,7 @@ cdef struct StreamId:
     uint64_t ms   # usually the time at which the entry was added
     uint64_t seq  # within that
 
-# These four are values in TREE_EXTRA as they are.
+# These four are values in TREE_EXTRA; the head as stream_put_head writes it.
 cdef struct StreamHead:
     StreamId last         # new IDs are above this
     StreamId max_deleted  # the highest ID that XDEL has deleted
@@ -231,17 +231,25 @@ cdef StreamSpan stream_entries_after(const Collection *c, StreamId id) noexcept 
     return stream_span(ordered_rank(c, TREE_MAIN, stream_past(stream_id_key(key, 0, id))), coll_count(c))
 
 
-cdef inline StreamHead stream_head(const Collection *c) noexcept nogil:
+cdef StreamHead stream_head(const Collection *c) noexcept nogil:
     # Return the head; that of a new stream if there is none.
     cdef char key[STREAM_KEY_BYTES]
     cdef StreamHead head
+    cdef StreamId last
     stream_get(c, stream_key(key, STREAM_HEAD, 0, 0, 0), &head, sizeof(head))
+    last = stream_id_at(c, TREE_MAIN, coll_count(c) - 1)
+    if stream_is_below(head.last, last):
+        head.last = last
+    head.added = <int64_t>u64_min(<uint64_t>max(head.added, 0) + coll_count(c), <uint64_t>INTEGER_MAX)
     return head
 
 
-cdef inline void stream_put_head(Collection *c, const StreamHead *head) noexcept nogil:
+cdef void stream_put_head(Collection *c, const StreamHead *head) noexcept nogil:
+    # Adding an entry does not need this. To remove entries, read the head before, and put it afterwards.
     cdef char key[STREAM_KEY_BYTES]
-    ordered_put(c, TREE_EXTRA, stream_key(key, STREAM_HEAD, 0, 0, 0), text_of(<const char *>head, sizeof(StreamHead)))
+    cdef StreamHead record = head[0]
+    record.added -= <int64_t>coll_count(c)
+    ordered_put(c, TREE_EXTRA, stream_key(key, STREAM_HEAD, 0, 0, 0), text_of(<const char *>&record, sizeof(record)))
 
 
 cdef uint64_t stream_new_number(Collection *c) noexcept nogil:

@@ -118,19 +118,13 @@ cdef bint stream_edge_id(DbCall *call, uint32_t i, bint is_end, StreamId *id) no
 
 # Replies.
 cdef inline char *stream_digits_before(char *end, uint64_t number) noexcept nogil:
-    # Write a number that ends at `end`, and return where it begins. Two digits a step halve the slow divisions.
-    cdef uint32_t pair
-    while number >= 100:
-        pair = <uint32_t>(number % 100)
-        number //= 100
-        end -= 2
-        end[0], end[1] = <char>(c'0' + pair // 10), <char>(c'0' + pair % 10)
-    end -= 1
-    end[0] = <char>(c'0' + number % 10)
-    if number >= 10:
+    # Write a number that ends at `end`, and return where it begins.
+    while True:
         end -= 1
-        end[0] = <char>(c'0' + number // 10)
-    return end
+        end[0] = <char>(c'0' + number % 10)
+        number //= 10
+        if not number:
+            return end
 
 
 cdef Text stream_id_text(char *room, StreamId id) noexcept nogil:

@@ -88,7 +88,7 @@ def _whole_nodes(c: Collection, surplus: int, limit: int | None, setting: int, a
     node = max(spec.STREAM_NODE_BYTES * c.count // max(c.bytes_of(0, c.count), 1), 1)
     if setting > 0:
         node = min(node, setting)
-    return max(surplus - (max(added - c.count, 0) + surplus) % node, 0)
+    return max(surplus - (added - c.count + surplus) % node, 0)
 
 
 def _trim(call: Call, c: Collection, trim: _Trim, head: Head) -> int:
@@ -101,6 +101,7 @@ def _trim(call: Call, c: Collection, trim: _Trim, head: Head) -> int:
         surplus = _whole_nodes(c, surplus, trim.limit, call.arg, head.added)
     if surplus:
         c.remove(0, surplus)
+        put_head(c, head)
     return surplus
 
 
@@ -131,7 +132,8 @@ def run_xadd(call: Call) -> bytes:
         return spec.ERR_XADD_EXHAUSTED if head.last == ID_MAX else spec.ERR_XADD_SMALL
     head.last, head.added = max(low, head.last + 1), one_more(head.added)
     put_entry(c, head.last, array([bulk(field) for field in fields]))
-    put_head(c, head)
+    if not c.exists:
+        put_head(c, head)
     trimmed = _trim(call, c, trim, head)
     commit(call, c, EVENT_XADD)
     if trimmed:
@@ -154,9 +156,9 @@ def run_xdel(call: Call) -> bytes:
     c = collection(call, 0, TYPE_STREAM)
     ids = [strict_id(word) for word in call.words] if c.exists else []
     call.afford(0, len(ids), 0)
+    head = head_of(c)
     deleted = [id for id in ids if c.ordered_delete(TREE_MAIN, id_key(id))]
     if deleted:
-        head = head_of(c)
         head.max_deleted = max(head.max_deleted, *deleted)
         put_head(c, head)
         commit(call, c, EVENT_XDEL)

@@ -21,7 +21,7 @@ class Extent(NamedTuple):
             return head.added
         if id > self.first or head.max_deleted >= self.first or 0 < id < head.max_deleted:
             return -1
-        return max(head.added - self.length, 0) + (id == self.first)
+        return head.added - self.length + (id == self.first)
 
     def is_counted(self, group: Group) -> bool:
         """Return whether the group has a counter, and XDEL has left no gap from its last entry on."""

@@ -12,12 +12,17 @@ Groups and consumers have numbers, so a pending entry takes the same room whatev
     STREAM_PENDING   group ID            Pending
     STREAM_OWNED     group consumer ID   nothing: the consumer has that pending entry
 
+Adding an entry leaves the head's record as it is, which saves XADD a fifth of its work. So the record's last ID counts
+only if the last entry's is not higher, and in place of the entries ever added it has those that are gone. To remove
+entries, read the head before, and put it afterwards.
+
 An ID is one integer here: its milliseconds times 2^64, plus its sequence number.
 """
 
 import struct
 from dataclasses import dataclass
 
+from ...codec.integer import INTEGER_MAX
 from ...spec.collections import TREE_EXTRA, TREE_MAIN
 from ...spec.types.streams import STREAM_CONSUMER, STREAM_GROUP, STREAM_HEAD, STREAM_NAME, STREAM_OWNED, STREAM_PENDING
 from ..store.collection import Collection
@@ -124,14 +129,16 @@ def entries_after(c: Collection, id: int) -> range:
 
 def head_of(c: Collection) -> Head:
     """Return the head; that of a new stream if there is none."""
-    ms, seq, deleted_ms, deleted_seq, *rest = _unpack(_HEAD, c.ordered_get(TREE_EXTRA, _key(STREAM_HEAD)) or b"")
-    return Head(ms * SEQUENCES + seq, deleted_ms * SEQUENCES + deleted_seq, *rest)
+    value = c.ordered_get(TREE_EXTRA, _key(STREAM_HEAD)) or b""
+    ms, seq, deleted_ms, deleted_seq, gone, numbers = _unpack(_HEAD, value)
+    last = max(ms * SEQUENCES + seq, id_at(c, c.count - 1))
+    return Head(last, deleted_ms * SEQUENCES + deleted_seq, min(max(gone, 0) + c.count, INTEGER_MAX), numbers)
 
 
 def put_head(c: Collection, head: Head) -> None:
-    """Store the head."""
+    """Store the head, after the entries."""
     ids = *divmod(head.last, SEQUENCES), *divmod(head.max_deleted, SEQUENCES)
-    c.ordered_put(TREE_EXTRA, _key(STREAM_HEAD), _HEAD.pack(*ids, head.added, head.numbers))
+    c.ordered_put(TREE_EXTRA, _key(STREAM_HEAD), _HEAD.pack(*ids, head.added - c.count, head.numbers))
 
 
 def new_number(c: Collection) -> int:
