@@ -54,7 +54,7 @@ cdef void pushes_take_changes(ReplicaState *replica, uint32_t conn) noexcept nog
     cdef Notice notice
     while change != NULL:
         notice = Notice(NOTICE_CHANGE, conn, change.event, change.database, change.key_size, 0)
-        pushes_add(&replica.pushes, &notice, change_key(change), NULL)
+        pushes_add(&replica.pushes, &notice, change_key(change), b"")
         change = feed_next_unheard(&replica.dbs.shared.feed)
 
 
