@@ -113,7 +113,8 @@ BY_WORDS = {opcode for opcode, name in FUNCTIONS["visits"].items() if name == "w
 REVISITS = opcodes_of("generic")  # SORT takes several steps for each member
 CHANGES_EACH = (VISITS & WRITES) - opcodes_of("list")  # a list loses a range of members at once
 STORES_FIRST = COPIES & storing_first()  # the others of COPIES and MOVES give their last key the members
-GAINS = (ON_MEMBERS & (NEEDS_MEMORY | MOVES)) | {OP_COPY, OP_RENAME, OP_MOVE}  # a collection may get members
+# After these a collection may have more members.
+GAINS = (ON_MEMBERS & (NEEDS_MEMORY | MOVES)) | REGROUPS | {OP_COPY, OP_RENAME, OP_MOVE}
 GIVES_VALUE |= VISITS
 TAKES_LONG |= {opcode for opcode in ON_MEMBERS & VISITS & READS if FUNCTIONS["visits"][opcode] not in ("one", "words")}
 GROWS = LENGTHENS | GAINS

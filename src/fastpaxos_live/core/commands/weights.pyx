@@ -163,9 +163,17 @@ cdef void db_gains_note(Databases *all, const char *part, Growth *growth, const 
     cdef const char *at = part + OP_BYTES
     cdef Weight copied, added
     cdef Weighed source
+    cdef bint has_looked
     cdef Item item
     memset(&copied, 0, sizeof(copied))
     memset(&added, 0, sizeof(added))
+    if REGROUPS[opcode]:   # what it delivers becomes pending; a group that is moved may find any entry
+        copied.members = not VISITS[opcode]
+        added.members = db_ask_visits(all, part, &has_looked) if VISITS[opcode] else 0
+        for _ in range(count):
+            at = db_item(at, &item)
+            gains_note(&growth.gains, gain_place(&item), &copied, &added)
+        return
     if COPIES[opcode] or MOVES[opcode]:
         target = 0 if STORES_FIRST[opcode] else count - 1
         if COPIES[opcode] and VISITS[opcode]:

@@ -127,6 +127,11 @@ def note_gains(all: Databases, part: bytes, gains: Gains, growths: Sequence[Pend
     """Note what a write of GAINS may do to collections, and return the memory that this may need."""
     opcode, _, _, items = op_decode(part, 0)
     keys, target = [key for key, _ in items], 0
+    if opcode in spec.REGROUPS:  # what it delivers becomes pending; a group that is moved may find any entry
+        gain = Gain(0, 0, ask_visits(all, part, _VISITS[opcode])[0]) if opcode in spec.VISITS else Gain(1)
+        for key in keys:
+            gains.add(_place(key), gain, 0)
+        return 0
     if opcode in spec.COPIES or opcode in spec.MOVES:
         target = 0 if opcode in spec.STORES_FIRST else len(keys) - 1
         if opcode in spec.COPIES and opcode in spec.VISITS:
