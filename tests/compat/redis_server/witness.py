@@ -1,5 +1,6 @@
 """A real redis-server as the witness of Redis's replies, and a parser for replies."""
 
+import os
 import shutil
 import socket
 import subprocess
@@ -73,7 +74,8 @@ def redis_server(folder: Path, *more: str, port: int = 0) -> Iterator[int]:
         free = probe.getsockname()[1]
     arguments = ["--port", str(free), "--bind", HOST, "--save", "", "--appendonly", "no"]
     arguments += ["--enable-debug-command", "yes", *more]
-    with subprocess.Popen([program, *arguments], stdout=subprocess.DEVNULL, cwd=folder) as server:
+    environment = os.environ | {"LC_ALL": "C"}  # SORT ALPHA follows the locale
+    with subprocess.Popen([program, *arguments], stdout=subprocess.DEVNULL, cwd=folder, env=environment) as server:
         try:
             connect(free, server).close()
             yield free
