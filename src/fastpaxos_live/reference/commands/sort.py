@@ -148,9 +148,9 @@ class _Sorting:
             records = c.slice(c.count - end, c.count - first)[::-1] if is_reversed else c.slice(first, end)
             members = [record.member for record in records]
             self.spend(sum(map(len, members)))
-        found = [self.look_up(get, member) for member in members for get in self.gets] if self.gets else [*members]
+        found = [self.look_up(get, member) for member in members for get in self.gets]
         self.call.afford(spec.SORT_STEP_VISITS * self.steps(c), 0, self.size)  # only to count the work
-        return found
+        return found if self.gets else [*members]
 
 
 def run_sort(call: Call) -> bytes:
