@@ -17,7 +17,7 @@ def test_nothing_is_wrong() -> None:
     ("table", "name", "value", "said"),
     [
         (operations, "OP_NEW", OP_GET, "opcode 1 is defined 2 times"),
-        (operations, "OP_NEW", 99, "OP_NEW must be in READS or in WRITES"),
+        (operations, "OP_NEW", 254, "OP_NEW must be in READS or in WRITES"),
         (operations, "OP_NEW", 256, "OP_NEW does not fit"),
         (operations, "FLAG_NEW", 3, "FLAG_NEW is not a single bit"),
         (operations, "FLAG_NEW", 256, "FLAG_NEW is not a single bit"),
@@ -48,9 +48,9 @@ def test_a_new_command_needs_a_later_level_that_the_program_has(monkeypatch: pyt
     ("name", "syntax", "core", "said"),
     [
         ("get", "key", ("keys", OP_GET), "command get is defined 2 times"),
-        ("a-name-of-17-byte", "key", ("keys", OP_GET), "a name of more than 16 bytes"),
+        ("a-name-that-has-25-bytes-", "key", ("keys", OP_GET), "a name of more than 24 bytes"),
         ("new", "key", ("keys",), "has no opcode for keys"),
-        ("new", "key", ("keys", 99), "has no opcode for keys"),
+        ("new", "key", ("keys", 254), "has no opcode for keys"),
         ("new", "key", ("keys", OP_GETDEL), "must be readonly if and only if"),
         ("new", "key", ("keys", OP_TTL), "has no unit of time"),
         ("new", "key", ("keys", OP_GET, 256), "flags that do not fit"),

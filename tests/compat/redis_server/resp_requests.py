@@ -5,6 +5,7 @@ from random import Random
 from tests.compat.redis_server.arguments import MAKERS, PLAIN_REALS
 
 from fastpaxos_live.spec.commands import COMMANDS
+from fastpaxos_live.spec.types import GROUPS
 
 INTEGERS = [
     b"0", b"1", b"-1", b"7", b"9223372036854775807", b"-9223372036854775808", b"9223372036854775808",
@@ -24,7 +25,8 @@ TRANSACTIONS = {"discard", "exec", "multi", "unwatch", "watch"}
 STATEFUL = {"reset", *TRANSACTIONS, *(name for name in COMMANDS if name.endswith("subscribe"))}
 NAMES = [name.upper().encode() for name, row in COMMANDS.items() if row.core and name not in STATEFUL]
 FLUSHES = [b"FLUSHALL", b"FLUSHDB"]
-COMMON = [name for name in NAMES if name not in FLUSHES and name.decode().lower() not in NOT_REDIS]
+OF_TYPES = {command.name for rows in GROUPS.values() for command in rows}  # types/ has their requests
+COMMON = [name for name in NAMES if name not in FLUSHES and name.decode().lower() not in NOT_REDIS | OF_TYPES]
 
 
 def test_of(random: Random) -> list[bytes]:

@@ -206,7 +206,8 @@ def any_of(opcodes: set[int]) -> st.SearchStrategy[bytes]:
     return st.builds(any_operation, st.sampled_from(sorted(opcodes)), st.integers(0, 255), args, items)
 
 
-PARTS = any_of(operations.PARTS)
+PARTS = any_of(operations.PARTS - operations.WORDS)  # test_words.py has the others
+SINGLE = {*range(operations.LAST + 2), *operations.READS, 255} - operations.CONTAINERS - operations.WORDS
 MULTIOPS = st.builds(
     ops.op_multiop, st.lists(any_of(operations.TESTS), max_size=2), st.lists(PARTS, max_size=3),
     st.lists(PARTS, max_size=3), st.integers(0, 1),
@@ -214,7 +215,7 @@ MULTIOPS = st.builds(
 
 
 @settings(deadline=None)
-@given(any_of({*range(operations.LAST + 2), *operations.READS, 255} - operations.CONTAINERS) | MULTIOPS)
+@given(any_of(SINGLE) | MULTIOPS)
 def test_any_operation(operation: bytes) -> None:
     """This includes operations that no request leads to: a newer replica may have proposed them."""
     reference, compiled = pair(7, VALUE_BYTES_MAX)

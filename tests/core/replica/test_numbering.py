@@ -31,7 +31,7 @@ def test_from_level_2_on_a_number_has_two_bytes(core: str) -> None:
     for line in (b"MULTI", b"DELIFEQ k v", b"SET k v", b"DECRBY k 1", b"EXEC"):
         cell.ask(cell.place("follower"), line)
     [sent] = cell.sent(STREAM_DATA)
-    numbers = [len(RELEASED), 0, RELEASED.index("set"), 0, RELEASED.index("decrby"), 0]
+    numbers = [NUMBERS["delifeq"], 0, RELEASED.index("set"), 0, RELEASED.index("decrby"), 0]
     assert sent.frame.payload.endswith(bytes(numbers) + b"\r\n")
     assert cell.replicas[cell.master()].counts()["failed"] == {"decrby": 1}
 

@@ -256,14 +256,11 @@ def test_a_hint_is_logged_once_for_a_host_and_the_reply_stays(served: Served) ->
     clients = [Client(served, served.serving) for _ in range(2)]
     with capture_logs() as logs:
         for client in clients:
-            for line in ("LPUSH a b", "rpush a", "PSYNC a", "NOSUCH a", "GET a"):
+            for line in ("PSYNC a b", "sync a", "NOSUCH a", "GET a"):
                 reply = client.ask(line)
-                if "PUSH" in line.upper():
+                if "SYNC" in line.upper():
                     assert reply == f"-{unknown(line.encode().split()).decode()}\r\n"
-    assert [(entry["command"], entry["hint"]) for entry in logs] == [
-        ("LPUSH", hint_of("lpush")),
-        ("PSYNC", hint_of("psync")),
-    ]
+    assert [(entry["command"], entry["hint"]) for entry in logs] == [("PSYNC", hint_of("psync"))]
 
 
 def test_hints_have_an_end() -> None:

@@ -164,7 +164,7 @@ def test_the_bit_that_changed_is_known(core: str, size: int) -> None:
 def flip_in_heap(data: bytes, bit: int) -> int:
     """Change a bit of each copy of `data` that the allocator has given out; return their number."""
     with open("/proc/self/maps") as maps:
-        first, end = (int(at, 16) for line in maps if "[heap]" in line for at in line.split()[0].split("-"))
+        first, *_, end = (int(at, 16) for line in maps if "[heap]" in line for at in line.split()[0].split("-"))
     heap = (ctypes.c_ubyte * (end - first)).from_address(first)
     places = [found.start() for found in re.finditer(re.escape(data), heap)]
     for at in places:
