@@ -194,11 +194,11 @@ MUTANTS = (
     ),
     Mutant(
         "forward the requests of all clients as of the newer protocol", "reference/replica/forward",
-        "flags=client.resp | client.database << 4", "flags=3 | client.database << 4", "open_loop",
+        "flags=client.resp | client.attempt", "flags=3 | client.attempt", "open_loop",
     ),
     Mutant(
         "forward the requests of all clients for database 0", "reference/replica/forward",
-        "flags=client.resp | client.database << 4", "flags=client.resp", "open_loop",
+        "client.attempt << 2 | client.database << 4", "client.attempt << 2", "open_loop",
     ),
     Mutant(
         "choose a database before earlier requests have left", "reference/replica/requests",

@@ -25,5 +25,6 @@ MUTANTS = (
         "number > _RECORD.unpack_from(last)[0]", "number >= _RECORD.unpack_from(last)[0]"),
     _in(
         "copy a key again that a script has deleted", "reference/commands/scratch",
-        "        if key in self.seen[database]:\n", "        if self.copies.of(database).peek(key):\n"),
+        "if key in self.seen[database]:\n            return 0",
+        "if self.copies.of(database).peek(key):\n            return 0"),
 )

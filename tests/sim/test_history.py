@@ -430,7 +430,7 @@ WRONG_TOGETHER = {
         "call.store.put(key, value, 0, FORM_SET if old is None else FORM_RAW)"),
     "one missing key is enough for MSETNX": (
         "reference/commands/strings",
-        "if any(call.store.get(key) is not None for", "if all(call.store.get(key) is not None for"),
+        "if any(call.store.find(key) is not None for", "if all(call.store.find(key) is not None for"),
     "PERSIST does nothing": (
         "reference/commands/keys", "    call.store.set_deadline(key, 0)\n    call.changed()\n", "    call.changed()\n"),
 }

@@ -30,7 +30,7 @@ def batch(*some: bytes) -> bytes:
 
 
 def test_the_checks_know_each_operation_of_a_later_level() -> None:
-    assert {opcode: level for opcode, level in operations.LEVELS.items() if level > 1} == OPCODE_LEVELS
+    assert operations.LEVELS == {opcode: OPCODE_LEVELS.get(opcode, 1) for opcode in operations.LEVELS}
 
 
 def test_a_value_has_the_level_of_its_highest_part() -> None:

@@ -53,7 +53,9 @@ def decode(data: bytes | bytearray, at: int, resp: int = 2) -> tuple[object, int
         return int(text), at
     if kind == 0x5F and resp == 3:  # _
         return None, at
-    if kind not in b"$*" or text == b"-1" and resp == 3:
+    if kind == 0x2C and resp == 3:  # ,
+        return float(text), at
+    if kind not in (b"$*~%" if resp == 3 else b"$*") or text == b"-1" and resp == 3:
         raise Violation(f"a reply in RESP{resp} is {bytes(data[at - len(text) - 3 : at])!r:.80}")
     size = int(text)
     if size < 0:
@@ -61,7 +63,7 @@ def decode(data: bytes | bytearray, at: int, resp: int = 2) -> tuple[object, int
     if kind == 0x24:  # $
         return (bytes(data[at : at + size]), at + size + 2) if len(data) >= at + size + 2 else None
     items = []
-    for _ in range(size):
+    for _ in range(2 * size if kind == 0x25 else size):  # a map, %, becomes a list
         item = decode(data, at, resp)
         if item is None:
             return None

@@ -12,6 +12,7 @@ TIMEOUT_US_MAX = 2_000_000  # the longest of a write that is drawn
 LEASE_PERCENTS = (50, 100, 200)  # of the plan's lease times, where replicas differ
 WINDOWS = (0, 1, 2, 4, 16)
 BATCHES = (1 << 20, 1 << 20, 400, 80)
+TYPED_WRITES = 12  # that the clients of collections, or those of queues, have under way
 REPEATED_MAX = 64  # requests of a session that its client sends again at once
 
 
@@ -113,6 +114,11 @@ class Plan:
     feed_bytes: int = field(default=16 << 20, repr=False)  # for the changes at each replica
     heavy_us: int = 0  # mean pause of the client of `sim/load/heavy.py`; 0: there is no such client
     pushes_us: int = field(default=0, repr=False)  # mean pause of the clients of `sim/load/pushes.py`; 0: none
+    collections_us: int = field(default=0, repr=False)  # the same for `sim/load/collections.py`, ...
+    jobs_us: int = field(default=0, repr=False)  # ... and for the producers of `sim/load/queues.py`
+    queues: tuple[str, ...] = field(default=("list",), repr=False)  # their types; the first one has three consumers
+    typed_resp: int = field(default=2, repr=False)  # version of the protocol of all these
+    fill_bytes: int = field(default=0, repr=False)  # of the members that make a collection large
     watches: bool = False  # clients send nothing but WATCH, GET, and a transaction
     zeros: bool = False  # long values are zeros, as a sector is that was never written
     # Open-loop clients and slow readers: `sim/load/open_loop.py`.
@@ -177,6 +183,7 @@ class Plan:
         each += self.beat_us if self.lossy else 0
         waiting = self.clients * max(
             self.pipeline, self.unanswered if self.eager else 0, REPEATED_MAX if self.sessions else 0)
+        waiting += TYPED_WRITES * (bool(self.collections_us) + bool(self.jobs_us))
         return self.bandwidth > 0 or waiting * each > 0.8 * min((self.write_timeout_us, *self.timeouts_us))
 
     @property

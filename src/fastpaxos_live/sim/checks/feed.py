@@ -13,9 +13,10 @@ from xxhash import xxh64_intdigest
 
 from ...codec import ops
 from ...codec.frames import Value, value_header
-from ...spec import operations
+from ...spec import events, operations
 from ...spec.formats import MEMBERS
-from .model import Entry, Model
+from .collections import Entry
+from .model import Model, is_typed
 from .requests import FOREVER, database_of, place_of
 from .scripts import run_entry
 
@@ -78,8 +79,8 @@ class Span(NamedTuple):
 class Events(Model):
     """The model, and the events of its histories."""
 
-    def __init__(self, values: Iterable[bytes], hash_seed: int) -> None:
-        super().__init__()
+    def __init__(self, values: Iterable[bytes], hash_seed: int, resp: int = 2) -> None:
+        super().__init__(resp)
         self.events: list[Event] = []
         self.taken: set[Cursor] = set()  # replies of FPL.CURSOR
         self.spans: list[Span] = []  # two histories that begin in one millisecond have the same name
@@ -109,6 +110,11 @@ class Events(Model):
         if opcode in operations.CONTAINERS or opcode in operations.SESSIONS or ops.is_read(opcode):
             return super().run(operation)
         database = ops.op_database(operation, 0)
+        if is_typed(opcode):
+            result = super().run(operation)
+            for change in self.reported:
+                self._note(database, events.NAMES[change.event], change.key, change.version)
+            return result
         before = {place: self.entries.get(place) for place in (place_of(database, key) for key, _ in items)}
         result = super().run(operation)
         if opcode == operations.OP_CURSOR:

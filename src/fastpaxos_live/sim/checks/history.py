@@ -13,6 +13,8 @@ that
 * a request that was sent after the answer to another one comes after it; the order of a connection binds, too;
 * some replica had applied the place when the request was answered, and none had applied that of a write when it was
   sent;
+* a blocking command that has timed out is a read that found nothing, and has waited for its time. Otherwise it is the
+  one of its tries that has a reply;
 * keys vanish exactly at their deadlines in log time, and that time follows the true one as well as the clocks
   of the cell allow: no key vanishes early, and none is shown late;
 * the remaining time of a key counts from a time that is not below the log's at that place, that the clocks allow, and
@@ -26,17 +28,18 @@ like reads, and are counted at the end.
 
 from bisect import bisect_right
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from ...codec.frames import value_header
-from ...codec.ops import op_decode
+from ...codec.ops import op_code, op_decode
 from ...spec.formats import ACCEPT, EPOCH, HEADER_BYTES, LEARN
 from ...spec.limits import SHOWN_AHEAD_MS
 from ...spec.operations import OP_CURSOR, OP_STOPCHANGES
+from .collections import WAITS, Entry
 from .invariants import Violation
 from .messages import messages_in
-from .model import Entry, Model
+from .model import Model
 from .requests import EPOCH_PLACE, FOREVER, OK, Kind, Request, database_of, without_tests
 from .scripts import run_entry
 
@@ -120,12 +123,13 @@ class Log:
     takes effect.
     """
 
-    def __init__(self, values: Iterable[bytes], applied_at: list[int], given: int = 0) -> None:
+    def __init__(self, values: Iterable[bytes], applied_at: list[int], given: int = 0, resp: int = 2) -> None:
         """Replay the values; `applied_at` has the time (us) at which the first replica applied each of them.
 
-        The first `given` values are older than the history: they only make the state with which it begins.
+        The first `given` values are older than the history: they only make the state with which it begins. `resp`
+        is the version of the protocol that the clients of collections speak.
         """
-        self.model = Model()
+        self.model = Model(resp)
         self.values = list(values)
         self.applied_at = [0, *applied_at]  # from here on indexed by instance
         self.starts = [0]  # first place of each instance
@@ -157,7 +161,7 @@ class Log:
             self.last += 1
             if messages := messages_in(operation):
                 self.published |= dict.fromkeys(messages, self.applied_at[len(self.starts) - 1])
-            elif op_decode(operation, 0).opcode not in (OP_CURSOR, OP_STOPCHANGES):  # feed.py checks these
+            elif reply is not WAITS and op_code(operation, 0) not in (OP_CURSOR, OP_STOPCHANGES):  # see feed.py
                 self.writes.setdefault(without_tests(operation), Places([], [])).add(self.last, reply)
             for key in changed:
                 self._changed(key, model.entries.get(key))
@@ -187,6 +191,14 @@ class Log:
         while entry is not None and change <= last:
             entry, change = self.seen(key, change)
         return entry is not None
+
+    def view(self, seen: Mapping[bytes, Entry | None]) -> Model:
+        """Return a model with only these keys."""
+        view = Model(self.model.resp)
+        view.entries = {key: entry for key, entry in seen.items() if entry is not None}
+        view.epoch = view.entries.get(EPOCH_PLACE, (b"", 0, 0))[2]
+        view.stamp = self.model.stamp
+        return view
 
     def seen(self, key: bytes, place: int) -> tuple[Entry | None, int]:
         """Return the state of a key at a place, and the place where it changes next."""
@@ -235,10 +247,17 @@ class HistoryCheck:
             least, self.shown = max(floor, before), max(shown, told)
             request.place = least
             problem = self._write(request, operation, least) if operation else self._read(request, least)
-            if problem:
+            if problem := problem or self._early(request):
                 return f"{request}: {problem}"
             on_connection[request.connection] = request.place, max(self.shown, request.shown)
         return None
+
+    def _early(self, request: Request) -> str | None:
+        if not request.has_timed_out():
+            return None
+        waited = request.answered - (request.asked if request.once is None else request.once.asked)
+        fastest = waited + waited * self.clocks.drift_ppm // 1_000_000 + 1
+        return "that is before its time-out" if fastest < 1000 * (request.waits_ms() or FOREVER) else None
 
     # --- writes
     def _write(self, request: Request, operation: bytes, least: int) -> str | None:
@@ -317,7 +336,7 @@ class HistoryCheck:
             request.shown = 0
             if request.kind == Kind.PTTL:
                 fits = self._time_left(entries[0], request.reply, request, place, min(changes - 1, last))
-            elif request.parts is not None:
+            elif request.parts is not None or request.kind == Kind.TYPED:
                 fits = self._parts_fit(request, dict(zip(keys, entries, strict=True)), place, min(changes - 1, last))
             elif request.kind == Kind.SCAN:
                 fits = None not in entries
@@ -341,6 +360,8 @@ class HistoryCheck:
             return f"the time by which it counts is {self.back} ms before one that was shown"
         entries = [log.seen(key, least)[0] for key in keys]
         there = entries if request.parts is not None else shown(request.kind, entries)
+        if request.kind == Kind.TYPED:
+            there = log.view(dict(zip(keys, entries, strict=True))).run(request.encoded())[0]
         return f"never so between place {least}, where it is {there!r:.200}, and {last}"
 
     def _late_ms(self, request: Request, entries: list[Entry | None]) -> int:
@@ -352,10 +373,8 @@ class HistoryCheck:
         for part, reply in request.answers():
             if part.kind == Kind.PTTL and not self._time_left(seen[part.places()[0]], reply, request, place, until):
                 return False
-        view = Model()
-        view.entries = {key: entry for key, entry in seen.items() if entry is not None}
-        view.epoch = view.entries.get(EPOCH_PLACE, (b"", 0, 0))[2]
-        view.told_ms = request.shown
+        view = self.log.view(seen)
+        view.told_ms, view.resp = request.shown, 2 if request.script else view.resp
         return view.run(request.encoded())[0] == request.reply
 
     def _time_left(self, entry: Entry | None, reply: object, request: Request, place: int, until: int) -> bool:

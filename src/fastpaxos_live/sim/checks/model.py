@@ -1,21 +1,21 @@
 """A plain model of the database: the state that a log leads to, and the answer of each write.
 
-It is written from docs/internals/protocol.md and the meaning of the commands, to be compared with the product.
+It is written from docs/internals/protocol.md and the meaning of the commands, to be compared with the product. Only the
+commands on collections are the reference core's (`collections.py`).
 """
 
 from collections.abc import Callable
 
 from xxhash import xxh64_intdigest
 
+from ..._api import Change
 from ...codec import ops
 from ...codec.frames import Value
 from ...spec import operations
 from ...spec.formats import EPOCH, MEMBERS, OPERATIONS, VALUE_BYTES
 from ...spec.limits import CREATED_PLACES, SESSION_MS, SHOWN_AHEAD_MS, STAMPS_LOST
+from .collections import WAITS, Entry, execute
 from .requests import FOREVER, LATER_REQUEST, NO_SESSION, NOT_A_NUMBER, OK, TOO_HEAVY, database_of, place_of
-
-Entry = tuple[bytes, int, int]
-"""A key that exists: its value, its deadline (ms, 0 none) and its version."""
 
 Items = list[tuple[bytes, bytes]]
 
@@ -26,7 +26,9 @@ Last = tuple[int, object, int]
 class Model:
     """Keys, deadlines, the log time and the epoch."""
 
-    def __init__(self) -> None:
+    def __init__(self, resp: int = 2) -> None:
+        self.resp = resp  # of the replies about collections; others are alike in both versions once they are decoded
+        self.reported: list[Change] = []  # by the last operation on collections
         self.created: dict[int, int] = {}  # since the epoch began: the last write that created a key with such a hash
         self.began = 0  # the write before the epoch, which counts for all others
         self.entries: dict[bytes, Entry] = {}  # by their names among those of all databases
@@ -83,10 +85,22 @@ class Model:
         if opcode in operations.SESSIONS:
             return self._session(opcode, arg, items)
         self.database = ops.op_database(operation, 0)
+        if is_typed(opcode):
+            return self._typed(operation, [key for key, _ in items])
         placed = [(place_of(self.database, key), value) for key, value in items]
         before = list(self.entries) if opcode in _ON_DATABASES else []
         reply = _RUN[opcode](self, flags, arg, placed)
         return reply, [*before, *self.entries] if opcode in _ON_DATABASES else [key for key, _ in placed]
+
+    def _typed(self, operation: bytes, keys: list[bytes]) -> tuple[object, list[bytes]]:
+        entries = {key: self.entries.get(place_of(self.database, key)) for key in keys}
+        reply, changed, self.reported = execute(operation, entries, self.time_ms, self.stamp, self.resp)
+        for key, entry in changed.items():
+            if entry is None:
+                del self.entries[place_of(self.database, key)]
+            else:
+                self._put(place_of(self.database, key), *entry[:2])
+        return reply, [place_of(self.database, key) for key in changed]
 
     def _multiop(self, flags: int, parts: list[bytes], tests: int, then: int, _: int) -> tuple[object, list[bytes]]:
         # PML 5.6
@@ -116,7 +130,8 @@ class Model:
         if arg <= number:
             return reply if arg == number else LATER_REQUEST, []
         reply, keys = self.run(request)
-        self.sessions[id] = arg, reply, self.time_ms + SESSION_MS
+        if reply is not WAITS:
+            self.sessions[id] = arg, reply, self.time_ms + SESSION_MS
         return reply, keys
 
     # --- shared by the commands
@@ -303,6 +318,11 @@ class Model:
                 self.entries[place_of(number, key)] = entry
 
 
+def is_typed(opcode: int) -> bool:
+    """Return whether the model leaves this operation, which has no parts, to `collections.py`."""
+    return opcode not in _RUN
+
+
 def _rehashed_bytes(parts: list[bytes]) -> int:
     # Level 1 counts a value twice for each change. Only the parts of `load/heavy.py`, on one new key, near the limit.
     length = total = 0
@@ -346,4 +366,4 @@ _RUN: dict[int, Callable[[Model, int, int, Items], object]] = {
     operations.OP_EPOCH: Model._get_epoch,
     operations.OP_TEST: Model._test,
 }
-"""The operations of the simulated clients (`requests.py`); any other one raises KeyError."""
+"""The operations of the simulated clients (`requests.py`) on strings, and on keys of any type."""

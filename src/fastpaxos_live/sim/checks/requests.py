@@ -1,16 +1,19 @@
 """The clients' requests: each command, its spelling, its form in the log, and its answer."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from enum import IntEnum, auto
 from typing import Final, NamedTuple
 
 from ...codec import ops
+from ...reference.commands.dispatch import encode
+from ...reference.commands.request import REPLY
 from ...spec import operations
 from . import lua
 
 DATABASES: Final = (0, 0, 0, 1, 7, 8)  # as often as each one here
 SHUFFLED: Final = (7, 8)  # databases that clients also clear and swap, and between which they move keys
+TYPED_DATABASE: Final = 3  # has all collections, and only their clients use it
 ACCOUNTS: Final = (b"a0", b"a1", b"a2")  # hold numbers that only transfers change: their sum is always 0
 COMPARED: Final = (b"rv0", b"rv1")  # only written by a client that knows the value: no such change may be lost
 FOREVER: Final = 1 << 62
@@ -20,6 +23,8 @@ WRONG_ARITY: Final = b"ERR wrong number of arguments for 'get' command"
 NO_SESSION: Final = b"NOSESSION nothing was done: this session has expired, was closed, or never began"
 LATER_REQUEST: Final = b"ERR nothing was done: this session has had a later request"
 TOO_HEAVY: Final = b"ERR nothing was done: a transaction may return and copy at most 67108864 bytes of values"
+OF_CELL: Final = (  # the beginnings of errors that say nothing of the data
+    b"TRYAGAIN ", b"CLUSTERDOWN ", b"MOVED ", b"UNKNOWN ", b"OOM ", b"ERR disk full", b"ERR nothing was done")
 
 
 class Kind(IntEnum):
@@ -74,6 +79,7 @@ class Kind(IntEnum):
     FLUSHALL = auto()
     OPEN = auto()  # a session
     CLOSE = auto()
+    TYPED = auto()  # any command on collections, a read or a write: see `typed`
 
 
 class Command(NamedTuple):
@@ -175,6 +181,10 @@ def _results_and_replies(request: "Request", reply: object) -> bool:
     return len(answers) == len(parts) and not any(map(Request.misfit, parts, answers))
 
 
+def _not_of_cell(_: "Request", reply: object) -> bool:
+    return not isinstance(reply, bytes) or not reply.startswith(OF_CELL)
+
+
 def _queued(_: "Request", reply: object) -> bool:
     return reply == "QUEUED"
 
@@ -248,6 +258,7 @@ COMMANDS: Final = {
     Kind.FLUSHALL: _row("FLUSHALL", 0, _ok, operations.OP_FLUSH, operations.FLUSH_ALL),
     Kind.OPEN: _row("FPL.SESSION OPEN", 0, _session, operations.OP_SESSION_OPEN),
     Kind.CLOSE: _row("FPL.SESSION CLOSE k", 0, _yes_or_no, operations.OP_SESSION_CLOSE),
+    Kind.TYPED: _row("vv", 0, _not_of_cell),
 }
 
 
@@ -275,11 +286,27 @@ class Parts(NamedTuple):
 def without_tests(operation: bytes) -> bytes:
     """Return an operation as its client knows it: the master adds a test to a transaction for each watched key."""
     if ops.op_code(operation, 0) != operations.OP_MULTIOP:
-        return operation
+        return without_timeout(operation)
     _, flags, arg, _ = ops.op_decode(operation, 0)
     if not flags & operations.MULTIOP_PLAIN:
         return operation
     return ops.op_multiop([], [*ops.op_parts(operation)][ops.op_counts(arg)[0] :], [], flags)
+
+
+def without_timeout(operation: bytes) -> bytes:
+    """Return a blocking operation without its `arg`, in which the log has the kind of a try, and any other as it is."""
+    at = ops.op_inner(operation, 0) if ops.op_code(operation, 0) == operations.OP_SESSION else 0
+    if ops.op_code(operation, at) not in operations.BLOCKS:
+        return operation
+    return operation[: at + 8] + bytes(8) + operation[at + 16 :]
+
+
+def typed(request: "Request", words: Sequence[bytes]) -> "Request":
+    """Give a request of Kind.TYPED its words, which the reference core encodes."""
+    kind, request.code = encode(list(words), 2, FOREVER, request.database)
+    assert kind < REPLY, (words, request.code)
+    request.keys, request.values = tuple([key for key, _ in ops.op_decode(request.code, 0).items]), tuple(words)
+    return request
 
 
 def record_of(session: bytes, number: int, flags: int) -> bytes:
@@ -323,6 +350,18 @@ class Request:
     place: int = field(default=0, repr=False)  # for the checks: the place in the log that explains it,
     shown: int = field(default=0, repr=False)  # and the time (ms) from which its remaining time counts, or 0
     script: bytes = b""  # EVAL or EVALSHA: a MultiOp, or every other part of a transaction, is sent in Lua (`lua.py`)
+    code: bytes = field(default=b"", repr=False)  # for TYPED: its operation
+
+    def waits_ms(self) -> int | None:
+        """Return the time-out of a blocking command, 0 for none; None for any other command."""
+        if self.kind != Kind.TYPED or ops.op_code(self.code, 0) not in operations.BLOCKS:
+            return None
+        _, flags, arg, _ = ops.op_decode(self.code, 0)
+        return arg if flags & operations.FLAG_BLOCKS else None
+
+    def has_timed_out(self) -> bool:
+        """Return whether it is a blocking command that has waited in vain."""
+        return self.reply is None and self.answered < FOREVER and self.waits_ms() is not None
 
     def places(self) -> list[bytes]:
         """Return the names of its keys among those of all databases."""
@@ -418,11 +457,11 @@ class Request:
         return words
 
     def operation(self) -> bytes:
-        """Return a write as it must be in the log, or nothing for a read."""
-        if COMMANDS[self.kind].opcode not in operations.WRITES:
+        """Return a write as it must be in the log, or nothing for a read. A time-out only shows that a key is empty."""
+        if self.kind != Kind.TYPED and COMMANDS[self.kind].opcode not in operations.WRITES:
             return b""
-        operation = self.encoded()
-        if ops.is_read(ops.op_code(operation, 0)):  # a MultiOp
+        operation = without_timeout(self.encoded())
+        if ops.is_read(ops.op_code(operation, 0)) or self.once is None and self.has_timed_out():
             return b""
         if self.once is None:
             return operation
@@ -435,6 +474,8 @@ class Request:
     def encoded(self) -> bytes:
         """Return the request as an operation (docs/internals/formats.md)."""
         row = COMMANDS[self.kind]
+        if self.kind == Kind.TYPED:
+            return self.code
         if self.kind == Kind.EXEC:
             assert self.parts is not None
             return ops.op_multiop([], [part.encoded() for part in self.parts.then], [], operations.MULTIOP_PLAIN)
@@ -467,7 +508,7 @@ class Request:
 
     def __str__(self) -> str:
         """Describe the request for an explanation."""
-        text = b" ".join(word[:40] for word in replace(self, script=b"").words()) + b" in Lua" * bool(self.script)
+        text = b" ".join(word[:40] for word in replace(self, script=b"").words()[:60]) + b" in Lua" * bool(self.script)
         end = "" if self.answered == FOREVER else f", answered {self.answered / 1e6:.6f} {self.reply!r:.200}"
         where = f" in database {self.database}" if self.database else ""
         return f"{text.decode('latin-1')!r}{where} of client {self.client}, asked {self.asked / 1e6:.6f}{end}"

@@ -48,7 +48,9 @@ def _script(model: Model, multiop: bytes, left: deque[bytes]) -> Done:
         raise Violation(f"a script has seen another state: the log has {found!r:.300} for {multiop!r:.300}")
     for _ in writes:
         left.popleft()
+    resp, model.resp = model.resp, 2  # in Lua
     reply, changed = model.run(multiop)  # like the mark, it takes one stamp itself
+    model.resp = resp
     if not left or not _kept(left[0]):
         return multiop, reply, changed
     record = left.popleft()

@@ -300,7 +300,7 @@ class Client:
             return world.plan.memory_bytes_max > 0 and not self.sessions.has_answer(request)  # that needs no memory
         if LOW_LEVEL in reply:
             has_level = world.levels.is_born_latest or not link.dead and link.node.program.has_had(2, request.asked)
-            return (request.has(Kind.DELIFEQ) or bool(request.script)) and not has_level
+            return (request.has(Kind.DELIFEQ) or request.has(Kind.TYPED) or bool(request.script)) and not has_level
         if word == b"EXECABORT":
             return request.kind == Kind.EXEC and self.refused  # a command since MULTI
         if word == b"MOVED":

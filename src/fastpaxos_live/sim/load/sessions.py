@@ -27,6 +27,8 @@ def _is_short(request: Request) -> bool:
     if request.kind == Kind.MULTIOP:
         assert request.parts is not None
         return all(map(_is_short, (*request.parts.then, *request.parts.otherwise)))
+    if request.kind == Kind.TYPED:
+        return bool(request.operation())  # a write takes only a few members
     there = all(is_counter(key) or key in COMPARED for key in request.keys)
     return request.kind in SHORT or request.kind in NUMBERS and there
 

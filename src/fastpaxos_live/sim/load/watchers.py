@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from ..cell.link import Error, Link, decode, encode
 from ..checks.feed import Cursor, Followed, Taken
 from ..checks.invariants import Violation
-from ..checks.requests import DATABASES, Request
+from ..checks.requests import DATABASES, TYPED_DATABASE, Request
 from .clients import DISK_FULL, ERRORS, LOW_LEVEL
 
 if TYPE_CHECKING:
@@ -28,6 +28,8 @@ class Watcher:
         self.world, self.id = world, id
         self.random = random = Random(f"{world.seed} watcher {id}")
         self.database, self.pattern = random.choice(DATABASES), random.choice(PATTERNS)
+        if world.plan.collections_us and random.random() < 0.4:
+            self.database = TYPED_DATABASE
         self.resp = random.choice((2, 3))
         self.at_node = 1 + random.randrange(world.plan.replicas)
         self.link: Any = None  # a Link while connected

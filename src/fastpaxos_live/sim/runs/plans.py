@@ -9,6 +9,7 @@ from dataclasses import replace
 from random import Random
 
 from ...spec.levels import LEVEL_MAX
+from ...spec.limits import SNAPSHOT_CHUNK_BYTES
 from ..cell.plan import (
     BATCHES,
     LEASE_PERCENTS,
@@ -17,6 +18,7 @@ from ..cell.plan import (
     draw_settings,
     drift_bound_ppm,
 )
+from ..checks.queues import QUEUES
 from ..faults import DAMAGE, KINDS
 from ..faults.process import WRONG_MS
 
@@ -42,6 +44,8 @@ MEMBERS_SHARE = 0.25  # ... in which the members change
 SCRIPTS_SHARE = 0.25  # ... in which clients send scripts
 WATCHERS_SHARE = 0.4  # ... in which clients follow the changes
 PUSHES_SHARE = 0.25  # ... in which clients publish, subscribe and cache
+COLLECTIONS_SHARE = 0.5  # ... in which clients use collections
+QUEUES_SHARE = 0.5  # ... in which consumers wait for jobs
 ALWAYS_NEW_SHARE = 0.25  # ... in which each start has --new
 DRIFT_SMALL_PPM = 200  # the drift of quartz clocks
 
@@ -69,6 +73,10 @@ def draw_plan(random: Random) -> Plan:
         plan = _with_new(plan)
     if Random(f"pushes {plan!r}").random() < PUSHES_SHARE:
         plan = replace(plan, pushes_us=40_000)
+    if (user := Random(f"types {plan!r}")).random() < COLLECTIONS_SHARE:
+        plan = _with_collections(user, plan, 150_000)
+    if user.random() < QUEUES_SHARE:
+        plan = _with_queues(user, plan, 2 * plan.lease_us)
     return _with_changes(operator, plan) if operator.random() < MEMBERS_SHARE else plan
 
 
@@ -77,6 +85,18 @@ def _with_changes(random: Random, plan: Plan) -> Plan:
         "change_members": (0.5, 2, 4), "disturb_change": (0, 4, 12), "oversleep": (0, 0, 6), "removed_returns": (0, 6)}
     faults = {kind: int(plan.lease_us * random.choice(some)) for kind, some in leases.items()}
     return replace(plan, faults=plan.faults | {kind: mean for kind, mean in faults.items() if mean})
+
+
+def _with_collections(random: Random, plan: Plan, think_us: int) -> Plan:
+    is_narrow = plan.bandwidth or plan.send_bytes < SNAPSHOT_CHUNK_BYTES or plan.memory_bytes_max
+    fill_bytes = 0 if is_narrow else random.choice((0, 0, 20_000, 5 * SNAPSHOT_CHUNK_BYTES // 4))
+    return replace(plan, collections_us=think_us, fill_bytes=fill_bytes, typed_resp=random.choice((2, 3)))
+
+
+def _with_queues(random: Random, plan: Plan, think_us: int) -> Plan:
+    queues = random.sample([*QUEUES], random.randint(1, len(QUEUES)))
+    return replace(
+        plan, jobs_us=think_us * random.choice((1, 4)) // 2, queues=tuple(queues), typed_resp=random.choice((2, 3)))
 
 
 def _with_watchers(random: Random, plan: Plan) -> Plan:
@@ -427,6 +447,27 @@ def scripts_plan(random: Random) -> Plan:
     return replace(
         plan, readers=min(plan.readers, 1), scripts=0.7, sessions=random.choice((0.0, 0.7)),
         think_us=max(plan.think_us, 20_000))
+
+
+def collections_plan(random: Random) -> Plan:
+    """Draw a plan in which most requests are about collections, among any faults."""
+    draw = random.choice((
+        snapshots_plan, snapshots_plan, failover_plan, restart_plan, compaction_plan, memory_plan, memory_full_plan,
+        clocks_plan, feed_plan, upgrade_plan, sessions_plan))
+    return _with_collections(random, _quiet(draw(random)), 20_000)
+
+
+def queues_plan(random: Random) -> Plan:
+    """Draw a plan in which producers and blocking consumers work at all replicas, among any faults."""
+    draw = random.choice((
+        failover_plan, failover_plan, lossy_plan, restart_plan, disconnect_plan, hand_over_plan,
+        troubled_hand_over_plan, masked_plan, changes_plan, snapshots_plan, disk_full_plan, upgrade_plan))
+    plan = _quiet(draw(random))
+    return _with_queues(random, plan, plan.lease_us * random.choice((1, 3)))
+
+
+def _quiet(plan: Plan) -> Plan:
+    return replace(plan, clients=2, readers=0, think_us=200_000, arrival_us=200_000, scripts=0.5)
 
 
 def pushes_plan(random: Random) -> Plan:
@@ -797,5 +838,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     torn_tail_plan, snapshots_plan, compaction_plan, memory_plan, divergence_plan, memory_full_plan, sessions_plan,
     watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, heavy_plan, bootstrap_plan,
     members_plan, changes_plan, sub_leases_plan, masked_plan, lost_snapshot_plan, outdated_plan, scripts_plan,
-    pushes_plan, feed_plan,
+    pushes_plan, feed_plan, collections_plan, queues_plan,
 ))  # fmt: skip

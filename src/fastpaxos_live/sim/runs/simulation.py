@@ -35,7 +35,8 @@ from ..checks.messages import Messages
 from ..checks.model import Model
 from ..checks.outcome import Happened, Outcome
 from ..checks.progress import Progress
-from ..checks.requests import FOREVER, Request
+from ..checks.queues import Jobs
+from ..checks.requests import FOREVER, TYPED_DATABASE, Request
 from ..checks.restarted import RestartedCheck
 from ..checks.tolerance import ToleranceCheck
 from ..checks.trace import Trace
@@ -47,6 +48,7 @@ from ..load.clients import Client
 from ..load.heavy import HeavyClient
 from ..load.open_loop import new_client
 from ..load.pushes import pushed_clients
+from ..load.queues import typed_clients
 from ..load.selection import possible
 from ..load.steady import SteadyClient
 from ..load.watchers import Watcher
@@ -140,6 +142,8 @@ class Simulation:
         self.clients = [new_client(self, id) for id in range(1, self.plan.clients + 1)]
         self.clients += [SteadyClient(self, self.plan.clients + 1)] if self.plan.steady_us else []
         self.clients += [HeavyClient(self, len(self.clients) + 1)] if self.plan.heavy_us else []
+        self.jobs = Jobs(phase=len(self.check.values))
+        self.clients += typed_clients(self, len(self.clients) + 1, self.jobs)
         self.watchers = [Watcher(self, len(self.clients) + id) for id in range(1, self.plan.watchers + 1)]
         self.messages = Messages()
         self.pushed = pushed_clients(self, len(self.clients) + 1, self.messages)
@@ -394,7 +398,8 @@ class Simulation:
     def _check_answers(self) -> None:
         # The replay of the log decides; the search is a second opinion, if it finishes.
         log, history = self._applied_log(), list(possible(self.history))
-        problem = check_answers(history, log, self._clocks()) or check_scans(history, log)
+        problem = self.jobs.check(history, log) or check_answers(history, log, self._clocks())
+        problem = problem or check_scans(history, log)
         if problem := problem or self._check_state(log.model) or self._check_feed(log) or self._search(history):
             raise Violation(problem)
         self.messages.check_log(log.published)
@@ -406,14 +411,15 @@ class Simulation:
         followed = [one for watcher in self.watchers for one in watcher.followed]
         if not taken and not followed:
             return None
-        return check_feed(Events(log.values, self.hash_seed), log.applied_at, taken, followed)
+        return check_feed(Events(log.values, self.hash_seed, self.plan.typed_resp), log.applied_at, taken, followed)
 
     def _applied_log(self, given: int = 0) -> Log:
         values = applied_values(self.written, self.check.values)
         self.levels.check_log(values)
-        return Log(values, self.check.applied_at, given)
+        return Log(values, self.check.applied_at, given, self.plan.typed_resp)
 
     def _search(self, history: list[Request]) -> str | None:
+        history = [request for request in history if request.database != TYPED_DATABASE]  # it knows only strings
         try:
             return check_history(history, self._expiry_error_us()) if self.seed % SEARCH_EVERY == 0 else None
         except GaveUp:

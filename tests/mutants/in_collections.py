@@ -1,0 +1,43 @@
+"""Bugs in how the store keeps collections, and in how clients wait for their members."""
+
+from fastpaxos_live.mutants.core_mutant import Mutant
+
+
+def _in(file: str, plan: str, name: str, old: str, new: str) -> Mutant:
+    return Mutant(name, f"reference/{file}", old, new, plan)
+
+
+MUTANTS = (
+    _in(
+        "store/store", "collections", "a copy of a collection changes with its original",
+        "entry.trees.is_shared = True\n        self._put(", "pass\n        self._put("),
+    _in(
+        "store/entry", "collections", "a snapshot or a copy sees later changes of a collection",
+        "is_shared: bool = False", "is_shared = property(lambda self: False, lambda self, value: None)"),
+    _in(
+        "commands/collections", "collections", "a change of a collection drops its deadline",
+        "put_collection(key, c, call.store.deadline(key), event)", "put_collection(key, c, 0, event)"),
+    _in(
+        "commands/call", "collections", "a write draws its random members by the replica's own count",
+        "if self.opcode in READS:\n            shared.choices", "if True:\n            shared.choices"),
+    _in(
+        "commands/lists", "queues", "a move leaves its element in a long wait",
+        "    source.remove(rank, rank + 1)\n", "    source.remove(rank, rank + (not is_woken(call)))\n"),
+    _in(
+        "replica/blocking", "queues", "a waiter times out while its try is under way",
+        "        if not machine.connection_quiet(client):\n            return False  # its replies give it a turn\n",
+        "        if client.waiter and client.waiter.ending:\n"
+        "            self.drop(client)\n"
+        "            return self.admission.refuse(client, null_array(client.resp))\n"
+        "        if not machine.connection_quiet(client):\n            return False\n"),
+    _in(
+        "replica/waiters", "queues", "only the master wakes its waiters",
+        "        if self.log.applied() < self.behind:\n            return False\n",
+        "        if not self.log.serving():\n            self.due.clear()\n            self.due_databases = 0\n"),
+    _in(
+        "replica/waiters", "queues", "a waiter's time-out counts in tenths",
+        "self.clock.now + 1000 * waiter.timeout_ms", "self.clock.now + 900 * waiter.timeout_ms"),
+    _in(
+        "replica/waiters", "queues", "a change during a fruitless try wakes nobody",
+        "line.empty_at = max(line.empty_at, waiter.tried_at)", "line.empty_at = self.tick"),
+)
