@@ -294,7 +294,24 @@ def test_corruption_is_found_on_use_and_by_the_scrubber(kind, width):
             assert core.damaged
 
 
-@pytest.mark.parametrize("size", [31, 32, 68, 161, 1024])
+@pytest.mark.parametrize("depth", [1, 2, 3])
+@pytest.mark.parametrize(("place", "by"), [(0, 1), (700, -1), (2400, 1), (2999, -1)])
+def test_a_corrupt_count_shifts_no_rank_unseen(depth, place, by):
+    core = filled(ForestProbe().new(TYPE_ZSET), TYPE_ZSET, 3000, 250)
+    assert core.height == 3
+    below, seen = core.miscount(place, depth, by), 0
+    for rank in range(3, 2997, 7):
+        member = b"m%0249d" % rank
+        if not below.start - 2 < rank <= below.stop:  # a leaf whose own count is wrong ends the process
+            core.damaged = False
+            assert next(core.walk(rank))[0] == member or core.damaged
+            core.damaged = False
+            assert core.rank(250, member) == rank or core.damaged
+            seen += core.damaged
+    assert seen or below.stop == core.count  # no other rank depends on the last child
+
+
+@pytest.mark.parametrize("size", [31, 32, 68, 161, 1536])
 def test_the_checksum_of_a_leaf_finds_flipped_bits(size):
     checksum = ForestProbe().checksum
     for data in 0, Random(size).getrandbits(8 * size):

@@ -143,6 +143,10 @@ cdef class CollectionProbe:
     def damaged(self):
         return self.owner.forest.damaged
 
+    @damaged.setter
+    def damaged(self, bint damaged):
+        self.owner.forest.damaged = damaged
+
     @property
     def total_bytes(self):
         return coll_total_bytes(&self.c)
@@ -170,6 +174,17 @@ cdef class CollectionProbe:
 
     def flip(self, n):
         coll_flip(&self.c, n)
+
+    def miscount(self, rank, depth, int64_t by):
+        """Corrupt the count of the node at that depth above a rank, and return the ranks below that node."""
+        cdef Tree tree = coll_tree(&self.c, TREE_MAIN)
+        cdef TreePlace place
+        tree_descend(&tree, rank, &place)
+        place.depth, place.index = depth, 0
+        first = place_rank(self.c.forest, &place)
+        below = range(first, first + place.path[place.depth].sum.count)
+        place.path[place.depth].sum.count += by
+        return below
 
     def bytes_of(self, first, end):
         return coll_bytes(&self.c, first, end)

@@ -33,8 +33,6 @@ cdef struct Collection:
 cdef enum:
     PACK_AT = 2  # in a packed value: after the type and the layout
 
-cdef PackEnd pack_of_nothing[2]  # zeros
-
 
 cdef inline PackShape shape_of_packed(int type, int layout) noexcept nogil:
     cdef int order = BY_SCORE if type == TYPE_ZSET else BY_INTEGER if layout == LAYOUT_INTEGERS else BY_NOTHING
@@ -281,6 +279,7 @@ cdef bint coll_at(const Collection *c, uint64_t rank, Cursor *cur) noexcept nogi
     if c.trees != NULL:
         return ordered_at(c, TREE_MAIN, rank, cur)
     if rank >= pack_count(c.pack):
+        cursor_clear(cur)
         return False
     cur.tree.root, cur.tree.forest, cur.tree.shape = NULL, c.forest, coll_shape(c)
     cur.pack, cur.index, cur.first = c.pack, rank, 0
@@ -397,10 +396,11 @@ cdef inline bint coll_find(const Collection *c, Text member, PackRecord *record)
 cdef bint coll_scan(const Collection *c, uint64_t position, Cursor *cur) noexcept nogil:
     # Put a cursor on the first member whose hash is at least `position`, and return whether there is one. The cursor
     # goes on in that order. In a packed collection it begins with the first member.
+    cdef Tree tree
     if c.trees == NULL:
         return coll_at(c, 0, cur)
-    cur.tree = coll_tree(c, coll_by_hash(c))
-    return cursor_seek(cur, tree_rank(&cur.tree, pack_key(position, text_of(NULL, 0))))
+    tree = coll_tree(c, coll_by_hash(c))
+    return ordered_at(c, coll_by_hash(c), tree_rank(&tree, pack_key(position, text_of(NULL, 0))), cur)
 
 
 # Hashes and sets
@@ -613,6 +613,9 @@ cdef uint64_t ordered_rank(const Collection *c, int t, Text key) noexcept nogil:
 
 cdef bint ordered_at(const Collection *c, int t, uint64_t rank, Cursor *cur) noexcept nogil:
     # Put a cursor on a rank, and return whether there is a record.
+    if rank >= ordered_count(c, t):
+        cursor_clear(cur)
+        return False
     cur.tree = coll_tree(c, t)
     return cursor_seek(cur, rank)
 

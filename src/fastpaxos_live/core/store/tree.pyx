@@ -3,6 +3,9 @@
 # Inner nodes hold no keys, only the prefix of each child's first record. If that equals the prefix of a key, the search
 # looks at the record itself. So a member may have any length.
 
+cdef extern from *:
+    void tree_prefetch "__builtin_prefetch"(const void *address) noexcept nogil
+
 cdef struct Tree:
     TreeChild *root  # NULL in the cursor of a packed collection
     Forest *forest   # for its memory and its faults
@@ -30,12 +33,26 @@ cdef inline const char *place_pack(const TreePlace *place) noexcept nogil:
     return leaf_pack(place.path[place.depth].node)
 
 
+cdef void inner_verify(Forest *f, const TreeChild *parent) noexcept nogil:
+    # Run this before the counts or bytes of its children are used: they must add up to its own.
+    cdef const TreeChild *children = node_children(parent.node)
+    cdef uint64_t count = 0, bytes = 0
+    cdef size_t i
+    for i in range(parent.node.size):
+        count += children[i].sum.count
+        bytes += children[i].sum.bytes
+    if count != parent.sum.count or bytes != parent.sum.bytes:
+        f.damaged = True
+
+
 cdef void tree_descend(const Tree *tree, uint64_t rank, TreePlace *place) noexcept nogil:
-    # Find a rank, which may be the count, without verifying the leaf. Queues use both ends, so begin at the nearer one.
+    # Find a rank, which may be the count, without verifying the leaf. Begin at the nearer end: a path along an edge of
+    # the tree, as a queue takes, passes no sibling and so needs no counts verified.
     cdef TreeChild *child = tree.root
     cdef TreeChild *first
     cdef TreeChild *last
     cdef uint64_t start
+    cdef bint at_front = True, at_back = True
     place.depth, place.path[0] = 0, child
     while child.node != NULL and child.node.height:
         first = node_children(child.node)
@@ -45,12 +62,16 @@ cdef void tree_descend(const Tree *tree, uint64_t rank, TreePlace *place) noexce
             while rank >= child.sum.count and child != last:
                 rank -= child.sum.count
                 child += 1
+            at_front, at_back = at_front and child == first, False
         else:
             start, child = child.sum.count - last.sum.count, last
             while rank < start and child != first:
                 child -= 1
                 start -= child.sum.count
             rank -= start
+            at_front, at_back = False, at_back and child == last
+        if not (at_front or at_back):
+            inner_verify(tree.forest, place.path[place.depth])
         place.depth += 1
         place.path[place.depth] = child
     expect(rank <= child.sum.count, b"tree: a rank lies within the records, unless their counts are corrupt")
@@ -63,12 +84,14 @@ cdef inline void tree_locate(const Tree *tree, uint64_t rank, TreePlace *place) 
         leaf_verify(tree.forest, tree.shape, place.path[place.depth])
 
 
-cdef uint64_t place_rank(const TreePlace *place) noexcept nogil:
+cdef uint64_t place_rank(Forest *f, const TreePlace *place) noexcept nogil:
     cdef uint64_t rank = place.index
     cdef const TreeChild *child
     cdef size_t depth
     for depth in range(place.depth):
         child = node_children(place.path[depth].node)
+        if child != place.path[depth + 1]:
+            inner_verify(f, place.path[depth])
         while child != place.path[depth + 1]:
             rank += child.sum.count
             child += 1
@@ -86,6 +109,18 @@ cdef inline bint place_is_at_edge(const TreePlace *place, bint last) noexcept no
     return True
 
 
+cdef const TreeChild *place_next_leaf(const TreePlace *place) noexcept nogil:
+    # Return the leaf after that of a place, which is not the last one.
+    cdef size_t depth = place.depth
+    cdef const TreeChild *child
+    while place.path[depth] + 1 == node_children(place.path[depth - 1].node) + place.path[depth - 1].node.size:
+        depth -= 1
+    child = place.path[depth] + 1
+    while child.node.height:
+        child = node_children(child.node)
+    return child
+
+
 cdef bint node_begins_after(const TreeNode *node, PackShape shape, const PackKey *key) noexcept nogil:
     while node.height:
         node = node_children(node)[0].node
@@ -96,19 +131,27 @@ cdef void tree_confirm_gap(const Tree *tree, const PackKey *key, const TreePlace
     # A search has ended in a gap. Inner nodes have no checksum, but verified records on both sides prove it right.
     cdef const char *pack = place_pack(place)
     cdef PackRecord record
-    cdef TreePlace after
+    cdef const TreeChild *after
     cdef size_t i
     if place.index == 0 and not place_is_at_edge(place, False):
         tree.forest.damaged = True
     elif place.index == pack_count(pack) and not place_is_at_edge(place, True):
-        tree_locate(tree, place_rank(place), &after)
-        if pack_compare(place_pack(&after), tree.shape, 0, key) <= 0:
+        after = place_next_leaf(place)
+        leaf_verify(tree.forest, tree.shape, after)
+        if pack_compare(leaf_pack(after.node), tree.shape, 0, key) <= 0:
             tree.forest.damaged = True
     if key.member.size > LEAF_TEXT_MAX:   # a neighbour of that size may have been this member
         for i in range(u64_max(place.index, 1) - 1, u64_min(place.index + 1, pack_count(pack))):
             pack_read(pack, tree.shape, i, &record)
             if record.member.size == key.member.size:
                 blob_verify(tree.forest, record.blobs[0])
+
+
+cdef inline void inner_prefetch(const TreeChild *children) noexcept nogil:
+    # Each step of a binary search would wait for memory by itself.
+    cdef size_t i
+    for i in range(2, TREE_FANOUT, 2):
+        tree_prefetch(children + i)
 
 
 cdef bint tree_search(const Tree *tree, const PackKey *key, TreePlace *place) noexcept nogil:
@@ -121,6 +164,7 @@ cdef bint tree_search(const Tree *tree, const PackKey *key, TreePlace *place) no
         return False
     while child.node.height:
         count, child = child.node.size, node_children(child.node)
+        inner_prefetch(child)
         while count > 1:   # for the last child that does not begin after the key, or else the first one
             half = count // 2
             middle = child + half
@@ -142,7 +186,7 @@ cdef uint64_t tree_rank(const Tree *tree, PackKey key) noexcept nogil:
     # Return how many records come before a key.
     cdef TreePlace place
     tree_search(tree, &key, &place)
-    return place_rank(&place)
+    return place_rank(tree.forest, &place)
 
 
 cdef uint64_t tree_bytes_before(const Tree *tree, uint64_t rank) noexcept nogil:
@@ -156,6 +200,8 @@ cdef uint64_t tree_bytes_before(const Tree *tree, uint64_t rank) noexcept nogil:
     tree_descend(tree, rank, &place)
     for i in range(place.depth):
         child = node_children(place.path[i].node)
+        if child != place.path[i + 1]:
+            inner_verify(tree.forest, place.path[i])
         while child != place.path[i + 1]:
             bytes += child.sum.bytes
             child += 1
@@ -175,6 +221,12 @@ cdef inline void cursor_read(Cursor *cur) noexcept nogil:
     blob_verify(cur.tree.forest, record.blobs[1])
 
 
+cdef inline void cursor_clear(Cursor *cur) noexcept nogil:
+    # Leave a cursor without a record, as it is until it finds one.
+    memset(cur, 0, sizeof(Cursor))
+    cur.pack = <const char *>pack_of_nothing
+
+
 cdef bint cursor_seek(Cursor *cur, uint64_t rank) noexcept nogil:
     # Go to a rank of the cursor's tree. If there is none, return False and stay.
     cdef TreePlace place
@@ -189,7 +241,7 @@ cdef bint cursor_seek(Cursor *cur, uint64_t rank) noexcept nogil:
 
 cdef bint cursor_next(Cursor *cur) noexcept nogil:
     # Go to the next record. If there is none, return False and stay.
-    if cur.index + 1 == pack_count(cur.pack):
+    if cur.index + 1 >= pack_count(cur.pack):
         return cursor_seek(cur, cur.first + cur.index + 1)
     cur.index += 1
     cursor_read(cur)

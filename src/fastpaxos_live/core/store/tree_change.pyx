@@ -61,6 +61,7 @@ cdef void place_adopt(const Tree *tree, const TreePlace *place, TreeChild siblin
     cdef size_t depth = place.depth, half = TREE_FANOUT // 2, slot
     cdef TreeNode *node
     cdef TreeNode *right
+    cdef TreeSum before
     while depth:
         depth -= 1
         node = place.path[depth].node
@@ -75,8 +76,11 @@ cdef void place_adopt(const Tree *tree, const TreePlace *place, TreeChild siblin
             inner_insert(node, slot, &sibling)
         else:
             inner_insert(right, slot - half, &sibling)
-        place.path[depth][0] = child_of(node, tree.shape)
-        sibling = child_of(right, tree.shape)
+        before = place.path[depth].sum
+        place.path[depth][0], sibling = child_of(node, tree.shape), child_of(right, tree.shape)
+        sum_subtract(&before, &place.path[depth].sum)
+        if before.count != sibling.sum.count or before.bytes != sibling.sum.bytes:   # or the new totals would hide it
+            tree.forest.damaged = True
     expect(tree.root.node.height + 1 < TREE_DEPTH_MAX, b"tree: the depth is bounded by the insertions")
     node = node_new(tree.forest, sizeof(TreeInner), tree.root.node.height + 1)
     inner_insert(node, 0, tree.root)
@@ -235,6 +239,8 @@ cdef uint64_t place_cut(const Tree *tree, TreePlace *place, uint64_t most) noexc
         if place.path[depth - 1].sum.count > most:
             break
         depth -= 1
+    if depth < place.depth:
+        inner_verify(tree.forest, place.path[depth])
     place_own(tree.forest, place, depth)
     gone = place.path[depth].sum
     child_drop(tree.forest, place.path[depth])

@@ -5,7 +5,7 @@ include "tree_check.pyx"
 cdef enum:
     TREE_FANOUT = 32         # children of an inner node
     TREE_DEPTH_MAX = 18      # a level more needs TREE_FANOUT / 2 times the insertions, whatever is removed
-    LEAF_BYTES_MAX = 1024    # of its pack; each use hashes it
+    LEAF_BYTES_MAX = 1536    # of its pack; each use hashes it
     LEAF_STEP = 64           # a leaf's block grows by this many bytes, ...
     LEAF_SLACK_MAX = 256     # ... and shrinks if it has more to spare
     LEAF_TEXT_MAX = 256      # a longer member or value gets a blob

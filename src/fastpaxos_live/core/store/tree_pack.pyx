@@ -46,6 +46,8 @@ cdef struct PackKey:
     uint64_t prefix  # has the order of the hash, the score, the integer or the first bytes
     Text member      # decides between equal prefixes
 
+cdef PackEnd pack_of_nothing[2]  # zeros
+
 
 cdef inline PackShape pack_shape(int order, bint has_value, bint scored) noexcept nogil:
     cdef PackShape shape
@@ -258,12 +260,14 @@ cdef inline size_t pack_put_text(char *strings, size_t start, Text text, Blob *b
 cdef void pack_splice(char *pack, PackShape shape, size_t i, size_t removed, const PackRecord *record) noexcept nogil:
     # Replace records from `i` on with one, or with none if it is NULL. The caller has the room.
     cdef PackEnd *ends = pack_ends(pack) + i * shape.strings
-    cdef size_t start = pack_start(pack, i * shape.strings)
+    cdef size_t start = pack_start(pack, i * shape.strings), span
     cdef char *strings
     if record == NULL:
         pack_reshape(pack, shape, i, removed, 0, 0)
         return
-    pack_reshape(pack, shape, i, removed, 1, pack_needs(shape, record))
+    span = pack_needs(shape, record)
+    if removed != 1 or span != pack_span(pack, shape, i, i + 1):
+        pack_reshape(pack, shape, i, removed, 1, span)
     strings = pack_strings(pack, shape)
     if shape.scored:
         memcpy(strings + start, &record.score, sizeof(double))
