@@ -27,6 +27,7 @@ from .report.results import OUT, save
 from .runs import against as against_run
 from .runs import catchup as catchup_run
 from .runs import churn as churn_run
+from .runs import collections as collections_run
 from .runs import cost as cost_run
 from .runs import duels as duels_run
 from .runs import failover as failover_run
@@ -205,6 +206,23 @@ def scripts(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, seco
 
 
 @app.command()
+def collections(
+    as_json: AsJson = False,
+    out: Out = OUT,
+    rounds: Rounds = None,
+    seconds: Seconds = None,
+    members: Annotated[int, typer.Option(min=1000, max=10**8, help="Different members in a load.")] = KEYS,
+    count: Annotated[int, typer.Option(min=1000, help="Hashes, and members of a sorted set, for memory.")] = 1_000_000,
+    redis: Annotated[str, typer.Option(help="Path of redis-server; by default the newest in PATH.")] = "",
+) -> None:
+    """Compare a cell and Redis with hashes, lists, sets, sorted sets and streams: speed at 50x16, and memory."""
+    _run(
+        lambda console: collections_run.run(rounds or 3, seconds or 1.0, members, count, redis, console),
+        collections_run.show, as_json, out, REDIS[:1],
+    )  # fmt: skip
+
+
+@app.command()
 def tls(as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, seconds: Seconds = None) -> None:
     """Compare a cell and Redis, both with TLS on all connections."""
     _run(lambda console: tls_run.run(rounds or 3, seconds or 1.0, console), tls_run.show, as_json, out)
@@ -365,6 +383,19 @@ def stalls(
     from .runs import stalls as stalls_run  # imports the probe
 
     _run(lambda console: stalls_run.run(keys, console), stalls_run.show, as_json, out, ())
+
+
+@app.command()
+def large(
+    as_json: AsJson = False,
+    out: Out = OUT,
+    members: Annotated[int, typer.Option(min=1000, help="Of each collection; up to 60 bytes each.")] = 10_000_000,
+) -> None:
+    """Measure the longest step of a change, COPY, a snapshot and DEL of a huge collection, and how its cost grows."""
+    _need_checkout("`large`", built=True)
+    from .runs import large as large_run  # imports the probe
+
+    _run(lambda console: large_run.run(members, console), large_run.show, as_json, out, ())
 
 
 @app.command()

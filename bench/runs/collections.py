@@ -1,0 +1,159 @@
+"""`python -m bench collections`: a cell beside the newest Redis alone, in speed and memory of collections."""
+
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from rich.console import Console
+
+from fastpaxos_live.testing import Cell, Connection, connect, request, wait_until
+
+from ..load import redis_benchmark
+from ..load.measuring import Steps, medians, steady
+from ..load.redis_benchmark import VALUE_BYTES, LoadError, Shape
+from ..report import machine, results
+from ..report.results import Row
+from ..report.tables import new_table, print_notes
+from ..systems import programs
+from ..systems.contestants import SHIPPED, master_port, redis_server
+from ..systems.snapshots import ONLY_ASKED
+
+CELL, REDIS = SYSTEMS = "compiled", "redis alone"
+SHAPE = Shape(50, 16)
+KEY, VALUE = "collection", "x" * VALUE_BYTES
+NUMBER = "__rand_int__"  # redis-benchmark puts 12 random digits there
+MEMBER = f"m:{NUMBER}"
+LOADS = {
+    "HSET": (MEMBER, VALUE), "HGET": (MEMBER,), "LPUSH": (VALUE,), "LPOP": (), "SADD": (MEMBER,),
+    "ZADD": (NUMBER, MEMBER), "ZRANGE": ("100", "109"), "XADD": ("*", "field", VALUE),
+}  # fmt: skip
+FILLED_BY = {"HGET": "HSET", "LPOP": "LPUSH", "ZRANGE": "ZADD"}  # the other loads begin without the key
+COUNTED_BY = {"H": "HLEN", "L": "LLEN", "S": "SCARD", "Z": "ZCARD", "X": "XLEN"}
+SPEED_MIN, MEMORY_MAX = 1.0, 1.1  # the targets, as ratios to Redis
+FIELDS = 10
+UNDER_WAY = 500  # requests, while memory is filled
+
+
+def run(rounds: int, seconds: float, members: int, count: int, redis: str, console: Console) -> dict[str, Any]:
+    """Measure loads on `members` different members, and the memory for `count` hashes or members. Raises LoadError."""
+    program = programs.find("Redis", "redis-server", redis)
+    if program is None:
+        raise LoadError("redis-server is not installed (Debian: apt install redis)")
+    total = ((rounds + 1) * len(LOADS) + len(DATA)) * len(SYSTEMS)
+    with results.workspace() as (directory, facts), Steps(total, console) as step:
+        with Cell(directory / CELL, 3, limits=SHIPPED, with_parent=True) as cell:
+            with redis_server(directory / "redis", program=program.path) as alone:
+                ports = {CELL: partial(master_port, cell), REDIS: lambda: alone}
+                rows = [_speed(ports, load, rounds, seconds, members, step) for load in LOADS]
+        memory = [_memory(directory / data, data, count, program.path, step) for data in DATA]
+    settings = {"rounds": rounds, "seconds": seconds, "members": members, "count": count, "redis": str(program)}
+    return results.result("collections", facts, settings, rows, memory=memory)
+
+
+def _speed(
+    ports: dict[str, Callable[[], int]], load: str, rounds: int, seconds: float, members: int,
+    step: Callable[[str], None],
+) -> Row:  # fmt: skip
+    def measure(name: str, requests: int) -> dict[str, float]:
+        return steady(name, ports[name], lambda port: _measure(port, load, requests, seconds, members))
+
+    requests = {}
+    for name in SYSTEMS:
+        step(f"{load} {name}: warming up")
+        requests[name] = redis_benchmark.requests_for(partial(measure, name), SHAPE, seconds)
+    found: dict[str, list[dict[str, float]]] = {name: [] for name in SYSTEMS}
+    for _ in range(rounds):  # alternating, so that a slow minute hits both alike; the same requests give the same sizes
+        for name in SYSTEMS:
+            step(f"{load} {name}")
+            found[name].append(measure(name, max(requests.values())))
+    of = {name: medians(runs) for name, runs in found.items()}
+    return {"load": load, "results": of, "ratio": of[CELL]["rps"] / of[REDIS]["rps"]}
+
+
+def _measure(port: int, load: str, requests: int, seconds: float, members: int) -> dict[str, float]:
+    def send(command: str, count: int) -> dict[str, float]:  # it takes the place of the test that is named
+        options = (command, KEY, *LOADS[command])
+        return redis_benchmark.measure(port, "set", SHAPE, count, seconds, keys=members, options=options)
+
+    with connect(port) as client:
+        if load in FILLED_BY:  # redis-benchmark may send a few more than it is asked for, and no pop may find nothing
+            send(FILLED_BY[load], requests + 2 * SHAPE.clients * SHAPE.depth if load == "LPOP" else 2 * members)
+        found = send(load, requests)
+        if not client.execute_command(COUNTED_BY[load[0]], KEY):
+            raise LoadError(f"the collection is empty after {requests} requests of {load}")
+        client.delete(KEY)
+    return found
+
+
+def _hashes(count: int) -> Iterator[bytes]:
+    for i in range(count):
+        fields = (word for field in range(FIELDS) for word in (b"field:%d" % field, b"value:%010d" % i))
+        yield request(b"HSET", b"key:%012d" % i, *fields)
+
+
+def _sorted_set(count: int) -> Iterator[bytes]:
+    for i in range(count):
+        yield request(b"ZADD", KEY.encode(), b"%d" % (i * 0x9E3779B1 % (1 << 32)), b"m:%012d" % i)
+
+
+DATA = {"hashes": _hashes, "sorted set": _sorted_set}
+
+
+def _fill(port: int, requests: Iterator[bytes]) -> None:
+    with Connection(port) as connection:
+        while batch := [one for _, one in zip(range(UNDER_WAY), requests, strict=False)]:
+            connection.send(b"".join(batch))
+            for _ in batch:
+                if not (reply := connection.reply()).startswith(b":"):
+                    raise LoadError(f"a write was answered with {reply[:100]!r}")
+
+
+def _memory(directory: Path, data: str, count: int, redis: str, step: Callable[[str], None]) -> Row:
+    """Return by how much the resident memory of fresh processes grows: of a follower, and of Redis without a log."""
+    directory.mkdir()
+    with ExitStack() as stack:
+        step(f"{data} {CELL}")
+        cell = stack.enter_context(Cell(directory / CELL, 3, limits=SHIPPED | ONLY_ASKED, with_parent=True))
+        follower = next(i for i in cell.ids if i != cell.master())
+        watched = stack.enter_context(connect(cell.ports[follower]))
+        empty = cell.memory(follower)
+        _fill(master_port(cell), DATA[data](count))
+        applied = stack.enter_context(connect(master_port(cell))).info()["instance_applied"]
+        wait_until(lambda: watched.info()["instance_applied"] >= applied, "the follower to apply all writes")
+        found = {CELL: cell.memory(follower) - empty}
+    step(f"{data} {REDIS}")
+    with redis_server(directory / "redis", "--appendonly", "no", program=redis) as port, connect(port) as client:
+        status = Path(f"/proc/{client.info()['process_id']}/status")
+        empty = _resident(status)
+        _fill(port, DATA[data](count))
+        found[REDIS] = _resident(status) - empty
+    return {"data": data, "bytes": found, "ratio": found[CELL] / max(found[REDIS], 1)}
+
+
+def _resident(status: Path) -> int:
+    return next(int(line.split()[1]) << 10 for line in status.read_text().splitlines() if line.startswith("VmRSS"))
+
+
+def show(result: dict[str, Any], console: Console) -> None:
+    """Print the tables of a run and its conditions."""
+    settings = result["settings"]
+    title = f"requests/s at {SHAPE}, median of {settings['rounds']} rounds of {settings['seconds']:g} s (p50 in ms)"
+    table = new_table(title, "load", *SYSTEMS, "ratio")
+    for row in result["rows"]:
+        cells = (f"{each['rps']:,.0f} ({each['p50_ms']:.2f})" for each in map(row["results"].get, SYSTEMS))
+        table.add_row(row["load"], *cells, f"{row['ratio']:.2f}" + " (missed)" * (row["ratio"] < SPEED_MIN))
+    console.print(table)
+    table = new_table(f"resident bytes for each of {settings['count']:,} hashes or members", "data", *SYSTEMS, "ratio")
+    for row in result["memory"]:
+        cells = (f"{row['bytes'][name] / settings['count']:,.1f}" for name in SYSTEMS)
+        table.add_row(row["data"], *cells, f"{row['ratio']:.2f}" + " (missed)" * (row["ratio"] > MEMORY_MAX))
+    console.print(table)
+    print_notes(
+        console,
+        f"Loads: one key, {settings['members']:,} different members of 14 bytes, values of {VALUE_BYTES}; ZRANGE "
+        "returns ten. Every write on disk; all processes and redis-benchmark share this machine",
+        f"Memory: hashes have keys of 16 bytes, and {FIELDS} fields of 7 with values of 16. {settings['redis']}",
+        *machine.lines(result),
+    )
