@@ -14,7 +14,7 @@ from tests.kit import ROOT
 from fastpaxos_live import _api, _core, _reference
 from fastpaxos_live.reference.log import machines
 from fastpaxos_live.reference.log.paxos import PaxosLog
-from fastpaxos_live.spec import CONNECTION, SPECS, operations
+from fastpaxos_live.spec import CONNECTION, SPECS, operations, types
 
 PACKAGE = ROOT / "src/fastpaxos_live"
 CORE = PACKAGE / "core"
@@ -63,11 +63,13 @@ NO_IO = "from posix.mman cimport MADV_DONTNEED, MADV_HUGEPAGE, madvise\n"  # man
 NO_CALL = "from posix.unistd cimport _SC_PAGESIZE, sysconf\n"  # the C library has that without asking the kernel
 AT_THE_END = (  # a time limit for the last line of a process
     "from libc.signal cimport SIGALRM, signal as set_signal_handler\nfrom posix.unistd cimport alarm\n")
+EXACT_MATH = re.compile(r"from libc.math cimport ((fabs|isinf|isnan|sqrt)(, )?)+\n")  # the same on every machine
 C_HEADERS = {"sanitizer/asan_interface.h", "stdint.h", "stddef.h", "stdio.h", "stdlib.h", "string.h"}
 C_HEADERS |= {"immintrin.h", "arm_neon.h"}  # vector instructions
 # Files that only one core has. Python has all of core/base built in.
 C_ONLY = {
     "store/typed",  # the reference has this in store/entry and store/store
+    "commands/words",  # ... and this in commands/call and commands/request
     "api/ports",  # for compiled edges
     "api/counts",  # for benchmarks
     "replica/invariants",  # of debugging builds
@@ -308,6 +310,7 @@ def root_name(node: ast.expr) -> str:
 def test_the_core_makes_no_system_call() -> None:
     for path in [PACKAGE / "_core.pyx", GENERATED / "machines.pxi", *CORE.rglob("*.p*")]:
         text = path.read_text().replace(NO_IO, "").replace(NO_CALL, "").replace(AT_THE_END, "")
+        text = EXACT_MATH.sub("", text)
         modules = re.findall(r"^\s*(?:from\s+([\w.]+)\s+cimport|cimport\s+([\w.]+))", text, re.M)
         assert {a or b for a, b in modules} <= C_LIBRARY, path
         headers = re.findall(r"^\s*(?:cdef extern from|#include) [\"<](.+)[\">]", text, re.M)
@@ -401,7 +404,7 @@ def enums(path: Path) -> dict[str, int]:
             inside, value = code.startswith("cdef enum"), -1
         elif code and inside:
             name, _, given = code.strip().partition(" = ")
-            value = eval(given, {**vars(operations)}) if given else value + 1
+            value = eval(given, vars(operations) | types.DEFINED | constants) if given else value + 1
             constants[name] = value
     return constants
 

@@ -114,3 +114,14 @@ def test_short_ranges_and_new_names_of_a_large_collection_fit_into_a_transaction
     reply = large.feed(multiop(*swap * 2, *[b"LPUSH list x", b"RPOP list", b"SISMEMBER set 1"] * 5000), T)
     assert b"-" not in reply and reply.count(b"$1\r\nx\r\n") == 5020
     assert large.feed(b"SUNIONSTORE other set\r\n", T) == ERR_CHANGED
+
+
+def test_both_cores_read_and_write_the_same_scores():
+    random, both = Random(1), probes()
+    pieces = [b"-", b"+", b".", b"0", b"00", b"1", b"7", b"123456",
+              b"e", b"e-400", b"E400", b"0x", b"p-2000", b"f", b"inf"]
+    texts = [b"".join(random.choices(pieces, k=random.randint(1, 5))) for _ in range(2000)]
+    texts += [b"%.*f" % (random.randrange(14), random.uniform(-99, 99)) for _ in range(500)]
+    for text in texts:
+        data = b"ZADD z %b m\r\nZSCORE z m\r\nZCOUNT z %b 5\r\n" % (text, text)
+        assert len({probe.feed(data, T) for probe in both}) == 1, text

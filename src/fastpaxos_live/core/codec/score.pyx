@@ -1,51 +1,78 @@
 # Scores: doubles in decimal notation, as Redis 7.0 reads and writes them. The C library rounds both ways exactly, so
 # all machines agree.
-from libc.errno cimport ERANGE, errno
-from libc.math cimport isinf, isnan, signbit
+from libc.math cimport isinf, isnan
 from libc.stdlib cimport strtod
 
 cdef enum:
     SCORE_BYTES_MAX = 32  # that score_format writes
-    SCORE_DIGITS = 15     # an integer with that many is a double
+    SCORE_DIGITS = 15     # an integer with that many is a double, and so is that power of ten
 
 
-cdef bint score_read(const char *text, size_t size, double *score, bint *overflows) noexcept nogil:
+cdef bint score_read(const char *text, size_t size, double *score) noexcept nogil:
     # Return whether strtod takes all of the text, and makes a number of it.
-    global errno
     cdef char room[64]
     cdef char *copy = &room[0] if size < sizeof(room) else <char *>memory_resize(NULL, size + 1)
     cdef char *end
     cdef bint is_whole
     bytes_copy(copy, text, size)
     copy[size] = 0
-    errno = 0
     score[0] = strtod(copy, &end)
-    overflows[0] = errno == ERANGE and (isinf(score[0]) or score[0] == 0)
     is_whole = end == copy + size
     if copy != room:
         free(copy)
     return is_whole and not isnan(score[0])
 
 
-cdef bint score_parse(const char *text, size_t size, double *score) noexcept nogil:
-    cdef int64_t number
-    cdef bint overflows
-    if size <= SCORE_DIGITS and integer_parse(text, size, &number):
-        score[0] = <double>number
-        return True
-    if not size or text[0] == c' ' or c'\t' <= text[0] <= c'\r':
+cdef inline bint score_read_short(const char *text, size_t size, double *score) noexcept nogil:
+    # Read a few digits, perhaps with a minus and a point. One division of exact numbers rounds as strtod does.
+    cdef size_t first = size > 0 and text[0] == c'-', at, point = 0
+    cdef int64_t number = 0, scale = 1
+    if not first < size <= first + SCORE_DIGITS:
         return False
-    return score_read(text, size, score, &overflows) and not overflows
+    for at in range(first, size):
+        if c'0' <= text[at] <= c'9':
+            number = 10 * number + (text[at] - c'0')
+            scale *= 10 if point else 1
+        elif text[at] == c'.' and at > first and not point:
+            point = at
+        else:
+            return False
+    score[0] = <double>number / <double>scale if point else <double>number
+    if first:
+        score[0] = -score[0]
+    return True
+
+
+cdef bint score_has_digit(const char *text, size_t size) noexcept nogil:
+    # Whether a number that strtod has taken has a digit other than 0 before its exponent.
+    cdef char exponent = c'e', letter
+    cdef size_t at
+    for at in range(size):
+        letter = text[at] | 32
+        if letter == exponent or letter == c'i':
+            return False
+        if letter == c'x':
+            exponent = c'p'
+        elif c'1' <= letter <= c'9' or c'a' <= letter <= c'f':
+            return True
+    return False
+
+
+cdef bint score_parse(const char *text, size_t size, double *score) noexcept nogil:
+    if score_read_short(text, size, score):
+        return True
+    if not size or text[0] == c' ' or c'\t' <= text[0] <= c'\r' or not score_read(text, size, score):
+        return False
+    return (score[0] != 0 and not isinf(score[0])) or not score_has_digit(text, size)   # else it is out of range
 
 
 cdef bint score_parse_bound(const char *text, size_t size, double *score) noexcept nogil:
     # The same for the end of a range: it may be empty, begin with blanks, or overflow, and it ends at a NUL.
-    cdef bint overflows
-    return score_parse(text, size, score) or score_read(text, strnlen(text, size), score, &overflows)
+    return score_read_short(text, size, score) or score_read(text, strnlen(text, size), score)
 
 
 cdef size_t score_format(double score, char *text) noexcept nogil:
-    if -1e15 < score < 1e15 and <double><int64_t>score == score and (score != 0 or not signbit(score)):
+    if -1e15 < score < 1e15 and <double><int64_t>score == score and (score != 0 or 1 / score > 0):
         return integer_format(<int64_t>score, text)
     return <size_t>snprintf(text, SCORE_BYTES_MAX, b"%.17g", score)
 
