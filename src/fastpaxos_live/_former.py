@@ -44,13 +44,13 @@ from .text import parse_url
 
 
 def from_lines(source: str) -> Iterator[Entry]:
-    """Yield the keys of a file, or of standard input."""
-    return files.entries(source, Tally(VALUE_BYTES_MAX))
+    """Yield the strings of a file, or of standard input."""
+    return (found for found in files.entries(source, Tally(VALUE_BYTES_MAX)) if isinstance(found, Entry))
 
 
 def from_redis(url: str, longest: int, left: Counter[str]) -> Iterator[Entry]:
     """Yield the strings of a redis-server up to that length, and count the other keys."""
-    return server.entries(parse_url(url), Tally(longest, left))
+    return (found for found in server.entries(parse_url(url), Tally(longest, left)) if isinstance(found, Entry))
 
 
 def names(value: object) -> list[str]:

@@ -190,7 +190,9 @@ def batches(entries: Iterable[Single | Compound]) -> Iterator[list[Single] | Com
     size = 0
     for entry in entries:
         if isinstance(entry, Compound):
-            yield from [batch, entry] if batch else [entry]
+            if batch:
+                yield batch
+            yield entry
             batch, size = [], 0
             continue
         batch.append(entry)

@@ -91,6 +91,7 @@ def sound_stream(items: Iterable[Item]) -> Iterator[Item]:
 
 def _note(item: Item, known: set[Item]) -> None:
     name: Item
+    owner: Item | None
     if isinstance(item, Group):
         what, name, owner, numbers = "a group", (item.name,), None, [(item.entries_read, -1)]
     elif isinstance(item, Consumer):

@@ -1,6 +1,7 @@
 """Reads collections in the encodings of Redis 5 to 8 and of Valkey, from a payload of DUMP or from a dump.rdb."""
 
 import math
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator
 from struct import Struct
 
@@ -45,18 +46,17 @@ def has_expiring_fields(kind: int, is_valkey: bool) -> bool:
     return 22 <= kind <= (22 if is_valkey else 25)
 
 
-class Reader:
+class Reader(ABC):
     """Reads values from the bytes that `take` gives. Each method raises Malformed.
 
     No count is trusted: each step of a loop takes bytes. Duplicates are not noticed here.
     """
 
+    room = math.inf  # bytes to which compressed strings may still expand; beyond it they raise TooLarge
+
+    @abstractmethod
     def take(self, size: int) -> bytes:
         """Return the next bytes."""
-        raise NotImplementedError
-
-    def _expanding(self, size: int) -> None:
-        """Note that a compressed string of this size is about to be expanded."""
 
     def number(self, first: int | None = None) -> int:
         """Return a number in the form of a length; `first` is its first byte if that was read already."""
@@ -82,7 +82,9 @@ class Reader:
             return b"%d" % self.signed(1 << (first & 63))
         packed, size = self.number(), self.number()
         data = self.take(packed)
-        self._expanding(size)
+        self.room -= size
+        if self.room < 0:
+            raise TooLarge
         value = expand_lzf(data, size) if size else b""
         if value is None:
             raise Malformed("a compressed string is malformed")
@@ -194,10 +196,10 @@ class Reader:
 
 
 class Payload(Reader):
-    """A reader of bytes in memory. Raises TooLarge once its compressed strings exceed `room` bytes together."""
+    """A reader of bytes in memory."""
 
-    def __init__(self, data: bytes, room: float = math.inf) -> None:
-        self._data, self._at, self._room = data, 0, room
+    def __init__(self, data: bytes, room: int) -> None:
+        self._data, self._at, self.room = data, 0, room
 
     def take(self, size: int) -> bytes:
         """See `Reader`."""
@@ -205,11 +207,6 @@ class Payload(Reader):
         if self._at > len(self._data):
             raise Malformed("the payload is cut short")
         return self._data[self._at - size : self._at]
-
-    def _expanding(self, size: int) -> None:
-        self._room -= size
-        if self._room < 0:
-            raise TooLarge
 
 
 def _with_sign(number: int) -> int:

@@ -1,1 +1,1 @@
-"""The sources of `import`: each module yields the strings of one kind of source, and counts its other keys."""
+"""The sources of `import`: each module yields the keys of one kind of source, and counts those that it leaves out."""

@@ -234,6 +234,8 @@ class _Reader:
         group: list[tuple[bytes, str]] = []
         total = 0
         for (key, type), reply in zip(wanted, pipeline.execute(raise_on_error=False), strict=True):
+            if type == STRING and isinstance(reply, redis.RedisError) and code_of(reply) != "WRONGTYPE":
+                raise _refusal(key, reply)
             size = reply if isinstance(reply, int) else UNKNOWN_BYTES
             if type == STRING and isinstance(reply, int) and size > self._tally.longest:
                 self._tally.left[TOO_LONG] += 1
@@ -290,7 +292,10 @@ class _Reader:
 
     def _dumped(self, key: bytes) -> Found | None:
         with suppress(redis.ResponseError):
-            payload, left_ms = self._patient.pipeline(transaction=False).dump(key).pttl(key).execute()
+            pipeline = self._patient.pipeline(transaction=False)
+            pipeline.dump(key)
+            pipeline.pttl(key)
+            payload, left_ms = pipeline.execute()
             if payload is not None and left_ms != GONE:
                 return self._of_payload(key, payload, _deadline(now_ms(), left_ms))
         return None
@@ -303,7 +308,8 @@ class _Reader:
                 found = self._value(pipeline.execute_command, key)
             finally:  # after a change, that is the error
                 pipeline.multi()
-                [left_ms] = pipeline.pttl(key).execute()
+                pipeline.pttl(key)
+                [left_ms] = pipeline.execute()
         return [] if left_ms == GONE else [found._replace(deadline=_deadline(now_ms(), left_ms))]
 
     def _value(self, ask: paging.Ask, key: bytes) -> Found:
