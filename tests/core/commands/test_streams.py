@@ -141,6 +141,21 @@ def test_a_woken_group_read_that_finds_nothing_changes_nothing():
     assert ask.tried(line, TRY_WOKEN) == spec.ERR_XREADGROUP_KEY_GONE
 
 
+@pytest.mark.parametrize(("before", "line"), [
+    ("XGROUP CREATE s new 0", "XREADGROUP GROUP new c STREAMS s >"),
+    ("XGROUP SETID s done 0", "XREADGROUP GROUP done c STREAMS s >"),
+    ("XREADGROUP GROUP g c STREAMS other s > >", "XREADGROUP GROUP g c STREAMS s 0"),
+    ("XREADGROUP GROUP g c STREAMS s >", "XPENDING s g - + 9999"),
+])  # fmt: skip
+def test_a_bound_covers_what_an_earlier_write_does_to_a_group(before, line):
+    ask = Both(*["XADD s * f v"] * 200, "XGROUP CREATE s g 0", "XGROUP CREATE s done $")
+    ask("XGROUP CREATE other g 0 MKSTREAM")
+    write, operation = (ask.probes[0].encode(request(*text.encode().split()))[1] for text in (before, line))
+    bound = ask.agreed(lambda probe: probe.bound(operation, write))
+    ask(before)
+    assert 200 * 20 < len(ask.agreed(lambda probe: probe.run(operation, T))) <= bound
+
+
 def test_a_reply_that_is_too_long_changes_nothing():
     ask = Both(f"XADD s 1 f {'v' * MIB}", "XGROUP CREATE s g 0")
     before = ask.probes[0].state()

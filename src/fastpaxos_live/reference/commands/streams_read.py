@@ -23,7 +23,7 @@ from .streams_words import entry_bytes, entry_replies, entry_reply, id_text, lim
 
 
 class _Options(NamedTuple):
-    count: int = 0  # for each stream; not positive: no limit
+    most: int = 0  # COUNT, for each stream; not positive: no limit
     group: bytes = b""
     consumer: bytes = b""
     tracks: bool = True  # no NOACK
@@ -69,7 +69,7 @@ def _options(call: Call) -> _Options:
         if call.word_is(at, b"NOACK"):
             options, at = options._replace(tracks=False), at - 1
         elif call.word_is(at, b"COUNT"):
-            options = options._replace(count=parse_integer(call.words[at + 1]) or 0)
+            options = options._replace(most=parse_integer(call.words[at + 1]) or 0)
         elif call.word_is(at, b"GROUP"):
             options, at = options._replace(group=call.words[at + 1], consumer=call.words[at + 2]), at + 1
         at += 2
@@ -126,11 +126,11 @@ def _part(call: Call, at: int, options: _Options) -> _Part:
     group = _group(call, at, c, options) if call.opcode == spec.OP_XREADGROUP else None
     after = _after(call, at, c)
     if group is None or after == ID_MAX:
-        ranks = limited(records.entries_after(c, group.last if group else after), options.count)
+        ranks = limited(records.entries_after(c, group.last if group else after), options.most)
         return _Part(ranks, entry_bytes(c, ranks))
     consumer = records.consumer_of(c, group.number, options.consumer)
     ranks = records.pendings(c, group.number, consumer.number, after + 1) if consumer else range(0)
-    return _Part(limited(ranks, options.count), 0, True)
+    return _Part(limited(ranks, options.most), 0, True)
 
 
 def _weighed(call: Call, at: int, options: _Options, taken: int) -> _Part:
@@ -146,8 +146,8 @@ def visits_xread(call: Call) -> int:
     options, keys = _options(call), len(call.keys)
     if len(call.words) <= keys:
         return 0
-    if 0 < options.count <= spec.STREAM_FEW:
-        return keys * (options.count + 1)
+    if 0 < options.most <= spec.STREAM_FEW:
+        return keys * (options.most + 1)
     return keys + sum(len(_part(call, at, options).ranks) for at in range(keys))
 
 
