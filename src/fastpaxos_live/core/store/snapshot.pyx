@@ -7,8 +7,8 @@
 # * It takes over the block of an entry that is replaced or removed (db_hand_over).
 # * It borrows a large entry whose deadline changes, and notes only the old head (db_keep_head). A later change of the
 #   value, or the end of the entry, turns that loan into one of the other two.
-# * It copies an entry that changes in place (db_keep). The copy of a large collection shares all nodes of its trees, and
-#   counts those that the store gives up afterwards (snapshot_hold).
+# * It copies an entry that changes in place (db_keep). The copy of a large collection shares all nodes of its trees,
+#   and counts those that the store gives up afterwards (snapshot_hold).
 #
 # So it holds each entry at most once. The host watches how much that is, and throttles the snapshot less as it grows.
 #

@@ -64,9 +64,9 @@ class Scratch:
 
     def store_with(self, database: int, key: bytes) -> Store | None:
         """Return the store in which to read a key that may have no copy; None: it was flushed."""
-        if key in self.seen[database]:
-            return self.copies.of(database)
-        return None if self.origins[database] < 0 else self.real.of(self.origins[database])
+        if key not in self.seen[database]:
+            return None if self.origins[database] < 0 else self.real.of(self.origins[database])
+        return self.copies.of(database)
 
     def value(self, database: int, key: bytes) -> bytes | None:
         """Return the string of a key, without making a copy."""
