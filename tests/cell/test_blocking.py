@@ -24,9 +24,9 @@ def test_operators_see_and_end_waits_at_a_follower(cell: Cell) -> None:
     with Connection(cell.ports[follower]) as raw:
         id = int(raw.ask(b"CLIENT", b"ID")[1:])
         for end, reply in [
-            (lambda: cell.client(master).rpush("b", "x"), b"*2\r\n$1\r\nb\r\n$1\r\nx\r\n"),
-            (lambda: admin.client_unblock(id), b"*-1\r\n"),
-            (lambda: admin.client_unblock(id, error=True), b"-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"),
+            (lambda: cell.client(master).rpush("b", "x"), [b"*2", b"b", b"x"]),
+            (lambda: admin.client_unblock(id), [b"*-1"]),
+            (lambda: admin.client_unblock(id, error=True), [b"-UNBLOCKED client unblocked via CLIENT UNBLOCK"]),
         ]:
             raw.send(request(b"BLPOP", b"a", b"b", b"1000"))
             wait_until(lambda: blocked(cell) == 1, "the waiter")
@@ -34,7 +34,7 @@ def test_operators_see_and_end_waits_at_a_follower(cell: Cell) -> None:
             assert (info["total_blocking_keys"], info["clients_in_timeout_table"]) == (2, 1)
             assert admin.client_list(client_id=[str(id)])[0]["flags"] == "b"
             assert end() == 1
-            assert raw.reply() == reply
+            assert [raw.reply() for _ in reply] == reply
         assert not admin.client_unblock(id)
         assert admin.info("commandstats")["cmdstat_blpop"]["calls"] == 3
         raw.send(request(b"BLPOP", b"a", b"0"))
@@ -53,17 +53,13 @@ def test_a_woken_read_is_tracked(cell: Cell) -> None:
     for id in cell.ids:
         key = b"tracked%d" % id
         with Connection(cell.ports[id]) as raw:
-            raw.ask(b"HELLO", b"3")
-            raw.ask(b"CLIENT", b"TRACKING", b"ON", b"OPTIN")
-            raw.ask(b"CLIENT", b"CACHING", b"YES")
+            raw.send(b"HELLO 3\r\nCLIENT TRACKING ON OPTIN\r\nCLIENT CACHING YES\r\n")
             raw.send(request(b"XREAD", b"BLOCK", b"0", b"STREAMS", key, b"$"))
             wait_until(lambda: blocked(cell) == 1, "the waiter")
-            admin.xadd(key, {"f": 1})
-            while (reply := raw.reply()).startswith(b">"):
-                pass
-            assert reply.startswith(b"%1")
-            admin.xadd(key, {"f": 2})
-            assert b"invalidate" in raw.reply()
+            admin.xadd(key, {"f": "first"})
+            assert b"first" in iter(raw.reply, None)
+            admin.xadd(key, {"f": "second"})
+            assert [raw.reply() for _ in range(4)] == [b">2", b"invalidate", b"*1", key]
 
 
 @pytest.mark.long

@@ -492,7 +492,7 @@ GROUPS["connection"] = [
         Command("trackinginfo", "", DESCRIBING, "6.2.0", "Describes how this connection is tracked."),
         Command(
             "unblock", "client-id:integer [timeout_error=TIMEOUT|ERROR]", ADMIN, "5.0.0",
-            "Returns 0: no request can be unblocked."),
+            "Ends the wait of a blocking command at this replica."),
         Command("unpause", "", ADMIN, "6.2.0", "Ends CLIENT PAUSE."),
         acl=""),
     Command("echo", "message", "loading stale fast", "1.0.0", "Returns its argument.", Core("echo")),

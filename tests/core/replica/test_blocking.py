@@ -125,6 +125,13 @@ def test_requests_that_arrive_together_keep_their_order(cell: Queues) -> None:
     assert cell.replicas[cell.master()].blocked() == [third]
 
 
+def test_woken_waiters_keep_their_order_over_many_turns(core: str) -> None:
+    cell = Queues(core, work_max=800).ready()
+    conns = [cell.block(cell.master(), "BLPOP q 0") for _ in range(12)]
+    cell.do("RPUSH q " + " ".join(map(str, conns)))
+    assert [cell.reply(conn) for conn in conns] == [popped("q", str(conn)) for conn in conns]
+
+
 def test_a_chain_of_moves_at_the_master_shares_the_entry_of_the_push(cell: Queues) -> None:
     for line in "BLMOVE a b LEFT LEFT 0", "BLMOVE b c LEFT LEFT 0", "BLMOVE c a LEFT LEFT 0":
         cell.block(cell.master(), line)
@@ -330,7 +337,7 @@ def test_the_last_id_is_that_of_the_master(cell: Queues) -> None:
 
 @pytest.mark.long
 def test_the_ids_of_many_streams_may_fill_several_frames(cell: Queues) -> None:
-    me, count = cell.place("follower"), REPLIES_BYTES_MAX // 40
+    me, count = cell.place("follower"), REPLIES_BYTES_MAX // 40 + 1
     cell.do("XADD s 1-0 f v")
     keys, ids = " ".join(f"k{number}" for number in range(count)), f"{1 << 63}-{1 << 63} " * count
     conn = cell.send(me, f"XREAD BLOCK 0 STREAMS s {keys} $ {ids}")

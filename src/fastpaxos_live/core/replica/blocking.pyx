@@ -21,6 +21,7 @@ cdef inline bint blocking_may_block(const char *op) noexcept nogil:
 cdef bint blocking_execute(ReplicaState *replica, Client *c) noexcept nogil:
     # Take the next step of a request that may block; return whether it has its reply.
     cdef bint done
+    debug_expect(not c.peer or c.waiter == NULL, b"a client waits only at the replica that has its connection")
     if c.peer:
         done = blocking_send(replica, c)
         if done and c.attempt != TRY_FIRST:
@@ -77,7 +78,10 @@ cdef bint blocking_step(ReplicaState *replica, Client *c, Waiter *w) noexcept no
         return True
     if w.ending:
         waiters_wake(replica, w)   # the session must keep the null, or a late copy of the request could still pop
-    if w.state == WAITER_PARKED or (replica.postponing.mode and postpone_takes(replica, c)):
+    if w.state == WAITER_PARKED:
+        waiters_rest(&replica.waiters, w)
+        return False
+    if replica.postponing.mode and postpone_takes(replica, c):
         return False
     return blocking_try(replica, c, w) and w.state != WAITER_PARKED and connection_quiet(c)
 
@@ -109,6 +113,7 @@ cdef bint blocking_try(ReplicaState *replica, Client *c, Waiter *w) noexcept nog
 
 cdef bint blocking_send(ReplicaState *replica, Client *c) noexcept nogil:
     cdef int64_t arg = -1 - <int64_t>c.attempt
+    debug_expect(c.attempt <= TRY_LAST, b"a try must be of a known kind")
     memcpy(blocking_pop(c.data.data) + OPERATION_ARG_AT, &arg, sizeof(arg))
     if replica_execute_newer(replica, c):
         return True
@@ -162,6 +167,7 @@ cdef bint blocking_take_reply(
     cdef Waiter *w = c.waiter
     if w.state != WAITER_TRYING or not size:
         return False
+    debug_expect(w.client == c, b"a waiter must belong to its client")
     replica.waiters.behind = u64_max(replica.waiters.behind, instance)
     if not buf_size(&w.fruitless) and reply[0] != FRUITLESS:
         waiters_leave(replica, w)
@@ -171,7 +177,6 @@ cdef bint blocking_take_reply(
         c.waiter_bytes += size
     if is_whole:
         waiters_park(replica, w)
-        replica_queue(replica, c)   # it may have to end by now
     return True
 
 
@@ -188,6 +193,7 @@ cdef void blocking_drop(ReplicaState *replica, Client *c) noexcept nogil:
     if w == NULL:
         return
     waiters_leave(replica, w)
+    expect(w.listed.next == NULL and not w.deadline, b"nothing may refer to a waiter that is freed")
     buf_free(&w.fruitless)
     buf_free(&w.request)
     free(w.places)

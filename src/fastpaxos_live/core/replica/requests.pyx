@@ -19,7 +19,7 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
     if connection_turn(c):
         client_touch(replica, c)
     while c.connection == CONNECTION_OPEN:
-        if replica_is_busy(replica):
+        if replica_is_busy(replica) and c.waiter == NULL:   # a waiter must keep its place
             connection_busy(c)
             replica_queue(replica, c)
             break

@@ -245,16 +245,16 @@ cdef void waiters_drop_line(ReplicaState *replica, Line *line) noexcept nogil:
 
 
 cdef void waiters_park(ReplicaState *replica, Waiter *w) noexcept nogil:
-    # Note that a waiter's try has found nothing.
+    # Note that a waiter's try has found nothing. Its client gets a turn, in which it may end or rest.
     cdef Waiters *all = &replica.waiters
     cdef Line *line
     cdef uint32_t i
     debug_expect(w.state == WAITER_TRYING, b"only a try has an outcome")
+    replica_queue(replica, w.client)
     for i in range(w.count):
         line = w.places[i].line
         line.woken -= w.is_woken
         line.empty_at = u64_max(line.empty_at, w.tried_at)
-        waiters_review(all, line)
     w.state, w.is_woken = WAITER_PARKED, False
     if not w.is_blocked:
         w.is_blocked = True
@@ -265,8 +265,15 @@ cdef void waiters_park(ReplicaState *replica, Waiter *w) noexcept nogil:
             deadlines_place(all, w, deadlines_count(all) - 1)
 
 
+cdef void waiters_rest(Waiters *all, const Waiter *w) noexcept nogil:
+    # Note that a parked waiter has had its turn, and goes on waiting.
+    cdef uint32_t i
+    for i in range(w.count):
+        waiters_review(all, w.places[i].line)
+
+
 cdef inline void waiters_review(Waiters *all, Line *line) noexcept nogil:
-    if line.empty_at < line.key.changed_at:
+    if line.empty_at < line.key.changed_at or line.key.offered:
         ring_append(&all.due, &line.key.due, line.key)
 
 
@@ -314,10 +321,13 @@ cdef void deadlines_drop(Waiters *all, Waiter *w) noexcept nogil:
 
 
 # Changes.
-cdef void waiters_on_change(void *self, uint16_t event, uint32_t database, const char *name, size_t size) noexcept nogil:
+cdef void waiters_on_change(
+    void *self, uint16_t event, uint32_t database, const char *name, size_t size
+) noexcept nogil:
     cdef ReplicaState *replica = <ReplicaState *>self
     cdef AwaitedKey *key
     cdef uint64_t hash
+    debug_expect(replica.waiters.count > 0, b"the feed must report only while there are waiters")
     if event >= EVENT_FLUSHDB:
         replica.waiters.due_databases |= 0xFFFFFFFFU if event >= EVENT_FLUSHALL else <uint32_t>1 << database
     elif event != EVENT_XACK and event != EVENT_XCLAIM and event != EVENT_XREADGROUP:   # these serve nobody
@@ -341,6 +351,7 @@ cdef void waiters_note_offers(ReplicaState *replica) noexcept nogil:
     cdef uint64_t count, hash
     cdef Parts parts
     cdef Text name
+    debug_expect(VALUE_BYTES + b.offers_at <= buf_size(&b.body), b"noted offers must be within the batch")
     while VALUE_BYTES + b.offers_at < buf_size(&b.body):
         db_parts(ops + b.offers_at, &parts)
         b.offers_at += db_op_size(ops + b.offers_at)
@@ -358,7 +369,7 @@ cdef bint waiters_serve(ReplicaState *replica) noexcept nogil:
     # Wake the waiters for which there is something now, as far as the turn allows. Return whether any was.
     cdef Waiters *all = &replica.waiters
     cdef AwaitedKey *key = <AwaitedKey *>all.keys.next.owner
-    cdef uint64_t woken = 0
+    cdef uint64_t woken = 0, offers
     cdef Line *line
     if log_applied(&replica.log) < all.behind:
         return False
@@ -373,11 +384,11 @@ cdef bint waiters_serve(ReplicaState *replica) noexcept nogil:
     while not ring_is_empty(&all.due) and not replica_is_busy(replica):
         key = <AwaitedKey *>all.due.next.owner
         ring_remove(&key.due)
+        offers, key.offered = key.offered, 0
         line = <Line *>key.lines.next.owner
         while line != NULL:
-            woken += waiters_serve_line(replica, line)
+            woken += waiters_serve_line(replica, line, 0 if line.awaits == AWAITS_ENTRIES else offers)
             line = <Line *>line.listed.next.owner
-        key.offered = 0
     return woken > 0
 
 
@@ -386,12 +397,12 @@ cdef inline uint64_t waiters_round(ReplicaState *replica) noexcept nogil:
     return log_proposed(&replica.log) if replica_serving(replica) else 0
 
 
-cdef uint64_t waiters_serve_line(ReplicaState *replica, Line *line) noexcept nogil:
+cdef uint64_t waiters_serve_line(ReplicaState *replica, Line *line, uint64_t offers) noexcept nogil:
     # Return how many it woke.
     cdef AwaitedKey *key = line.key
-    cdef uint64_t round = waiters_round(replica), woken = 0, count
-    cdef uint64_t wanted = 0 if line.awaits == AWAITS_ENTRIES else key.offered
+    cdef uint64_t round = waiters_round(replica), wanted = offers, woken = 0, count
     cdef Ring *place = line.waiters.next
+    cdef Waiter *w
     replica_charge(replica, WORK_TRY)
     if line.woken and (not round or line.round != round):
         return 0   # if one of those finds nothing, a later waiter must not have taken the next element
@@ -401,8 +412,12 @@ cdef uint64_t waiters_serve_line(ReplicaState *replica, Line *line) noexcept nog
             line.empty_at = key.changed_at
         wanted += count - u64_min(count, line.woken)
     while woken < wanted and place.owner != NULL:
+        w = <Waiter *>place.owner
+        if w.state == WAITER_PARKED and w.client.lists & IN_READY:
+            key.offered = u64_max(key.offered, offers - u64_min(offers, woken))
+            break   # it would run before older ones. waiters_rest brings the line back
         replica_charge(replica, 1)
-        woken += waiters_wake(replica, <Waiter *>place.owner)
+        woken += waiters_wake(replica, w)
         place = place.next
     return woken
 

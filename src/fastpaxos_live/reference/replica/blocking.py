@@ -25,10 +25,10 @@ from ..commands.request import NEWER, NOTHING, READ, WRITE
 from . import connection as machine
 from .access import Access
 from .admission import Admission
-from .client import Client
+from .client import ANSWERED, DUE, PARKED, TRYING, Client, Waiter
 from .postpone import Postponing
 from .tap import Tap
-from .waiters import ANSWERED, DUE, PARKED, TRYING, Waiter, Waiters
+from .waiters import Waiters
 
 
 def _pop_at(operation: bytes) -> int:
@@ -100,7 +100,10 @@ class Blocking:
             return True
         if waiter.ending:
             self.waiters.wake(waiter)  # the session must keep the null, or a late copy of the request could still pop
-        if waiter.state == PARKED or self.postponing.mode and self.postponing.takes(client):
+        if waiter.state == PARKED:
+            self.waiters.rest(waiter)
+            return False
+        if self.postponing.mode and self.postponing.takes(client):
             return False
         return self._try(client, waiter) and waiter.state != PARKED and machine.connection_quiet(client)
 
@@ -162,7 +165,6 @@ class Blocking:
             client.waiter_bytes += len(reply)
         if is_whole:
             self.waiters.park(waiter)
-            self.scheduler.queue(client)  # it may have to end by now
         return True
 
     def drop(self, client: Client) -> None:

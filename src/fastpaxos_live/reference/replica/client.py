@@ -3,7 +3,6 @@
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
 
 from ..._api import FORWARDED, Complaint
 from ...codec.ops import op_code
@@ -27,9 +26,6 @@ from ..commands.request import NOTHING, REPLY
 from . import connection as machine
 from .counts import Counts
 
-if TYPE_CHECKING:
-    from .waiters import Waiter
-
 # Kinds of hooks. A hook is a deferred reply: it is written, in order, when its batch is applied.
 WRITE_HOOK, READ_HOOK, LATE_READ_HOOK, LITERAL_HOOK = range(4)  # late: the read came after its batch was sealed
 SCRIPT_HOOK = 4  # its data has the length of the script's writes, in four bytes, and its reply
@@ -37,6 +33,12 @@ SCRIPT_HOOK = 4  # its data has the length of the script's writes, in four bytes
 IN_READY, IN_TOUCHED, IN_BLOCKED = 1, 2, 4  # bits of `Client.lists`: the lists that contain the client
 
 RECALLED = 1  # as `Queue.watch_stream`, which no stream has: all tests have come back from the master
+
+# The states of a waiter.
+DUE = 0  # its next try has to be sent
+TRYING = 1  # a try is under way
+PARKED = 2  # its last try found nothing
+ANSWERED = 3  # it has its reply, and is in no line any more
 
 LISTING_BYTES = 40  # of a `Listing` in the compiled core, without its keys
 
@@ -115,6 +117,50 @@ class Listing:
 
 
 @dataclass(slots=True, eq=False)
+class AwaitedKey:
+    """A key that has waiters; `Waiters` fills it, and the next two."""
+
+    database: int
+    name: bytes
+    lines: dict["Line", None] = field(default_factory=dict)
+    changed_at: int = 0  # the tick of its last change
+    offered: int = 0  # elements that writes of the open batch add, and for which nobody was woken yet
+    joined_by: int = 0  # the serial of its newest waiter
+
+
+@dataclass(slots=True, eq=False)
+class Line:
+    """The waiters that compete for the same elements of a key, the oldest first."""
+
+    key: AwaitedKey
+    awaits: int  # AWAITS_LIST and so on
+    group: bytes
+    waiters: dict["Waiter", None] = field(default_factory=dict)
+    empty_at: int = 0  # no change up to this tick has left anything for them
+    woken: int = 0  # of the waiters, those whose tries have no outcome yet ...
+    round: int = 0  # ... and the `Waiters._round` in which the first was woken
+
+
+@dataclass(slots=True, eq=False)
+class Waiter:
+    """A blocking request of a client of this replica."""
+
+    client: "Client"
+    serial: int
+    timeout_ms: int  # 0: none
+    caching: int  # of the client, when the request came
+    lines: list[Line] = field(default_factory=list)
+    state: int = DUE
+    is_woken: bool = False  # its lines count it in `woken`
+    is_blocked: bool = False  # a try has found nothing
+    tried_at: int = 0  # the tick when its last try was sent
+    deadline: int = 0  # while it is in `Waiters.deadlines`
+    ending: int = 0  # UNBLOCK_TIMEOUT or UNBLOCK_ERROR, once it has to stop waiting
+    fruitless: bytearray = field(default_factory=bytearray)  # the reply of a try that found nothing, so far
+    request: bytes = b""  # in RESP, if that reply has changed its arguments
+
+
+@dataclass(slots=True, eq=False)
 class Client:
     """A connection to this replica, or one that a peer forwards to it."""
 
@@ -160,7 +206,7 @@ class Client:
     is_postponed: bool = False  # it waits for the end of CLIENT PAUSE
     is_tapped: bool = False  # the driver is shown all requests of the connection
     # Its blocking request (blocking.py).
-    waiter: "Waiter | None" = None  # from its first try until it ends; only at the replica that has the connection
+    waiter: Waiter | None = None  # from its first try until it ends; only at the replica that has the connection
     waiter_bytes: int = 0  # that this takes
     attempt: int = 0  # which try is executed: TRY_FIRST and so on
     # Its scripts (scripts.py).

@@ -206,7 +206,7 @@ class Forwarding:
         stream = client.stream
         return self.log.frame(
             STREAM_DATA, number=stream.sent, instance=count, sent=self.parted_bytes if stream.id == self.parted else 0,
-            flags=client.resp | client.attempt << 2 | client.database << 4, extra=stream.id,
+            flags=client.resp | client.database << 4 | client.attempt << 2, extra=stream.id,
             payload=bytes(stream.outbox[:size]),
             commit=client.login if self.log.level() >= LEVEL_USERS else LOGIN_UNNAMED)
 

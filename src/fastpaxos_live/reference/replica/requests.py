@@ -75,7 +75,7 @@ class Requests:
         if machine.connection_turn(client):
             self.clients.touch(client)
         while client.connection == machine.CONNECTION_OPEN:
-            if self.scheduler.is_busy():
+            if self.scheduler.is_busy() and client.waiter is None:  # a waiter must keep its place
                 machine.connection_busy(client)
                 self.scheduler.queue(client)
                 break

@@ -4,7 +4,6 @@
 """
 
 from bisect import bisect_left, insort
-from dataclasses import dataclass, field
 
 from ...codec.ops import op_database, op_parts, op_places
 from ...spec import events
@@ -15,60 +14,10 @@ from ..commands.awaited import awaited, offered, servable
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from .batch import Batches
-from .client import Client, Scheduler
+from .client import ANSWERED, DUE, IN_READY, PARKED, AwaitedKey, Client, Line, Scheduler, Waiter
 from .clock import Clock
 
-# The states of a waiter.
-DUE = 0  # its next try has to be sent
-TRYING = 1  # a try is under way
-PARKED = 2  # its last try found nothing
-ANSWERED = 3  # it has its reply, and is in no line any more
-
 _SERVES_NOBODY = (events.EVENT_XACK, events.EVENT_XCLAIM, events.EVENT_XREADGROUP)
-
-
-@dataclass(slots=True, eq=False)
-class AwaitedKey:
-    """A key that has waiters."""
-
-    database: int
-    name: bytes
-    lines: dict["Line", None] = field(default_factory=dict)
-    changed_at: int = 0  # the tick of its last change
-    offered: int = 0  # elements that writes of the open batch add, and for which nobody was woken yet
-    joined_by: int = 0  # the serial of its newest waiter
-
-
-@dataclass(slots=True, eq=False)
-class Line:
-    """The waiters that compete for the same elements of a key, the oldest first."""
-
-    key: AwaitedKey
-    awaits: int  # AWAITS_LIST and so on
-    group: bytes
-    waiters: dict["Waiter", None] = field(default_factory=dict)
-    empty_at: int = 0  # no change up to this tick has left anything for them
-    woken: int = 0  # of the waiters, those whose tries have no outcome yet ...
-    round: int = 0  # ... and the `Waiters._round` in which the first was woken
-
-
-@dataclass(slots=True, eq=False)
-class Waiter:
-    """A blocking request of a client of this replica."""
-
-    client: Client
-    serial: int
-    timeout_ms: int  # 0: none
-    caching: int  # of the client, when the request came
-    lines: list[Line] = field(default_factory=list)
-    state: int = DUE
-    is_woken: bool = False  # its lines count it in `woken`
-    is_blocked: bool = False  # a try has found nothing
-    tried_at: int = 0  # the tick when its last try was sent
-    deadline: int = 0  # while it is in `Waiters.deadlines`
-    ending: int = 0  # UNBLOCK_TIMEOUT or UNBLOCK_ERROR, once it has to stop waiting
-    fruitless: bytearray = field(default_factory=bytearray)  # the reply of a try that found nothing, so far
-    request: bytes = b""  # in RESP, if that reply has changed its arguments
 
 
 class Waiters:
@@ -145,11 +94,11 @@ class Waiters:
             self.due_databases = 0
 
     def park(self, waiter: Waiter) -> None:
-        """Note that a waiter's try has found nothing."""
+        """Note that a waiter's try has found nothing. Its client gets a turn, in which it may end or `rest`."""
+        self.scheduler.queue(waiter.client)
         for line in waiter.lines:
             line.woken -= waiter.is_woken
             line.empty_at = max(line.empty_at, waiter.tried_at)
-            self._review(line)
         waiter.state, waiter.is_woken = PARKED, False
         if not waiter.is_blocked:
             waiter.is_blocked = True
@@ -158,8 +107,13 @@ class Waiters:
                 waiter.deadline = self.clock.now + 1000 * waiter.timeout_ms
                 insort(self.deadlines, (waiter.deadline, waiter.serial, waiter))
 
+    def rest(self, waiter: Waiter) -> None:
+        """Note that a parked waiter has had its turn, and goes on waiting."""
+        for line in waiter.lines:
+            self._review(line)
+
     def _review(self, line: Line) -> None:
-        if line.empty_at < line.key.changed_at:
+        if line.empty_at < line.key.changed_at or line.key.offered:
             self.due[line.key] = None
 
     def _drop_deadline(self, waiter: Waiter) -> None:
@@ -207,21 +161,21 @@ class Waiters:
         while self.due and not self.scheduler.is_busy():
             key = next(iter(self.due))
             del self.due[key]
-            woken += sum(self._serve_line(line) for line in key.lines)
-            key.offered = 0
+            offers, key.offered = key.offered, 0
+            woken += sum(self._serve_line(line, 0 if line.awaits == AWAITS_ENTRIES else offers) for line in key.lines)
         return woken > 0
 
     def _round(self) -> int:
         # Tries that are woken with the same number enter one batch, in order. 0: that is not known.
         return self.log.proposed() if self.log.serving() else 0
 
-    def _serve_line(self, line: Line) -> int:
+    def _serve_line(self, line: Line, offers: int) -> int:
         # Returns how many it woke.
         key, round = line.key, self._round()
         self.scheduler.charge(WORK_TRY)
         if line.woken and (not round or line.round != round):
             return 0  # if one of those finds nothing, a later waiter must not have taken the next element
-        wanted = 0 if line.awaits == AWAITS_ENTRIES else key.offered
+        wanted = offers
         if line.empty_at < key.changed_at:
             count = servable(self.dbs.of(key.database), key.name, line.awaits, line.group)
             if not count:
@@ -231,6 +185,9 @@ class Waiters:
         for waiter in line.waiters:
             if woken == wanted:
                 break
+            if waiter.state == PARKED and waiter.client.lists & IN_READY:
+                key.offered = max(key.offered, offers - woken)
+                break  # it would run before older ones. `rest` brings the line back
             self.scheduler.charge(1)
             woken += self.wake(waiter)
         return woken
