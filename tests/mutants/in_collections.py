@@ -12,8 +12,8 @@ MUTANTS = (
         "store/store", "collections", "a copy of a collection changes with its original",
         "entry.trees.is_shared = True\n        self._put(", "pass\n        self._put("),
     _in(
-        "store/entry", "collections", "a snapshot or a copy sees later changes of a collection",
-        "is_shared: bool = False", "is_shared = property(lambda self: False, lambda self, value: None)"),
+        "store/store", "collections", "a snapshot sees later changes of a collection",
+        "entry.trees.is_shared = True\n            yield", "pass\n            yield"),
     _in(
         "commands/collections", "collections", "a change of a collection drops its deadline",
         "put_collection(key, c, call.store.deadline(key), event)", "put_collection(key, c, 0, event)"),
@@ -21,7 +21,7 @@ MUTANTS = (
         "commands/call", "collections", "a write draws its random members by the replica's own count",
         "if self.opcode in READS:\n            shared.choices", "if True:\n            shared.choices"),
     _in(
-        "commands/lists", "queues", "a move leaves its element in a long wait",
+        "commands/lists", "queues", "a move that has waited only copies its element",
         "    source.remove(rank, rank + 1)\n", "    source.remove(rank, rank + (not is_woken(call)))\n"),
     _in(
         "replica/blocking", "queues", "a waiter times out while its try is under way",
@@ -35,7 +35,7 @@ MUTANTS = (
         "        if self.log.applied() < self.behind:\n            return False\n",
         "        if not self.log.serving():\n            self.due.clear()\n            self.due_databases = 0\n"),
     _in(
-        "replica/waiters", "queues", "a waiter's time-out counts in tenths",
+        "replica/waiters", "queues", "a waiter times out a tenth too early",
         "self.clock.now + 1000 * waiter.timeout_ms", "self.clock.now + 900 * waiter.timeout_ms"),
     _in(
         "replica/waiters", "queues", "a change during a fruitless try wakes nobody",

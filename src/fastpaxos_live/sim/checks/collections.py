@@ -11,6 +11,8 @@ from ...codec import ops
 from ...reference.commands.apply import run
 from ...reference.store import entry as reference
 from ...reference.store.databases import Databases
+from ...reference.store.pieces import raw_records
+from ...spec.collections import TREE_EXTRA, TREE_MAIN
 from ...spec.levels import LEVEL_MAX
 from ...spec.types.blocking import FRUITLESS
 from ..cell.link import decode
@@ -57,6 +59,14 @@ def execute(operation: bytes, entries: dict[bytes, Entry | None], time_ms: int, 
     if any(new is not None and new[2] != stamp for new in changed.values()):
         raise Violation(f"operation {opcode} changes one of {[*changed]} without giving it a new version")
     return Done(_decoded(reply, resp), changed, [*iter(shared.feed.next_unheard, None)])
+
+
+def contents(value: bytes) -> object:
+    """Return a string as it is, and a collection as the offline tools read it: its type, and its two maps."""
+    if not isinstance(value, Stored) or not value.entry.is_collection:
+        return value
+    records = [*raw_records(reference.collection_of(value.entry))]
+    return value[0], *([(key, data) for tree, key, data in records if tree == t] for t in (TREE_MAIN, TREE_EXTRA))
 
 
 def _entry(entry: reference.Entry | None) -> Entry | None:

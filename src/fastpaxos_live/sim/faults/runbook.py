@@ -32,6 +32,7 @@ from ..cell.disk import PAGE, Died, Disk, SimFile, Trouble
 from ..cell.machine import founder_seat
 from ..cell.node import WALL_MS
 from ..cell.world import Backup, Restart, World
+from ..checks.collections import contents
 from ..checks.history import Log, applied_values
 from ..checks.invariants import Violation
 from ..checks.levels import check_files, stated_level
@@ -305,12 +306,16 @@ def check_backup(world: World, backup: Backup, log: Log) -> None:
         if request.answered < backup.began and log.instance(request.place) > backup.instance:
             raise Violation(f"{backup.cause} ends with instance {backup.instance}, and lacks the earlier {request}")
     place = log.end(backup.instance)
-    wanted = {key: entry for key in log.states.keys() - {EPOCH_PLACE} if (entry := log.seen(key, place)[0])}
+    entries = {key: log.seen(key, place)[0] for key in log.states.keys() - {EPOCH_PLACE}}
+    wanted = {key: (contents(entry[0]), *entry[1:]) for key, entry in entries.items() if entry}
     found = {
-        place_of(entry.database, entry.key): (entry.value, entry.deadline, entry.version)
+        place_of(entry.database, entry.key): (entry.collection or entry.value, entry.deadline, entry.version)
         for entry in entries_in(backup.file, world.cell_id)}
-    if wrong := sorted(found.items() ^ wanted.items()):
-        raise Violation(f"{backup.cause} is not the state after instance {backup.instance}: {wrong[:2]!r:.200}")
+    for key in sorted(found.keys() | wanted.keys()):
+        if found.get(key) != wanted.get(key):
+            raise Violation(
+                f"{backup.cause} is not the state after instance {backup.instance}: it has {found.get(key)!r:.100} for "
+                f"{key!r}, not {wanted.get(key)!r:.100}")
 
 
 def restore(world: World, backup: Backup) -> Restart:

@@ -4,12 +4,14 @@ They send commands alone, in transactions, in scripts and in sessions. Collectio
 some runs beyond a chunk of a snapshot, and are copied, renamed, replaced, deleted and left to expire.
 """
 
+from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable
 from dataclasses import replace
 from random import Random
 from typing import TYPE_CHECKING
 
+from ...spec.commands import COMMANDS as ROWS
 from ..checks.requests import TYPED_DATABASE, Kind, Parts, Request, typed
 from .clients import Client
 from .selection import Selection
@@ -82,7 +84,11 @@ FORMS = {letter: _forms(text) for letter, text in COMMANDS.items()}
 ALL_FORMS = {letter: _forms(text, ALONE.get(letter, "")) for letter, text in COMMANDS.items()}
 
 
-class TypedClient(Client):
+def _may_be_in_script(request: Request) -> bool:
+    return "noscript" not in ROWS[request.words()[0].decode().lower()].flags
+
+
+class TypedClient(Client, ABC):
     """What all clients of that database share. Their own decisions come from a generator of their own."""
 
     def __init__(self, world: "World", id: int, think_us: int) -> None:
@@ -101,8 +107,9 @@ class TypedClient(Client):
         late = self.sessions.unanswered(self.connection, self.world.now)
         return late or [self.sessions.instead_of(request) for request in self._batch()]
 
+    @abstractmethod
     def _batch(self) -> list[Request]:
-        raise NotImplementedError
+        """Return the requests that it sends next, at once."""
 
     def _typed(self, *words: bytes) -> Request:
         return typed(self._request(Kind.TYPED, ()), words)
@@ -114,7 +121,7 @@ class TypedClient(Client):
         parts = Parts(() if test is None else (test,), tuple(then))
         request = replace(self._request(Kind.EXEC if is_exec else Kind.MULTIOP, ()), parts=parts)
         if form < SCRIPT_SHARE and self.world.plan.scripts and len(request.encoded()) <= SCRIPT_BYTES_MAX:
-            request.script = b"EVAL"
+            request.script = b"EVAL" if all(map(_may_be_in_script, then)) else b""
         return request
 
 

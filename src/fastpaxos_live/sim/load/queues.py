@@ -7,6 +7,7 @@ hidden by a new request. Only now and then it leaves in the middle of a wait, as
 from typing import TYPE_CHECKING
 
 from ..cell.link import Error
+from ..checks.handover import is_undisturbed
 from ..checks.invariants import Violation
 from ..checks.queues import GROUP, QUEUES, Jobs, Queue
 from ..checks.requests import FOREVER, Request
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
     from ..cell.world import World
 
 DIES = 0.04  # probability that a waiting consumer leaves, in each lease
+RACES = 0.3  # probability that a job is pushed just when a consumer begins to wait
 HOUR_MS = 3_600_000
 PATIENCE_LEASES = 3  # for a consumer of a healthy cell to get a job that is there
 
@@ -33,11 +35,10 @@ class Producer(TypedClient):
         self.jobs = jobs
 
     def _batch(self) -> list[Request]:
-        pushes = [self._push() for _ in range(self.random.choice((1, 1, 1, 2, 5)))]
+        pushes = [*map(self._push, self.random.choices(self.jobs.queues, k=self.random.choice((1, 1, 1, 2, 5))))]
         return [self._together(pushes)] if self.random.random() < TOGETHER_SHARE else pushes
 
-    def _push(self) -> Request:
-        queue = self.random.choice(self.jobs.queues)
+    def _push(self, queue: Queue) -> Request:
         form = self.random.choice(queue.pushes)
         return self._typed(*_words(form, q=queue.key, job=self.jobs.new(), n=b"%d" % self.random.randrange(9)))
 
@@ -45,12 +46,32 @@ class Producer(TypedClient):
         return [self._typed(b"EXISTS", *(queue.key for queue in self.jobs.queues))]
 
 
+class Racer(Producer):
+    """Pushes only on request, so that its job meets a consumer's first try: that is when a wake-up gets lost."""
+
+    def __init__(self, world: "World", id: int, jobs: Jobs) -> None:
+        super().__init__(world, id, jobs)
+        self._queue, self.done = jobs.queues[0], True
+
+    def push(self, queue: Queue) -> None:
+        """Push a job now, unless the last one is still under way."""
+        if not self.asked:
+            self._queue = queue
+            self.start()
+
+    def _think(self) -> int:
+        return FOREVER
+
+    def _batch(self) -> list[Request]:
+        return [self._push(self._queue)]
+
+
 class Consumer(TypedClient):
     """Takes jobs from one queue. The end of a run does not wait for it."""
 
-    def __init__(self, world: "World", id: int, jobs: Jobs, queue: Queue) -> None:
+    def __init__(self, world: "World", id: int, jobs: Jobs, queue: Queue, racer: Racer) -> None:
         super().__init__(world, id, world.plan.jobs_us // 4)
-        self.jobs, self.queue, self.done = jobs, queue, True
+        self.jobs, self.queue, self.racer, self.done = jobs, queue, racer, True
         self._lacks_group = False
         self._waited: Request | None = None  # the blocking request that it has sent last
 
@@ -76,6 +97,8 @@ class Consumer(TypedClient):
         self._waited = next((request for request in requests if request.waits_ms() is not None), None)
         if self._waited is not None:
             self.world.after(self.world.plan.lease_us, self._look, self._waited)
+            if self.random.random() < RACES:
+                self.world.after(self.random.randrange(2 * self.world.plan.delay_us[1]), self.racer.push, self.queue)
 
     def _answered(self, request: Request, reply: object) -> None:
         super()._answered(request, reply)
@@ -92,7 +115,9 @@ class Consumer(TypedClient):
         return plan.answer_us if plan.may_overload() else PATIENCE_LEASES * plan.lease_us_max
 
     def _is_healthy(self, since: int, node: object) -> bool:
-        return self.world.is_settled(since) and node in self.world.members.nodes()
+        world = self.world
+        is_calm = is_undisturbed(world) and since > world.elected[0][0]
+        return (is_calm or world.is_settled(since)) and node in world.members.nodes()
 
     def _look(self, request: Request) -> None:
         world, link = self.world, self.link
@@ -123,6 +148,7 @@ def typed_clients(world: "World", first_id: int, jobs: Jobs) -> list[Client]:
     clients: list[Client] = [CollectionClient(world, next(ids)) for _ in range(2 if plan.collections_us else 0)]
     if plan.jobs_us:
         jobs.queues = [QUEUES[name] for name in plan.queues]
-        clients += [Producer(world, next(ids), jobs) for _ in range(2)]
-        clients += [Consumer(world, next(ids), jobs, queue) for queue in [*jobs.queues, *jobs.queues[:1] * 2]]
+        racer = Racer(world, next(ids), jobs)
+        clients += [racer, *(Producer(world, next(ids), jobs) for _ in range(2))]
+        clients += [Consumer(world, next(ids), jobs, queue, racer) for queue in [*jobs.queues, *jobs.queues[:1] * 2]]
     return clients

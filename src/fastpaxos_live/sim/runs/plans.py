@@ -460,7 +460,7 @@ def collections_plan(random: Random) -> Plan:
 def queues_plan(random: Random) -> Plan:
     """Draw a plan in which producers and blocking consumers work at all replicas, among any faults."""
     draw = random.choice((
-        failover_plan, failover_plan, lossy_plan, restart_plan, disconnect_plan, hand_over_plan,
+        failover_plan, failover_plan, lossy_plan, restart_plan, disconnect_plan, hand_over_plan, hand_over_plan,
         troubled_hand_over_plan, masked_plan, changes_plan, snapshots_plan, disk_full_plan, upgrade_plan))
     plan = _quiet(draw(random))
     return _with_queues(random, plan, plan.lease_us * random.choice((1, 3)))
