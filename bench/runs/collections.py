@@ -45,7 +45,7 @@ def run(rounds: int, seconds: float, members: int, count: int, redis: str, conso
     with results.workspace() as (directory, facts), Steps(total, console) as step:
         with Cell(directory / CELL, 3, limits=SHIPPED, with_parent=True) as cell:
             with redis_server(directory / "redis", program=program.path) as alone:
-                ports = {CELL: partial(master_port, cell), REDIS: lambda: alone}
+                ports: dict[str, Callable[[], int]] = {CELL: partial(master_port, cell), REDIS: lambda: alone}
                 rows = [_speed(ports, load, rounds, seconds, members, step) for load in LOADS]
         memory = [_memory(directory / data, data, count, program.path, step) for data in DATA]
     settings = {"rounds": rounds, "seconds": seconds, "members": members, "count": count, "redis": str(program)}
