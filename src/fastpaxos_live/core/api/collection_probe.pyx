@@ -72,7 +72,8 @@ cdef class ForestProbe:
 
     def sweep(self, size: int) -> bool:
         """Free about that many bytes of garbage, and return whether some is left."""
-        forest_sweep(&self.forest, size)
+        while size > 0 and forest_has_garbage(&self.forest):
+            size -= forest_sweep(&self.forest, size)
         return forest_has_garbage(&self.forest)
 
     def new(self, kind: int, large: bool = False) -> CollectionProbe:

@@ -9,6 +9,7 @@ cdef enum:
     LEAF_STEP = 64           # a leaf's block grows by this many bytes, ...
     LEAF_SLACK_MAX = 256     # ... and shrinks if it has more to spare
     LEAF_TEXT_MAX = 256      # a longer member or value gets a blob
+    SWEPT_BYTES = 16 << 10   # of garbage in one step
 
 # What all trees of a process's databases share.
 cdef struct Forest:
@@ -139,23 +140,30 @@ cdef inline bint forest_has_garbage(const Forest *f) noexcept nogil:
 
 
 cdef size_t forest_sweep(Forest *f, size_t bytes) noexcept nogil:
-    # Free about this many bytes of garbage, and return how many they were.
+    # Free about this many bytes of garbage, but only one step's, and return how many they were.
+    #
+    # glibc sorts freed blocks by size at later allocations. With thousands of sizes, as late in the sweep of a huge
+    # tree, that takes up to 50 us for each. So a step is small, and ends with an allocation that pays for it.
     cdef TreeNode *node
     cdef size_t freed = 0, i
-    while f.garbage != NULL and freed < bytes:
+    while f.garbage != NULL and freed < u64_min(bytes, SWEPT_BYTES):
         node = f.garbage
         f.garbage = <TreeNode *><size_t>node.check
         for i in range(node.size):
             freed += child_drop(f, &node_children(node)[i])
         freed += node.room
         forest_release(f, node, node.room)
+    if freed >= SWEPT_BYTES:
+        free(<void *>xx_opaque(<size_t>memory_try(NULL, 2 * LEAF_BYTES_MAX)))
+    f.blocks.untrimmed += freed // 2   # the gaps between the leaves have pages, too
     return freed
 
 
 cdef void forest_free(Forest *f) noexcept nogil:
     # Free what is left after the last tree is dropped.
     cdef void *buffer
-    forest_sweep(f, <size_t>-1)
+    while f.garbage != NULL:
+        forest_sweep(f, SWEPT_BYTES)
     while f.buffers != NULL:
         buffer = f.buffers
         f.buffers = (<void **>buffer)[0]
@@ -166,7 +174,7 @@ cdef inline void forest_repay(Forest *f, size_t size) noexcept nogil:
     # Each allocation frees twice its size of garbage, so that this can't pile up within a turn.
     if f.garbage != NULL:
         f.owed += 2 * size
-        if f.owed > 0:
+        while f.owed > 0 and f.garbage != NULL:
             f.owed -= forest_sweep(f, f.owed)
         if f.garbage == NULL:
             f.owed = 0
