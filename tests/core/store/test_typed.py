@@ -149,8 +149,9 @@ def test_the_encoding_follows_the_members_and_the_settings(core: str) -> None:
         assert encodings() == [b"hashtable", b"hashtable", b"quicklist", b"listpack", b"stream"]
     finally:
         probe.limit_encodings(LIMITS)
-    ask(probe, "SADD set x")
-    assert encodings()[1] == b"hashtable"
+    for line in "SADD set x", "DEL set", "SADD set 1 x", "SREM set x":
+        ask(probe, line)
+        assert line == "DEL set" or encodings()[1] == b"hashtable"
 
 
 @CORES

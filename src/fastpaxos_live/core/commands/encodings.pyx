@@ -30,6 +30,8 @@ cdef const char *encoding_of(Collection *c) noexcept nogil:
         return b"listpack" if is_compact(c, encoding_limits.hash_entries, encoding_limits.hash_bytes) else b"hashtable"
     if c.type == TYPE_ZSET:
         return b"listpack" if is_compact(c, encoding_limits.zset_entries, encoding_limits.zset_bytes) else b"skiplist"
+    if c.type == TYPE_SET and c.layout == LAYOUT_PACKED:   # it has had a member that is no integer
+        return b"hashtable"
     if c.type == TYPE_SET:
         return b"intset" if is_compact(c, encoding_limits.set_integers, INTEGER_MAX) else b"hashtable"
     return b"quicklist" if c.type == TYPE_LIST else b"stream"

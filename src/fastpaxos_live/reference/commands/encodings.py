@@ -6,7 +6,7 @@ They belong to the process, and replicas may differ in them. So a write may use 
 from dataclasses import dataclass
 
 from ...codec.integer import parse_integer
-from ...spec.collections import TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_STREAM
+from ...spec.collections import LAYOUT_PACKED, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_STREAM
 from ..store.collection import Collection
 
 INSPECTED_MAX = 4096  # members: a collection with more has the large encoding, whatever the settings are
@@ -38,6 +38,8 @@ def encoding_of(c: Collection) -> bytes:
     """Return the encoding that Redis 7.0 gives a new key with these members."""
     if c.type in (TYPE_LIST, TYPE_STREAM):
         return b"quicklist" if c.type == TYPE_LIST else b"stream"
+    if c.type == TYPE_SET and c.layout == LAYOUT_PACKED:  # it has had a member that is no integer
+        return b"hashtable"
     if c.type == TYPE_SET:
         is_small = c.count <= min(LIMITS.set_integers, INSPECTED_MAX)
         return b"intset" if is_small and all(parse_integer(r.member) is not None for r in c.walk()) else b"hashtable"
