@@ -8,7 +8,9 @@ from tests.access.guarded import OK, Connection, Guarded, words
 from tests.kit.costs import ON_ALL, ON_KEYS, ON_MANY
 
 from fastpaxos_live.spec.commands import COMMANDS, Command
+from fastpaxos_live.spec.numbering import NUMBERS
 from fastpaxos_live.spec.syntax import Argument, parse
+from fastpaxos_live.spec.types import GROUPS
 
 EVERY = [sub for command in COMMANDS.values() for sub in command.subcommands or [command]]
 GUARDED = [command for command in EVERY if "no_auth" not in command.flags]
@@ -18,6 +20,19 @@ SPECIAL = {
     "fpl.multiop": "FPL.MULTIOP IF VALUE k = x", "fpl.session": "FPL.SESSION OPEN", "debug": "DEBUG POPULATE 3",
     "bitop": "BITOP NOT k k", "acl|setuser": "ACL SETUSER u on >pw +@all ~*", "acl|deluser": "ACL DELUSER u",
 }  # fmt: skip
+OF_TYPES = [one for rows in GROUPS.values() for row in rows for one in EVERY if one.name.split("|")[0] == row.name]
+# Keys that `sample` leaves out.
+OPTIONAL_KEYS = [
+    "PFMERGE own k", "SORT own STORE k", "SORT k STORE own", "SORT own STORE own STORE k",
+    *(f"{search} {store} k" for search in ("GEORADIUS own 1 1 1 m", "GEORADIUSBYMEMBER own a 1 m")
+      for store in ("STORE", "STOREDIST", "STORE own STOREDIST")),
+    "XREAD STREAMS own k 0 0", "XREADGROUP GROUP STREAMS own STREAMS own k > >", "XPENDING k g - + 1",
+    "BLPOP own k 1", "BRPOP own k 1", "BZPOPMIN own k 1", "BZPOPMAX own k 1", "BLMPOP 1 2 own k LEFT",
+    "BZMPOP 1 2 own k MIN", "LMPOP 2 own k LEFT", "ZMPOP 2 own k MIN", "PFCOUNT own k", "SINTERCARD 2 own k",
+    "ZINTERCARD 2 own k",
+    *(line.format(way) for way in ("INTER", "UNION", "DIFF")
+      for line in ("S{} own k", "S{}STORE own own k", "Z{} 2 own k", "Z{}STORE own 2 own k")),
+]  # fmt: skip
 
 
 def least(argument: Argument) -> Iterator[str]:
@@ -85,7 +100,11 @@ def on_keys() -> list[str]:
             lines += [line, line.replace(" k", " own", 1)] if line.count(" k") > 1 else [line]
     named = {line.split()[0].lower() for line in lines}
     lines += [sample(command) for command in EVERY if command.keys[0] and command.name not in named | ON_CHANNELS]
-    return [*lines, "COPY own k", "RENAME own k", "BITOP AND k own"]
+    for line in (sample(command) for command in OF_TYPES if command.key_flags):
+        first, _, rest = f"{line} ".partition(" k ")
+        other = f" {rest}".replace(" k ", " own ")
+        lines += [f"{first} own {rest}".strip(), f"{first} k{other}".strip()] if " k " in f" {rest}" else [line]
+    return [*dict.fromkeys(lines), *OPTIONAL_KEYS, "COPY own k", "RENAME own k", "BITOP AND k own"]
 
 
 def test_no_way_of_sending_a_command_reaches_a_foreign_key(core: str, where: str) -> None:
@@ -98,6 +117,9 @@ def test_no_way_of_sending_a_command_reaches_a_foreign_key(core: str, where: str
         assert b"no permissions to access the 'k' key" in client.ask(f"ACL DRYRUN u {line}"), line
         if line.startswith("WATCH"):
             continue
+        if not line.startswith("FPL."):
+            reply = client.ask(f"EVAL return␣redis.pcall(unpack(ARGV)) 0 {line}")
+            assert b"can't access at least one of the keys" in reply, line
         part = f"{len(line.split())} {line}"
         multiop = f"FPL.MULTIOP IF EPOCH > 0 IF ABSENT own IF VERSION own = 0 THEN 3 SET own 1 ELSE {part}"
         for wrapped in (multiop, f"FPL.SESSION {session} 1 {line}", f"FPL.SESSION {session} 1 {multiop}"):
@@ -108,6 +130,12 @@ def test_no_way_of_sending_a_command_reaches_a_foreign_key(core: str, where: str
     for test in ("ABSENT k", "PRESENT k", "VALUE k = hidden", "VERSION k > 0"):
         assert is_refusal(client.ask(f"FPL.MULTIOP IF VALUE own = k IF {test}"), b"NOPERM")
     assert state(cell) == before
+
+
+def test_each_command_on_keys_has_a_number() -> None:
+    """Only by that does the master know the rights that a part of a forwarded transaction needs."""
+    rows = [row.in_core() for row in COMMANDS.values() if row.core and row.group not in ("scripting", "pubsub")]
+    assert [row.name for row in rows if row.key_flags and row.name not in NUMBERS] == []
 
 
 @pytest.mark.parametrize(

@@ -2,15 +2,16 @@
 
 Words in capitals are literal. `[...]` is optional, `<...>` only groups, `|` separates alternatives, and `...` after an
 argument or a group allows more of it. A group may begin with its name: `[condition=NX|XX]`. An argument may end with
-its type, if the name does not say it: `source:key`.
+its type, if the name does not say it: `source:key`. The signs `= ~ * $` are literal, too.
 """
 
 import re
 from itertools import takewhile
 from typing import NamedTuple
 
-_PIECES = re.compile(r"\.\.\.|[\[\]<>|]|[^\s\[\]<>|.=]+=?")
+_PIECES = re.compile(r"\.\.\.|[\[\]<>|]|[^\s\[\]<>|.=]+=?|=")
 _CLOSED = {"[": "]", "<": ">"}
+_SIGNS = {"=": "equal", "~": "approximately", "*": "auto_id", "$": "new_id"}  # with their names
 
 INTEGERS = set(
     "bit clientid decrement end increment index milliseconds numreplicas offset protover seconds start timeout".split()
@@ -67,12 +68,16 @@ def keys_of(line: str, words: int = 1) -> tuple[int, int, int]:
     found = parse(line)
     for at, argument in enumerate(found, words):
         if argument.type == "key":
-            more = list(takewhile(lambda one: one.type == "key" and not one.optional, found[at - words + 1 :]))
+            more = list(takewhile(_is_listed_key, found[at - words + 1 :]))
             after = sum(one.least() for one in found[at - words + 1 + len(more) :])
             return at, -1 - after if (argument, *more)[-1].multiple else at + len(more), 1
         if argument.parts and argument.parts[0].type == "key":
             return at, -1, len(argument.parts)
     return 0, 0, 0
+
+
+def _is_listed_key(argument: Argument) -> bool:
+    return argument.type == "key" and not argument.token
 
 
 def _varies(argument: Argument) -> bool:
@@ -114,12 +119,16 @@ def _group(pieces: list[str], opening: str) -> Argument:
     if len(choices) > 1:
         parts = tuple(_one(choice) for choice in choices)
         made = Argument(name or _joined(parts), "oneof", parts=parts)
+    elif name and len(choices[0]) == 1 and choices[0][0].type == "pure-token":
+        made = choices[0][0]._replace(name=name)
     else:
         made = _block(name, choices[0]) if name else _one(choices[0])
     return made._replace(optional=True) if opening == "[" else made
 
 
 def _argument(piece: str) -> Argument:
+    if piece in _SIGNS:
+        return Argument(_SIGNS[piece], "pure-token", piece)
     name, _, type = piece.rpartition(":")
     return Argument(name, type) if name else Argument(piece, _type(piece))
 

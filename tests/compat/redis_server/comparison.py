@@ -43,6 +43,8 @@ REQUESTS_EACH = 25  # in a conversation
 NEAR = 300_000  # ms, or a little of it in s: how far two clocks may differ
 MASKED = {"server", "version", "id", "mode", "role", "modules"}
 KNOWN = (set(names()) | COMMANDS.keys()) - OF_7_2  # to both
+RANKS = (b"zrank", b"zrevrank")  # WITHSCORE is new in Redis 7.2
+LAST_OPTIONAL = (b"geohash", b"geopos", b"pfmerge")  # as their arity says; the docs of Redis 7.0 do not
 OURS = (b"# Cell", b"# Replica")  # sections of INFO
 
 
@@ -170,7 +172,10 @@ def described(entry: Any) -> object:
         for spec in entry[8]
     ]
     flags, categories = (sorted(item.text for item in entry[i]) for i in (2, 6))
-    return [entry[0], entry[1], flags, *entry[3:6], categories, sorted(entry[7]), keys, listed(entry[9]), shape(entry)]
+    if b"+blocking" in flags:  # since Redis 7.2 scripts may call all of these
+        flags = [flag for flag in flags if flag != b"+noscript"]
+    arity = entry[1].text.replace(b"-", b"") if entry[0] in RANKS else entry[1]
+    return [entry[0], arity, flags, *entry[3:6], categories, sorted(entry[7]), keys, listed(entry[9]), shape(entry)]
 
 
 def documented(reply: Any) -> list[Any]:
@@ -180,18 +185,38 @@ def documented(reply: Any) -> list[Any]:
         if name and name.decode() in KNOWN:
             parts = dict(entries(entry))
             subcommands = documented(parts.get(b"subcommands", Map([])))
-            found.append((name, parts[b"since"], parts[b"group"], arguments(parts.get(b"arguments", [])), subcommands))
+            taken = arguments(parts.get(b"arguments", []))[: 2 if name in RANKS else None]
+            if name in LAST_OPTIONAL:
+                taken[-1].flags[:] = [flag for flag in taken[-1].flags if flag != b"+optional"]
+            found.append((name, parts[b"since"], parts[b"group"], taken, subcommands))
     return sorted(found, key=str)
 
 
-def arguments(found: Any) -> list[Any]:
+class Argument(NamedTuple):
+    name: bytes
+    type: bytes
+    token: bytes | None
+    key_spec_index: object
+    flags: list[bytes]
+    parts: list["Argument"]
+
+    def hoisted(self) -> "Argument":
+        """Return a block with the token that it begins with: Redis gives that to the block, or to its first part."""
+        if self.type != b"block" or self.token or not self.parts[0].token or self.parts[0].flags:
+            return self
+        first, *rest = self.parts
+        kept = [] if first.type == b"pure-token" else [first._replace(token=None)]
+        return self._replace(token=first.token, parts=kept + rest)
+
+
+def arguments(found: Any) -> list[Argument]:
     """Return the arguments without their history."""
     named = [dict(entries(one)) for one in found]
     return [
-        (
+        Argument(
             one[b"name"], one[b"type"], one.get(b"token"), one.get(b"key_spec_index"),
             sorted(flag.text for flag in one.get(b"flags", ())), arguments(one.get(b"arguments", [])),
-        )
+        ).hoisted()
         for one in named
     ]  # fmt: skip
 

@@ -5,7 +5,16 @@ No reply depends on the moment of execution: times to live are far away or over.
 
 from random import Random
 
-from tests.compat.redis_server.resp_requests import INTEGERS, KEYS, NAMES, NOT_REDIS, TRANSACTIONS, VALUES, Sensible
+from tests.compat.redis_server.resp_requests import (
+    INTEGERS,
+    KEYS,
+    NAMES,
+    NOT_REDIS,
+    OF_TYPES,
+    TRANSACTIONS,
+    VALUES,
+    Sensible,
+)
 
 from fastpaxos_live.spec.commands import COMMANDS
 
@@ -85,12 +94,12 @@ OWN = NOT_REDIS | {sub.name for name in NOT_REDIS for sub in COMMANDS[name].subc
 OF_7_2 = {"client|setinfo", "client|no-touch", "cluster|myshardid", "waitaof"} | LATER_OTHERWISE | OWN
 ONLY_7_2 = OF_7_2 - LATER_OTHERWISE
 OTHERS = [  # commands that don't exist; all leave a witness unchanged
-    b"LLEN nosuch", b"MEMORY DOCTOR", b"BGSAVE nosuch", b"LOLWUT",
+    b"PFSELFTEST x", b"MEMORY DOCTOR", b"BGSAVE nosuch", b"LOLWUT",
 ]  # fmt: skip
 SAMPLES = [  # (of a cluster, at a follower, request): together they show each row of the table
     (cluster, follower, line.split(b" "))
     for cluster, follower, line in [
-        (False, False, b"LLEN nosuch"),
+        (False, False, b"LOLWUT"),
         (False, True, b"ROLE"),
         (False, False, b"CLIENT GETREDIR"),
         (False, False, b"CLIENT SETINFO LIB-NAME x"),
@@ -134,6 +143,7 @@ class AnyCommand:
         self._data = Sensible(random, now_ms)
         plain = [name for name in names() if name not in NO_PLAIN | ONLY_7_2 and not name.startswith("cluster|")]
         plain = [name for name in plain if not name.startswith("acl|")]  # tests/access/ compares these
+        plain = [name for name in plain if name.partition("|")[0] not in OF_TYPES]  # and types/ these
         self._names = CLUSTER if cluster else [*plain, "client", "command", "config"]
         self._cluster = cluster
 

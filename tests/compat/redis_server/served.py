@@ -34,6 +34,8 @@ class Served(Cell):
         self._timers: list[tuple[int, Callable[[], None]]] = []
         self._conns = 0
         self.serving = self.master()
+        while any(self.replicas[id].levels().current < settings.get("level_stored", 1) for id in self.ids):
+            self.step()
 
     def _later(self, seconds: float, then: Callable[[], None]) -> None:
         self._timers.append((self.now + int(seconds * 1_000_000), then))

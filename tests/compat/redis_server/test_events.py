@@ -56,4 +56,5 @@ def test_the_events_and_their_classes_are_those_of_redis(redis: Redis, port: int
         seen |= {one.event for one in changes}
     listener.close()
     redis.ask(b"CONFIG", b"SET", b"notify-keyspace-events", b"")
-    assert seen >= set(range(events.EVENT_EXPIRED)) if letters == "An" else seen
+    wanted = {event for event, letter in enumerate(events.CLASSES) if letter in set("g$n")}  # types/ has the others
+    assert seen >= wanted - {events.EVENT_PFADD} if letters == "An" else seen

@@ -154,10 +154,20 @@ def key_specifications(command: Command) -> list[dict[str, object]]:
     """Return an entry for each use of the command's keys: all keys from one on have the last use."""
     first, last, step = command.keys
     *single, others = command.key_flags.split("|")
+    if has_key_patterns(command):
+        unknown = {"type": "unknown", "spec": {}}
+        named = key_specification("RO access", 1, 1, 1)
+        hidden = [key_specification(use, 0, 0, 1) for use in (*single, others)]
+        return [named, *(entry | {"begin_search": unknown, "find_keys": unknown} for entry in hidden)]
     if "movablekeys" in command.flags:
         return [key_specification(use, 1, 1, 1) for use in single] + _movable(command, others)
     found = [key_specification(use, at, at, step) for at, use in enumerate(single, first)]
     return [*found, key_specification(others, first + len(single), last, step)]
+
+
+def has_key_patterns(command: Command) -> bool:
+    """Return whether its patterns name keys, as those of SORT do. Then later keys have no known place."""
+    return "[BY pattern]" in command.syntax
 
 
 def _movable(command: Command, use: str) -> list[dict[str, object]]:
@@ -170,7 +180,7 @@ def _movable(command: Command, use: str) -> list[dict[str, object]]:
     found = []
     for keyword in re.findall(r"\b(?:STREAMS|STORE|STOREDIST)\b", command.syntax):
         is_half = keyword == "STREAMS"  # as many ids follow the keys
-        start = 1 if is_half else -command.arity
+        start = -command.arity - 3 * is_half  # after the arguments that must come first: they may equal the keyword
         found.append(key_specification(use, 0, 0, 1) | {
             "begin_search": {"type": "keyword", "spec": {"keyword": keyword, "startfrom": start}},
             "find_keys": {"type": "range", "spec": {"lastkey": -is_half, "keystep": 1, "limit": 2 * is_half}},
@@ -200,25 +210,30 @@ def document(command: Command) -> dict[str, object]:
         entry["subcommands"] = {sub.name: document(sub) for sub in command.subcommands}
     elif command.syntax and command.name not in WITHOUT_ARGUMENTS:
         parts = parse(command.syntax)
-        uses = command.key_flags.count("|")
-        keys = [sum(before.type == "key" for before in parts[:at]) for at in range(len(parts))]
-        has_keys = command.key_flags not in ("", "not_key")
-        entry["arguments"] = [
-            argument(one, min(key, uses) if has_keys else None) for one, key in zip(parts, keys, strict=True)
-        ]
+        entry["arguments"] = [argument(one, _use_of(command, parts, at)) for at, one in enumerate(parts)]
     return entry
 
 
+def _use_of(command: Command, parts: Sequence[Argument], at: int) -> int | None:
+    """Return the index of the key specification for the keys in that argument; None if it names no keys."""
+    is_pattern = parts[at].type == "pattern"
+    if command.key_flags in ("", "not_key") or is_pattern and not has_key_patterns(command):
+        return None
+    before = sum(one.type == "key" for one in parts[:at])
+    patterns = has_key_patterns(command) and before > 0 and not is_pattern  # they share one
+    return min(before + patterns, len(key_specifications(command)) - 1)
+
+
 def argument(one: Argument, use: int | None) -> dict[str, object]:
-    """Return an argument's entry in COMMAND DOCS; `use`: that of a key, by number. None: the command has no keys."""
+    """Return an argument's entry in COMMAND DOCS; `use`: that of a key, by number. None: it names no keys."""
     type = "string" if one.type == "key" and use is None else one.type
     entry: dict[str, object] = {"name": one.name, "type": type}
-    if type == "key":
+    if type in ("key", "pattern") and use is not None:
         entry["key_spec_index"] = use
     if one.token:
         entry["token"] = one.token
     flags = [Simple(flag) for flag in ("optional", "multiple") if getattr(one, flag)]
-    if one.multiple and one.token and (one.type == "block" or one.token in ("PREFIX", "PROMOTE", "REMOVE")):
+    if one.multiple and one.token and (one.type == "block" or one.token in ("GET", "PREFIX", "PROMOTE", "REMOVE")):
         flags.append(Simple("multiple_token"))
     if flags:
         entry["flags"] = frozenset(flags)

@@ -45,13 +45,14 @@ _AROUND = f"radius:double {_UNIT} {_WITH} {_COUNT} [order=ASC|DESC]"
 _STORE = "[STORE key] [STOREDIST key]"
 _SEARCH = (
     f"<from=FROMMEMBER member|FROMLONLAT {_POSITION}> "
-    f"<by=BYRADIUS radius:double {_UNIT}|BYBOX width:double height:double {_UNIT}> [order=ASC|DESC] {_COUNT}"
+    f"<by=<circle=BYRADIUS radius:double {_UNIT}>|<box=BYBOX width:double height:double {_UNIT}>> "
+    f"[order=ASC|DESC] {_COUNT}"
 )
 _AREA = "O(log N + R log R)"
 
 COMMANDS: list[Command] = [
     Command(
-        "geoadd", f"key [condition=NX|XX] [CH] <data={_POSITION} member>...", "write denyoom", "3.2.0",
+        "geoadd", f"key [condition=NX|XX] [change=CH] <{_POSITION} member>...", "write denyoom", "3.2.0",
         "Adds members with their positions, or moves them.", Core("words", OP_GEOADD), "O(A log N)",
         key_flags="RW update"),
     Command(

@@ -26,7 +26,7 @@ ERR_SORT_STEPS = (
 ERR_SORT_BY_DENIED = b"-ERR BY option of SORT denied due to insufficient ACL permissions.\r\n"
 ERR_SORT_GET_DENIED = b"-ERR GET option of SORT denied due to insufficient ACL permissions.\r\n"
 
-_OPTIONS = "key [BY pattern] [LIMIT offset count:integer] [GET pattern]... [order=ASC|DESC] [ALPHA]"
+_OPTIONS = "key [BY pattern] [LIMIT offset count:integer] [GET pattern]... [order=ASC|DESC] [sorting=ALPHA]"
 _ACL = "@set @sortedset @list @dangerous"
 
 COMMANDS = [

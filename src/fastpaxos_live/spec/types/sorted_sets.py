@@ -55,7 +55,7 @@ ERR_ZRANGE_WITHSCORES = b"-ERR syntax error, WITHSCORES not supported in combina
 ERR_ZSET_WEIGHT = b"-ERR weight value is not a float\r\n"
 ERR_ZSET_LIMIT = b"-ERR LIMIT can't be negative\r\n"
 
-_LIMIT = "[limit=LIMIT offset count:integer]"
+_LIMIT = "[LIMIT offset count:integer]"
 _KEYS = "numkeys:integer key..."
 _WEIGHED = f"{_KEYS} [WEIGHTS weight:integer...] [AGGREGATE <aggregate=SUM|MIN|MAX>]"
 _POPPED = f"{_KEYS} <where=MIN|MAX> [COUNT count:integer]"
@@ -71,16 +71,16 @@ COMMANDS: list[Command] = [
         "bzmpop", f"timeout:double {_POPPED}", "write blocking movablekeys", "7.0.0",
         "Like ZMPOP, but waits for a member.", Core("zmpop", OP_BZMPOP), _EACH, key_flags=_TAKES),
     Command(
-        "bzpopmax", "key... timeout:double", "write noscript blocking fast", "5.0.0",
+        "bzpopmax", "key... timeout:double", "write blocking fast", "5.0.0",
         "Takes the highest member of the first key that has one, or waits.", Core("blocking", OP_BZPOP, ZSET_REVERSE),
         "O(log N)", key_flags=_TAKES),
     Command(
-        "bzpopmin", "key... timeout:double", "write noscript blocking fast", "5.0.0",
+        "bzpopmin", "key... timeout:double", "write blocking fast", "5.0.0",
         "Takes the lowest member of the first key that has one, or waits.", Core("blocking", OP_BZPOP), "O(log N)",
         key_flags=_TAKES),
     Command(
-        "zadd", "key [condition=NX|XX] [comparison=GT|LT] [CH] [INCR] <data=score:double member>...", WRITE, "1.2.0",
-        "Adds members, or sets their scores.", Core("words", OP_ZADD), "O(A log N)", key_flags="RW update"),
+        "zadd", "key [condition=NX|XX] [comparison=GT|LT] [change=CH] [increment=INCR] <score:double member>...", WRITE,
+        "1.2.0", "Adds members, or sets their scores.", Core("words", OP_ZADD), "O(A log N)", key_flags="RW update"),
     Command(
         "zcard", "key", READ, "1.2.0", "Returns the number of members.", Core("words", OP_ZCARD), "O(1)",
         key_flags="RO"),
