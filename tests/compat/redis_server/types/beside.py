@@ -34,6 +34,18 @@ def generator(name):
     return import_module(f"tests.compat.redis_server.types.{name}")
 
 
+def agree(redis: Redis, module, args: list[bytes], reply: bytes, expected: bytes, where: str) -> None:
+    """Assert that a reply is that of the redis-server, or differs in a documented way; then let that catch up."""
+    if reply == expected:
+        return
+    reader = Reader(reply)
+    ours, theirs = reader.next(), Reader(expected).next()
+    is_alike = not reader.more() and hasattr(module, "alike") and module.alike(args, ours, theirs)
+    assert is_alike, f"{where}\n  here: {reply[:600]!r}\n Redis: {expected[:600]!r}"
+    for more in module.follow(args, ours, theirs) if hasattr(module, "follow") else ():
+        redis.ask(*more)
+
+
 def compare(redis: Redis, name: str, seed: int, count: int, resp: int, large: bool, kinds=tuple(KINDS)) -> set[bytes]:
     """Assert that all reply the same, and that the cores have the same state. Return the commands that were sent."""
     module = generator(name)
@@ -56,13 +68,7 @@ def compare(redis: Redis, name: str, seed: int, count: int, resp: int, large: bo
         assert len({(probe.state(), probe.weighed()[0]) for probe in probes}) == 1, f"{where}: the states differ"
         assert len(bounds) <= 1, f"{where}: the bounds differ: {bounds}"
         assert all(len(replies[0]) <= OVERRUN * (bound + len(operation)) for bound, _ in bounds), f"{where}: {bounds}"
-        if replies[0] != expected:
-            reader = Reader(replies[0])
-            ours, theirs = reader.next(), Reader(expected).next()
-            is_alike = not reader.more() and hasattr(module, "alike") and module.alike(args, ours, theirs)
-            assert is_alike, f"{where}\n  here: {replies[0][:600]!r}\n Redis: {expected[:600]!r}"
-            for more in module.follow(args, ours, theirs) if hasattr(module, "follow") else ():
-                redis.ask(*more)
+        agree(redis, module, args, replies[0], expected, where)
     for probe in probes:
         probe.check()
     return sent
