@@ -58,7 +58,7 @@ def test_keys_of_the_cell_stay(client, address, capsys, monkeypatch):
     give(monkeypatch, b'{"key": "a", "value": "1", "expires_ms": 1500000000000}')
     said = asked(capsys, "import", "-", address, "--strict")
     assert said == "0 keys were written\nleft out, deadline has passed: 1\n"
-    give(monkeypatch, b"FLUSHALL\nDEL a\nINCR c\nLPUSH b x\n")
+    give(monkeypatch, b"FLUSHALL\nDEL a\nINCR c\nARSET b 0 x\n")
     assert "1 keys were left out" in asked(capsys, "import", "-", address, "--strict", code=1)
     assert client.mget("a", "b", "c") == [b"old", b"old", b"1"]
 

@@ -211,12 +211,11 @@ def test_a_redis_server_with_more_than_a_cell_takes(target: Cell, capsys: Captur
     with redis_server(tmp_path) as port:
         source = connect(port)
         source.mset({"short": "x", "": "", "long": "x" * ((1 << 16) + 1)})
-        for number in range(3):
-            source.lpush(f"list {number}", 1)
+        source.lpush("list", *["x" * (1 << 16)] * 2)
+        source.lpush("long list", "x" * ((1 << 16) + 1))
         said = asked(capsys, "import", f"redis://{HOST}:{port}", f"{HOST}:{target.ports[1]}", "--json")
-        assert json.loads(said) == {
-            "written": 2, "left_out": {"of type list": 3, "longer than the cell allows": 1}}
-        assert sorted(target.client(1).keys()) == [b"", b"short"]
+        assert json.loads(said) == {"written": 3, "left_out": {"longer than the cell allows": 2}}
+        assert sorted(target.client(1).keys()) == [b"", b"list", b"short"]
         for wrong in ("/all", "/1/2"):
             assert "is a number" in asked(
                 capsys, "import", f"redis://{HOST}:{port}{wrong}", f"{HOST}:{target.ports[1]}", code=1)
