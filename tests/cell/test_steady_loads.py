@@ -96,6 +96,46 @@ LOADS: dict[str, Callable[[Turn], list[Request]]] = {
     "unlink": lambda t: [("UNLINK", t.key), t.made],
 }
 
+# The loads on collections, by the request that makes one. {v} is a long member, {k} the key, and {o} another one.
+ON_COLLECTIONS = {
+    "HSET {k} f {v}": "HDEL {k} f | HINCRBY {k} n 1 | HINCRBYFLOAT {k} r 0.5 | HMSET {k} f {v} | HSET {k} g 1 | "
+    "HSETNX {k} g 1",
+    "RPUSH {k} {v} x": "BLMOVE {k} {o} LEFT LEFT 1 | BLMPOP 1 1 {k} LEFT | BLPOP {k} 1 | BRPOP {k} 1 | "
+    "BRPOPLPUSH {k} {o} 1 | LINSERT {k} AFTER x y | LMOVE {k} {o} LEFT LEFT | LMPOP 1 {k} LEFT | LPOP {k} | "
+    "LPUSH {k} y | LPUSHX {k} y | LREM {k} 0 {v} | LSET {k} 1 {v} | LTRIM {k} 1 1 | RPOP {k} 2 | "
+    "RPOPLPUSH {k} {o} | RPUSH {k} y | RPUSHX {k} y | SORT {k} ALPHA STORE {o}",
+    "SADD {k} {v}": "SADD {k} x | SDIFFSTORE {o} {k} none | SINTERSTORE {o} {k} {k} | SMOVE {k} {o} {v} | SPOP {k} | "
+    "SREM {k} {v} | SUNIONSTORE {o} {k} {k}",
+    "GEOADD {k} 1 1 {v}": "BZMPOP 1 1 {k} MIN | BZPOPMAX {k} 1 | BZPOPMIN {k} 1 | GEOADD {k} 2 2 {v} | "
+    "GEORADIUS {k} 1 1 9 km STORE {o} | GEORADIUSBYMEMBER {k} {v} 9 km STORE {o} | "
+    "GEOSEARCHSTORE {o} {k} FROMLONLAT 1 1 BYRADIUS 9 km | ZADD {k} 1 {v} | ZDIFFSTORE {o} 1 {k} | ZINCRBY {k} 1 {v} | "
+    "ZINTERSTORE {o} 2 {k} {k} | ZMPOP 1 {k} MAX | ZPOPMAX {k} | ZPOPMIN {k} | ZRANGESTORE {o} {k} 0 -1 | "
+    "ZREM {k} {v} | ZREMRANGEBYLEX {k} - + | ZREMRANGEBYRANK {k} 0 -1 | ZREMRANGEBYSCORE {k} 0 inf | "
+    "ZUNIONSTORE {o} 2 {k} {k}",
+    "PFADD {k} {v}": "PFADD {k} x | PFDEBUG TODENSE {k} | PFMERGE {o} {k}",
+    "XADD {k} 1 f {v}; XGROUP CREATE {k} g 0; XREADGROUP GROUP g c STREAMS {k} >": "XACK {k} g 1 | XADD {k} * f v | "
+    "XAUTOCLAIM {k} g d 0 0 | XCLAIM {k} g d 0 1 | XDEL {k} 1 | XREADGROUP GROUP g c STREAMS {k} 0 | XSETID {k} 2 | "
+    "XTRIM {k} MAXLEN 0",
+}  # fmt: skip
+
+
+def on_collection(making: str, command: str) -> Callable[[Turn], list[Request]]:
+    """Return a load that puts a collection in the place of the value, runs the command, and puts the value back."""
+
+    def load(t: Turn) -> list[Request]:
+        names = {"{k}": t.key, "{o}": t.other, "{v}": t.value}
+        lines = f"DEL {{k}}; {making}; {command}; DEL {{k}} {{o}}".split("; ")
+        return [*(tuple(names.get(word, word) for word in line.split()) for line in lines), t.made]
+
+    return load
+
+
+LOADS |= {
+    command.split()[0].lower(): on_collection(making, command)
+    for making, commands in ON_COLLECTIONS.items()
+    for command in commands.split(" | ")
+}
+
 
 class Load(Thread):
     """A client that sends rounds of pipelines, each for all keys, to the master."""

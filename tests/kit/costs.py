@@ -51,6 +51,53 @@ SPECIAL = [  # the requests before, and the commands
     ("SET k v", "SCAN 0 MATCH " + "[!-~]" * 10_000),
 ]
 
+# By the request that adds a member. {m} is each member in turn, {i} its number, and {at} its position on the earth.
+HASH, SET, LIST = "HSET {k} {m} {i}", "SADD {k} {m}", "RPUSH {k} {m}"
+ZSET, GEO, HLL, STREAM = "ZADD {k} {i}.1 {m}", "GEOADD {k} {at} {m}", "PFADD {k} {m}", "XADD {k} 1-{i} f {m}"
+ON_MEMBERS = {
+    HASH: "DUMP {k} | HDEL {k} {m} | HEXISTS {k} {m} | HGET {k} {m} | HGETALL {k} | HINCRBY {k} {m} 1 | "
+    "HINCRBYFLOAT {k} {m} 0.1 | HKEYS {k} | HLEN {k} | HMGET {k} {m} x | HMSET {k} {m} v | "
+    "HRANDFIELD {k} 100 WITHVALUES | HSCAN {k} 0 MATCH *1*2* | HSET {k} {n} v | HSETNX {k} {n} v | "
+    "HSTRLEN {k} {m} | HVALS {k} | COPY {k} {n}; HSET {n} {m} v",
+    SET: "SADD {k} {n} | SCARD {k} | SDIFF {k} key:0 | SDIFFSTORE {n} {k} none | SINTER {k} key:0 | "
+    "SINTERCARD 3 {k} {k} key:0 | SINTERSTORE {n} {k} key:0 | SISMEMBER {k} {m} | SMEMBERS {k} | "
+    "SMISMEMBER {k} {m} x | SMOVE {k} other {m} | SPOP {k} 9 | SRANDMEMBER {k} -100 | SREM {k} {m} | "
+    "SSCAN {k} 0 COUNT 1000 | SUNION {k} key:0 | SUNIONSTORE {n} {k} key:0 | DEL one; SUNION {k} one | "
+    "SADD new {m}; SINTERCARD 4 new {k} {k} {k}",
+    LIST: "BLMOVE {k} {k} LEFT RIGHT 0 | BLMPOP 0 1 {k} LEFT | BLPOP {k} 0 | BRPOP {k} 0 | BRPOPLPUSH {k} {n} 0 | "
+    "LINDEX {k} {i} | LINSERT {k} BEFORE x y | LLEN {k} | LMOVE {k} {n} LEFT LEFT | LMPOP 1 {k} RIGHT COUNT 9 | "
+    "LPOP {k} | LPOS {k} x | LPUSH {k} x | LPUSHX {k} x | LRANGE {k} 0 -1 | LREM {k} 0 {m} | LSET {k} {i} x | "
+    "LTRIM {k} 1 -2 | RPOP {k} 9 | RPOPLPUSH {k} {k} | RPUSH {k} x | RPUSHX {k} x | SORT {k} ALPHA STORE {n} | "
+    "SORT_RO {k} ALPHA | SORT_RO {k} BY w* LIMIT 0 9 GET *",
+    ZSET: "BZMPOP 0 1 {k} MIN | BZPOPMAX {k} 0 | BZPOPMIN {k} 0 | DUMP {k} | ZADD {k} 0.{i} {m} | ZCARD {k} | "
+    "ZCOUNT {k} 1.5 {i} | ZDIFF 2 {k} none WITHSCORES | ZDIFFSTORE {n} 2 {k} key:0 | ZINCRBY {k} 99.1 {m} | "
+    "ZINTER 2 {k} key:0 WITHSCORES | ZINTERCARD 2 {k} key:0 | ZINTERSTORE {n} 2 {k} key:0 | ZLEXCOUNT {k} [a [{m} | "
+    "ZMPOP 1 {k} MAX COUNT 9 | ZMSCORE {k} {m} x | ZPOPMAX {k} | ZPOPMIN {k} 9 | ZRANDMEMBER {k} 100 WITHSCORES | "
+    "ZRANGE {k} 0 -1 WITHSCORES | ZRANGEBYLEX {k} [{m} + LIMIT 0 1 | ZRANGEBYSCORE {k} {i} inf | "
+    "ZRANGESTORE {n} {k} 0 -1 | ZRANK {k} {m} | ZREM {k} {m} | ZREMRANGEBYLEX {k} [{m} [{m} | "
+    "ZREMRANGEBYRANK {k} 0 9 | ZREMRANGEBYSCORE {k} 0 {i} | ZREVRANGE {k} 0 99 | ZREVRANGEBYLEX {k} + - | "
+    "ZREVRANGEBYSCORE {k} inf 0 WITHSCORES | ZREVRANK {k} {m} WITHSCORE | ZSCAN {k} 0 COUNT 1000 | ZSCORE {k} {m} | "
+    "ZUNION 1 {k} WITHSCORES | ZUNIONSTORE {n} 2 {k} key:0",
+    GEO: "GEOADD {k} {at} {n} | GEODIST {k} {m} member:0 | GEOHASH {k} {m} | GEOPOS {k} {m} | "
+    "GEORADIUS {k} 0 0 20000 km STOREDIST {n} | GEORADIUS_RO {k} {at} 1 m | GEORADIUSBYMEMBER {k} {m} 500 km ASC | "
+    "GEORADIUSBYMEMBER_RO {k} {m} 1 m | GEOSEARCH {k} FROMLONLAT 0 0 BYBOX 40000 40000 km ASC WITHDIST WITHCOORD | "
+    "GEOSEARCHSTORE {n} {k} FROMMEMBER {m} BYRADIUS 5000 km",
+    HLL: "PFADD {k} {n} | PFCOUNT {k} | PFCOUNT {k} {k} {k} {k} | PFDEBUG GETREG {k} | PFMERGE {n} {k} key:0",
+    STREAM: "DUMP {k} | XACK {k} g 1-{i} | XADD {k} MAXLEN 99 * f v | XAUTOCLAIM {k} g {n} 0 0 | "
+    "XCLAIM {k} g {n} 0 1-{i} | XDEL {k} 1-{i} | XGROUP CREATE {k} {n} 0 | XINFO STREAM {k} FULL | XLEN {k} | "
+    "XPENDING {k} g - + 1000 | XRANGE {k} - + | XREAD STREAMS {k} 0 | XREADGROUP GROUP g c STREAMS {k} 0 | "
+    "XREVRANGE {k} + - COUNT 9 | XSETID {k} 2-{i} | XTRIM {k} MINID 1-{i} | "
+    "XGROUP SETID {k} g 0; XREADGROUP GROUP g d COUNT 100 STREAMS {k} >",
+}  # fmt: skip
+ON_MANY_MEMBERS = {  # the arguments after the comma are repeated
+    HASH: ["HDEL {k}, {m}", "HMGET {k}, {m}", "HSET {k}, {m} v"],
+    SET: ["SADD {k}, {n}", "SMISMEMBER {k}, {m}", "SREM {k}, {m}"],
+    LIST: ["LPUSH {k}, {m}"],
+    ZSET: ["ZADD {k}, 0.{i} {m}", "ZMSCORE {k}, {m}", "ZREM {k}, {m}"],
+    GEO: ["GEOADD {k}, {at} {n}", "GEOHASH {k}, {m}", "GEOPOS {k}, {m}"],
+    STREAM: ["XACK {k} g, 1-{i}", "XCLAIM {k} g d 0, 1-{i}", "XDEL {k}, 1-{i}"],
+}
+
 
 class Store(NamedTuple):
     """The keys of a replica before a request."""
@@ -58,6 +105,16 @@ class Store(NamedTuple):
     keys: int
     value_bytes: int
     databases: int = 1
+    adding: str = ""  # the request that adds a member, if they have collections, ...
+    members: int = 1  # ... of that many
+
+    def names(self, number: int) -> dict[str, object]:
+        """Return what the names in a command stand for, in that repetition."""
+        return {"k": f"key:{number * 7919 % self.keys}", "n": f"new:{number}"} | _member(number * 7919 % self.members)
+
+
+def _member(number: int) -> dict[str, object]:
+    return {"m": f"member:{number}", "i": number, "at": f"{number * 0.618 % 358 - 179:.4f} {number % 161 - 80}"}
 
 
 STORES = [Store(600_000, 16), Store(32_768, 4 * KIB), Store(1024, 128 * KIB), Store(16, VALUE_BYTES_MAX - KIB)]
@@ -74,20 +131,26 @@ class Case(NamedTuple):
 
     def name(self) -> str:
         kind = "one" if self.alone else "many"
-        return f"{kind} {self.commands[:40]}, {self.store.keys} x {self.store.value_bytes} B {self.before[:12]}".strip()
+        size = f"{self.store.members} members" if self.store.adding else f"{self.store.value_bytes} B"
+        return f"{kind} {self.commands[:40]}, {self.store.keys} x {size} {self.before[:12]}".strip()
+
+    def split(self) -> tuple[str, str]:
+        """Return the words with which the one command begins, and those that are repeated."""
+        first, _, repeated = self.commands.partition(", " if ", " in self.commands else " ")
+        return first.format(k="key:0"), repeated
 
     def most(self) -> int:
         """Return a number of repetitions that is not below the highest one that is accepted."""
         if self.alone:
-            return REQUEST_KEYS_MAX
+            return REQUEST_KEYS_MAX // (len(self.split()[1].split()) if self.store.adding else 1)
         return min(PARTS_MAX // len(self.commands.split("; ")), 32 * MIB // len(self.commands))
 
     def repetitions(self) -> Iterator[bytes]:
         """Yield each repetition as it is sent: its requests, or its arguments."""
         dump, names = pack(b"v"), {"far": 8 * self.store.value_bytes - 1, "dump": "{dump}"}
-        commands = self.commands.partition(" ")[2] if self.alone else self.commands
+        commands = self.split()[1] if self.alone else self.commands
         for number in range(self.most()):
-            text = commands.format(k=f"key:{number * 7919 % self.store.keys}", n=f"new:{number}", **names).encode()
+            text = commands.format(**self.store.names(number), **names).encode()
             lines = [[dump if word == b"{dump}" else word for word in line.split()] for line in text.split(b"; ")]
             sent = b"".join(request(*words) for words in lines)
             yield sent.partition(b"\n")[2] if self.alone else sent
@@ -96,9 +159,9 @@ class Case(NamedTuple):
         """Return the requests that only queue commands, and the one that does the work."""
         if not self.alone:
             return request(b"MULTI") + b"".join(repetitions), request(b"EXEC")
-        name, *arguments = self.commands.encode().split()
-        head = b"*%d\r\n$%d\r\n%b\r\n" % (1 + len(arguments) * len(repetitions), len(name), name)
-        return b"", head + b"".join(repetitions)
+        first = self.split()[0].encode().split()
+        count = len(first) + repetitions[0].count(b"$") * len(repetitions)
+        return b"", b"*%d\r\n" % count + request(*first).partition(b"\n")[2] + b"".join(repetitions)
 
 
 def cases() -> Iterator[Case]:
@@ -110,6 +173,12 @@ def cases() -> Iterator[Case]:
     yield Case(EVERYWHERE, "SWAPDB 0 1; EXISTS" + " {k}" * 14)
     yield Case(EVERYWHERE, "SWAPDB 0 1; MGET {k} {n}")
     yield Case(EVERYWHERE, "WATCH {k}", alone=True)
+    for adding, table in ON_MEMBERS.items():
+        for keys, members in (100, 1200) if adding == HLL else (1000, 100), (2, 50_000):  # packed, and large
+            store = Store(keys, 0, adding=adding, members=members)
+            yield from (Case(store, commands, "SET one x") for commands in table.split(" | "))
+        store = Store(1, 0, adding=adding, members=300_000)
+        yield from (Case(store, command, alone=True) for command in ON_MANY_MEMBERS.get(adding, []))
 
 
 class Alone(Cell):
@@ -117,7 +186,7 @@ class Alone(Cell):
 
     def __init__(self) -> None:
         super().__init__("cython", 1, request_bytes_max=16 * MIB, level_stored=LEVEL_MAX)
-        self.lines = 0
+        self.lines, self.is_filled = 0, False
         self.ready()
 
     def finish_disk(self, me: int) -> None:
@@ -127,16 +196,22 @@ class Alone(Cell):
     def hear(self, me: int, client: int, data: bytes) -> None:
         if not self.replies[me]:
             self.replies[me] = data[:200]
+        self.is_filled = data.endswith(b"filled\r\n")
         self.lines += data.count(b"\n", 0, 2 * MIB)
 
     def prepare(self, requests: bytes, count: int) -> None:
         """Wait for that many replies of one line each."""
-        self.lines = 0
+        self.lines, self.is_filled = 0, False
         self.replicas[1].feed_client(CLIENT, requests)
         self.until(lambda: self.lines >= count)
 
     def fill(self, store: Store) -> None:
         """Add these keys."""
+        if store.adding:
+            for one in _collections(store):
+                self.prepare(one + b"ECHO filled\r\n", 0)
+                self.until(lambda: self.is_filled)
+            return
         for database in reversed(range(store.databases)):
             self.prepare(b"SELECT %d\r\n" % database, 1)
             for one in _filling(store):
@@ -155,6 +230,17 @@ class Alone(Cell):
         self.step()
         self.replicas[1].status()  # as a heartbeat does, this brings the state checksum up to date
         return self.replies[1], thread_time() - began
+
+
+@lru_cache(maxsize=1)
+def _collections(store: Store) -> list[bytes]:
+    """Return the requests that make the collections of a store. All entries of a stream are pending in a group."""
+    lines = [store.adding.format(k="key:0", **_member(number)) for number in range(store.members)]
+    if store.adding == STREAM:
+        reads = ["XREADGROUP GROUP g c COUNT 1000 STREAMS key:0 >"] * (store.members // 1000 + 1)
+        lines += ["XGROUP CREATE key:0 g 0", *reads]
+    lines += [f"COPY key:0 key:{number}" for number in range(1, store.keys)]
+    return ["\r\n".join([*lines[first : first + 10_000], ""]).encode() for first in range(0, len(lines), 10_000)]
 
 
 @lru_cache(maxsize=1)
