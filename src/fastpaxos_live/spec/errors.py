@@ -19,6 +19,10 @@ ERR_CHANGED = (
     b"-ERR nothing was done: a command may add or remove at most %d members, divide it into smaller requests\r\n"
     % CHANGED_MAX
 )
+ERR_AFFORDED = (
+    b"-ERR this command was not done: the earlier ones of its transaction have handled more than %d bytes\r\n"
+    % AFFORDED_MAX
+)
 ERR_WRONGTYPE = b"-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"
 ERR_POSITIVE = b"-ERR value is out of range, must be positive\r\n"
 ERR_NUMKEYS = b"-ERR numkeys should be greater than 0\r\n"

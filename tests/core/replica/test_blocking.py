@@ -11,7 +11,7 @@ from fastpaxos_live.spec import handover_codes
 from fastpaxos_live.spec.formats import STREAM_DATA, STREAM_REPLIES
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.limits import PAUSE_NONE, PAUSE_WRITE, REPLIES_BYTES_MAX
-from fastpaxos_live.spec.types.blocking import ERR_UNBLOCKED, UNBLOCK_ERROR, UNBLOCK_TIMEOUT
+from fastpaxos_live.spec.types.blocking import ERR_UNBLOCKED, SESSION_TRY_US, UNBLOCK_ERROR, UNBLOCK_TIMEOUT
 
 pytestmark = pytest.mark.sample(2)
 
@@ -256,6 +256,16 @@ def test_waiters_are_told_of_a_stop_and_of_a_cell_without_a_master(cell: Queues,
         assert cell.now_us < 10_000_000
         cell.step(BEAT_US)
     assert cell.reply(cut_off).startswith(b"-CLUSTERDOWN")
+
+
+def test_a_retry_gets_the_element_that_an_earlier_copy_took(cell: Queues) -> None:
+    master = cell.master()
+    session = cell.do("FPL.SESSION OPEN").split()[1].decode()
+    given_up, retry = (cell.block(at, f"FPL.SESSION {session} 1 BLPOP q 0") for at in (master, cell.others(master)[0]))
+    cell.do("RPUSH q a")
+    assert cell.reply(given_up) == popped("q", "a")
+    cell.run(SESSION_TRY_US)
+    assert cell.reply(retry) == popped("q", "a")
 
 
 def test_a_session_gets_its_element_once_and_a_late_copy_none(cell: Queues) -> None:

@@ -270,6 +270,10 @@ cdef class Probe(LogSteps):
         """End the process if the store is inconsistent."""
         db_check_all(&self.dbs, <uint64_t>-1)
 
+    def afforded(self) -> tuple:
+        """Return what the writes, and the reads, of collections have handled since a MultiOp began."""
+        return self.dbs.afforded[0], self.dbs.afforded[1]
+
     def weighed(self) -> tuple:
         """Return the memory of the store, as `_api.Replica.weighed` does, and the part of it that is for tables."""
         return self.dbs.shared.memory, db_all_weighed(&self.dbs), db_tables_memory(&self.dbs)

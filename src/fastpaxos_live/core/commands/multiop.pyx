@@ -178,6 +178,8 @@ cdef void db_run_part(DbCall *call, const char *part, uint32_t number, size_t fi
         return
     if ON_ALL_KEYS[db_op_code(part)] and buf_size(call.out) - first > HANDLED_BYTES_MAX:   # there are very long keys
         reply_text(call.out, REPLY_ERR_REPLY)
+    elif VISITS[db_op_code(part)] and call.all.afforded[READS[db_op_code(part)]] > AFFORDED_MAX:
+        reply_text(call.out, REPLY_ERR_AFFORDED)
     else:
         if READS[db_op_code(part)] and db_is_write(call):
             db_note_work(call.all, part)
@@ -206,6 +208,7 @@ cdef void db_run_multiop(DbCall *call) noexcept nogil:
     cdef DbPrefetch ahead
     cdef Parts parts
     buf_trim(&call.all.shared.failures, IDLE_BYTES)
+    call.all.afforded[0] = call.all.afforded[1] = 0
     db_parts(call.items - OP_BYTES, &parts)
     if db_refuses(call, parts, tests, before):
         return

@@ -125,7 +125,7 @@ cdef inline void db_begin_words(DbCall *call) noexcept nogil:
     db_item(call.items, &item)
     call.words = xx_u32(item.value) if item.value_size else 0
     call.ends = item.value + 4
-    call.key_index, call.key_at, call.randoms = 0, call.items, 0
+    call.key_index, call.key_at, call.randoms, call.afforded = 0, call.items, 0, 0
 
 
 cdef inline uint8_t db_call_opcode(const DbCall *call) noexcept nogil:
@@ -195,6 +195,10 @@ cdef uint64_t db_random(DbCall *call) noexcept nogil:
 cdef inline bint db_affords(DbCall *call, uint64_t visited, uint64_t changed, uint64_t bytes) noexcept nogil:
     # Whether a command may visit, and add or remove, that many members, and return or copy that many bytes. If not,
     # reply with the error.
+    cdef uint64_t members = u64_min(u64_max(visited, changed), VISITED_MAX)
+    cdef uint64_t afforded = u64_max(call.afforded, HANDLED_VISIT * members + u64_min(bytes, REPLY_BYTES_MAX))
+    call.all.afforded[READS[db_call_opcode(call)]] += afforded - call.afforded
+    call.afforded = afforded
     if visited <= VISITED_MAX and changed <= CHANGED_MAX and bytes <= REPLY_BYTES_MAX:
         if not READS[db_call_opcode(call)]:
             call.all.handled += HANDLED_VISIT * visited + HANDLED_CHANGE * changed + bytes

@@ -53,7 +53,9 @@ cdef struct Waiter:       # a blocking request of a client of this replica
     bint is_woken         # its lines count it in `woken`
     bint is_blocked       # a try has found nothing
     uint64_t tried_at     # the tick when its last try was sent
-    uint64_t deadline     # while it is in Waiters.deadlines, ...
+    uint64_t ends_at      # when its time is up, once it is blocked
+    bint in_session       # so it also tries again from time to time
+    uint64_t deadline     # of either, while it is in Waiters.deadlines, ...
     size_t index          # ... at this index
     int ending            # UNBLOCK_TIMEOUT or UNBLOCK_ERROR, once it has to stop waiting
     Buf fruitless         # the reply of a try that found nothing, so far
@@ -153,6 +155,7 @@ cdef Waiter *waiters_join(ReplicaState *replica, Client *c, const char *pop) noe
     all.serial += 1
     w.client, w.serial, w.caching = c, all.serial, c.caching
     w.timeout_ms = u64_min(<uint64_t>db_op_arg(pop), 1000 * <uint64_t>TIMEOUT_S_MAX)
+    w.in_session = db_op_code(c.data.data) == OP_SESSION
     w.places = <LinePlace *>memory_zeroed(keys * sizeof(LinePlace))
     if all.buckets == NULL:
         all.buckets = <AwaitedKey **>memory_zeroed(AWAITED_BUCKETS * sizeof(AwaitedKey *))
@@ -259,10 +262,8 @@ cdef void waiters_park(ReplicaState *replica, Waiter *w) noexcept nogil:
     if not w.is_blocked:
         w.is_blocked = True
         all.blocked += 1
-        if w.timeout_ms:
-            w.deadline = replica.now + 1000 * w.timeout_ms
-            buf_add(&all.deadlines, &w, sizeof(Waiter *))
-            deadlines_place(all, w, deadlines_count(all) - 1)
+        w.ends_at = replica.now + 1000 * w.timeout_ms if w.timeout_ms else <uint64_t>INSTANCE_MAX
+        deadlines_add(all, w, replica.now)
 
 
 cdef void waiters_rest(Waiters *all, const Waiter *w) noexcept nogil:
@@ -306,6 +307,13 @@ cdef void deadlines_place(Waiters *all, Waiter *w, size_t at) noexcept nogil:
         heap[at].index = at
         at = other
     heap[at], w.index = w, at
+
+
+cdef void deadlines_add(Waiters *all, Waiter *w, uint64_t now) noexcept nogil:
+    if w.timeout_ms or w.in_session:
+        w.deadline = u64_min(w.ends_at, now + SESSION_TRY_US) if w.in_session else w.ends_at
+        buf_add(&all.deadlines, &w, sizeof(Waiter *))
+        deadlines_place(all, w, deadlines_count(all) - 1)
 
 
 cdef void deadlines_drop(Waiters *all, Waiter *w) noexcept nogil:
@@ -440,12 +448,16 @@ cdef bint waiters_wake(ReplicaState *replica, Waiter *w) noexcept nogil:
 
 # Time.
 cdef void waiters_time_out(ReplicaState *replica) noexcept nogil:
-    # Give a turn to the waiters whose time is up.
+    # Give a turn to the waiters whose time is up, or that have to ask their session.
     cdef Waiters *all = &replica.waiters
     cdef Waiter *w
     while deadlines_count(all) and deadlines_heap(all)[0].deadline <= replica.now:
         w = deadlines_heap(all)[0]
         deadlines_drop(all, w)
+        if replica.now < w.ends_at:
+            waiters_wake(replica, w)
+            deadlines_add(all, w, replica.now)
+            continue
         if not w.ending:
             w.ending = UNBLOCK_TIMEOUT
         replica_queue(replica, w.client)

@@ -197,6 +197,10 @@ class Probe(LogSteps):
     def check(self) -> None:
         """End the process if the store contradicts itself; only the compiled core checks that."""
 
+    def afforded(self) -> tuple[int, ...]:
+        """Return what the writes, and the reads, of collections have handled since a MultiOp began."""
+        return tuple(self._dbs.afforded)
+
     def weighed(self) -> tuple[int, int, int]:
         """Return the memory of the store, as `_api.Replica.weighed` does, and the part of it that is for tables."""
         return self._dbs.shared.memory, self._dbs.weighed(), self._dbs.table_memory

@@ -19,7 +19,7 @@ from ...codec.ops import (
 )
 from ...codec.reply import array, integer, null_array
 from ...spec import operations as spec
-from ...spec.errors import ERR_HANDLED, ERR_INSIDE, ERR_PARTS, ERR_REPLY, ERR_SYNTAX
+from ...spec.errors import ERR_AFFORDED, ERR_HANDLED, ERR_INSIDE, ERR_PARTS, ERR_REPLY, ERR_SYNTAX
 from ...spec.limits import DATABASES_MAX
 from ..store.created import created_hash
 from ..store.databases import Databases
@@ -134,6 +134,7 @@ def run_multiop(call: Call) -> bytes:
     Nothing else runs meanwhile, so it does nothing if that would handle too many bytes of values. All replicas agree.
     """
     call.all.shared.failures.clear()
+    call.all.afforded = [0, 0]
     data = call.items[0][1]
     parts = [data[at : at + op_size(data, at)] for at in op_places(data, 0)]
     tests, count, _ = op_counts(call.arg)
@@ -163,6 +164,8 @@ def _part(call: Call, part: bytes, replied: int) -> bytes:
         return b""
     if op_code(part, 0) in spec.ON_ALL_KEYS and replied > spec.HANDLED_BYTES_MAX:  # there are very long keys
         return ERR_REPLY
+    if op_code(part, 0) in spec.VISITS and call.all.afforded[is_read(op_code(part, 0))] > spec.AFFORDED_MAX:
+        return ERR_AFFORDED
     return call.nested(part, call.resp, call.asked)
 
 

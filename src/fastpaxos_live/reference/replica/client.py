@@ -154,7 +154,9 @@ class Waiter:
     is_woken: bool = False  # its lines count it in `woken`
     is_blocked: bool = False  # a try has found nothing
     tried_at: int = 0  # the tick when its last try was sent
-    deadline: int = 0  # while it is in `Waiters.deadlines`
+    ends_at: int = 0  # when its time is up, once it is blocked
+    in_session: bool = False  # so it also tries again from time to time
+    deadline: int = 0  # of either, while it is in `Waiters.deadlines`
     ending: int = 0  # UNBLOCK_TIMEOUT or UNBLOCK_ERROR, once it has to stop waiting
     fruitless: bytearray = field(default_factory=bytearray)  # the reply of a try that found nothing, so far
     request: bytes = b""  # in RESP, if that reply has changed its arguments

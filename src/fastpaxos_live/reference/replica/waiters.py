@@ -5,11 +5,19 @@
 
 from bisect import bisect_left, insort
 
-from ...codec.ops import op_database, op_parts, op_places
+from ...codec.ops import op_code, op_database, op_parts, op_places
 from ...spec import events
 from ...spec.formats import STREAM_WINDOW
 from ...spec.limits import INSTANCE_MAX, WORK_TRY
-from ...spec.types.blocking import ANNOUNCE_US, AWAITED_KEY_BYTES, AWAITS_ENTRIES, TIMEOUT_S_MAX, UNBLOCK_TIMEOUT
+from ...spec.operations import OP_SESSION
+from ...spec.types.blocking import (
+    ANNOUNCE_US,
+    AWAITED_KEY_BYTES,
+    AWAITS_ENTRIES,
+    SESSION_TRY_US,
+    TIMEOUT_S_MAX,
+    UNBLOCK_TIMEOUT,
+)
 from ..commands.awaited import awaited, offered, servable
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -43,6 +51,7 @@ class Waiters:
         """Put a client at the end of the lines for the keys of its operation."""
         self.serial += 1
         waiter = Waiter(client, self.serial, min(timeout_ms, 1000 * TIMEOUT_S_MAX), client.caching)
+        waiter.in_session = op_code(client.data, 0) == OP_SESSION
         if not self.all:
             self.dbs.shared.feed.await_changes(self._on_change)
         self.all[waiter] = None
@@ -103,9 +112,8 @@ class Waiters:
         if not waiter.is_blocked:
             waiter.is_blocked = True
             self.blocked += 1
-            if waiter.timeout_ms:
-                waiter.deadline = self.clock.now + 1000 * waiter.timeout_ms
-                insort(self.deadlines, (waiter.deadline, waiter.serial, waiter))
+            waiter.ends_at = self.clock.now + 1000 * waiter.timeout_ms if waiter.timeout_ms else INSTANCE_MAX
+            self._add_deadline(waiter)
 
     def rest(self, waiter: Waiter) -> None:
         """Note that a parked waiter has had its turn, and goes on waiting."""
@@ -115,6 +123,12 @@ class Waiters:
     def _review(self, line: Line) -> None:
         if line.empty_at < line.key.changed_at or line.key.offered:
             self.due[line.key] = None
+
+    def _add_deadline(self, waiter: Waiter) -> None:
+        if waiter.timeout_ms or waiter.in_session:
+            next_try = self.clock.now + SESSION_TRY_US if waiter.in_session else waiter.ends_at
+            waiter.deadline = min(waiter.ends_at, next_try)
+            insort(self.deadlines, (waiter.deadline, waiter.serial, waiter))
 
     def _drop_deadline(self, waiter: Waiter) -> None:
         if waiter.deadline:
@@ -206,10 +220,14 @@ class Waiters:
 
     # --- time
     def time_out(self) -> None:
-        """Give a turn to the waiters whose time is up."""
+        """Give a turn to the waiters whose time is up, or that have to ask their session."""
         while self.deadlines and self.deadlines[0][0] <= self.clock.now:
             waiter = self.deadlines[0][2]
             self._drop_deadline(waiter)
+            if self.clock.now < waiter.ends_at:
+                self.wake(waiter)
+                self._add_deadline(waiter)
+                continue
             waiter.ending = waiter.ending or UNBLOCK_TIMEOUT
             self.scheduler.queue(waiter.client)
 

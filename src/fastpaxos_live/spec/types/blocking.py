@@ -23,6 +23,7 @@ UNBLOCK_ERROR = 2
 PLACES_MAX = 1_000_000  # keys of all waiters of a replica
 AWAITED_KEY_BYTES = 256  # of a client's memory for each key that it waits for, besides the key itself
 TIMEOUT_S_MAX = 1 << 30  # longer ones are cut to this: 34 years
+SESSION_TRY_US = 15_000_000  # between tries in a session: another copy of the request may have taken an element for it
 ANNOUNCE_US = 3_000_000  # for how long a master announces each commit after a follower has said that it has waiters
 
 ERR_UNBLOCKED = b"-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n"
