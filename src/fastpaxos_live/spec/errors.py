@@ -20,7 +20,7 @@ ERR_CHANGED = (
     % CHANGED_MAX
 )
 ERR_AFFORDED = (
-    b"-ERR this command was not done: the earlier ones of its transaction have handled more than %d bytes\r\n"
+    b"-ERR this command was not done: the earlier ones of its transaction have visited more than %d members\r\n"
     % AFFORDED_MAX
 )
 ERR_WRONGTYPE = b"-WRONGTYPE Operation against a key holding the wrong kind of value\r\n"

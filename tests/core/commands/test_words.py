@@ -12,7 +12,7 @@ from fastpaxos_live.codec.ops import op_decode, op_encode, op_multiop
 from fastpaxos_live.codec.words import pack_words, unpack_words
 from fastpaxos_live.reference.commands.dispatch import operation_of
 from fastpaxos_live.spec import operations
-from fastpaxos_live.spec.errors import ERR_CHANGED, ERR_HANDLED
+from fastpaxos_live.spec.errors import ERR_AFFORDED, ERR_CHANGED, ERR_HANDLED
 from fastpaxos_live.spec.formats import OPERATIONS
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import request
@@ -56,10 +56,11 @@ def altered(random, operation, others):
 
 
 @pytest.mark.parametrize("name", NAMES)
-@quick_and_long("count", 300, 10_000)
-def test_any_sound_operation(name, count):
+@quick_and_long("count", 300, 5000)
+@quick_and_long("is_large", False, True)
+def test_any_sound_operation(name, count, is_large):
     random, both, opcodes = Random(count), probes(), []
-    for _, args in zip(range(count), generator(name).requests(random, False), strict=False):
+    for _, args in zip(range(count), generator(name).requests(random, is_large), strict=False):
         operation = operation_of(args)
         if operation and operation[16] in operations.WORDS:
             opcodes.append(operation[16])
@@ -125,3 +126,11 @@ def test_both_cores_read_and_write_the_same_scores():
     for text in texts:
         data = b"ZADD z %b m\r\nZSCORE z m\r\nZCOUNT z %b 5\r\n" % (text, text)
         assert len({probe.feed(data, T) for probe in both}) == 1, text
+
+
+@pytest.mark.long
+def test_a_transaction_whose_bound_was_too_low_is_stopped():
+    probe = probes()[1]
+    probe.feed(b"".join(b"GEOADD g 10 10 %d\r\n" % i for i in range(30_000)) + b"GEOADD g -50 -50 far\r\n", T)
+    reply = probe.feed(multiop(b"GEOADD g 10 10 far", *[b"GEOSEARCH g FROMMEMBER far BYRADIUS 1 m COUNT 1"] * 100), T)
+    assert reply == ERR_HANDLED or reply.count(ERR_AFFORDED) == 33

@@ -271,7 +271,7 @@ cdef class Probe(LogSteps):
         db_check_all(&self.dbs, <uint64_t>-1)
 
     def afforded(self) -> tuple:
-        """Return what the writes, and the reads, of collections have handled since a MultiOp began."""
+        """Return the members that writes, and reads, have visited since a MultiOp began."""
         return self.dbs.afforded[0], self.dbs.afforded[1]
 
     def weighed(self) -> tuple:

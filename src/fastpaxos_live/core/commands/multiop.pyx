@@ -178,6 +178,8 @@ cdef void db_run_part(DbCall *call, const char *part, uint32_t number, size_t fi
         return
     if ON_ALL_KEYS[db_op_code(part)] and buf_size(call.out) - first > HANDLED_BYTES_MAX:   # there are very long keys
         reply_text(call.out, REPLY_ERR_REPLY)
+    elif VISITS[db_op_code(part)] and READS[db_op_code(part)] and before - first > 4 * HANDLED_BYTES_MAX:
+        reply_text(call.out, REPLY_ERR_REPLY)   # its bound was too low
     elif VISITS[db_op_code(part)] and call.all.afforded[READS[db_op_code(part)]] > AFFORDED_MAX:
         reply_text(call.out, REPLY_ERR_AFFORDED)
     else:

@@ -196,9 +196,9 @@ cdef inline bint db_affords(DbCall *call, uint64_t visited, uint64_t changed, ui
     # Whether a command may visit, and add or remove, that many members, and return or copy that many bytes. If not,
     # reply with the error.
     cdef uint64_t members = u64_min(u64_max(visited, changed), VISITED_MAX)
-    cdef uint64_t afforded = u64_max(call.afforded, HANDLED_VISIT * members + u64_min(bytes, REPLY_BYTES_MAX))
-    call.all.afforded[READS[db_call_opcode(call)]] += afforded - call.afforded
-    call.afforded = afforded
+    if members > u64_max(call.afforded, AFFORDED_LEAST):
+        call.all.afforded[READS[db_call_opcode(call)]] += members - call.afforded
+        call.afforded = members
     if visited <= VISITED_MAX and changed <= CHANGED_MAX and bytes <= REPLY_BYTES_MAX:
         if not READS[db_call_opcode(call)]:
             call.all.handled += HANDLED_VISIT * visited + HANDLED_CHANGE * changed + bytes

@@ -198,7 +198,7 @@ class Probe(LogSteps):
         """End the process if the store contradicts itself; only the compiled core checks that."""
 
     def afforded(self) -> tuple[int, ...]:
-        """Return what the writes, and the reads, of collections have handled since a MultiOp began."""
+        """Return the members that writes, and reads, have visited since a MultiOp began."""
         return tuple(self._dbs.afforded)
 
     def weighed(self) -> tuple[int, int, int]:

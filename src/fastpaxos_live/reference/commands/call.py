@@ -26,6 +26,7 @@ from ...spec.errors import (
     ERR_VISITED,
 )
 from ...spec.operations import (
+    AFFORDED_LEAST,
     CHANGED_MAX,
     FLAG_RELATIVE,
     HANDLED_CHANGE,
@@ -88,7 +89,7 @@ class Call:
         self.opened: dict[bytes, Collection] = {}  # by key (collections.py)
         self.has_looked = False  # at a key, there
         self._randoms = 0
-        self._afforded = 0  # the most that it has asked `afford` for
+        self._afforded = 0  # the most members that it has asked `afford` for
         self.time_ms = min(time_ms, DEADLINE_MAX)
         self.resp = resp
         self.null = null(resp)
@@ -145,9 +146,9 @@ class Call:
     def afford(self, visited: int, changed: int, size: int) -> None:
         """Raise Refused unless a command may visit, and add or remove, that many members, and handle `size` bytes."""
         members = min(max(visited, changed), VISITED_MAX)
-        afforded = max(self._afforded, HANDLED_VISIT * members + min(size, REPLY_BYTES_MAX))
-        self.all.afforded[self.opcode in READS] += afforded - self._afforded
-        self._afforded = afforded
+        if members > max(self._afforded, AFFORDED_LEAST):
+            self.all.afforded[self.opcode in READS] += members - self._afforded
+            self._afforded = members
         if changed > CHANGED_MAX:
             raise Refused(ERR_CHANGED)
         if visited > VISITED_MAX or size > REPLY_BYTES_MAX:

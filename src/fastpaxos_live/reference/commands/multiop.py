@@ -164,6 +164,8 @@ def _part(call: Call, part: bytes, replied: int) -> bytes:
         return b""
     if op_code(part, 0) in spec.ON_ALL_KEYS and replied > spec.HANDLED_BYTES_MAX:  # there are very long keys
         return ERR_REPLY
+    if op_code(part, 0) in spec.VISITS and is_read(op_code(part, 0)) and replied > 4 * spec.HANDLED_BYTES_MAX:
+        return ERR_REPLY  # its bound was too low
     if op_code(part, 0) in spec.VISITS and call.all.afforded[is_read(op_code(part, 0))] > spec.AFFORDED_MAX:
         return ERR_AFFORDED
     return call.nested(part, call.resp, call.asked)
