@@ -171,3 +171,16 @@ def test_help(capsys):
         assert command.callback.__doc__.splitlines()[0] in listed
     for name in COMMANDS:
         assert asked(capsys, name, "-h") == asked(capsys, name, "--help")
+
+
+def test_collections_return_from_an_export(client, address, capsys, tmp_path):
+    lines = ["HSET h f 1", "RPUSH l b a", "SADD s a", "ZADD z 0.1 a", *(f"XADD x {i} f v" for i in range(1, 9))]
+    lines += ["XGROUP CREATE x g 0", "XREADGROUP GROUP g c COUNT 5 STREAMS x >", "XTRIM x MAXLEN 6", "XADD x 9 f v"]
+    client.flushall()
+    for line in lines:
+        client.execute_command(*line.split())
+    before = {key: client.dump(key) for key in client.keys()}
+    (tmp_path / "keys.json").write_text(asked(capsys, "export", address))
+    client.flushall()
+    asked(capsys, "import", str(tmp_path / "keys.json"), address)
+    assert {key: client.dump(key) for key in client.keys()} == before and len(before) == 5

@@ -10,7 +10,7 @@ from ...codec.rdb_items import ID_HALF, Item, sound_stream
 from ...codec.rdb_packed import Malformed
 from ...codec.rdb_read import DOUBLE
 from ...codec.reply import bulk
-from ...spec.collections import TREE_EXTRA, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_STREAM, TYPE_ZSET
+from ...spec.collections import TREE_EXTRA, TREE_MAIN, TYPE_HASH, TYPE_LIST, TYPE_SET, TYPE_STREAM, TYPE_ZSET
 from ...spec.types.dump import (
     RESTORE_CONSUMER,
     RESTORE_GROUP,
@@ -123,8 +123,9 @@ def items_in(kind: int, main: list[tuple[bytes, bytes]], extra: list[tuple[bytes
             yield (member, value) if kind == TYPE_HASH else (member, *DOUBLE.unpack(value)) if value else (member,)
     if kind == TYPE_STREAM:
         c = Collection(kind)
-        for key, value in extra:
-            c.ordered_put(TREE_EXTRA, key, value)
+        for tree, found in (TREE_MAIN, main), (TREE_EXTRA, extra):  # the head is relative to the entries
+            for key, value in found:
+                c.ordered_put(tree, key, value)
         yield from _groups(c)
 
 
