@@ -90,7 +90,10 @@ def _with_changes(random: Random, plan: Plan) -> Plan:
 def _with_collections(random: Random, plan: Plan, think_us: int) -> Plan:
     is_narrow = plan.bandwidth or plan.send_bytes < SNAPSHOT_CHUNK_BYTES or plan.memory_bytes_max
     fill_bytes = 0 if is_narrow else random.choice((0, 0, 20_000, 5 * SNAPSHOT_CHUNK_BYTES // 4))
-    return replace(plan, collections_us=think_us, fill_bytes=fill_bytes, typed_resp=random.choice((2, 3)))
+    return replace(
+        plan, collections_us=think_us, fill_bytes=fill_bytes, typed_resp=random.choice((2, 3)),
+        segment_bytes=max(plan.segment_bytes, SNAPSHOT_CHUNK_BYTES * (fill_bytes > SNAPSHOT_CHUNK_BYTES)),
+        snapshot_step_us=max(plan.snapshot_step_us, 2000))  # so that collections change while a snapshot has them
 
 
 def _with_queues(random: Random, plan: Plan, think_us: int) -> Plan:
