@@ -124,8 +124,7 @@ MUTANTS = (
     ),
     Mutant(
         "give a client as many requests as it has sent", "reference/replica/requests",
-        "            if self.scheduler.is_busy():\n                machine.connection_busy(client)\n"
-        "                self.scheduler.queue(client)\n                break\n", "",
+        "if self.scheduler.is_busy() and client.waiter is None:", "if False:",
         "busy",
     ),
     Mutant(
@@ -194,11 +193,11 @@ MUTANTS = (
     ),
     Mutant(
         "forward the requests of all clients as of the newer protocol", "reference/replica/forward",
-        "flags=client.resp | client.attempt", "flags=3 | client.attempt", "open_loop",
+        "flags=client.resp | client.database << 4", "flags=3 | client.database << 4", "open_loop",
     ),
     Mutant(
         "forward the requests of all clients for database 0", "reference/replica/forward",
-        "client.attempt << 2 | client.database << 4", "client.attempt << 2", "open_loop",
+        "flags=client.resp | client.database << 4", "flags=client.resp", "open_loop",
     ),
     Mutant(
         "choose a database before earlier requests have left", "reference/replica/requests",
