@@ -127,7 +127,7 @@ cdef void feed_written(
     # Report that the present write has given a key a value.
     cdef Item source
     cdef uint8_t opcode
-    if feed.write == NULL:   # a snapshot is being loaded
+    if feed.write == NULL or database >= DATABASES_MAX:   # a snapshot is being loaded, or a session keeps its reply
         return
     opcode = db_op_code(feed.write)
     if is_new or opcode == OP_COPY or opcode == OP_RENAME:   # Redis first deletes what these replace

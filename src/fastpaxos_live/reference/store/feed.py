@@ -99,7 +99,7 @@ class Feed:
     # --- reports of the store
     def written(self, database: int, key: bytes, version: int, *, is_new: bool) -> None:
         """Report that the present write has given a key a value."""
-        if self.write is None:  # a snapshot is being loaded
+        if self.write is None or database >= DATABASES_MAX:  # a snapshot is being loaded, or a session keeps its reply
             return
         op, home = self.write
         name = NAMES[op.opcode]
