@@ -1,8 +1,8 @@
 """The number of each command between replicas.
 
 A forwarded transaction consists of operations, and several commands share one. So the numbers of its commands follow,
-and the master counts errors under their names. Nothing else depends on a number, and one that a program does not know
-counts for no command.
+and the master counts errors under their names and checks the rights to their keys. A number that a program does not
+know counts for no command.
 """
 
 from .commands import COMMANDS
@@ -20,10 +20,11 @@ FIRST = """
 """The commands of level 1, in the order of their numbers. This list never changes."""
 
 LATER = {
-    name: LEVELS[command.core.opcode] for name, command in COMMANDS.items()
-    if name not in FIRST and command.core and command.core.opcode in LEVELS
+    name: LEVELS[core.opcode] for name, command in COMMANDS.items()
+    if name not in FIRST and (core := command.in_core().core) and core.opcode in LEVELS
 }
-"""The level of each later command that names an operation. No other one needs a number."""
+"""The level of each later command that names an operation, itself or in its first subcommand. No other one has a
+number."""
 
 # A new level only adds to the end, so it shifts no number of an earlier one.
 _ORDER = [*FIRST, *sorted(LATER, key=lambda name: (LATER[name], name))]

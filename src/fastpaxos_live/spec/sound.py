@@ -7,7 +7,7 @@ from itertools import chain, takewhile
 from . import drops, formats, levels, limits, operations
 from .commands import COMMANDS, GROUPS, Command
 from .formats import packing
-from .numbering import LATER
+from .numbering import LATER, NUMBERS
 from .types import DEFINED, MODULES
 
 NAME_BYTES_MAX = 24  # of a command that the core finds itself
@@ -97,6 +97,11 @@ def _commands() -> Iterator[str]:
     yield from (
         f"commands.py: {name} is new, so its operation needs a level above 1: older programs do not know the command"
         for name, level in LATER.items() if level == 1
+    )  # fmt: skip
+    yield from (
+        f"commands.py: {name} has keys, so its row must name an opcode: rights in a transaction depend on its number"
+        for name, command in COMMANDS.items() if command.core and command.in_core().key_flags and name not in NUMBERS
+        and command.key_flags != "not_key"
     )  # fmt: skip
     for command in COMMANDS.values():
         if command.core:

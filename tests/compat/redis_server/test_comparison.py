@@ -46,4 +46,5 @@ def test_every_documented_difference_is_there(core: str, ports: Witnesses) -> No
     comparison = Comparison(InProcess(core), 1, ports)
     comparison.run_samples()
     assert comparison.undocumented == []
-    assert [rule for rule in comparison.rules if rule not in comparison.used] == []
+    unused = [rule.request for rule in comparison.rules if rule not in comparison.used]
+    assert unused in ([], ["COMMAND COUNT"])  # both may have the same number of commands

@@ -108,18 +108,18 @@ ERR_XAUTOCLAIM_MIN_IDLE = b"-ERR Invalid min-idle-time argument for XAUTOCLAIM\r
 ERR_XAUTOCLAIM_COUNT = b"-ERR COUNT must be > 0\r\n"
 ERR_XINFO_SYNTAX = b"-ERR unknown subcommand or wrong number of arguments for '%s'. Try XINFO HELP.\r\n"
 
-_TRIM = "<strategy=MAXLEN|MINID> [operator] threshold [LIMIT count:integer]"
+_TRIM = "<strategy=MAXLEN|MINID> [operator==|~] threshold [LIMIT count:integer]"
 _READ = "[COUNT count:integer] [BLOCK milliseconds]"
 _STREAMS = "<streams=STREAMS key... id...>"
-_GROUP_ID = "key group id"
-_ENTRIES_READ = "[ENTRIESREAD entries-read:integer]"
+_GROUP_ID = "key groupname <id=id|$>"
+_ENTRIES_READ = "[ENTRIESREAD entries_read:integer]"
 
 COMMANDS: list[Command] = [
     Command(
         "xack", "key group id...", DELETE, "5.0.0", "Removes entries from the pending ones of a group.",
         Core("words", OP_XACK), "O(M log N)", key_flags="RW update"),
     Command(
-        "xadd", f"key [NOMKSTREAM] [trim={_TRIM}] id <data=field value>...", WRITE, "5.0.0",
+        "xadd", f"key [NOMKSTREAM] [trim={_TRIM}] <id_or_auto=*|id> <field value>...", WRITE, "5.0.0",
         "Appends an entry to a stream, which it may create and trim.", Core("trimming", OP_XADD), "O(log N)",
         key_flags="RW update", tips="nondeterministic_output"),
     Command(
@@ -129,7 +129,7 @@ COMMANDS: list[Command] = [
     Command(
         "xclaim",
         "key group consumer min-idle-time id... [IDLE ms:integer] [TIME unix-time-milliseconds] "
-        "[RETRYCOUNT count:integer] [FORCE] [JUSTID] [LASTID lastid]",
+        "[RETRYCOUNT count:integer] [FORCE] [JUSTID] [LASTID id]",
         DELETE, "5.0.0", "Gives a consumer these pending entries, if they have been idle for so long.",
         Core("words", OP_XCLAIM), "O(M log N)", key_flags="RW update", tips="nondeterministic_output"),
     Command(
@@ -139,15 +139,16 @@ COMMANDS: list[Command] = [
         "xgroup", "5.0.0", "Manages the consumer groups of a stream.",
         Command(
             "create", f"{_GROUP_ID} [MKSTREAM] {_ENTRIES_READ}", "write denyoom", "5.0.0",
-            "Creates a group that reads after an ID, or after the last entry ($).", Core("xgroup"),
+            "Creates a group that reads after an ID, or after the last entry ($).", Core("xgroup", OP_XGROUP_CREATE),
             key_flags="RW insert"),
         Command(
-            "createconsumer", "key group consumer", "write denyoom", "6.2.0", "Creates a consumer.", Core("xgroup"),
-            key_flags="RW insert"),
+            "createconsumer", "key groupname consumername", "write denyoom", "6.2.0", "Creates a consumer.",
+            Core("xgroup"), key_flags="RW insert"),
         Command(
-            "delconsumer", "key group consumer", "write", "5.0.0", "Deletes a consumer and its pending entries.",
-            Core("xgroup"), key_flags="RW delete"),
-        Command("destroy", "key group", "write", "5.0.0", "Deletes a group.", Core("xgroup"), key_flags="RW delete"),
+            "delconsumer", "key groupname consumername", "write", "5.0.0",
+            "Deletes a consumer and its pending entries.", Core("xgroup"), key_flags="RW delete"),
+        Command(
+            "destroy", "key groupname", "write", "5.0.0", "Deletes a group.", Core("xgroup"), key_flags="RW delete"),
         Command(
             "setid", f"{_GROUP_ID} {_ENTRIES_READ}", "write", "5.0.0", "Sets the ID after which a group reads.",
             Core("xgroup"), key_flags="RW update"),
@@ -155,8 +156,8 @@ COMMANDS: list[Command] = [
     container(
         "xinfo", "5.0.0", "Describes a stream, its groups or their consumers.",
         Command(
-            "consumers", "key group", "readonly", "5.0.0", "Lists the consumers of a group.", Core("xinfo"),
-            key_flags="RO access", tips="nondeterministic_output"),
+            "consumers", "key groupname", "readonly", "5.0.0", "Lists the consumers of a group.",
+            Core("xinfo", OP_XINFO_CONSUMERS), key_flags="RO access", tips="nondeterministic_output"),
         Command(
             "groups", "key", "readonly", "5.0.0", "Lists the groups of a stream.", Core("xinfo"),
             key_flags="RO access"),
@@ -170,7 +171,7 @@ COMMANDS: list[Command] = [
     Command(
         "xpending", "key group [filters=[IDLE min-idle-time:integer] start:string end:string count:integer [consumer]]",
         "readonly", "5.0.0", "Returns the entries that a group has delivered and nobody has acknowledged.",
-        Core("xpending"), "O(M log N)", key_flags="RO access", tips="nondeterministic_output"),
+        Core("xpending", OP_XPENDING), "O(M log N)", key_flags="RO access", tips="nondeterministic_output"),
     Command(
         "xrange", "key start:string end:string [COUNT count:integer]", "readonly", "5.0.0",
         "Returns the entries in a range of IDs.", Core("words", OP_XRANGE), "O(log N + M)", key_flags="RO access"),
@@ -179,7 +180,7 @@ COMMANDS: list[Command] = [
         "Returns the entries after an ID of each stream, or waits for some.", Core("xread", OP_XREAD),
         "O(log N + M)", key_flags="RO access"),
     Command(
-        "xreadgroup", f"<group=GROUP group consumer> {_READ} [NOACK] {_STREAMS}", "write blocking movablekeys", "5.0.0",
+        "xreadgroup", f"<GROUP group consumer> {_READ} [NOACK] {_STREAMS}", "write blocking movablekeys", "5.0.0",
         "Delivers new entries to a consumer or waits for some, or returns its pending ones.",
         Core("xread", OP_XREADGROUP), "O(M log N)", key_flags="RO access"),
     Command(
@@ -187,8 +188,9 @@ COMMANDS: list[Command] = [
         "Returns the entries in a range of IDs, the last one first.", Core("words", OP_XRANGE, XRANGE_REVERSE),
         "O(log N + M)", key_flags="RO access"),
     Command(
-        "xsetid", "key last-id [ENTRIESADDED entries-added:integer] [MAXDELETEDID max-deleted-id]", WRITE, "5.0.0",
-        "Sets the last ID and the counters of a stream.", Core("words", OP_XSETID), "O(log N)", key_flags="RW update"),
+        "xsetid", "key last-id [ENTRIESADDED entries_added:integer] [MAXDELETEDID max_deleted_entry_id]", WRITE,
+        "5.0.0", "Sets the last ID and the counters of a stream.", Core("words", OP_XSETID), "O(log N)",
+        key_flags="RW update"),
     Command(
         "xtrim", f"key <trim={_TRIM}>", "write", "5.0.0", "Deletes the oldest entries of a stream.",
         Core("trimming", OP_XTRIM), "O(log N)", key_flags="RW delete", tips="nondeterministic_output"),

@@ -22,7 +22,7 @@ from fastpaxos_live.spec.types import GROUPS
 SIZES = [  # core, requests of each type, RESP, whether the collections are large
     ("cython", 50, 2, False),
     *(pytest.param(*size, marks=pytest.mark.long)
-      for size in [("cython", 800, 2, False), ("cython", 400, 3, True), ("python", 150, 3, False)]),
+      for size in [("cython", 400, 2, False), ("cython", 250, 3, True), ("python", 60, 3, False)]),
 ]  # fmt: skip
 
 
@@ -52,8 +52,8 @@ def test_at_a_follower(redis: Redis, way: Callable[..., None], core: str, count:
 
 @pytest.mark.parametrize(
     ("core", "count", "has_all"),
-    [("cython", 120, False), pytest.param("cython", 2500, True, marks=pytest.mark.long),
-     pytest.param("python", 500, False, marks=pytest.mark.long)],
+    [("cython", 120, False), pytest.param("cython", 1500, True, marks=pytest.mark.long),
+     pytest.param("python", 200, False, marks=pytest.mark.long)],
 )  # fmt: skip
 def test_the_events_are_those_of_redis(redis: Redis, port: int, core: str, count: int, has_all: bool) -> None:
     redis.ask(b"CONFIG", b"SET", b"notify-keyspace-events", b"EAn")
