@@ -165,11 +165,6 @@ cdef inline bint coll_value_is_large(const char *value) noexcept nogil:
     return value[1] == LAYOUT_LARGE
 
 
-cdef inline uint64_t coll_value_longest(const char *value, size_t size) noexcept nogil:
-    # Return a bound for the bytes of a member with its value, in the collection with this value.
-    return xx_u32(value + PACKED_HEAD_BYTES) if coll_value_is_large(value) else size
-
-
 cdef uint64_t coll_value_memory(const char *value) noexcept nogil:
     # Return about the bytes that are needed outside the entry with this value.
     cdef CollectionHead head

@@ -214,8 +214,14 @@ cdef uint64_t tree_bytes_before(const Tree *tree, uint64_t rank) noexcept nogil:
 
 
 cdef inline void cursor_read(Cursor *cur) noexcept nogil:
+    cdef PackShape shape = cur.tree.shape
     cdef PackRecord record
-    pack_read(cur.pack, cur.tree.shape, cur.index, &record)
+    if shape.order == BY_SCORE:   # a constant shape saves work for each member of a range
+        pack_read(cur.pack, pack_shape(BY_SCORE, False, True), cur.index, &record)
+    elif shape.strings == 1 and not shape.tag:
+        pack_read(cur.pack, pack_shape(BY_NOTHING, False, False), cur.index, &record)
+    else:
+        pack_read(cur.pack, shape, cur.index, &record)
     cur.member, cur.value, cur.score, cur.position = record.member, record.value, record.score, record.position
     blob_verify(cur.tree.forest, record.blobs[0])
     blob_verify(cur.tree.forest, record.blobs[1])

@@ -32,16 +32,26 @@ cdef inline void place_account(
     const Tree *tree, TreePlace *place, size_t depths, const TreeSum *gone, const TreeSum *added
 ) noexcept nogil:
     # Bring the totals and prefixes of the first nodes of the path up to date.
+    cdef uint64_t count = added.count - gone.count, bytes = added.bytes - gone.bytes
+    cdef uint64_t digest = added.digest - gone.digest
     cdef TreeChild *child
-    while depths:
+    cdef size_t depth
+    for depth in range(depths):
+        child = place.path[depth]
+        child.sum.count += count
+        child.sum.bytes += bytes
+        child.sum.digest += digest
+    depth = depths
+    while depth and gone.longest != added.longest:   # up to the first node whose longest record stays
+        depth -= 1
+        child = place.path[depth]
+        if added.longest > child.sum.longest:
+            child.sum.longest = added.longest
+        elif gone.longest != child.sum.longest or not child_measure(child, tree.shape):
+            break
+    while depths and place.index == 0 and tree.shape.order != BY_NOTHING:
         depths -= 1
-        child = place.path[depths]
-        sum_subtract(&child.sum, gone)
-        sum_add(&child.sum, added)
-        if gone.longest > added.longest and gone.longest == child.sum.longest:
-            child_measure(child, tree.shape)
-        if place.index == 0:
-            child.prefix = node_prefix(child.node, tree.shape)
+        place.path[depths].prefix = node_prefix(place.path[depths].node, tree.shape)
 
 
 cdef inline void inner_insert(TreeNode *node, size_t slot, const TreeChild *child) noexcept nogil:
@@ -197,7 +207,7 @@ cdef void place_splice(const Tree *tree, TreePlace *place, size_t removed, const
     place_own(f, place, place.depth + 1)
     child = place.path[place.depth]
     leaf, size = child.node, child.node.size
-    debug_expect(place.index + removed <= child.sum.count, b"tree: removed records lie in one leaf")
+    expect(place.index + removed <= child.sum.count, b"tree: removed records lie in one leaf")
     if removed:
         leaf_sum(leaf, shape, place.index, place.index + removed, &gone)
         size -= pack_span(leaf_pack(leaf), shape, place.index, place.index + removed)
@@ -256,7 +266,12 @@ cdef uint64_t place_cut(const Tree *tree, TreePlace *place, uint64_t most) noexc
 
 cdef inline void place_remove(const Tree *tree, TreePlace *place) noexcept nogil:
     # Remove a record of a verified leaf.
-    place_cut(tree, place, 1)
+    if place.path[place.depth].sum.count > 1:
+        place_splice(tree, place, 1, NULL)
+        if 4 * place.path[place.depth].node.size > LEAF_BYTES_MAX:
+            return
+    else:
+        place_cut(tree, place, 1)
     place_mend(tree, place)
 
 
@@ -272,14 +287,13 @@ cdef void tree_remove(const Tree *tree, uint64_t first, uint64_t end) noexcept n
     # Remove a range of ranks, in at most about 2 * TREE_FANOUT steps for each level. Nodes are joined only at the end:
     # otherwise whole subtrees would move to the node at the edge, to be removed child by child.
     cdef TreePlace place
-    cdef size_t steps = 0
-    while first < end:
+    if end - first == 1:
         tree_locate(tree, first, &place)
-        end -= place_cut(tree, &place, end - first)
-        steps += 1
-    if steps == 1:
-        place_mend(tree, &place)
-    elif steps:
+        place_remove(tree, &place)
+    elif first < end:
+        while first < end:
+            tree_locate(tree, first, &place)
+            end -= place_cut(tree, &place, end - first)
         tree_mend(tree, first)
         tree_mend(tree, u64_max(first, 1) - 1)
 

@@ -301,8 +301,8 @@ cdef TreeChild child_of(TreeNode *node, PackShape shape) noexcept nogil:
     return child
 
 
-cdef void child_measure(TreeChild *child, PackShape shape) noexcept nogil:
-    # Make `longest` exact again. Records are often of one length: then the first one ends the search.
+cdef bint child_measure(TreeChild *child, PackShape shape) noexcept nogil:
+    # Make `longest` exact again, and return whether it has changed. Often the first record is as long as any.
     cdef const TreeNode *node = child.node
     cdef PackRecord record
     cdef uint64_t longest = 0
@@ -314,5 +314,6 @@ cdef void child_measure(TreeChild *child, PackShape shape) noexcept nogil:
             pack_read(leaf_pack(node), shape, i, &record)
             longest = u64_max(longest, record.member.size + record.value.size)
         if longest == child.sum.longest:
-            return
+            return False
     child.sum.longest = longest
+    return True

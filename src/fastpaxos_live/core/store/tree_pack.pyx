@@ -183,12 +183,26 @@ cdef inline int pack_compare(const char *pack, PackShape shape, size_t i, const 
     return differs if differs else (member.size > key.member.size) - (member.size < key.member.size)
 
 
+cdef inline size_t pack_below(const char *pack, PackShape shape, uint64_t prefix) noexcept nogil:
+    # Count the records with a lower prefix, without a branch that depends on them: it could not be predicted.
+    cdef size_t low = 0, count = pack_count(pack), half
+    while count > 1:
+        half = count // 2
+        low += half if pack_prefix(pack, shape, low + half - 1) < prefix else 0
+        count -= half
+    return low + 1 if count and pack_prefix(pack, shape, low) < prefix else low
+
+
 cdef bint pack_search(const char *pack, PackShape shape, const PackKey *key, size_t *index) noexcept nogil:
     # Count the records before a key, and return whether the next one has it.
     cdef size_t low = 0, high = pack_count(pack), middle
     cdef int differs
+    middle = high // 2
+    if shape.order == BY_HASH:   # unless prefixes are equal, the first look of the loop then decides
+        low = middle = pack_below(pack, shape, key.prefix)
+    elif shape.order == BY_SCORE:
+        low = middle = pack_below(pack, pack_shape(BY_SCORE, False, True), key.prefix)
     while low < high:
-        middle = (low + high) // 2
         differs = pack_compare(pack, shape, middle, key)
         if differs < 0:
             low = middle + 1
@@ -197,6 +211,7 @@ cdef bint pack_search(const char *pack, PackShape shape, const PackKey *key, siz
         else:
             index[0] = middle
             return True
+        middle = (low + high) // 2
     index[0] = low
     return False
 

@@ -408,11 +408,6 @@ def _unpacked(value: bytes) -> list[Record]:
     return list(map(Record, strings))
 
 
-def value_longest(value: bytes) -> int:
-    """Return a bound for the bytes of a member with its value, in the collection with this value."""
-    return int(_LARGE_HEAD.unpack_from(value)[2]) if is_large(value) else len(value)
-
-
 def is_large(value: bytes) -> bool:
     """Return whether the value of a collection's entry is only a head."""
     return value[1] == LAYOUT_LARGE
