@@ -16,6 +16,7 @@ from tests.core.store.probes import KINDS, SEED, T
 from xxhash import xxh64_hexdigest
 
 from fastpaxos_live.codec.ops import op_code, op_parts
+from fastpaxos_live.codec.rdb import seal
 from fastpaxos_live.spec import formats, operations, rights
 from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.spec.limits import VALUE_BYTES_MAX
@@ -32,6 +33,7 @@ SPLIT = {("ValueHead", "<QQQIHH"): "<QQQII"}
 # the DUMP of a value. Reads count, too: a session keeps their replies.
 GIVEN = "MSET s hello n 10 f 1.5; SET t later PX 5000; SETRANGE long 20000 x; SELECT 1; SET s other; SELECT 0"
 BITMAP = "SETRANGE k 8388607 x"
+MANY = " ".join(map(str, range(600)))
 CASES = [
     "SET k v; SET s v NX; SET t v XX GET KEEPTTL; SET t w; SET a v PX 9; SET s v PXAT 1; SETNX s v; SETNX b v",
     "MSET a 1 a 2 t 3; MSETNX b 1 s 2; MSETNX b 1 c 2",
@@ -60,13 +62,36 @@ CASES = [
     "4 * KEYS x; 5 * KEYS x; 64 * SCAN 0 MATCH x TYPE list; 65 * SCAN 0 MATCH x TYPE list",
     "FPL.CURSOR; SET k v; FPL.CURSOR; FPL.STOPCHANGES; FPL.STOPCHANGES; FPL.CURSOR",
     "DELIFEQ s hell; DELIFEQ s hello; DELIFEQ k v; DELIFEQ t later",
+    # Collections. {many} is 600 numbers, which are too many for the packed form.
+    "HSET h a 1 b x; HSETNX h a 2; HINCRBY h a 5; HINCRBY h b 1; HINCRBYFLOAT h c 0.1; HDEL h b z; HGETALL h; "
+    "HSET s a 1; GET h; DUMP h; HSET h {many}; HSCAN h 0 COUNT 3; COPY h i; HDEL i 2; HMGET h 2 a; DEL h",
+    "SADD a 3 1 2; SADD b x 2; SMOVE a b 1; SINTERSTORE c a b; SUNIONSTORE t a b; SDIFFSTORE n a a; SPOP b; "
+    "SREM a 2 3; SADD a {many}; SPOP a 3; SINTER a t; SINTERCARD 2 a a LIMIT 5; RESTORE r 9 {set}; SMEMBERS r",
+    "RPUSH l a b a c; LPUSHX k a; LINSERT l AFTER b d; LSET l -1 e; LREM l -1 a; LPOS l e; LMOVE l m LEFT RIGHT; "
+    "LPUSH l {many}; LTRIM l 5 -2; RPOP l 2; LMPOP 2 k l LEFT COUNT 2; BLPOP k l 1; BRPOPLPUSH m l 1; "
+    "BLMPOP 1 1 k RIGHT; LRANGE l -3 -1",
+    "ZADD z 1 a -0 b 0.1 c; ZADD z GT CH 0 a 2 b; ZINCRBY z 0.2 c; ZREM z a; ZADD y {many}; ZRANGESTORE x y 9 20; "
+    "ZUNIONSTORE u 2 z x WEIGHTS 0.1 3; ZINTERSTORE i 2 x y AGGREGATE MAX; ZDIFFSTORE d 2 y x; "
+    "ZREMRANGEBYSCORE y (4 90; ZPOPMAX y 2; ZMPOP 2 k z MIN; BZPOPMIN k z 1; BZMPOP 1 1 u MAX COUNT 2; "
+    "ZRANGE u 0 -1 WITHSCORES; ZRANK y 301",
+    "GEOADD g 13.4 52.5 a 2.35 48.86 b -74 40.7 c; GEODIST g a c; GEORADIUS g 9 50 900 km STOREDIST d; "
+    "GEOSEARCHSTORE e g FROMMEMBER a BYBOX 2000 2000 km DESC COUNT 1; GEOPOS g b; GEOHASH g c",
+    "PFADD p a b; PFADD p a; PFADD q {many}; PFMERGE r p q; PFDEBUG TODENSE p; PFADD p c; PFCOUNT p q; PFADD s a",
+    "RPUSH l 3 1 2; MSET w1 9 w2 5; SORT l DESC STORE a; SORT l BY w* GET w* GET # LIMIT 0 2 STORE b; SORT l ALPHA",
+    "XADD x 1-* f v; XADD x {star} f w; XADD x MAXLEN 9 {star} g v; XGROUP CREATE x g 0; XGROUP CREATECONSUMER x g d; "
+    "XREADGROUP GROUP g c COUNT 3 STREAMS x >; XCLAIM x g d 0 1-0; XAUTOCLAIM x g e 0 0 COUNT 2; XACK x g 1-0; "
+    "XDEL x 1-0; XPENDING x g; XGROUP DELCONSUMER x g c; XGROUP SETID x g $; XTRIM x MAXLEN 1; "
+    "XSETID x 9000000000000; XINFO STREAM x FULL; XGROUP DESTROY x g; XRANGE x - +",
+    "SADD a {many}; 1579 * SMEMBERS a; 1580 * SMEMBERS a; 247 * SUNIONSTORE b a; 248 * SUNIONSTORE c a",
 ]  # fmt: skip
 
 
 def requests(case: str, **names: bytes) -> Iterator[bytes]:
+    names |= {"set": seal(b"\x02\x02\x01a\x01b"), "star": b"*"}
     for line in case.split("; "):
         count, _, command = line.rpartition(" * ")
-        words = [names[word[1:-1]] if word[0] == "{" else word.encode() for word in command.split()]
+        texts = command.replace("{many}", MANY).split()
+        words = [names[word[1:-1]] if word[0] == "{" else word.encode() for word in texts]
         yield request(b"FPL.MULTIOP", *[b"THEN", b"%d" % len(words), *words] * int(count)) if count else request(*words)
 
 
@@ -86,7 +111,7 @@ def at_level(kind: str, level: int) -> Any:
 
 
 def opcodes(case: str) -> set[int]:
-    probe = at_level("compiled", 1)
+    probe = at_level("compiled", LEVEL_MAX)
     dump = probe.feed(b"SET s v\r\nDUMP s\r\n", T).split(b"\r\n")[2]
     encoded = [probe.encode(one)[1] for one in requests(case, session=b"id", dump=dump)]
     return {op_code(part, 0) for one in encoded for part in (one, *op_parts(one))}
@@ -130,8 +155,8 @@ def test_the_tables_of_a_level_stay(level: int) -> None:
 @pytest.mark.parametrize("kind", KINDS)
 def test_the_effects_of_a_level_stay(kind: str, level: int) -> None:
     effects = recorded(level)["effects"]
-    if kind == "reference":  # it copies and hashes the whole value with each change
-        effects = {case: digest for case, digest in effects.items() if "* SET" not in case}
+    if kind == "reference":  # too slow: it copies and hashes the whole value with each change
+        effects = {case: digest for case, digest in effects.items() if "* SET" not in case and "* SMEM" not in case}
     assert {case: effect(at_level(kind, level), case) for case in effects} == effects, ADVICE
 
 

@@ -12,8 +12,8 @@ ERR_HANDLED = (
     b"-ERR nothing was done: a transaction may return and copy at most %d bytes of values\r\n" % HANDLED_BYTES_MAX
 )
 ERR_VISITED = (
-    b"-ERR nothing was done: a command may visit at most %d members, use a range, a count or a SCAN form\r\n"
-    % VISITED_MAX
+    b"-ERR nothing was done: a command may visit at most %d members (fewer with look-ups or scores), "
+    b"use a range, a count or a SCAN form\r\n" % VISITED_MAX
 )
 ERR_CHANGED = (
     b"-ERR nothing was done: a command may add or remove at most %d members, divide it into smaller requests\r\n"

@@ -7,7 +7,7 @@ spec/formats.py has the layout, and types/ the rows for collections.
 
 from .properties import *
 from .types import OPERATIONS as _OF_TYPES
-from .types import opcodes_of, storing_first
+from .types import hashes, opcodes_of, sets, sorted_sets, storing_first, streams
 
 # strings
 OP_GET = row(1, READS, GIVES_VALUE)
@@ -111,7 +111,14 @@ ON_MEMBERS = WORDS - opcodes_of("hyperloglog")  # whose values are strings
 VISITS = set(FUNCTIONS["visits"])
 BY_WORDS = {opcode for opcode, name in FUNCTIONS["visits"].items() if name == "words"}
 REVISITS = opcodes_of("generic")  # SORT takes several steps for each member
-CHANGES_EACH = (VISITS & WRITES) - opcodes_of("list")  # a list loses a range of members at once
+_ON_SCORES = opcodes_of("sorted-set") | opcodes_of("geo")
+_LOOKING_UP = {hashes.OP_RANDOM_MEMBERS, sets.OP_SCOMBINE, sets.OP_SINTERCARD}
+# A member takes about as long as a change of one. A list loses a range of members at once.
+SLOW_VISITS = VISITS & (WRITES - opcodes_of("list") | _ON_SCORES | _LOOKING_UP)
+# Each word is a member that is searched.
+SEARCHES_EACH = BY_WORDS | {
+    hashes.OP_MEMBERS_DELETE, sets.OP_SADD, sets.OP_SMISMEMBER, sorted_sets.OP_ZREM, streams.OP_XDEL, streams.OP_XACK}
+IN_TWO_ORDERS = _ON_SCORES | {streams.OP_XACK}  # a member is in two trees, or has numbers to convert
 STORES_FIRST = COPIES & storing_first()  # the others of COPIES and MOVES give their last key the members
 # After these a collection may have more members.
 GAINS = (ON_MEMBERS & (NEEDS_MEMORY | MOVES)) | REGROUPS | {OP_COPY, OP_RENAME, OP_MOVE}
@@ -204,6 +211,9 @@ OVERFLOW_FAIL = 2
 REPLY_BYTES_MAX = 64 << 20  # of values in one reply: it is built in one go, and nothing else runs meanwhile
 VISITED_MAX = 1_000_000  # members of collections that one command visits, ...
 CHANGED_MAX = 300_000  # ... and that it adds or removes one by one, for the same reason. All replicas must agree
+LOOKUP_VISITS = 2  # a look-up of a member counts as so many visits, as does the distance of a place, ...
+SCORE_VISITS = 5  # ... and a member that is returned with its score or position
+VISITS_UNSURE = 1 << 30  # a function `visits` adds this if one more member can make the operation visit all of them
 BITOP_BYTES_MAX = 64 << 20  # of values in one BITOP, for the same reason. All replicas must agree on it
 PARTS_MAX = 1 << 16  # of a MULTIOP: as many look-ups as one batch may do
 WATCHED_KEYS = PARTS_MAX  # missing keys whose creation the master notes exactly, at least: 4 MiB for twice as many
@@ -216,7 +226,7 @@ HANDLED_KEYS = 16 << 20  # KEYS, ...
 HANDLED_SCAN = 1 << 20  # ... SCAN, ...
 HANDLED_RANDOMKEY = 64 << 10  # ... and RANDOMKEY always count the same, since the replicas' tables differ
 HANDLED_VISIT = 68  # for a member of a collection besides its bytes, so that no part exceeds VISITED_MAX, ...
-HANDLED_CHANGE = 224  # ... and for one that is added or removed: the same for CHANGED_MAX
+HANDLED_CHANGE = 224  # ... and for one of SLOW_VISITS: the same for CHANGED_MAX
 # If a bound was too low, further parts on collections fail once the writes, or the reads, have really visited ...
 AFFORDED_MAX = 2 * VISITED_MAX  # ... this many members, ...
 AFFORDED_LEAST = 32  # ... in commands with more than this many: for fewer, a core may take a shortcut
@@ -234,6 +244,7 @@ COST_PART = 100  # for each part, ...
 COST_READ_KEY = 200  # ... each key that it reads, in a store that fits no cache, ...
 COST_WRITTEN_KEY = 400  # ... each key that it writes, ...
 COST_SWAPPED_KEY = 300  # ... and after SWAPDB for each key in each database that has keys
+# A word costs as much as a key. SEARCHES_EACH doubles that, and so does IN_TWO_ORDERS.
 COST_READ_KIB = 140  # for each KiB of a value that is read or changed in place, ...
 COST_COPIED_KIB = 2000  # ... that is returned or copied, ...
 COST_KEPT_KIB = 1000  # ... that a snapshot copies before its first change: any replica may be taking one, ...
@@ -243,6 +254,8 @@ COST_DIGIT = 10  # ... and for each digit of its numbers
 COST_STEP = 100  # for each step of BITFIELD
 COST_LCS_BYTE = 10  # for each byte of the values of LCS, ...
 COST_LCS_PAIRS = 16  # ... and one for that many pairs of their bytes
+COST_SPARSE_BYTE = 6  # for each byte of a short HyperLogLog, whose runs are decoded one by one
+COST_CLAIM = 5000  # for each word of XCLAIM besides: it moves an entry in two orders, and reads it
 COST_PATTERN_BYTE = 64  # for each byte of a pattern
 COST_SCRIPT = 10_000  # for each script, at the master, ...
 COST_CALL = 2000  # ... each of its commands, ...

@@ -397,11 +397,12 @@ cdef uint64_t cost_of_list(Databases *all, Parts *parts, uint32_t count, uint64_
 
 cdef uint64_t cost_of_keys(Databases *all, const char *part, const Costing *costing) noexcept nogil:
     # Return the cost of the look-ups, without making any.
-    cdef uint64_t each = COST_READ_KEY if READS[db_op_code(part)] else COST_WRITTEN_KEY
+    cdef uint8_t opcode = db_op_code(part)
+    cdef uint64_t each = COST_READ_KEY if READS[opcode] else COST_WRITTEN_KEY
     cdef uint32_t i
     for i in range(DATABASES_MAX if costing.growth.swaps else 0):
         each += COST_SWAPPED_KEY if all.of[i].size else 0
-    return each * (db_part_keys(part) + db_part_words(part))
+    return each * (db_part_keys(part) + (db_part_words(part) << SEARCHES_EACH[opcode] << IN_TWO_ORDERS[opcode]))
 
 
 cdef uint64_t cost_of_part(Databases *all, const char *part, Costing *costing) noexcept nogil:
@@ -417,6 +418,8 @@ cdef uint64_t cost_of_part(Databases *all, const char *part, Costing *costing) n
     if not db_part_keys(part):
         return cost
     cost += COST_COPIED_KIB * u64_min(db_members_handled(all, part, &costing.before), REPLY_BYTES_MAX) >> 10
+    if opcode == OP_XCLAIM:
+        return cost + <uint64_t>COST_CLAIM * db_op_words(part)
     if ON_MEMBERS[opcode]:
         return cost + (db_cost_of[opcode](s, NULL, 0) if db_cost_of[opcode] != NULL else 0)
     db_lengths(all, part, &costing.before, &lengths)

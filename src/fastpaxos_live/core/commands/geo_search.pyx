@@ -19,6 +19,7 @@ cdef struct GeoSearch:
     int64_t count         # at most; 0: all
     bint any              # the first `count` that are found, not the nearest
     bint stores_distance  # in place of the geohash
+    uint64_t visited      # members, by geo_collect
 
 cdef struct GeoCandidates:  # the members in the cells around a shape
     int cells                      # their number
@@ -166,7 +167,7 @@ cdef bint geo_is_inside(const GeoSearch *s, GeoPosition position, double *distan
     return s.shape == GEO_BOX or distance_m[0] <= across_m
 
 
-cdef bint geo_collect(DbCall *call, const GeoSearch *s, Buf *found) noexcept nogil:
+cdef bint geo_collect(DbCall *call, GeoSearch *s, Buf *found) noexcept nogil:
     # Add a GeoFound for each member in the shape.
     cdef GeoCandidates candidates
     cdef int64_t count = 0
@@ -175,17 +176,16 @@ cdef bint geo_collect(DbCall *call, const GeoSearch *s, Buf *found) noexcept nog
     cdef uint64_t _
     cdef int i
     geo_candidates(s, &candidates)
-    if not s.any and not db_affords(call, candidates.total, 0, 0):
-        return False
-    one.visited = 0
+    if not s.any and LOOKUP_VISITS * candidates.total > VISITED_MAX:
+        return db_refuse(call, REPLY_ERR_VISITED)
     for i in range(candidates.cells):
         coll_at(s.c, candidates.first[i], &cur)
         for _ in range(candidates.size[i]):
-            one.visited += 1
-            if not db_affords(call, one.visited, 0, 0):
-                return False
+            s.visited += 1
+            if LOOKUP_VISITS * s.visited > VISITED_MAX:
+                return db_refuse(call, REPLY_ERR_VISITED)
             if geo_is_inside(s, geo_position_of(cur.score), &one.distance_m):
-                one.member, one.score = cur.member, cur.score
+                one.member, one.score, one.visited = cur.member, cur.score, s.visited
                 buf_add(found, &one, sizeof(GeoFound))
                 count += 1
                 if s.any and count == s.count:
@@ -236,7 +236,8 @@ cdef void geo_store_found(DbCall *call, const GeoSearch *s, const GeoFound *foun
 
 
 cdef void geo_finish(DbCall *call, const GeoSearch *s, GeoFound *found, uint64_t count) noexcept nogil:
-    cdef uint64_t size = 0, i
+    cdef bint stores = db_call_opcode(call) != OP_GEOSEARCH
+    cdef uint64_t size = 0, visits = LOOKUP_VISITS * s.visited, i
     if count and s.order < 0:
         qsort(found, count, sizeof(GeoFound), geo_descending)
     elif count and (s.order or (s.count and not s.any)):
@@ -245,10 +246,13 @@ cdef void geo_finish(DbCall *call, const GeoSearch *s, GeoFound *found, uint64_t
         count = u64_min(count, <uint64_t>s.count)
     for i in range(count):
         size += found[i].member.size
-    if db_call_opcode(call) != OP_GEOSEARCH:
-        if db_affords(call, 0, count, size):
-            geo_store_found(call, s, found, count)
-    elif db_affords(call, 0, 0, size):
+    if stores or s.with_distance or s.with_position:
+        visits += SCORE_VISITS * count
+    if not db_affords(call, visits, count if stores else 0, size):
+        return
+    if stores:
+        geo_store_found(call, s, found, count)
+    else:
         geo_reply_found(call, s, found, count)
 
 
@@ -270,8 +274,10 @@ cdef uint64_t db_visits_geosearch(DbCall *call) noexcept nogil:
     cdef GeoCandidates candidates
     cdef GeoSearch s
     if not geo_read_search(call, &s):
-        return 0
+        return VISITS_UNSURE   # the member at its center may be added by then, ...
     geo_candidates(&s, &candidates)
+    if (call.flags | s.origin) & GEO_AT_MEMBER:   # ... or moved
+        return candidates.total + VISITS_UNSURE
     return candidates.total
 
 

@@ -37,9 +37,9 @@ cdef void db_run_hmget(DbCall *call) noexcept nogil:
 
 cdef void db_run_hstrlen(DbCall *call) noexcept nogil:
     cdef Collection *c = db_collection(call, 0, TYPE_HASH)
-    cdef Text value
+    cdef PackRecord record   # its value is not verified, which takes as long as reading it
     if c != NULL:
-        reply_integer(call.out, <int64_t>value.size if map_get(c, db_word(call, 0), &value) else 0)
+        reply_integer(call.out, <int64_t>record.value.size if coll_find(c, db_word(call, 0), &record) else 0)
 
 
 cdef void db_run_hset(DbCall *call) noexcept nogil:
@@ -79,6 +79,16 @@ cdef void db_run_hsetnx(DbCall *call) noexcept nogil:
     reply_integer(call.out, is_new)
 
 
+cdef inline bint hash_get_number(const Collection *c, Text field, Text *value) noexcept nogil:
+    # As map_get, but a long value is not read: it is no number.
+    cdef PackRecord record
+    if not coll_is_packed(c) and coll_longest(c) > REAL_BYTES_MAX and coll_find(c, field, &record):
+        if record.value.size > REAL_BYTES_MAX:
+            value[0] = text_of(b"", 0)
+            return True
+    return map_get(c, field, value)
+
+
 cdef void db_run_hincrby(DbCall *call) noexcept nogil:
     cdef int64_t increment, number = 0
     cdef char text[20]
@@ -90,7 +100,7 @@ cdef void db_run_hincrby(DbCall *call) noexcept nogil:
     c = db_collection(call, 0, TYPE_HASH)
     if c == NULL:
         return
-    if map_get(c, db_word(call, 0), &value) and not integer_parse(value.at, value.size, &number):
+    if hash_get_number(c, db_word(call, 0), &value) and not integer_parse(value.at, value.size, &number):
         reply_text(call.out, REPLY_ERR_HASH_INTEGER)
     elif number > INTEGER_MAX - increment if increment > 0 else number < INTEGER_MIN - increment:
         reply_text(call.out, REPLY_ERR_OVERFLOW)
@@ -113,7 +123,7 @@ cdef void db_run_hincrbyfloat(DbCall *call) noexcept nogil:
     c = db_collection(call, 0, TYPE_HASH)
     if c == NULL:
         return
-    if not map_get(c, db_word(call, 0), &value):
+    if not hash_get_number(c, db_word(call, 0), &value):
         value = text_of(b"0", 1)
     if not real_parse(value.at, value.size, &total):
         reply_text(call.out, REPLY_ERR_HASH_REAL)

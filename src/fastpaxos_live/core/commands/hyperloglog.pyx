@@ -363,4 +363,4 @@ cdef uint64_t db_handled_pfdebug(const char *op, const Lengths *lengths, uint64_
 
 
 cdef uint64_t db_cost_hyperloglog(Store *s, const Lengths *lengths, uint64_t usual) noexcept nogil:
-    return HLL_COST + HLL_COST_BYTE * lengths.sum
+    return HLL_COST + HLL_COST_BYTE * lengths.sum + COST_SPARSE_BYTE * lengths.checked

@@ -227,6 +227,7 @@ cdef void db_run_random_members(DbCall *call) noexcept nogil:
     cdef const char *error = members_random_options(call, &count) if call.words else NULL
     cdef int shows = SHOWS_BOTH if call.words > 1 else SHOWS_MEMBERS
     cdef Collection *c
+    cdef uint64_t each = SCORE_VISITS if shows == SHOWS_BOTH and call.flags == TYPE_ZSET else 1
     cdef int64_t size
     cdef Cursor cur
     if error != NULL:
@@ -242,11 +243,11 @@ cdef void db_run_random_members(DbCall *call) noexcept nogil:
     elif not call.words:
         reply_null(call.out, call.resp)
     elif count >= size or not size:
-        if db_affords(call, <uint64_t>size, 0, coll_total_bytes(c)):
+        if db_affords(call, each * <uint64_t>size, 0, coll_total_bytes(c)):
             members_reply_random(call, c, size, shows)
     elif max(count, -count) > RANDOM_MEMBERS_MAX:
         reply_text(call.out, REPLY_ERR_RANDOM_MANY)
-    else:
+    elif db_affords(call, each * <uint64_t>max(count, -count), 0, 0):
         members_reply_random(call, c, count, shows)
 
 

@@ -165,10 +165,10 @@ cdef int64_t sets_filter(DbCall *call, SetSources *sets, int64_t limit, Buf *fou
         (<Collection **>sets.others.data)[0], sets.count = merged, 1
     while more and visited <= VISITED_MAX and bytes <= REPLY_BYTES_MAX and not 0 < limit == count:
         looked, passes = 0, True
-        while passes and looked < sets.count:
+        while passes and looked < sets.count and bytes + looked * cur.member.size <= REPLY_BYTES_MAX:
             passes = map_get(sets_other(sets, looked), cur.member, NULL) != is_diff
             looked += 1
-        visited += u64_max(looked, 1)
+        visited += u64_max(LOOKUP_VISITS * looked, 1)
         bytes += u64_max(looked, 1) * cur.member.size
         count += passes
         if passes and found != NULL:
@@ -260,11 +260,11 @@ cdef void db_run_sintercard(DbCall *call) noexcept nogil:
 cdef uint64_t sets_visits(DbCall *call, uint32_t first) noexcept nogil:
     cdef SetSources sets
     if not sets_open(call, first, &sets):
-        return 0
+        return INTEGER_MAX   # a key of the wrong type may be gone by then
     buf_free(&sets.others)
     if call.flags == SETS_UNION or sets_merges_first(call, &sets):
-        return coll_count(sets.base) + sets.members
-    return coll_count(sets.base) * u64_max(sets.count, 1)
+        return u64_min(coll_count(sets.base) + sets.members, VISITED_MAX)
+    return u64_min(coll_count(sets.base) * u64_max(sets.count, 1), VISITED_MAX)
 
 
 cdef uint64_t db_visits_scombine(DbCall *call) noexcept nogil:

@@ -18,12 +18,14 @@ cdef bint db_word_score(DbCall *call, uint32_t at, double *score) noexcept nogil
     return db_word_real(call, at, score, REPLY_ERR_REAL)
 
 
-cdef inline bint zset_affords(DbCall *call, Collection *c, uint64_t first, uint64_t end, bint changes) noexcept nogil:
+cdef inline bint zset_affords(
+    DbCall *call, Collection *c, uint64_t first, uint64_t end, bint with_scores, bint changes
+) noexcept nogil:
     # Whether a command may return a range of ranks, or copy or remove it. A short one needs no count of its bytes.
     cdef uint64_t count = end - first, size = 0
-    if count > ZRANGE_SHORT or count * coll_longest(c) > REPLY_BYTES_MAX:
+    if count > ZRANGE_SHORT or count * coll_longest(c) > ZRANGE_SHORT * CHECKED_BYTES:
         size = coll_bytes(c, first, end)
-    return db_affords(call, count, count if changes else 0, size)
+    return db_affords(call, SCORE_VISITS * count if with_scores else count, count if changes else 0, size)
 
 
 cdef void zset_reply_range(

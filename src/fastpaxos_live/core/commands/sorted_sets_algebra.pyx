@@ -109,83 +109,95 @@ cdef bint zcombine_read_options(DbCall *call, Zcombination *z) noexcept nogil:
     return True
 
 
-# The work.
+# The work. It ends at a limit, and then db_affords replies with the error. A source is walked in the order of hashes,
+# so that look-ups in the others stay in the cache.
 cdef inline double zcombine_scores(const Zcombination *z, double old, double score) noexcept nogil:
     if z.aggregate == ZSET_SUM:
         return zsource_number(old + score)
     return score if (score < old if z.aggregate == ZSET_MIN else score > old) else old
 
 
-cdef inline bint zcombine_visit(Zcombination *z, Text member) noexcept nogil:
-    z.visited += 1
+cdef inline bint zcombine_goes_on(const Zcombination *z) noexcept nogil:
+    return z.visited <= VISITED_MAX and z.changed <= CHANGED_MAX and z.bytes <= REPLY_BYTES_MAX
+
+
+cdef inline uint64_t zcombine_put_visits(const Zcombination *z) noexcept nogil:
+    return SCORE_VISITS if z.with_scores else LOOKUP_VISITS
+
+
+cdef inline bint zcombine_visit(Zcombination *z, Text member, uint64_t visits) noexcept nogil:
+    z.visited += visits
     z.bytes += member.size
-    return db_affords(z.call, z.visited, z.changed, z.bytes)
+    return zcombine_goes_on(z)
+
+
+cdef inline void zcombine_store(Zcombination *z, Text member, double score) noexcept nogil:
+    zset_put(z.result, member, score + 0.0 if z.stores else score)   # no key gets a -0
 
 
 cdef inline bint zcombine_put(Zcombination *z, Text member, double score) noexcept nogil:
     z.changed += 1
-    zset_put(z.result, member, score + 0.0 if z.stores else score)   # no key gets a -0
-    return db_affords(z.call, z.visited, z.changed, z.bytes)
+    z.visited += zcombine_put_visits(z)
+    zcombine_store(z, member, score)
+    return zcombine_goes_on(z)
 
 
-cdef bint zcombine_intersect(Zcombination *z) noexcept nogil:
+cdef void zcombine_intersect(Zcombination *z) noexcept nogil:
     cdef double score, other
     cdef uint32_t i
     cdef Cursor cur
-    cdef bint more = coll_at(z.sources[0].c, 0, &cur)
+    cdef bint more = coll_scan(z.sources[0].c, 0, &cur)
     while more:
-        if not zcombine_visit(z, cur.member):
-            return False
+        if not zcombine_visit(z, cur.member, 1):
+            return
         score = zsource_score(&z.sources[0], &cur)
         for i in range(1, z.count):
-            if not zcombine_visit(z, cur.member):
-                return False
+            if not zcombine_visit(z, cur.member, LOOKUP_VISITS):
+                return
             if not zsource_get(&z.sources[i], cur.member, &other):
                 break
             score = zcombine_scores(z, score, other)
         else:
             if z.result != NULL and not zcombine_put(z, cur.member, score):
-                return False
+                return
             z.common += 1
             if z.common == z.limit:
                 break
         more = cursor_next(&cur)
-    return True
 
 
-cdef bint zcombine_unite(Zcombination *z) noexcept nogil:
-    cdef uint64_t members = 0, size = 0
+cdef void zcombine_unite(Zcombination *z) noexcept nogil:
     cdef double score, old
     cdef uint32_t i
     cdef Cursor cur
     cdef bint more
     for i in range(z.count):
-        members += z.sources[i].count
-        size += coll_bytes(z.sources[i].c, 0, z.sources[i].count)
-    if not db_affords(z.call, 0, members, size):
-        return False
+        z.changed += z.sources[i].count
+        z.bytes += coll_bytes(z.sources[i].c, 0, z.sources[i].count)
+    z.visited = z.changed * zcombine_put_visits(z)
+    if not zcombine_goes_on(z):
+        return
     for i in range(z.count):
-        more = coll_at(z.sources[i].c, 0, &cur)
+        more = coll_scan(z.sources[i].c, 0, &cur)
         while more:
             score = zsource_score(&z.sources[i], &cur)
             if i and zset_get(z.result, cur.member, &old):
                 score = zcombine_scores(z, old, score)
-            zcombine_put(z, cur.member, score)
+            zcombine_store(z, cur.member, score)
             more = cursor_next(&cur)
-    return True
 
 
 cdef inline bint zcombine_is_large(const Zcombination *z, uint32_t i) noexcept nogil:
     return 2 * z.sources[i].count >= z.sources[0].count
 
 
-cdef bint zcombine_subtract(Zcombination *z) noexcept nogil:
+cdef void zcombine_subtract(Zcombination *z) noexcept nogil:
     # Large sources are searched, and small ones removed from the result.
     cdef uint32_t large = 1, i
     cdef Zsource source
     cdef double other
     cdef Cursor cur
-    cdef bint more = coll_at(z.sources[0].c, 0, &cur)
+    cdef bint more = coll_scan(z.sources[0].c, 0, &cur)
     for i in range(1, z.count):   # the large ones to the front, in their order
         if zcombine_is_large(z, i):
             source = z.sources[i]
@@ -193,26 +205,25 @@ cdef bint zcombine_subtract(Zcombination *z) noexcept nogil:
             z.sources[large] = source
             large += 1
     while more:
-        if not zcombine_visit(z, cur.member):
-            return False
+        if not zcombine_visit(z, cur.member, 1):
+            return
         for i in range(1, large):
-            if not zcombine_visit(z, cur.member):
-                return False
+            if not zcombine_visit(z, cur.member, LOOKUP_VISITS):
+                return
             if zsource_get(&z.sources[i], cur.member, &other):
                 break
         else:
             if not zcombine_put(z, cur.member, zsource_score(&z.sources[0], &cur)):
-                return False
+                return
         more = cursor_next(&cur)
     qsort(z.sources + large, z.count - large, sizeof(Zsource), zsource_order)
     for i in range(large, z.count):
-        more = coll_at(z.sources[i].c, 0, &cur)
+        more = coll_scan(z.sources[i].c, 0, &cur)
         while more:
             z.changed += zset_delete(z.result, cur.member)
-            if not zcombine_visit(z, cur.member):
-                return False
+            if not zcombine_visit(z, cur.member, LOOKUP_VISITS):
+                return
             more = cursor_next(&cur)
-    return True
 
 
 cdef int resp_zcombine(const RespRequest *q, const RespCommand *row) noexcept nogil:
@@ -235,7 +246,7 @@ cdef uint64_t db_visits_zcombine(DbCall *call) noexcept nogil:
     if zcombine_open(call, &z):
         for i in range(z.count):
             searched = zcombine_is_large(&z, i) if call.flags & ZSET_DIFF else call.flags & ZSET_INTER
-            visits += z.sources[0 if searched else i].count
+            visits = u64_min(visits + z.sources[0 if searched else i].count, VISITED_MAX)
     else:
         visits = INTEGER_MAX   # a key of the wrong type may be gone by then
     free(z.sources)
@@ -249,11 +260,15 @@ cdef void db_run_zcombine(DbCall *call) noexcept nogil:
     if zcombine_open(call, &z):
         z.result = db_new_collection(call, TYPE_ZSET)
         if call.flags & ZSET_DIFF:
-            done, event = zcombine_subtract(&z), EVENT_ZDIFFSTORE
+            zcombine_subtract(&z)
+            event = EVENT_ZDIFFSTORE
         elif call.flags & ZSET_INTER:
-            done, event = zcombine_intersect(&z), EVENT_ZINTERSTORE
+            zcombine_intersect(&z)
+            event = EVENT_ZINTERSTORE
         else:
-            done, event = zcombine_unite(&z), EVENT_ZUNIONSTORE
+            zcombine_unite(&z)
+            event = EVENT_ZUNIONSTORE
+        done = db_affords(call, z.visited, z.changed, z.bytes)
         if done and z.stores:
             zset_store_result(call, 0, z.result, event, 1)
         elif done:
@@ -263,6 +278,8 @@ cdef void db_run_zcombine(DbCall *call) noexcept nogil:
 
 cdef void db_run_zintercard(DbCall *call) noexcept nogil:
     cdef Zcombination z
-    if zcombine_open(call, &z) and zcombine_intersect(&z):
-        reply_integer(call.out, z.common)
+    if zcombine_open(call, &z):
+        zcombine_intersect(&z)
+        if db_affords(call, z.visited, 0, z.bytes):
+            reply_integer(call.out, z.common)
     free(z.sources)

@@ -7,7 +7,7 @@ cdef void zpop_take(DbCall *call, Collection *c, uint64_t count, const Text *key
     cdef Cursor cur
     count = u64_min(count, coll_count(c))
     first = coll_count(c) - count if reverse else 0
-    if not zset_affords(call, c, first, first + count, True):
+    if not zset_affords(call, c, first, first + count, True, True):
         return
     if key != NULL:
         reply_array(call.out, 2 if paired else 3)

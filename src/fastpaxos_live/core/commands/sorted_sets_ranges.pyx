@@ -136,6 +136,12 @@ cdef bint zrange_find(DbCall *call, Zrange *r) noexcept nogil:
     return True
 
 
+cdef bint zset_has_two_scores(Collection *c) noexcept nogil:
+    # Then its members are in no lexicographic order, and after any change such a range may be quite another.
+    cdef Cursor cur
+    return coll_at(c, 0, &cur) and zset_rank_of_score(c, cur.score, True) < coll_count(c)
+
+
 cdef uint64_t db_visits_zrange(DbCall *call) noexcept nogil:
     cdef int64_t start, stop
     cdef Zrange r
@@ -146,7 +152,11 @@ cdef uint64_t db_visits_zrange(DbCall *call) noexcept nogil:
     if not r.flags & ZSET_BY_VALUE and db_word_integer(call, 0, &start) and db_word_integer(call, 1, &stop):
         if (start < 0) == (stop < 0) and stop - start < ZRANGE_SHORT:
             return <uint64_t>max(stop - start + 1, 0)
-    return r.end - r.first if zrange_find(call, &r) else 0
+        if start < 0 <= stop:   # such a range grows when members are removed
+            return u64_min(u64_min(0 - <uint64_t>start, <uint64_t>stop + 1), INTEGER_MAX)
+    if not zrange_find(call, &r):
+        return 0
+    return coll_count(r.c) if r.flags & ZSET_BY_LEX and zset_has_two_scores(r.c) else r.end - r.first
 
 
 cdef void db_run_zcount(DbCall *call) noexcept nogil:
@@ -157,7 +167,9 @@ cdef void db_run_zcount(DbCall *call) noexcept nogil:
 
 cdef void db_run_zrange(DbCall *call) noexcept nogil:
     cdef Zrange r
-    if zrange_options(call, &r) and zrange_find(call, &r) and zset_affords(call, r.c, r.first, r.end, False):
+    if not zrange_options(call, &r) or not zrange_find(call, &r):
+        return
+    if zset_affords(call, r.c, r.first, r.end, r.with_scores, False):
         zset_reply_range(call, r.c, r.first, r.end, r.flags & ZSET_REVERSE, r.with_scores, call.resp == 3)
 
 
@@ -166,7 +178,9 @@ cdef void db_run_zrangestore(DbCall *call) noexcept nogil:
     cdef Cursor cur
     cdef Zrange r
     cdef uint64_t _
-    if not zrange_options(call, &r) or not zrange_find(call, &r) or not zset_affords(call, r.c, r.first, r.end, True):
+    if not zrange_options(call, &r) or not zrange_find(call, &r):
+        return
+    if not zset_affords(call, r.c, r.first, r.end, False, True):
         return
     result = db_new_collection(call, TYPE_ZSET)
     coll_at(r.c, r.first, &cur)

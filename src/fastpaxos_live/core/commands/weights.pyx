@@ -126,13 +126,14 @@ cdef void db_weigh_visits(
     cdef uint8_t opcode = db_op_code(part)
     cdef bint has_looked
     cdef uint64_t count = db_ask_visits(all, part, &has_looked), whole
+    cdef uint64_t steps = SORT_STEP_VISITS * (2 + db_op_words(part) // 2) if REVISITS[opcode] else 1   # for a member
     cdef Weighed sum
     db_weigh_keys(all, part, first, end, growths, &sum)
     whole = sum.weight.bytes
-    if count >= <uint64_t>INTEGER_MAX or (has_looked and sum.is_replaced):
-        count = sum.weight.members
-    elif has_looked:
-        count += sum.added
+    if count >= <uint64_t>INTEGER_MAX or (has_looked and (sum.is_replaced or (sum.added and count >= VISITS_UNSURE))):
+        count = sum.weight.members * steps
+    elif has_looked:   # an intersection looks a new member up under each key
+        count = count % VISITS_UNSURE + u64_min(sum.added, GAINED_MAX) * steps * (end - first)
     if BY_WORDS[opcode]:
         if count * sum.weight.longest > whole > CHECKED_BYTES:
             whole *= db_repeats(part, all.of[0].seed)
@@ -153,7 +154,7 @@ cdef uint64_t db_members_handled(Databases *all, const char *part, const Growths
     if not VISITS[db_op_code(part)]:
         return 0
     db_weigh_visits(all, part, 0, db_op_count(part), growths, &visited)
-    return visited.bytes + visited.members * (HANDLED_CHANGE if CHANGES_EACH[db_op_code(part)] else HANDLED_VISIT)
+    return visited.bytes + visited.members * (HANDLED_CHANGE if SLOW_VISITS[db_op_code(part)] else HANDLED_VISIT)
 
 
 cdef void db_gains_note(Databases *all, const char *part, Growth *growth, const Growths *growths) noexcept nogil:

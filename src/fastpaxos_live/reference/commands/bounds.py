@@ -39,6 +39,7 @@ from ...spec.limits import (
     SESSION_REPLY_BYTES_MAX,
     SESSIONS_AT,
 )
+from ...spec.types.streams import OP_XCLAIM
 from ..store.databases import Databases
 from ..store.store import Store
 from .call import Handled, span_bound
@@ -322,7 +323,8 @@ class _Costing:
         each = spec.COST_READ_KEY if is_read(op_code(part, 0)) else spec.COST_WRITTEN_KEY
         if self._growth.swaps:
             each += spec.COST_SWAPPED_KEY * sum(map(self._all.has_keys, range(DATABASES_MAX)))
-        return each * (part_keys(part) + op_words(part))
+        doublings = sum(op_code(part, 0) in opcodes for opcodes in (spec.SEARCHES_EACH, spec.IN_TWO_ORDERS))
+        return each * (part_keys(part) + (op_words(part) << doublings))
 
     def _of_part(self, part: bytes) -> int:
         # Returns the rest of the cost of a part.
@@ -335,6 +337,8 @@ class _Costing:
         if op.opcode in spec.VISITS:
             members = members_handled(self._all, part, [self._growth])
             cost += spec.COST_COPIED_KIB * min(members, spec.REPLY_BYTES_MAX) >> 10
+        if op.opcode == OP_XCLAIM:
+            return cost + spec.COST_CLAIM * op_words(part)
         if op.opcode in spec.ON_MEMBERS:
             return cost + (_COST[op.opcode](store, op, [], 0) if op.opcode in _COST else 0)
         lengths = _lengths(self._all, part, op, [self._growth])

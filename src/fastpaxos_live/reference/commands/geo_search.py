@@ -5,8 +5,9 @@ from typing import NamedTuple
 
 from ...codec.reply import array, bulk, integer
 from ...spec.collections import TYPE_ZSET
-from ...spec.errors import ERR_SYNTAX
+from ...spec.errors import ERR_SYNTAX, ERR_VISITED
 from ...spec.events import EVENT_GEORADIUSSTORE, EVENT_GEOSEARCHSTORE
+from ...spec.operations import LOOKUP_VISITS, SCORE_VISITS, VISITED_MAX, VISITS_UNSURE
 from ...spec.types.geo import (
     ERR_GEO_ANY,
     ERR_GEO_CENTER,
@@ -51,6 +52,7 @@ class _Search:
         self.members = collection(call, int(call.opcode == OP_GEOSEARCHSTORE), TYPE_ZSET)
         self.center: Position = 0.0, 0.0
         self.origin = self.shape = b""  # the options that named them
+        self.visits = 0
         self.across = self.along = 0.0  # from the center to the edges, in the unit
         self.unit_m = 1.0
         self.extras: set[bytes] = set()  # WITHDIST and the like
@@ -168,11 +170,13 @@ class _Search:
     def find(self) -> list[_Found]:
         """Return the result, in its order."""
         candidates = self.candidates()
-        if not self.any:
-            self.call.afford(sum(map(len, candidates)), 0, 0)
+        if not self.any and LOOKUP_VISITS * sum(map(len, candidates)) > VISITED_MAX:
+            raise Refused(ERR_VISITED)
         found: list[_Found] = []
-        for visited, rank in enumerate((rank for ranks in candidates for rank in ranks), 1):
-            self.call.afford(visited, 0, 0)
+        for rank in (rank for ranks in candidates for rank in ranks):
+            self.visits += LOOKUP_VISITS
+            if self.visits > VISITED_MAX:
+                raise Refused(ERR_VISITED)
             record = self.members.at(rank)
             distance = self._distance_inside_m(position_of_score(record.score))
             if distance is not None:
@@ -209,16 +213,19 @@ def encode_georadius(request: Request) -> Encoded:
 
 def visits_geosearch(call: Call) -> int:
     try:
-        return sum(map(len, _Search(call).candidates()))
+        search = _Search(call)
     except Refused:
-        return 0
+        return VISITS_UNSURE  # the member at its center may be added by then, ...
+    may_move = call.flags & GEO_AT_MEMBER or search.origin == b"FROMMEMBER"  # ... or moved
+    return sum(map(len, search.candidates())) + (VISITS_UNSURE if may_move else 0)
 
 
 def run_geosearch(call: Call) -> bytes:
     search = _Search(call)
     found = search.find()
     stores = call.opcode != OP_GEOSEARCH
-    call.afford(0, len(found) if stores else 0, sum(len(one.member) for one in found))
+    each = SCORE_VISITS if stores or b"WITHDIST" in search.extras or b"WITHCOORD" in search.extras else 0
+    call.afford(search.visits + each * len(found), len(found) if stores else 0, sum(len(one.member) for one in found))
     if not stores:
         return array([search.reply(one) for one in found])
     result = new_collection(call, TYPE_ZSET)

@@ -10,7 +10,8 @@ from math import sqrt
 from ...codec.integer import INTEGER_MAX
 from ...codec.ops import Operation
 from ...codec.reply import OK, array, bulk, integer, line
-from ...spec.operations import FORM_RAW
+from ...spec.limits import CHECKED_BYTES
+from ...spec.operations import COST_SPARSE_BYTE, FORM_RAW
 from ...spec.types import hyperloglog as spec
 from ..store.store import Store
 from .call import Call, Handled
@@ -222,4 +223,5 @@ def handled_pfdebug(op: Operation, lengths: list[int]) -> Handled:
 
 
 def cost_hyperloglog(store: Store, op: Operation, lengths: list[int], usual: int) -> int:
-    return spec.HLL_COST + spec.HLL_COST_BYTE * sum(lengths)
+    sparse = sum(size for size in lengths if size <= CHECKED_BYTES)
+    return spec.HLL_COST + spec.HLL_COST_BYTE * sum(lengths) + COST_SPARSE_BYTE * sparse

@@ -8,9 +8,10 @@ from ...codec.integer import INTEGER_MAX, INTEGER_MIN, parse_integer
 from ...codec.reply import array, bulk, integer, pairs, set_head
 from ...codec.score import score
 from ...spec.collections import TYPE_HASH, TYPE_SET, TYPE_ZSET
-from ...spec.errors import ERR_PATTERN, ERR_SYNTAX, ERR_WORK
+from ...spec.errors import ERR_PATTERN, ERR_REPLY, ERR_SYNTAX, ERR_WORK
 from ...spec.events import EVENT_HDEL, EVENT_SREM
 from ...spec.limits import SCAN_BYTES_MAX, SCAN_KEYS_MAX
+from ...spec.operations import REPLY_BYTES_MAX, SCORE_VISITS
 from ...spec.types.hashes import (
     ERR_MEMBERS_CURSOR,
     ERR_RANDOM_COUNT,
@@ -166,18 +167,21 @@ def run_random_members(call: Call) -> bytes:
     c = _members_of(call)
     if not call.words:
         return bulk(c.at(call.random() % c.count).member) if c.count else call.null
+    each = SCORE_VISITS if shows == SHOWS_BOTH and call.flags == TYPE_ZSET else 1
     ranks: Iterator[int]
     if count >= c.count or not c.count:
-        call.afford(c.count, 0, c.total_bytes)
+        call.afford(each * c.count, 0, c.total_bytes)
         ranks = iter(range(c.count))
     elif abs(count) > RANDOM_MEMBERS_MAX:
         return ERR_RANDOM_MANY
     else:
+        call.afford(each * abs(count), 0, 0)
         ranks = _distinct_ranks(call, c.count, count) if count > 0 else (call.random() % c.count for _ in range(-count))
     parts, size = [], 0
     for record in map(c.at, ranks):
         size += len(record.member) + len(record.value) * (shows == SHOWS_BOTH)
-        call.afford(0, 0, size)
+        if size > REPLY_BYTES_MAX:
+            return ERR_REPLY
         shown = _shown(c, record, shows, call.resp)
         parts += [array(shown)] if shows == SHOWS_BOTH and call.resp == 3 else shown
     return array(parts)

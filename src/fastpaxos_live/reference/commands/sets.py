@@ -1,6 +1,6 @@
 """Commands on sets. members.py has those that they share with hashes."""
 
-from ...codec.integer import parse_integer
+from ...codec.integer import INTEGER_MAX, parse_integer
 from ...codec.reply import array, bulk, integer, set_head
 from ...spec.collections import TYPE_NONE, TYPE_SET
 from ...spec.errors import ERR_NUMKEYS, ERR_POSITIVE, ERR_SYNTAX
@@ -12,7 +12,7 @@ from ...spec.events import (
     EVENT_SREM,
     EVENT_SUNIONSTORE,
 )
-from ...spec.operations import CHANGED_MAX, REPLY_BYTES_MAX, VISITED_MAX
+from ...spec.operations import CHANGED_MAX, LOOKUP_VISITS, REPLY_BYTES_MAX, VISITED_MAX
 from ...spec.types.hashes import SHOWS_MEMBERS
 from ...spec.types.sets import ERR_SETS_LIMIT, ERR_SETS_NUMKEYS, SETS_DIFF, SETS_INTER, SETS_UNION
 from ..store.collection import Collection
@@ -119,10 +119,12 @@ def _filtered(call: Call, sets: list[Collection], limit: int = 0) -> list[bytes]
     found: list[bytes] = []
     visited = size = 0
     for member, _, _ in base.walk():
-        failed = next((at for at, c in enumerate(others, 1) if (c.get(member) is not None) == is_diff), 0)
-        looked = max(failed or len(others), 1)
-        visited, size = visited + looked, size + looked * len(member)
-        if not failed:
+        looked, passes = 0, True
+        while passes and looked < len(others) and size + looked * len(member) <= REPLY_BYTES_MAX:
+            passes = (others[looked].get(member) is not None) != is_diff
+            looked += 1
+        visited, size = visited + max(LOOKUP_VISITS * looked, 1), size + max(looked, 1) * len(member)
+        if passes:
             found.append(member)
         if visited > VISITED_MAX or size > REPLY_BYTES_MAX or 0 < limit == len(found):
             break
@@ -174,10 +176,13 @@ def run_sintercard(call: Call) -> bytes:
 
 
 def _visits(call: Call, first: int) -> int:
-    base, *others = _sources(call, first)
+    try:
+        base, *others = _sources(call, first)
+    except Refused:
+        return INTEGER_MAX  # a key of the wrong type may be gone by then
     if call.flags == SETS_UNION or call.flags == SETS_DIFF and _merges_first(base, others):
-        return base.count + sum(c.count for c in others)
-    return base.count * max(len(others), 1)
+        return min(base.count + sum(c.count for c in others), VISITED_MAX)
+    return min(base.count * max(len(others), 1), VISITED_MAX)
 
 
 def visits_scombine(call: Call) -> int:

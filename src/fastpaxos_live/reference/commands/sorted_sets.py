@@ -8,6 +8,8 @@ from ...codec.score import parse_score, score
 from ...spec.collections import TYPE_NONE, TYPE_ZSET
 from ...spec.errors import ERR_REAL, ERR_SYNTAX
 from ...spec.events import EVENT_ZADD, EVENT_ZINCR, EVENT_ZREM
+from ...spec.limits import CHECKED_BYTES
+from ...spec.operations import SCORE_VISITS
 from ...spec.types.sorted_sets import (
     ERR_ZADD_GT_LT,
     ERR_ZADD_INCR,
@@ -19,6 +21,7 @@ from ...spec.types.sorted_sets import (
     ZADD_LT,
     ZADD_NX,
     ZADD_XX,
+    ZRANGE_SHORT,
     ZSET_REVERSE,
 )
 from ..store.collection import Collection, Record
@@ -35,6 +38,14 @@ def word_score(call: Call, at: int, error: bytes = ERR_REAL) -> float:
     if number is None:
         raise Refused(error)
     return number
+
+
+def afford_range(call: Call, members: Collection, first: int, end: int, with_scores: bool, changes: bool) -> None:
+    """Raise Refused unless a command may return a range of ranks, or copy or remove it. A short one has no bytes."""
+    count = end - first
+    is_long = count > ZRANGE_SHORT or count * members.longest > ZRANGE_SHORT * CHECKED_BYTES
+    size = members.bytes_of(first, end) if is_long else 0
+    call.afford(SCORE_VISITS * count if with_scores else count, count if changes else 0, size)
 
 
 def members_reply(call: Call, records: Sequence[Record], with_scores: bool, paired: bool) -> bytes:

@@ -10,6 +10,7 @@ from ...codec.reply import integer
 from ...spec.collections import TYPE_SET, TYPE_ZSET
 from ...spec.errors import ERR_SYNTAX
 from ...spec.events import EVENT_ZDIFFSTORE, EVENT_ZINTERSTORE, EVENT_ZUNIONSTORE
+from ...spec.operations import CHANGED_MAX, LOOKUP_VISITS, REPLY_BYTES_MAX, SCORE_VISITS, VISITED_MAX
 from ...spec.types.sorted_sets import (
     ERR_ZSET_LIMIT,
     ERR_ZSET_WEIGHT,
@@ -38,8 +39,8 @@ class _Source:
     weight: float = 1.0
 
     def __iter__(self) -> Iterator[tuple[bytes, float]]:
-        """Yield the members with their weighted scores."""
-        for record in self.members.walk():
+        """Yield the members with their weighted scores, in the order of their hashes."""
+        for _, record in self.members.scan(0):
             yield record.member, _number(self.weight * (1.0 if self.members.type == TYPE_SET else record.score))
 
     def score_of(self, member: bytes) -> float | None:
@@ -95,14 +96,21 @@ class _Combination:
         self.visited += visited
         self.changed += changed
         self.size += size
-        self.call.afford(self.visited, self.changed, self.size)
+        if self.visited > VISITED_MAX or self.changed > CHANGED_MAX or self.size > REPLY_BYTES_MAX:
+            self.call.afford(self.visited, self.changed, self.size)
+
+    def _spend_puts(self, count: int, size: int = 0) -> None:
+        self._spend(count * (SCORE_VISITS if self.with_scores else LOOKUP_VISITS), count, size)
 
     def _put(self, result: Collection, member: bytes, score: float) -> None:
-        self._spend(0, 1, 0)
+        self._spend_puts(1)
+        self._store(result, member, score)
+
+    def _store(self, result: Collection, member: bytes, score: float) -> None:
         result.put_score(member, score + 0.0 if self.stores else score)  # no key gets a -0
 
     def _look_up(self, source: _Source, member: bytes) -> float | None:
-        self._spend(1, 0, len(member))
+        self._spend(LOOKUP_VISITS, 0, len(member))
         return source.score_of(member)
 
     def common(self) -> Iterator[tuple[bytes, float]]:
@@ -126,11 +134,11 @@ class _Combination:
     def unite(self, result: Collection) -> None:
         """Fill the result with the union."""
         every = [source.members for source in self.sources]
-        self.call.afford(0, sum(one.count for one in every), sum(one.bytes_of(0, one.count) for one in every))
+        self._spend_puts(sum(one.count for one in every), sum(one.bytes_of(0, one.count) for one in every))
         for source in self.sources:
             for member, score in source:
                 old = result.score_of(member)
-                self._put(result, member, score if old is None else _number(self.aggregate(old, score)))
+                self._store(result, member, score if old is None else _number(self.aggregate(old, score)))
 
     def subtract(self, result: Collection) -> None:
         """Fill the result with the difference. Large sources are searched, and small ones removed from the result."""
@@ -143,7 +151,7 @@ class _Combination:
         for source in sorted(others, key=lambda source: source.members.count):
             if 2 * source.members.count < first.members.count:
                 for member, _ in source:
-                    self._spend(1, result.delete(member), len(member))
+                    self._spend(LOOKUP_VISITS, result.delete(member), len(member))
 
 
 def encode_zcombine(request: Request) -> Encoded:
@@ -163,8 +171,8 @@ def visits_zcombine(call: Call) -> int:
     except Refused:
         return INTEGER_MAX  # a key of the wrong type may be gone by then
     if call.flags & ZSET_DIFF:
-        return sum(counts[0] if 2 * count >= counts[0] else count for count in counts)
-    return counts[0] * len(counts) if call.flags & ZSET_INTER else sum(counts)
+        return min(sum(counts[0] if 2 * count >= counts[0] else count for count in counts), VISITED_MAX)
+    return min(counts[0] * len(counts) if call.flags & ZSET_INTER else sum(counts), VISITED_MAX)
 
 
 def run_zcombine(call: Call) -> bytes:
@@ -179,6 +187,7 @@ def run_zcombine(call: Call) -> bytes:
     else:
         combination.unite(result)
         event = EVENT_ZUNIONSTORE
+    call.afford(combination.visited, combination.changed, combination.size)
     if combination.stores:
         return store_result(call, 0, result, event, 1)
     return members_reply(call, result.slice(0, result.count), combination.with_scores, call.resp == 3)
@@ -191,4 +200,5 @@ def run_zintercard(call: Call) -> bytes:
         count += 1
         if count == combination.limit:
             break
+    call.afford(combination.visited, 0, combination.size)
     return integer(count)

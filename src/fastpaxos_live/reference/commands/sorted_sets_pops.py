@@ -13,7 +13,7 @@ from .blocking import is_woken, nothing
 from .call import Call
 from .collections import collection, commit, type_at
 from .request import Encoded, Refused, Request, option_of
-from .sorted_sets import members_reply
+from .sorted_sets import afford_range, members_reply
 
 
 def _take(call: Call, members: Collection, count: int) -> list[Record]:
@@ -21,7 +21,7 @@ def _take(call: Call, members: Collection, count: int) -> list[Record]:
     if not count:
         return []
     first = members.count - count if reverse else 0
-    call.afford(0, count, members.bytes_of(first, first + count))
+    afford_range(call, members, first, first + count, True, True)
     taken = members.slice(first, first + count)
     members.remove(first, first + count)
     commit(call, members, EVENT_ZPOPMAX if reverse else EVENT_ZPOPMIN)

@@ -3,6 +3,7 @@
 from bisect import bisect_left, bisect_right
 from dataclasses import dataclass
 
+from ...codec.integer import INTEGER_MAX
 from ...codec.reply import integer
 from ...codec.score import parse_bound
 from ...spec.collections import TYPE_ZSET
@@ -24,7 +25,7 @@ from ..store.collection import Collection
 from .call import Call
 from .collections import collection, commit, new_collection
 from .request import Refused
-from .sorted_sets import members_reply, store_result
+from .sorted_sets import afford_range, members_reply, store_result
 
 _BY_VALUE = ZSET_BY_SCORE | ZSET_BY_LEX
 
@@ -107,6 +108,11 @@ def _find(call: Call, options: _Options) -> tuple[Collection, int, int]:
     return members, first, first + size
 
 
+def _has_two_scores(members: Collection) -> bool:
+    """Then its members are in no lexicographic order, and after any change such a range may be quite another."""
+    return members.count > 0 and members.rank_of_score(members.at(0).score, True) < members.count
+
+
 def visits_zrange(call: Call) -> int:
     try:
         options = _options(call)
@@ -115,10 +121,12 @@ def visits_zrange(call: Call) -> int:
             most = max(call.integer(1) - call.integer(0) + 1, 0)
         if 0 <= most <= ZRANGE_SHORT:
             return most
-        _, first, end = _find(call, options)
+        if not options.flags & _BY_VALUE and call.integer(0) < 0 <= call.integer(1):
+            return min(-call.integer(0), call.integer(1) + 1, INTEGER_MAX)  # it grows when members are removed
+        members, first, end = _find(call, options)
     except Refused:
         return 0
-    return end - first
+    return members.count if options.flags & ZSET_BY_LEX and _has_two_scores(members) else end - first
 
 
 def run_zcount(call: Call) -> bytes:
@@ -129,14 +137,14 @@ def run_zcount(call: Call) -> bytes:
 def run_zrange(call: Call) -> bytes:
     options = _options(call)
     members, first, end = _find(call, options)
-    call.afford(end - first, 0, members.bytes_of(first, end))
+    afford_range(call, members, first, end, options.with_scores, False)
     records = members.slice(first, end)[:: -1 if options.flags & ZSET_REVERSE else 1]
     return members_reply(call, records, options.with_scores, call.resp == 3)
 
 
 def run_zrangestore(call: Call) -> bytes:
     members, first, end = _find(call, _options(call))
-    call.afford(0, end - first, members.bytes_of(first, end))
+    afford_range(call, members, first, end, False, True)
     result = new_collection(call, TYPE_ZSET)
     for record in members.slice(first, end):
         result.put_score(record.member, record.score)

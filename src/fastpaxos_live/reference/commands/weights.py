@@ -15,7 +15,7 @@ from ...codec.ops import op_code, op_database, op_decode
 from ...codec.words import unpack_words
 from ...spec import operations as spec
 from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, GAINED_PLACES, GROWN_MEMBER
-from ...spec.types.sort import SORT_BYTES_MAX
+from ...spec.types.sort import SORT_BYTES_MAX, SORT_STEP_VISITS
 from ..store.databases import Databases
 from ..store.entry import Weight, weight
 from .call import Call
@@ -97,10 +97,11 @@ def _visited(all: Databases, part: bytes, keys: Sequence[bytes], growths: Sequen
     op = op_decode(part, 0)
     count, has_looked = ask_visits(all, part, _VISITS[op.opcode])
     (members, whole, longest), added, is_replaced = _weigh(all, part, keys, growths)
-    if count >= INTEGER_MAX or has_looked and is_replaced:
-        count = members
-    elif has_looked:
-        count += added
+    steps = SORT_STEP_VISITS * (2 + len(unpack_words(op.items[0][1])) // 2) if op.opcode in spec.REVISITS else 1
+    if count >= INTEGER_MAX or has_looked and (is_replaced or added and count >= spec.VISITS_UNSURE):
+        count = members * steps
+    elif has_looked:  # an intersection looks a new member up under each key
+        count = count % spec.VISITS_UNSURE + min(added, GAINED_MAX) * steps * len(keys)
     if op.opcode in spec.BY_WORDS:
         if count * longest > whole > CHECKED_BYTES:
             whole *= max(Counter(unpack_words(op.items[0][1])).values())
@@ -120,7 +121,7 @@ def members_handled(all: Databases, part: bytes, growths: Sequence[Pending]) -> 
     if opcode not in spec.VISITS:
         return 0
     members, size, _ = _visited(all, part, [key for key, _ in op_decode(part, 0).items], growths)
-    return size + members * (spec.HANDLED_CHANGE if opcode in spec.CHANGES_EACH else spec.HANDLED_VISIT)
+    return size + members * (spec.HANDLED_CHANGE if opcode in spec.SLOW_VISITS else spec.HANDLED_VISIT)
 
 
 def note_gains(all: Databases, part: bytes, gains: Gains, growths: Sequence[Pending]) -> int:
