@@ -18,6 +18,7 @@ from fastpaxos_live.reference.commands.dispatch import operation_of
 Request = list[bytes]
 
 PARTS = 4  # of a transaction, at most
+LAST_PARTS = (b"SPOP", b"SORT", b"SORT_RO")  # the redis-server must catch up; only few with patterns are admitted
 CALL = [b"EVAL", b"return redis.pcall(unpack(ARGV))", b"0"]
 EXECUTED = b"*0\r\n"
 UNNOTICED = (b"XACK", b"XAUTOCLAIM", b"XCLAIM", b"XGROUP", b"XREADGROUP", b"XSETID")  # by the WATCH of Redis
@@ -75,7 +76,7 @@ def in_transactions(both: Both, requests: Iterable[Request]) -> None:
         if not is_queued(args):
             continue
         parts.append(args)
-        if len(parts) < PARTS and args[0].upper() != b"SPOP":  # after that the redis-server must catch up
+        if len(parts) < PARTS and args[0].upper() not in LAST_PARTS:
             continue
         for part in ([b"MULTI"], *parts):
             both.same(*part)
