@@ -117,9 +117,6 @@ def test_no_way_of_sending_a_command_reaches_a_foreign_key(core: str, where: str
         assert b"no permissions to access the 'k' key" in client.ask(f"ACL DRYRUN u {line}"), line
         if line.startswith("WATCH"):
             continue
-        if not line.startswith("FPL."):
-            reply = client.ask(f"EVAL return␣redis.pcall(unpack(ARGV)) 0 {line}")
-            assert b"can't access at least one of the keys" in reply, line
         part = f"{len(line.split())} {line}"
         multiop = f"FPL.MULTIOP IF EPOCH > 0 IF ABSENT own IF VERSION own = 0 THEN 3 SET own 1 ELSE {part}"
         for wrapped in (multiop, f"FPL.SESSION {session} 1 {line}", f"FPL.SESSION {session} 1 {multiop}"):
@@ -132,10 +129,21 @@ def test_no_way_of_sending_a_command_reaches_a_foreign_key(core: str, where: str
     assert state(cell) == before
 
 
-def test_each_command_on_keys_has_a_number() -> None:
-    """Only by that does the master know the rights that a part of a forwarded transaction needs."""
-    rows = [row.in_core() for row in COMMANDS.values() if row.core and row.group not in ("scripting", "pubsub")]
-    assert [row.name for row in rows if row.key_flags and row.name not in NUMBERS] == []
+def test_no_script_reaches_a_foreign_key(core: str) -> None:
+    cell, _ = prepared(core, "+@all ~own")
+    client = cell.connect(cell.place("follower"), "AUTH u pw")
+    lines = [line for line in on_keys() if not line.startswith("WATCH")]
+    client.send(*(f"EVAL return␣redis.pcall(unpack(ARGV)) 0 {line}" for line in lines))
+    assert [line for line in lines if b"can't access at least one of the keys" not in client.reply()] == []
+
+
+def test_a_part_without_a_number_needs_all_rights_to_its_keys(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delitem(NUMBERS, "get")
+    cell, _ = prepared("python", "+@all ~own %R~k")
+    client = cell.connect(cell.place("follower"), "AUTH u pw")
+    for key, is_refused in ("own", False), ("k", True):
+        client.send("MULTI", f"GET {key}", "EXEC")
+        assert is_refusal([client.reply() for _ in range(3)][2], b"NOPERM") == is_refused
 
 
 @pytest.mark.parametrize(

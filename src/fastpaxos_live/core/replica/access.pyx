@@ -351,9 +351,12 @@ cdef bint access_demand_part(Access *access, const char *part, uint16_t command)
         access_demand(access, resp_named(b"ACL"), word, strlen(word))
         access.demand.categories = resp_users_categories
         return True
-    if not command:
+    if not command:   # it is unknown, and so is its use of the keys
+        if opcode == OP_LITERAL:
+            return False
         access_demand(access, resp_named(b"DEBUG"), b"", 0)
-        return opcode != OP_LITERAL
+        access_demand_keys(access, part, KEY_READ | KEY_WRITE, KEY_READ | KEY_WRITE)
+        return True
     if opcode == OP_SCRIPT:
         at = db_item(at, &item)
         if db_op_count(part) > 1:

@@ -222,7 +222,8 @@ def _demands_of_parts(data: bytes) -> Iterator[Demand]:
         elif name is not None:
             yield _demand_of_part(COMMANDS[name].in_core(), part)
         elif op_code(part, 0) != OP_LITERAL:  # the driver has checked the request whose reply that is
-            yield Demand(COMMANDS["debug"])
+            uses = spec.KEY_READ | spec.KEY_WRITE  # its command is unknown, and so is its use of the keys
+            yield Demand(COMMANDS["debug"], b"", keys_in(part, uses, uses))
 
 
 def _demand_of_part(command: Command, part: bytes) -> Demand:
