@@ -171,7 +171,9 @@ def test_a_backlog_beyond_the_limit_is_read_with_a_count():
     ask.agreed = lambda action: action(ask.probes[0])
     ask.probes[0].feed(request(b"XADD", b"s", b"*", b"f", b"v") * (CHANGED_MAX + 1), T)
     assert ask("XREADGROUP GROUP g c STREAMS s >") == ERR_CHANGED.decode().strip()
-    assert len(ask(f"XREADGROUP GROUP g c COUNT {CHANGED_MAX} STREAMS s >")[0][1]) == CHANGED_MAX
+    assert ask(f"XREADGROUP GROUP g c COUNT {CHANGED_MAX // 2 + 1} STREAMS s >") == ERR_CHANGED.decode().strip()
+    for _ in range(2):
+        assert len(ask(f"XREADGROUP GROUP g c COUNT {CHANGED_MAX // 2} STREAMS s >")[0][1]) == CHANGED_MAX // 2
     assert len(ask("XREADGROUP GROUP g c STREAMS s >")[0][1]) == 1
     assert ask("XGROUP DELCONSUMER s g c") == ERR_CHANGED.decode().strip()
     cursor, claimed, _ = ask("XAUTOCLAIM s g other 0 - COUNT 999999 JUSTID")

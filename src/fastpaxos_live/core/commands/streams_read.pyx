@@ -143,7 +143,7 @@ cdef uint64_t db_visits_xread(DbCall *call) noexcept nogil:
         return visits * <uint64_t>(how.count + 1)
     for i in range(call.count):
         if not stream_part(call, i, &how, &part):
-            return 0
+            return INTEGER_MAX   # an earlier part of a transaction may remove the cause
         visits += stream_count(part.span)
     return visits
 
@@ -235,18 +235,20 @@ cdef void db_run_xread(DbCall *call) noexcept nogil:
     if call.words <= call.count:
         reply_text(call.out, REPLY_ERR_SYNTAX)
         return
+    if how.is_group and not db_affords(call, 0, 0, call.count * (how.group.size + how.consumer.size)):
+        return
     for i in range(call.count):
         if not stream_part(call, i, &how, &part):
             return
         stream_weigh_part(&part, &taken, &size)
-    if not db_affords(call, taken, taken if how.is_group else 0, size):
+    if not db_affords(call, taken, 2 * taken if how.is_group else 0, size):   # pending for the group and the consumer
         return
     taken = size = 0
     for i in range(call.count):
         if call.count > 1:
             stream_part(call, i, &how, &part)
             stream_weigh_part(&part, &taken, &size)
-        if how.is_group and (taken > CHANGED_MAX or size > REPLY_BYTES_MAX):   # a key that is named again has changed
+        if how.is_group and (2 * taken > CHANGED_MAX or size > REPLY_BYTES_MAX):   # a key named again has changed
             break
         served += stream_serve(call, i, &part, &how)
     if served:

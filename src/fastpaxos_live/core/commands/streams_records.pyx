@@ -215,8 +215,7 @@ cdef inline void stream_put_entry(Collection *c, StreamId id, Text fields) noexc
 
 cdef StreamId stream_id_at(const Collection *c, int t, uint64_t rank) noexcept nogil:
     # Return the ID of the entry, or pending entry, of that rank; 0-0 if there is none.
-    cdef Cursor cur
-    return stream_id_of(cur.member) if ordered_at(c, t, rank, &cur) else stream_id(0, 0)
+    return stream_id_of(ordered_key_at(c, t, rank)) if rank < ordered_count(c, t) else stream_id(0, 0)
 
 
 cdef StreamSpan stream_entries(const Collection *c, StreamId low, StreamId high) noexcept nogil:

@@ -92,7 +92,7 @@ cdef inline void coll_begin(Collection *c, Forest *f, int type, int layout) noex
     c.type, c.layout, c.forest = type, layout, f
     c.exists = c.changed = False
     c.trees, c.pack, c.buffer = NULL, <const char *>pack_of_nothing, NULL
-    f.trusted = NULL
+    forest_distrust(f)
 
 
 cdef void coll_init_large(Collection *c, Forest *f, int type) noexcept nogil:
@@ -241,7 +241,7 @@ cdef void coll_flip(Collection *c, uint64_t n) noexcept nogil:
         return
     tree_descend(&tree, n % coll_count(c), &place)
     place_own(c.forest, &place, place.depth + 1)
-    c.forest.trusted = NULL
+    forest_distrust(c.forest)
     pack_read(place_pack(&place), tree.shape, place.index, &record)
     text = record.value if record.value.size else record.member
     if text.size:
@@ -406,7 +406,7 @@ cdef bint map_get(const Collection *c, Text member, Text *value) noexcept nogil:
     if not coll_find(c, member, &record):
         return False
     if value != NULL:
-        blob_verify(c.forest, record.blobs[1])
+        blob_use(c.forest, record.blobs[1])
         value[0] = record.value
     return True
 
@@ -576,7 +576,7 @@ cdef bint ordered_get(const Collection *c, int t, Text key, Text *value) noexcep
         return False
     if value != NULL:
         pack_read(place_pack(&place), tree.shape, place.index, &record)
-        blob_verify(c.forest, record.blobs[1])
+        blob_use(c.forest, record.blobs[1])
         value[0] = record.value
     return True
 
@@ -613,6 +613,19 @@ cdef bint ordered_at(const Collection *c, int t, uint64_t rank, Cursor *cur) noe
         return False
     cur.tree = coll_tree(c, t)
     return cursor_seek(cur, rank)
+
+
+cdef Text ordered_key_at(const Collection *c, int t, uint64_t rank) noexcept nogil:
+    # Return the key of a rank, without a look at its value.
+    cdef Tree tree = coll_tree(c, t)
+    cdef PackRecord record
+    cdef TreePlace place
+    expect(rank < tree.root.sum.count, b"collection: a rank lies within it")
+    tree_locate(&tree, rank, &place)
+    expect(place.index < pack_count(place_pack(&place)), b"tree: a rank has a record, unless the counts are corrupt")
+    pack_read(place_pack(&place), tree.shape, place.index, &record)
+    blob_use(c.forest, record.blobs[0])
+    return record.member
 
 
 cdef uint64_t ordered_bytes(const Collection *c, int t, uint64_t first, uint64_t end) noexcept nogil:

@@ -144,7 +144,7 @@ cdef void tree_confirm_gap(const Tree *tree, const PackKey *key, const TreePlace
         for i in range(u64_max(place.index, 1) - 1, u64_min(place.index + 1, pack_count(pack))):
             pack_read(pack, tree.shape, i, &record)
             if record.member.size == key.member.size:
-                blob_verify(tree.forest, record.blobs[0])
+                blob_use(tree.forest, record.blobs[0])
 
 
 cdef inline void inner_prefetch(const TreeChild *children) noexcept nogil:
@@ -223,8 +223,8 @@ cdef inline void cursor_read(Cursor *cur) noexcept nogil:
     else:
         pack_read(cur.pack, shape, cur.index, &record)
     cur.member, cur.value, cur.score, cur.position = record.member, record.value, record.score, record.position
-    blob_verify(cur.tree.forest, record.blobs[0])
-    blob_verify(cur.tree.forest, record.blobs[1])
+    blob_use(cur.tree.forest, record.blobs[0])
+    blob_use(cur.tree.forest, record.blobs[1])
 
 
 cdef inline void cursor_clear(Cursor *cur) noexcept nogil:

@@ -9,6 +9,7 @@ cdef enum:
     LEAF_STEP = 64           # a leaf's block grows by this many bytes, ...
     LEAF_SLACK_MAX = 256     # ... and shrinks if it has more to spare
     LEAF_TEXT_MAX = 256      # a longer member or value gets a blob
+    VERIFIED_BYTES_MAX = 128 << 20  # of blobs, by one command
     SWEPT_BYTES = 16 << 10   # of garbage in one step
 
 # What all trees of a process's databases share.
@@ -18,6 +19,8 @@ cdef struct Forest:
     int64_t owed       # bytes to free for the allocations that were made while there was garbage
     void *buffers      # spare ones for changes of packed collections; each begins with the address of the next
     TreeNode *trusted  # the leaf that was last verified or sealed, since a collection was last opened
+    uint64_t openings  # of collections, ever
+    uint64_t verified  # bytes of blobs that were verified since the last one
     uint64_t held      # bytes of all nodes and blobs
     uint64_t copied    # bytes of the shared nodes that changes have copied, ever
     bint damaged       # something that was used is corrupt (PML 6.2)
@@ -91,6 +94,21 @@ cdef void leaf_blame(Forest *f, PackShape shape, const TreeChild *child) noexcep
 cdef inline void blob_verify(Forest *f, const Blob *blob) noexcept nogil:
     if blob != NULL and xxh3(blob + 1, blob.size, 0) != blob.check:
         f.damaged = True
+
+
+cdef inline void blob_use(Forest *f, Blob *blob) noexcept nogil:
+    # Verify a blob that a command may use: once, however often it looks there. And a command that passes over more
+    # bytes than any may return or copy leaves the rest to the scrubber.
+    if blob != NULL and blob.used != f.openings and f.verified < VERIFIED_BYTES_MAX:
+        blob.used = f.openings
+        f.verified += blob.size
+        blob_verify(f, blob)
+
+
+cdef inline void forest_distrust(Forest *f) noexcept nogil:
+    # Let all that is used from now on be verified again.
+    f.trusted, f.verified = NULL, 0
+    f.openings += 1
 
 
 cdef inline void forest_release(Forest *f, void *block, size_t size) noexcept nogil:
@@ -188,7 +206,7 @@ cdef void *forest_allocate(Forest *f, size_t size) noexcept nogil:
 
 cdef Blob *blob_new(Forest *f, Text text, uint64_t hash) noexcept nogil:
     cdef Blob *blob = <Blob *>forest_allocate(f, sizeof(Blob) + text.size)
-    blob.check, blob.refs, blob.size = hash, 1, text.size
+    blob.check, blob.used, blob.refs, blob.size = hash, f.openings, 1, text.size
     bytes_copy(blob + 1, text.at, text.size)
     return blob
 

@@ -31,6 +31,7 @@ cdef struct PackShape:
 # A long member or value; its bytes follow.
 cdef struct Blob:
     uint64_t check  # XXH3 of the bytes
+    uint64_t used   # `openings` of the forest when it was last verified
     uint32_t refs   # leaves that have it
     uint32_t size   # bytes
 

@@ -2,7 +2,7 @@
 
 from typing import NamedTuple
 
-from ...codec.integer import parse_integer
+from ...codec.integer import INTEGER_MAX, parse_integer
 from ...codec.reply import array, bulk, null_array, pairs
 from ...spec.collections import TYPE_STREAM
 from ...spec.errors import ERR_SYNTAX
@@ -148,7 +148,10 @@ def visits_xread(call: Call) -> int:
         return 0
     if 0 < options.most <= spec.STREAM_FEW:
         return keys * (options.most + 1)
-    return keys + sum(len(_part(call, at, options).ranks) for at in range(keys))
+    try:
+        return keys + sum(len(_part(call, at, options).ranks) for at in range(keys))
+    except Refused:  # an earlier part of a transaction may remove the cause
+        return INTEGER_MAX
 
 
 def _deliver(call: Call, c: Collection, group: Group, consumer: Consumer, ranks: range, options: _Options) -> None:
@@ -195,16 +198,18 @@ def run_xread(call: Call) -> bytes:
     if len(call.words) <= len(call.keys):
         return ERR_SYNTAX
     options, is_group = _options(call), call.opcode == spec.OP_XREADGROUP
+    if is_group:
+        call.afford(0, 0, len(call.keys) * (len(options.group) + len(options.consumer)))
     taken = size = 0
     for at in range(len(call.keys)):
         part = _weighed(call, at, options, taken)
         taken, size = taken + len(part.ranks), size + part.size
-    call.afford(taken, taken if is_group else 0, size)
+    call.afford(taken, 2 * taken if is_group else 0, size)  # pending for the group and the consumer
     served, taken, size = [], 0, 0
     for at, key in enumerate(call.keys):
         part = _weighed(call, at, options, taken)
         taken, size = taken + len(part.ranks), size + part.size
-        if is_group and (taken > CHANGED_MAX or size > REPLY_BYTES_MAX):  # a key that is named again has changed
+        if is_group and (2 * taken > CHANGED_MAX or size > REPLY_BYTES_MAX):  # a key named again has changed
             break
         replies = _serve_group(call, at, part, options) if is_group else entry_replies(_stream(call, at), part.ranks)
         if replies or part.is_history:
