@@ -21,7 +21,8 @@ PARTS = 4  # of a transaction, at most
 LAST_PARTS = (b"SPOP", b"SORT", b"SORT_RO")  # the redis-server must catch up; only few with patterns are admitted
 CALL = [b"EVAL", b"return redis.pcall(unpack(ARGV))", b"0"]
 EXECUTED = b"*0\r\n"
-UNNOTICED = (b"XACK", b"XAUTOCLAIM", b"XCLAIM", b"XGROUP", b"XREADGROUP", b"XSETID")  # by the WATCH of Redis
+# Changes that the WATCH of Redis misses. PFDEBUG may make a value dense.
+UNNOTICED = (b"PFDEBUG", b"XACK", b"XAUTOCLAIM", b"XCLAIM", b"XGROUP", b"XREADGROUP", b"XSETID")
 NOT_KEPT = b"-ERR this was done, but"
 
 
