@@ -311,7 +311,7 @@ def root_name(node: ast.expr) -> str:
 def test_the_core_makes_no_system_call() -> None:
     for path in [PACKAGE / "_core.pyx", GENERATED / "machines.pxi", *CORE.rglob("*.p*")]:
         text = path.read_text().replace(NO_IO, "").replace(NO_CALL, "").replace(AT_THE_END, "")
-        text = EXACT_MATH.sub("", text)
+        text = EXACT_MATH.sub("", text).replace("cimport cython\n", "")  # directives
         modules = re.findall(r"^\s*(?:from\s+([\w.]+)\s+cimport|cimport\s+([\w.]+))", text, re.M)
         assert {a or b for a, b in modules} <= C_LIBRARY, path
         headers = re.findall(r"^\s*(?:cdef extern from|#include) [\"<](.+)[\">]", text, re.M)

@@ -53,7 +53,10 @@ TALKS = {
     "FPL.SESSION none 1 INCR n; EXISTS n": "-NOSESSION 0",
 }  # fmt: skip
 WITHIN = "this command is not allowed in FPL.SESSION"
-VARIES = "TTL, PTTL, OBJECT, MEMORY, SCAN, KEYS, RANDOMKEY and PUBLISH are not allowed in a write of FPL.SESSION"
+VARIES = (
+    "TTL, PTTL, OBJECT, MEMORY, SCAN, KEYS, RANDOMKEY, reads of random members or idle times, and PUBLISH are not "
+    "allowed in a write of FPL.SESSION"
+)
 NUMBER = "the number of a request must be an integer above 0"
 REFUSED = {
     "FPL.SESSION": "wrong number of arguments for 'fpl.session' command",
