@@ -78,6 +78,7 @@ C_ONLY = {
     "api/collection_probe",
 }  # fmt: skip
 PYTHON_ONLY = {"log/machines", "replica/connection"}  # the compiled core includes the generated files itself
+PYTHON_ONLY |= {"codec/words"}  # the compiled core has this in commands/words
 PYTHON_ONLY |= {"commands/groups", "codec/chunks"}  # the build links its groups, and its store reads chunks in place
 PYTHON_ONLY |= {"codec/rdb_items", "codec/rdb_write"}  # `import` shares these; in C they are in commands/dump_items
 SETTER_MAX = 3  # a function with this few statements only sets or clears a field
