@@ -118,6 +118,7 @@ SLOW_VISITS = VISITS & (WRITES - opcodes_of("list") | _ON_SCORES | _LOOKING_UP)
 # Each word is a member that is searched.
 SEARCHES_EACH = BY_WORDS | {
     hashes.OP_MEMBERS_DELETE, sets.OP_SADD, sets.OP_SMISMEMBER, sorted_sets.OP_ZREM, streams.OP_XDEL, streams.OP_XACK}
+PUTS_MEMBER = {_OF_TYPES[name] for name in ("OP_HSET", "OP_SADD", "OP_ZADD")}  # worth a prefetch
 IN_TWO_ORDERS = _ON_SCORES | {streams.OP_XACK}  # a member is in two trees, or has numbers to convert
 STORES_FIRST = COPIES & storing_first()  # the others of COPIES and MOVES give their last key the members
 # After these a collection may have more members.

@@ -193,6 +193,31 @@ cdef void db_blame_handles(DbCall *call) noexcept nogil:
     db_blame_members(call.store, key if large == 1 else text_of(b"", 0))
 
 
+cdef void db_prefetch_member(Databases *all, const char *op) noexcept nogil:
+    # Begin to load the leaves that the next operation will change, while the one before it runs.
+    cdef bint has_score = db_op_code(op) == OP_ZADD
+    cdef const Trees *trees
+    cdef const Entry *entry
+    cdef DbCall call
+    cdef double score
+    cdef Text word
+    if not PUTS_MEMBER[db_op_code(op)]:
+        return
+    call.items, call.count = op + OP_BYTES, 1
+    db_begin_words(&call)
+    word = db_key_at(&call, 0)
+    entry = db_entry(db_of(all, op), word.at, word.size)
+    trees = entry_trees(entry) if entry != NULL and all.shared.fault == NULL else NULL
+    if trees == NULL or call.words <= has_score:
+        return
+    word = db_word(&call, call.words - 1 if has_score else 0)
+    if word.size <= LEAF_TEXT_MAX:
+        tree_prefetch_leaf(&trees.roots[TREE_EXTRA if has_score else TREE_MAIN], key_by_hash(word).prefix)
+    word = db_word(&call, call.words - 2 if has_score else 0)
+    if has_score and score_read_short(word.at, word.size, &score):
+        tree_prefetch_leaf(&trees.roots[TREE_MAIN], prefix_of_score(score))
+
+
 # Bounds.
 cdef uint64_t db_ask_visits(Databases *all, const char *op, bint *has_looked) noexcept nogil:
     # Return the result of the operation's function `visits`, and whether that depends on a key. Nothing is changed, or

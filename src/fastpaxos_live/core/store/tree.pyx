@@ -154,16 +154,37 @@ cdef inline void inner_prefetch(const TreeChild *children) noexcept nogil:
         tree_prefetch(children + i)
 
 
+cdef inline void leaf_prefetch(const TreeChild *child) noexcept nogil:
+    # Its size is in the leaf itself, so estimate that.
+    cdef size_t size = u64_min(child.sum.bytes + 16 * child.sum.count, LEAF_BYTES_MAX), at = 0
+    while at < size:
+        tree_prefetch(<const char *>child.node + at)
+        at += 64
+
+
+cdef void tree_prefetch_leaf(const TreeChild *child, uint64_t prefix) noexcept nogil:
+    # Begin to load the leaf at which a search will probably end.
+    cdef size_t count, half, height = child.node.height if child.node != NULL else 0
+    while height:
+        height, count, child = child.node.height - 1, child.node.size, node_children(child.node)
+        while count > 1:
+            half = count // 2
+            child = child + half if child[half].prefix <= prefix else child
+            count -= half
+    leaf_prefetch(child)
+
+
 cdef bint tree_search(const Tree *tree, const PackKey *key, TreePlace *place) noexcept nogil:
     # Find the record with a key and return True, or else the gap for it.
     cdef TreeChild *child = tree.root
     cdef TreeChild *middle
-    cdef size_t count, half
+    cdef size_t count, half, height
     place.depth, place.index, place.path[0] = 0, 0, child
     if child.node == NULL:
         return False
-    while child.node.height:
-        count, child = child.node.size, node_children(child.node)
+    height = child.node.height
+    while height:
+        height, count, child = child.node.height - 1, child.node.size, node_children(child.node)
         inner_prefetch(child)
         while count > 1:   # for the last child that does not begin after the key, or else the first one
             half = count // 2
@@ -175,6 +196,8 @@ cdef bint tree_search(const Tree *tree, const PackKey *key, TreePlace *place) no
             count -= half
         place.depth += 1
         place.path[place.depth] = child
+    if child.node != tree.forest.trusted:
+        leaf_prefetch(child)
     leaf_verify(tree.forest, tree.shape, child)
     if pack_search(leaf_pack(child.node), tree.shape, key, &place.index):
         return True
