@@ -167,6 +167,15 @@ def test_both_cores_have_the_same_trace_under_clients_that_never_wait(seed: int)
     assert compiled.operations == reference.operations > 500
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("plan", ["collections", "queues"])
+@pytest.mark.parametrize("seed", [2, 5, 13])  # with collections, these free nodes and snapshots
+def test_both_cores_have_the_same_trace_with_collections(seed: int, plan: str) -> None:
+    compiled, reference = (run_seed(seed, core, 3.0, plan) for core in ("cython", "python"))
+    assert compiled.trace_hash == reference.trace_hash
+    assert compiled.operations == reference.operations > 0
+
+
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("plan", ["swarm", "restart", "boost", "disk"])
 def test_both_cores_take_the_same_rows_and_change_the_same(plan: str) -> None:

@@ -200,7 +200,7 @@ cdef uint64_t replica_wakeup(ReplicaState *replica) noexcept nogil:
     if buf_size(&replica.ready) or tap_is_due(replica):
         return replica.now
     at = u64_min(u64_min(log_wakeup(&replica.log), replica.timeouts_at), watchers_wakeup(replica))
-    if buf_size(&replica.forwarded_touched) or buf_size(&replica.blocked) or db_untidy(&replica.dbs):
+    if buf_size(&replica.forwarded_touched) or buf_size(&replica.blocked) or db_wants_turn(&replica.dbs):
         at = u64_min(at, replica.now + RETRY_US)
     if replica.waiters.count:
         at = u64_min(at, blocking_wakeup(replica))

@@ -88,6 +88,11 @@ cdef inline bint blocks_need_trim(const Blocks *b) noexcept nogil:
     return b.last != NULL
 
 
+cdef inline bint blocks_trim_much(const Blocks *b) noexcept nogil:
+    # Whether blocks_trim has more to do than to free the last block.
+    return blocks_need_trim(b) and (b.untrimmed >= UNTRIMMED_BYTES or b.trimmed != NULL)
+
+
 cdef void blocks_trim(Blocks *b) noexcept nogil:
     # No cleared table is left. Allocate large blocks out of the free memory, and return their pages. Free them only at
     # the end, or the allocator would hand out the same ones again.

@@ -117,13 +117,25 @@ cdef inline bint db_has_garbage(Shared *shared) noexcept nogil:
 
 
 cdef bint db_untidy(Databases *all) noexcept nogil:
+    cdef uint32_t i
+    for i in range(STORES_MAX):
+        if snapshot_is_over(&all.stores[i]):
+            return True
+    return db_wants_turn(all) or forest_has_garbage(&all.shared.forest) or blocks_need_trim(&all.shared.blocks)
+
+
+cdef bint db_wants_turn(Databases *all) noexcept nogil:
+    # Whether background work is worth a turn of its own. What is left of small trees or of a small snapshot is not, and
+    # waits for the next one. So the reference core, which has neither to free, asks for the same turns.
     cdef uint32_t left = all.used
     cdef Store *s
     while left:
         s = db_next(all, &left)
-        if s.old != NULL or snapshot_is_over(s):
+        if s.old != NULL or snapshot_leaves_much(s):
             return True
-    return db_has_garbage(&all.shared) or all.shared.blocks.deferred != NULL or blocks_need_trim(&all.shared.blocks)
+    if forest_has_garbage(&all.shared.forest) and all.shared.forest.held >= UNTRIMMED_BYTES:
+        return True
+    return all.shared.garbage != NULL or all.shared.blocks.deferred != NULL or blocks_trim_much(&all.shared.blocks)
 
 
 cdef void db_tidy(Databases *all) noexcept nogil:

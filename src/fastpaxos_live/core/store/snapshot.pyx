@@ -72,6 +72,11 @@ cdef inline bint snapshot_is_over(const Store *s) noexcept nogil:
     return s.snapshot != NULL and s.snapshot.over
 
 
+cdef inline bint snapshot_leaves_much(const Store *s) noexcept nogil:
+    # Whether it is over, and one turn may not be enough to free it.
+    return snapshot_is_over(s) and 2 * s.snapshot.parts + s.shared.kept_bytes // SNAPSHOT_KEPT_ENTRY > TIDIED_SLOTS
+
+
 cdef void snapshot_begin(Store *s) noexcept nogil:
     # Begin with this store.
     cdef Snapshot *snapshot = <Snapshot *>memory_zeroed(sizeof(Snapshot))
