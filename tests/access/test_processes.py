@@ -64,6 +64,7 @@ def test_every_route_but_the_health_checks_needs_a_user_with_its_right(cell: Cel
         assert all(text.startswith(b"this needs") for _, text in refusals)
 
 
+@pytest.mark.long
 def test_the_tools_take_a_user_from_the_environment(
     cell: Cell, tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch
 ) -> None:

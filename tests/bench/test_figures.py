@@ -130,6 +130,7 @@ def test_time_is_all_gaps_or_none() -> None:
     assert stalled_ns(DURING_NS, FOR_EVER_NS) == 0
 
 
+@pytest.mark.long
 def test_the_share_is_of_both_threads(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(floor, "STALL_US", FOR_EVER_NS // 1000)
     assert floor.stalled_share(0.001) == 0

@@ -65,6 +65,7 @@ def ok(_number: int, _arguments: list[bytes]) -> bytes:
 # --- buckets
 
 
+@pytest.mark.long
 def test_every_latency_is_in_the_bucket_that_says_so() -> None:
     loadgen = build.module("loadgen")
     lowest = [int(low) for low in loadgen.lowest()]

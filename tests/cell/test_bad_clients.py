@@ -41,6 +41,7 @@ def bystander(port: int) -> Iterator[Connection]:
 pytestmark = pytest.mark.usefixtures("bystander")
 
 
+@pytest.mark.long
 def test_a_value_above_the_limit_is_refused_and_the_connection_stays(port: int) -> None:
     with Connection(port) as connection:
         connection.send(request(b"SET", b"large", b"x" * (VALUE_BYTES_MAX + 1)))

@@ -41,6 +41,7 @@ def test_a_pipeline_that_is_written_whole_before_its_replies_are_read(cell: Cell
             assert client.reply() == b"%d" % i * (size // len(b"%d" % i))
 
 
+@pytest.mark.long
 def test_a_long_reply(cell: Cell, me: int) -> None:
     with Connection(cell.ports[me]) as client:
         assert client.ask(b"SET", b"k", b"x" * (5 * MIB)) == b"+OK"

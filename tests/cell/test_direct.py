@@ -51,7 +51,7 @@ def write_and_restart(cell: Cell, check: Callable[[], None]) -> None:
     cell.wait_equal()
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize(("fsync", "direct"), [("always", True), ("never", False)])
 @quick_and_long("replicas", 1, 3)
 def test_only_synced_groups_use_direct_io(tmp_path: Path, fsync: str, direct: bool, replicas: int) -> None:

@@ -133,7 +133,7 @@ def test_the_space_of_deleted_data_is_freed(tmp_path: Path, way: str) -> None:
         assert cell.client(cell.wait_ready()).mget("last", "key 1") == [b"kept", None]
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize("saves", [
     pytest.param(1, id="the log stops early, since the data may grow"),
     pytest.param(2, id="the older snapshot takes the space of the next one"),

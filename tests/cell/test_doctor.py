@@ -53,6 +53,7 @@ class Misspelled(Cell):
         return "r44" if i == 4 and i in self.wrong else f"r{i}"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("wrong", "odd", "why"),
     [

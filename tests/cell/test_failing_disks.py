@@ -132,6 +132,7 @@ def test_a_snapshot_that_an_operator_wants_is_tried_again(cell: Cell, disks: Dis
     assert cell.log(i).read_text().count("no snapshot was taken") > 0
 
 
+@pytest.mark.long
 def test_a_start_removes_what_a_new_snapshot_replaces(cell: Cell, disks: Disks) -> None:
     """The replica is killed when the snapshot has its name, and before anything else is removed."""
     i = cell.master()

@@ -51,6 +51,7 @@ def give(monkeypatch, data):
     monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(data)))
 
 
+@pytest.mark.long
 def test_keys_of_the_cell_stay(client, address, capsys, monkeypatch):
     client.mset({"a": "old", "b": "old"})
     give(monkeypatch, b'{"key": "b", "value": "1"}\n{"key": "a", "value": "1", "expires_ms": 1900000000}')

@@ -40,7 +40,7 @@ def test_no_command_with_an_address_is_forgotten():
     assert found | {"export"} == ASKING.keys() | {"serve"}  # which has a test of its own
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long
 @pytest.mark.parametrize("command", ASKING)
 def test_lists_and_urls(running, command, capsys, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

@@ -102,6 +102,7 @@ def founded(cell: Cell) -> Cell:
     return cell
 
 
+@pytest.mark.long
 def test_a_cell_of_one_moves_to_a_replica_that_joins(tmp_path: Path, join) -> None:
     with Cell(tmp_path, 1, lease=LEASE) as cell:
         new = join("new", founded(cell).ports[1])

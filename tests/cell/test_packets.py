@@ -23,6 +23,7 @@ def test_reads_before_a_write_share_its_packet(cell):
     assert 50 <= struct.unpack_from("I", info, DATA_SEGMENTS_IN_AT)[0] < 75
 
 
+@pytest.mark.long
 def test_a_read_is_answered_while_the_write_behind_it_waits(cell):
     master = cell.wait_ready()
     followers = [i for i in cell.ids if i != master]

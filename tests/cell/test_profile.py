@@ -81,6 +81,7 @@ def test_started_cell_and_plot(tmp_path: Path) -> None:
     assert (tmp_path / "stages.png").read_bytes().startswith(b"\x89PNG")
 
 
+@pytest.mark.long
 def test_errors_are_one_line(tmp_path: Path) -> None:
     assert_one_line(run("profile", "nonsense"), 2, "host:port")
     assert_one_line(run("profile", f"{HOST}:{free_ports(1)[0]}"), 1, "no replica answers")

@@ -51,6 +51,7 @@ def check_stays_out(cell: Cell, i: int, lacks: int) -> None:
         assert int(cell.info(i)["instance_applied"]) < lacks
 
 
+@pytest.mark.long
 def test_one_with_another_secret_is_kept_out_and_both_sides_say_why(tmp_path: Path) -> None:
     with Cell(tmp_path) as cell:
         lacks = kill_unheard(cell, 3)

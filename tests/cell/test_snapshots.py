@@ -88,7 +88,7 @@ def test_a_stop_does_not_wait_for_a_snapshot(cell: Cell) -> None:
 SMALL = {"segment_bytes": 1 << 16, "snapshot_log_bytes": 1 << 16}
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize("core", ["cython", "python"])
 def test_replicas_take_turns(tmp_path: Path, core: str) -> None:
     """A replica whose snapshot hangs holds up the others, but only until their logs have grown twice as much."""

@@ -231,6 +231,7 @@ def test_a_restore_after_all_data_was_lost(left: tuple[Cell, Path], capsys: Capt
         (data / "disks").mkdir()
 
 
+@pytest.mark.long
 def test_a_restored_cell_can_be_moved(left: tuple[Cell, Path], capsys: Capture, tmp_path: Path) -> None:
     """Its directories are named as before, and symbolic links stay."""
     cell, backup = left

@@ -158,6 +158,7 @@ def test_up_is_ready_when_each_replica_answers(start: Any, tmp_path: Path, monke
         assert client.ping()
 
 
+@pytest.mark.long
 def test_status_and_a_killed_replica_comes_back(start: Any) -> None:
     port = ports_of_up()
     start(port).wait_ready()
@@ -224,6 +225,7 @@ def test_an_empty_directory_is_not_taken_for_a_new_replica(tmp_path: Path) -> No
     assert_one_line(done, done.returncode, "--new")
 
 
+@pytest.mark.long
 def test_a_port_in_use(tmp_path: Path, start: Any) -> None:
     port = ports_of_up()
     with socket.create_server((HOST, port + 1)):

@@ -173,6 +173,7 @@ def test_a_child_that_cannot_be_restarted_is_tried_again(tmp_path: Path) -> None
     child.wait(0)
 
 
+@pytest.mark.long
 def test_a_replica_ends_if_up_was_killed_just_after_its_start(tmp_path: Path) -> None:
     """By the time that it asks the system for a signal, it has another parent."""
     make_cell(tmp_path, 1, free_ports(1, (0, PEER_OFFSET, ADMIN_OFFSET))[0], None)

@@ -45,6 +45,7 @@ def failing_seed() -> int:
     return found.seed
 
 
+@pytest.mark.long
 def test_a_good_campaign(capsys: pytest.CaptureFixture[str]) -> None:
     result, said = ran(capsys, 0, "sim", "--seeds", "0:6", "--seconds", "3", "--jobs", "2", "--coverage")
     assert said == []

@@ -30,7 +30,7 @@ def scope(name: str) -> Scope:
     return next(one for one in SCOPES if one.name == name)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize("arguments", [["check"], ["check", "--mutants"], ["sim", "--mutants", "--jobs", "2"]])
 def test_an_interrupt_ends_an_exploration(arguments: list[str]) -> None:
     command = [sys.executable, "-m", "fastpaxos_live", *arguments]

@@ -51,6 +51,7 @@ def url(cell: Cell) -> str:
     return f"rediss://{HOST}:{next(cell.ports[i] for i in cell.running() if i != cell.master())}"
 
 
+@pytest.mark.long
 def test_the_tools_and_the_clients(cell: Cell, ca: str, tmp_path: Path, capsys: Capture) -> None:
     address, value = url(cell), os.urandom(900_000)
     with Client(address) as client:

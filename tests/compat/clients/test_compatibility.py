@@ -69,6 +69,7 @@ print("ok")
 """
 
 
+@pytest.mark.long
 def test_the_parsers_of_redis_py(cell: Cell, redis_py: Path) -> None:
     with cell.client(cell.master()) as client:
         client.set("there", "before")

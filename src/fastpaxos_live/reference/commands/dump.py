@@ -44,7 +44,7 @@ from .strings import run_set
 
 
 def run_dump(call: Call) -> bytes:
-    [key], [entry] = call.keys, call.find()
+    key, [entry] = call.keys[0], call.find(0, 1)
     if entry is None or not entry.is_collection:
         value = call.store.whole(key)
         return call.null if value is None else bulk(pack(value))

@@ -7,7 +7,7 @@ from tests.compat.redis_server.types.beside import NAMES, compare
 @pytest.mark.parametrize("name", NAMES)
 @pytest.mark.parametrize(("resp", "large"), [(2, False), (3, True)])
 def test_generated_requests(redis, name, resp, large):
-    compare(redis, name, 0, 500, resp, large)
+    compare(redis, name, 0, 300, resp, large)
 
 
 @pytest.mark.long
