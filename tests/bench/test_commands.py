@@ -253,7 +253,7 @@ def test_load_of_a_server(tmp_path: Path) -> None:
     assert everything["max_ms"] == max(writes["max_ms"], reads["max_ms"]) >= everything["p99_ms"] > 0
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long
 @pytest.mark.usefixtures("redis_tools")
 @pytest.mark.parametrize(
     ("arguments", "code", "said"),

@@ -101,6 +101,7 @@ def test_a_follower_whose_log_has_filled_its_disk_catches_up(tmp_path: Path) -> 
         assert "no peer has confirmed" in cell.log(3).read_text()
 
 
+@pytest.mark.long
 def test_each_way_to_ask_for_a_snapshot_says_why_it_failed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     disks = Disks(tmp_path, 1)
     with Cell(tmp_path / "cell", 1, env=disks.env) as cell:
@@ -116,6 +117,7 @@ def test_each_way_to_ask_for_a_snapshot_says_why_it_failed(tmp_path: Path, capsy
         assert cell.info(1)["snapshot_error"] == ""
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", ["SAVE", pytest.param("further writes", marks=pytest.mark.long)])
 def test_the_space_of_deleted_data_is_freed(tmp_path: Path, way: str) -> None:
     with Cell(tmp_path, 1, limits={"snapshot_log_bytes": 0} if way == "SAVE" else {}) as cell:

@@ -221,6 +221,7 @@ def test_a_cell_on_ipv6(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> N
         cell.kill()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("memory", "size"),
     [(128 * MIB, 10_000), *(pytest.param(memory * MIB, size, marks=pytest.mark.long)

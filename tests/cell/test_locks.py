@@ -82,6 +82,7 @@ def running(folder: Path) -> Iterator[Members]:
             each.kill()
 
 
+@pytest.mark.long
 def test_three_processes_agree(tmp_path: Path) -> None:
     with running(tmp_path) as members:
         members["a"].say("take x")

@@ -95,6 +95,7 @@ def test_a_replacement_can_be_repeated_at_each_stage(voters: str) -> None:
     assert request_of(Action.REPLACE, ["a", "x"], view(voters), {}) == Request(promote=("x",), remove=("a",))
 
 
+@pytest.mark.long
 def test_the_only_replica_is_replaced_and_a_client_follows(tmp_path: Path, member: Member) -> None:
     with Cell(tmp_path, replicas=1) as cell, Client(at(cell, 1)) as client:
         first = at(cell, 1)

@@ -172,6 +172,7 @@ def test_a_program_that_runs_a_replica_is_not_run_twice(tmp_path: Path) -> None:
         assert process.wait(60) == AGAIN
 
 
+@pytest.mark.long
 def test_systemd_hears_of_a_replica_whose_peers_are_down(tmp_path: Path) -> None:
     cell = Cell(tmp_path)
     name = f"fastpaxos-notify-{cell.ports[1]}"

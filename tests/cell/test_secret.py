@@ -93,6 +93,7 @@ def test_a_replica_with_other_settings_is_kept_out_and_told_by_both(
         cell.wait_equal()
 
 
+@pytest.mark.long
 def test_the_secret_is_seen_nowhere(tmp_path: Path) -> None:
     with Cell(tmp_path) as cell:
         secret = (tmp_path / "secret").read_text().strip()

@@ -127,6 +127,7 @@ def test_a_restored_cell_replaces_a_lost_disk(left: tuple[Cell, Path], capsys: C
             up.terminate()
 
 
+@pytest.mark.long
 def test_a_restored_cell(left: tuple[Cell, Path], capsys: Capture, tmp_path: Path) -> None:
     """All its replicas vote at once, and writes are taken, also with one of them gone."""
     _, backup = left

@@ -223,7 +223,7 @@ def test_a_redis_server_with_more_than_a_cell_takes(target: Cell, capsys: Captur
             assert "secret" not in asked(capsys, "import", url, f"{HOST}:{target.ports[1]}", code=1)
 
 
-@pytest.mark.sample(1)
+@pytest.mark.long
 @pytest.mark.parametrize("redirect", ["auto", "moved"])
 def test_an_import_goes_on_with_the_next_master(
     tmp_path: Path, capsys: Capture, monkeypatch: pytest.MonkeyPatch, redirect: str

@@ -124,6 +124,7 @@ def test_a_client_that_is_gone(cell: Cell, state, how: str) -> None:
             wait_until(lambda: present(cell, me) == before, "its descriptor to be gone", GONE_S)
 
 
+@pytest.mark.long
 def test_all_replies_after_a_half_close(cell: Cell) -> None:
     """`printf ... | nc -N` does this."""
     master = cell.wait_ready()

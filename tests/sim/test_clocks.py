@@ -37,6 +37,7 @@ def first_violation(draw: Callable[[Random], Plan]) -> str | None:
     return next((outcome.violation for outcome in outcomes if outcome.violation), None)
 
 
+@pytest.mark.long
 def test_clocks_at_the_bound_do_no_harm() -> None:
     plan = PLANS["drift"](Random(1))
     assert {abs(ppm) for ppm in plan.drift_ppm} == {plan.drift_bound_ppm}

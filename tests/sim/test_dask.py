@@ -46,6 +46,7 @@ def test_the_command(cluster: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert hashes[0] == hashes[1]
 
 
+@pytest.mark.long
 def test_what_runs_without_end_can_be_left(cluster: str) -> None:
     outcomes = spread.spread((Case(seed, seconds=1.0) for seed in iter(int, 1)), dask=cluster)
     assert next(outcomes).seed == 0

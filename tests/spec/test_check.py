@@ -126,7 +126,7 @@ def test_a_bounded_scope_has_all_executions_of_its_steps() -> None:
 SLOW = {"lease and reads", "lease and reads, other settings"}  # scopes that take long
 
 
-@pytest.mark.sample(2)
+@pytest.mark.long
 @pytest.mark.parametrize(
     "known", [known for known in catching.KNOWN[::4] if known.scope not in SLOW],
     ids=lambda known: known.mutant.name.replace(" ", "-"),

@@ -323,6 +323,7 @@ def test_the_example_is_right(example: ModuleType, name: str) -> None:
     assert result.states == STATES[name]
 
 
+@pytest.mark.long
 def test_two_runs_are_equal(example: ModuleType) -> None:
     scope = example.TwoPhase(example.code_of(), 2, 2, 0).scope
     first, second = explore(scope), explore(scope)

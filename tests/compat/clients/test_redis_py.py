@@ -51,6 +51,7 @@ print("ok", flush=True)
 """
 
 
+@pytest.mark.long
 def test_a_cluster_client_follows_the_mastership(tmp_path: Path, redis_py: Path) -> None:
     """A RedisCluster with a connection to the master continues when the master is killed."""
     with Cell(tmp_path) as cell:
