@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
+from fastpaxos_live.server import listening
 from fastpaxos_live.server.environment import load_settings
 from fastpaxos_live.server.listening import binding
 from fastpaxos_live.server.sockets import Binding, Endpoint, Listener, is_ip_address, local_endpoints
@@ -102,3 +103,15 @@ def test_all_interfaces_are_bound_for_each_family_and_logged() -> None:
     with capture_logs() as lines:
         assert asyncio.run(test()) == "127.0.0.1"
     assert [line["on"].split()[0] for line in lines] == [f"0.0.0.0:{port}"]
+
+
+def test_a_start_waits_for_the_names_of_its_peers_and_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(listening, "_RETRY_S", 0)
+    steps = iter([lambda: None, lambda: monkeypatch.setitem(HOSTS, "late", "127.0.0.3")])
+    with capture_logs() as lines:
+        found = listening._when_routed(lambda: bound("me=debian b=late", "peer"), lambda: next(steps)())
+    assert ipv4(found) == ["127.0.1.1"]
+    (line,) = lines
+    assert line["event"].startswith("waiting: ") and "no way to late" in line["event"]
+    with pytest.raises(OSError, match="is this the machine of"):
+        listening._when_routed(lambda: bound("me=far b=debian"), pytest.fail)

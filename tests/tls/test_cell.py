@@ -166,3 +166,14 @@ def test_a_running_cell_turns_it_on(tmp_path: Path) -> None:
                     go_on()
             cell.wait_equal()
         assert {cell.info(i)["tls"] for i in cell.ids} == {"required"}
+
+
+def test_swapped_files_are_noticed_without_a_signal(cell: Cell) -> None:
+    files = cell.directory / "tls"
+    for_replica(read_authority(files), "r2", [HOST], 50).save(files / "..data", "replica-r2")
+    for name, line in (("replica-r2.crt", "the key does not belong"), ("replica-r2.key", "certificates reloaded")):
+        assert cell.info(2)["tls_certificate_days_left"] == DAYS - 1
+        (files / "link").symlink_to(f"..data/{name}")
+        (files / "link").replace(files / name)
+        wait_until(lambda line=line: line in cell.log(2).read_text(), line)  # type: ignore[misc]
+    assert cell.info(2)["tls_certificate_days_left"] == 49

@@ -29,7 +29,7 @@ def cert(
 ) -> None:
     """Issue TLS certificates for replicas and clients.
 
-    It writes replica-NAME.crt or client-NAME.crt to DIR, each with its .key. A running replica reads them on SIGHUP.
+    It writes replica-NAME.crt or client-NAME.crt to DIR, each with its .key. A running replica notices new files.
     """
     hosts = hosts_of(replicas or [])
     names = [checked(name) for name in dict.fromkeys(clients or [])]

@@ -2,8 +2,11 @@
 
 import errno
 import socket
+import time
+from collections.abc import Callable
 from functools import cache
 from ipaddress import ip_address
+from typing import TypeVar
 
 import structlog
 
@@ -11,11 +14,34 @@ from ..text import Address
 from ..text.hosts import ANY, is_loopback
 from .config import UNPROTECTED, CellConfig, ReplicaConfig
 from .sockets import NOT_HERE, Binding, Endpoint, address_text, is_ip_address, local_endpoints, resolve
+from .systemd import Notifier
 
 log = structlog.get_logger()
 
 EVERYWHERE = f'[cell] listen = "{ANY}"'
 ANY_PORT = 1  # for the look-up of a route
+_RETRY_S = 0.5  # between two looks for a way to the peers
+
+T = TypeVar("T")
+
+
+class _NoWayYet(OSError):
+    """Where to listen depends on peers whose names or routes this machine does not have yet."""
+
+
+def _when_routed(attempt: Callable[[], T], on_step: Callable[[], None]) -> T:
+    """Repeat an attempt to find the bindings while it lacks a way to the peers. `on_step` may raise to end the wait."""
+    notifier, said = Notifier(), ""
+    while True:
+        try:
+            return attempt()
+        except _NoWayYet as error:
+            if said != (said := f"waiting: {error.strerror}"):
+                log.warning(said)
+                notifier.status(said)
+        notifier.alive()
+        on_step()
+        time.sleep(_RETRY_S)
 
 
 def binding(cell: CellConfig, me: ReplicaConfig, role: str) -> Binding:
@@ -66,7 +92,7 @@ def _automatic(cell: CellConfig, me: ReplicaConfig, role: str) -> list[Endpoint]
     # Not all interfaces: beside the cell's network the machine may have a public one, and clients need no password.
     towards = [own for found in elsewhere.values() for peer in found if (own := facing(peer, announced.port))]
     if not towards:
-        raise OSError(errno.ENETUNREACH, (
+        raise _NoWayYet(errno.ENETUNREACH, (
             f"can't listen on {announced}: this machine knows that name only as loopback, and finds no way to "
             f"{' or '.join(elsewhere)}; check those names and the network, or give its address in [cell] listen"))
     if role == "client":

@@ -47,6 +47,7 @@ from .files import OsDirectory, warn_of_copy_on_write
 from .json_lines import stderr_as_json
 from .linger import close_gently
 from .links import Links
+from .listening import _when_routed
 from .logging import DisconnectLog, RowLog, configure_logging, drain_stderr, queue_stderr
 from .members import Listening, at_start, log_differences, with_seats
 from .memory import give_back, settle
@@ -66,6 +67,7 @@ log = structlog.get_logger()
 
 PROGRESS_S = 2.0  # a longer replay logs its progress at this interval
 TICK_S = 0.05  # between two polls for signals and for changes in the cell
+_FILES_POLL_S = 1.0  # between two looks at the certificates
 CLIENTS_FULL = b"-ERR max number of clients reached\r\n"
 NAMES: list[object] = list(range(1, REPLICAS_MAX + 1))  # for the log, by id - 1
 
@@ -142,7 +144,7 @@ async def serve(
         _keep_fresh(certificates)
     _name_in_log(cell)
     try:  # first, or another machine's --name would claim this one's data directory
-        listening = Listening(cell, me, config.replica(name), stop.check)
+        listening = _when_routed(partial(Listening, cell, me, config.replica(name), stop.check), stop.check)
     except OSError as error:
         raise ServeError(error.strerror or str(error)) from None
     stop.check()
@@ -180,14 +182,19 @@ async def serve(
 
 
 def _keep_fresh(certificates: Certificates) -> None:
-    # Reloads after SIGHUP, in one thread so that the last reading wins, and repeats the warnings daily.
+    # Reloads after a change or SIGHUP, in one thread so that the last reading wins, and repeats the warnings daily.
     loop, thread, variables = asyncio.get_running_loop(), ThreadPoolExecutor(1, "tls-files"), copy_context()
 
     def warn() -> None:
         certificates.warn()
         loop.call_later(DAY_S, warn)
 
+    def poll() -> None:
+        done = loop.run_in_executor(thread, variables.run, certificates.poll)
+        done.add_done_callback(lambda _: loop.call_later(_FILES_POLL_S, poll))
+
     on_hangup(loop, lambda: thread.submit(variables.run, certificates.reload))
+    loop.call_later(_FILES_POLL_S, poll)
     warn()
 
 

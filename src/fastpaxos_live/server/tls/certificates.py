@@ -1,4 +1,4 @@
-"""A replica's certificate, key and CA: read and tried out at the start, and again after SIGHUP."""
+"""A replica's certificate, key and CA: read and tried out at the start, and again when they change."""
 
 import os
 import ssl
@@ -21,6 +21,7 @@ SETTING = "[cell] tls_dir"
 DAY_S = 86_400
 WARNING_DAYS = 30
 FLIGHTS_MAX = 4  # of each side in a handshake
+_RETRY_POLLS = 60  # between two tries of refused files, which may only be not valid yet
 
 
 class Contexts(NamedTuple):
@@ -41,6 +42,8 @@ class Certificates:
         self.is_optional = cell.tls_optional
         self._directory, self._name, self._auth_clients = cell.tls_dir, name, cell.tls_auth_clients
         self._host = cell.replica(name).client.host
+        self._tried = self._seen = self._stamps()
+        self._retry_in = 0  # polls until refused files are tried again; 0: none were refused
         self.contexts = self._read()
 
     @property
@@ -50,19 +53,43 @@ class Certificates:
 
     def reload(self) -> None:
         """Read the files again, and log the outcome. This blocks."""
+        self._tried, self._retry_in = self._stamps(), 0  # first, so that a change during the reading is noticed
         try:
             self.contexts = self._read()
         except InputError as error:
+            self._retry_in = _RETRY_POLLS
             log.error("certificates not reloaded, the old ones stay", reason=str(error))
         else:
             log.info("certificates reloaded", days_left=self.days_left)
+
+    def poll(self) -> None:
+        """Reload files that have changed, once two polls in a row find them the same. This blocks.
+
+        Files are written one after the other, and a half of a pair is not worth an error.
+        """
+        before, self._seen = self._seen, self._stamps()
+        if self._seen == before and (self._seen != self._tried or self._retry_in == 1):
+            self.reload()
+        elif self._retry_in > 1:
+            self._retry_in -= 1
+
+    def _stamps(self) -> list[object]:
+        # These follow symbolic links, which Kubernetes swaps. Unlike mtime, ctime also shows `cp -p` and `chmod`.
+        stamps: list[object] = []
+        for path in (self._directory / CA, *replica_files(self._directory, self._name)):
+            try:
+                found = os.stat(path)
+                stamps.append((found.st_dev, found.st_ino, found.st_size, found.st_ctime_ns))
+            except OSError as error:
+                stamps.append(error.errno)
+        return stamps
 
     def warn(self) -> None:
         """Log what an operator should not leave as it is."""
         if self.is_optional:
             log.warning("[cell] tls_optional is set: clients and peers may still connect without TLS")
         if self.days_left < WARNING_DAYS:
-            log.warning("the certificate or its CA expires: renew it, and send SIGHUP", days_left=self.days_left)
+            log.warning("the certificate or its CA expires: renew it", days_left=self.days_left)
 
     def _read(self) -> Contexts:
         # A handshake with itself finds all that a peer would object to.
