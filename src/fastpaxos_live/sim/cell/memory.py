@@ -134,6 +134,8 @@ class Memory:
 
     def is_honest(self, instance: int, state_sum: int) -> bool:
         """Return whether the state sum can be compared. A wrong one becomes right when the database is cleared."""
+        if not self.sum:
+            return True
         known = self.world.check.states.get(instance)
         if known is not None and known[0] == state_sum and not any(flipped.summed for flipped in self.values):
             self.sum = False

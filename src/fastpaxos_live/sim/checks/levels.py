@@ -8,8 +8,8 @@
 """
 
 import json
+from collections import deque
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from functools import lru_cache
 from struct import Struct
 from typing import Any, Protocol
 
@@ -48,6 +48,9 @@ PARTS_LEVEL = 2  # of requests that are forwarded in several frames
 
 _VALUE = Struct("<24xII")  # of a value's header: count, kind
 _SNAPSHOT = Struct("<12xI")  # of a snapshot's header: version
+
+# Each write looks at meta.json, which seldom changes. Comparing its bytes is much cheaper than hashing them.
+_RECENT: deque[tuple[bytes, dict[str, Any]]] = deque(maxlen=32)
 
 
 class Stored(Protocol):
@@ -105,7 +108,6 @@ def level_of_group(group: bytes) -> int:
     return level_of_frames(group[HEADER_BYTES : HEADER_BYTES + int.from_bytes(group[32:40], "little")])
 
 
-@lru_cache
 def _fields(text: bytes) -> dict[str, Any]:
     try:
         return dict(json.loads(text))
@@ -114,7 +116,14 @@ def _fields(text: bytes) -> dict[str, Any]:
 
 
 def _meta(files: Mapping[str, Stored]) -> dict[str, Any]:
-    return _fields(bytes(files[META].data)) if META in files else {}
+    if META not in files:
+        return {}
+    text = files[META].data
+    for known, fields in _RECENT:
+        if known == text:
+            return fields
+    _RECENT.appendleft((bytes(text), _fields(bytes(text))))
+    return _RECENT[0][1]
 
 
 def stated_level(files: Mapping[str, Stored]) -> int:

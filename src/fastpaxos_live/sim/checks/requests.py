@@ -98,7 +98,7 @@ class Command(NamedTuple):
 
     def has(self, *words: str) -> bool:
         """Return whether one of these is among its words."""
-        return any(word in self.words for word in words)
+        return not set(words).isdisjoint(self.words)
 
 
 def _row(
