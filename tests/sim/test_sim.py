@@ -211,3 +211,8 @@ def test_every_row_is_taken(campaign: Run) -> None:
     for plan in SPECIAL:
         taken += campaign(SEEDS_OF.get(plan, PLANNED), "cython", plan).rows
     assert [row for row in machines.ROWS if not taken[row]] == []
+
+
+@pytest.mark.long
+def test_a_large_snapshot_may_take_long_to_reach_a_slow_disk() -> None:
+    assert run_seed(72, "cython").violation is None

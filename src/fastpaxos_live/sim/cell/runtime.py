@@ -21,6 +21,7 @@ from .environment import Environment, Process
 from .plan import Plan
 
 NOTES_US = 1_000_000  # between two writes of the notes about the peers' disks
+PART_BYTES = 1 << 10  # of a snapshot that a peer fetches
 PINNED_LEASES = 10  # a snapshot that a peer fetches is kept this long
 FACTS_AGE_LEASES = 3.5  # for which the facts of a peer count; they are sent once a lease
 LATE = 0.2  # a timer fires late by up to this share of its delay, so that replicas do not run in lockstep
@@ -40,7 +41,7 @@ def small_limits(plan: Plan, fetch_bytes: int) -> HostLimits:
         turn_repeat_s=lease_s, snapshot_growth_bytes=64 << 10, sleep_s_max=lease_s / 10, poll_s=plan.beat_us / 2e6,
         confirm_s=10 * lease_s, log_wait_s=4 * lease_s, slow_step_s=4 * lease_s, snapshot_state_bytes=4 << 10,
         space_check_s=lease_s if plan.disk_bytes else 5.0, free_step_bytes=16 << 10, free_at_once_bytes=64 << 10,
-        freed_s=lease_s, part_bytes=1 << 10, transfer_check_s=lease_s / 2, answer_s=2 * lease_s,
+        freed_s=lease_s, part_bytes=PART_BYTES, transfer_check_s=lease_s / 2, answer_s=2 * lease_s,
         transfer_retry_s=4 * lease_s, pin_s=PINNED_LEASES * lease_s, pin_growth_bytes=1 << 20, fetch_bytes=fetch_bytes,
         vote_check_s=lease_s / 4, notes_s=NOTES_US / 1e6 / (1 + LATE), evidence_s=lease_s,
         facts_check_s=lease_s, facts_s=lease_s / 2, facts_age_s=FACTS_AGE_LEASES * lease_s,

@@ -23,6 +23,7 @@ from ..cell.members import Members
 from ..cell.network import Network
 from ..cell.node import WALL_MS, Node
 from ..cell.plan import Plan
+from ..cell.runtime import PART_BYTES
 from ..cell.streams import Streams
 from ..cell.world import Backup, Restart
 from ..cell.writer import RETRY_US
@@ -276,7 +277,7 @@ class Simulation:
         if self.broken:  # a flapping one may be master, and cut off just now
             patience = max(patience, self.end - self.heal_at + int(PERIODS[1] * self.plan.silence_us_max))
         if not self.plan.doomed:
-            self._await(lambda: self._problem() or tolerance.missing(), patience, "not live")
+            self._await(lambda: self._problem() or tolerance.missing(), patience, "not live", self._transfer_us)
             self._check_churn()
             voters = self.members.voters
             lost = [id for id in voters if id in self.broken or self.nodes[id].damage]
@@ -291,12 +292,22 @@ class Simulation:
         if self.backups:
             SecondPhase(self, restore(self, self.backups[-1])).check_all()
 
-    def _await(self, missing: Callable[[], str | None], patience: int, verdict: str) -> None:
-        # Runs until nothing is missing, for at most `patience` (us) after the last fault.
+    def _await(
+        self, missing: Callable[[], str | None], patience: int, verdict: str, excused: Callable[[], int] = int
+    ) -> None:
+        # Runs until nothing is missing, for at most `patience` (us) after the last fault, and the longest excuse.
+        allowed = patience
         while problem := missing():
-            if self.now >= self.heal_at + patience:
-                raise Violation(f"{verdict} {patience / 1e6:.0f} s after the last fault: {problem}")
+            allowed = max(allowed, patience + excused())
+            if self.now >= self.heal_at + allowed:
+                raise Violation(f"{verdict} {allowed / 1e6:.0f} s after the last fault: {problem}")
             self._advance(self.now + STEP_US)
+
+    def _transfer_us(self) -> int:
+        # Returns the time for one transfer of the largest snapshot under way. Parts are tiny here, and each costs its
+        # receiver a write and a pause that is as long.
+        sizes = [node.host.transfers.receiver.size for node in self.nodes[1:] if node.replica is not None]
+        return max(sizes, default=0) // PART_BYTES * 2 * self.plan.disk_us[1]
 
     def _format_disks(self) -> None:
         for node in self.nodes[1:]:
