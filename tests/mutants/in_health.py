@@ -26,7 +26,8 @@ MUTANTS = (
     ),
     Mutant(
         "send facts at level 1", "host/health",
-        "            if self._replica.levels().current < LEVEL_FACTS:\n                return\n", "",
+        "            if self._replica.levels().current < LEVEL_FACTS:\n"
+        "                self._level_lacked_at = now\n                return\n", "",
         "upgrade",
     ),
 )

@@ -216,3 +216,7 @@ def test_every_row_is_taken(campaign: Run) -> None:
 @pytest.mark.long
 def test_a_large_snapshot_may_take_long_to_reach_a_slow_disk() -> None:
     assert run_seed(72, "cython").violation is None
+
+
+def test_a_replica_that_is_paused_as_the_level_rises_counts_on_no_cut_link() -> None:
+    assert run_seed(25, "cython", plan="masked").violation is None

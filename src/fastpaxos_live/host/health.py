@@ -68,7 +68,8 @@ class Health:
         self._started_ms = runtime.wall_ms()
         self._lease_us = 0
         self._contacts: dict[int, Contact] = {}
-        self._level_at: int | None = None  # when the level that has facts came into force
+        self._level_at: int | None = None  # the level that has facts came into force soon after this
+        self._level_lacked_at = runtime.boot_us()  # when it was last seen not to be in force
         self._position = self._wrote_at = 0  # the end of the log, and when it last moved
         self._told: tuple[Facts, list[int]] | None = None  # the steady facts last sent, and the links then ...
         self._told_at = LONG_AGO  # ... and when
@@ -155,8 +156,9 @@ class Health:
     def _send(self, facts: Facts, peers: list[int], now: int) -> None:
         if self._level_at is None:
             if self._replica.levels().current < LEVEL_FACTS:
+                self._level_lacked_at = now
                 return
-            self._level_at = now
+            self._level_at = self._level_lacked_at  # not now: the process may have been paused since the level rose
         payload = encode_facts(facts)
         for id in peers:
             if contact := self._contact(id):  # a full channel loses the frame, and the next one follows
