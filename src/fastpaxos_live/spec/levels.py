@@ -8,9 +8,9 @@ Nothing changes within a level that a release has had. A rule of a later level i
 compares with the level in force; an operation names its level in its row.
 """
 
-LEVEL_MAX = 2
+LEVEL_MAX = 3
 
-RELEASES = {1: "0.1.0", 2: "0.2.0"}
+RELEASES = {1: "0.1.0", 2: "0.2.0", 3: "0.3.0"}
 """The first release that supports each level."""
 
 # --- what each level brought

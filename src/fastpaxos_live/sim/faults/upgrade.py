@@ -19,6 +19,11 @@ if TYPE_CHECKING:
 OLDER = LEVEL_MAX - 1
 
 
+def _older(world: "World") -> int:
+    # Returns the release from which this cell is upgraded.
+    return min(world.plan.program_level, OLDER)
+
+
 def _replace_program(ctx: FaultContext, node: "Node", release: int) -> None:
     world = ctx.world
     node.program.install(release)
@@ -54,17 +59,17 @@ def upgrade(ctx: FaultContext) -> str | None:
 def downgrade(ctx: FaultContext) -> str | None:
     """Roll a replica back to the older release. After a finish it may get an empty disk, and is soon upgraded again."""
     node = ctx.target()
-    if node.program.installed == OLDER or node.machine.has_joined:  # that release can't join
+    if node.program.installed < LEVEL_MAX or node.machine.has_joined and _older(ctx.world) == 1:  # it can't join
         return None
     return f"replica {node.id}{_downgrade(ctx, node)}"
 
 
 def _downgrade(ctx: FaultContext, node: "Node") -> str:
-    is_careless = ctx.world.levels.allowed > OLDER
+    is_careless = ctx.world.levels.allowed > _older(ctx.world)
     is_wiped = is_careless and ctx.random.random() < 0.3 and node.boots > 0 and may_be_damaged(ctx, node)
     if is_wiped:
         wipe(ctx, node)
-    _replace_program(ctx, node, OLDER)
+    _replace_program(ctx, node, _older(ctx.world))
     if is_careless:
         ctx.world.after(ctx.leases(1, 4), _upgrade, ctx, node)
     return " after a finish" * is_careless + ", with an empty disk" * is_wiped
@@ -126,7 +131,7 @@ def hidden_rollback(ctx: FaultContext) -> str | None:
 
     They accept it before they learn of the level. The master would turn it away before it has sent them anything.
     """
-    if ctx.world.levels.allowed > OLDER:
+    if ctx.world.levels.allowed > _older(ctx.world):
         return None
     master = ctx.master()
     if master is None or not ctx.others(master) or not may_finish(master) or ask_to_finish(ctx.world, master):

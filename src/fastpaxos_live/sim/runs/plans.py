@@ -109,7 +109,7 @@ def _with_watchers(random: Random, plan: Plan) -> Plan:
 def _with_upgrade(random: Random, plan: Plan, unit_us: int) -> Plan:
     units = {"upgrade": (1, 3), "downgrade": (3, 8), "finish": (1, 1, 4)}
     faults = {kind: unit_us * random.choice(some) for kind, some in units.items()}
-    return replace(plan, program_level=LEVEL_MAX - 1, faults=plan.faults | faults)
+    return replace(plan, program_level=random.randrange(1, LEVEL_MAX), faults=plan.faults | faults)
 
 
 def _with_new(plan: Plan) -> Plan:
@@ -769,7 +769,7 @@ def upgrade_plan(random: Random) -> Plan:
 def outdated_plan(random: Random) -> Plan:
     """Draw a plan in which an older program is connected to followers when they learn of a higher level."""
     return replace(
-        runbook_plan(random), replicas=random.choice((3, 3, 5)), program_level=LEVEL_MAX - 1,
+        runbook_plan(random), replicas=random.choice((3, 3, 5)), program_level=random.randrange(1, LEVEL_MAX),
         faults={"hidden_rollback": 200_000, "crash": 1_500_000, "reset": 800_000},
     )  # fmt: skip
 
@@ -777,7 +777,8 @@ def outdated_plan(random: Random) -> Plan:
 def heavy_plan(random: Random) -> Plan:
     """Draw a plan like `upgrade`, with long transactions that only the newer level executes."""
     plan = replace(runbook_plan(random), replicas=3, clients=2, heavy_us=1_200_000, segment_bytes=256 << 10)
-    return _with_upgrade(random, replace(plan, faults={"crash": 800_000, "reset": 800_000}), 300_000)
+    plan = _with_upgrade(random, replace(plan, faults={"crash": 800_000, "reset": 800_000}), 300_000)
+    return replace(plan, program_level=1)
 
 
 def bootstrap_plan(random: Random) -> Plan:
