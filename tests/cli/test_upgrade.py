@@ -43,3 +43,11 @@ def test_the_next_step(replicas: str, action: str, replica: str | None, may_roll
     result = progress_of(report("test", MEMBERS, infos))
     assert (result["next"]["action"], result["next"]["replica"]) == (action, replica)
     assert result["rollback_possible"] is may_roll_back
+
+
+@pytest.mark.parametrize(("level", "warnings"), [(1, 1), (2, 0)])
+def test_it_warns_of_old_tools_until_the_end(level: int, warnings: int) -> None:
+    row = {"name": "a", "client": "h:1", "role": "master", "version": "0.2.0"}
+    row |= {"level": level, "level_needed": level, "level_supported": 2}
+    result = progress_of({"cell": "c", "master": "a", "level": level, "problems": [], "replicas": [row]})
+    assert ["`backup`" in each and "cron" in each for each in result["warnings"]] == [True] * warnings

@@ -2,7 +2,9 @@
 
 import json
 import re
+import sys
 import time
+from collections.abc import Callable
 from contextlib import closing
 from enum import StrEnum
 from typing import Annotated, Any
@@ -45,10 +47,13 @@ def upgrade(
     raises the cell's level once all replicas run the new version. That ends rollback for good, and it does not ask
     first. It may be repeated.
     """
+    def warn(warning: str) -> None:
+        print(f"warning: {warning}", file=sys.stderr if as_json else sys.stdout, flush=True)
+
     with closing(Asker()) as asker:
         cell = Survey(asker, address)
         result = progress_of(
-            finish(asker, cell, wait) if step is Step.FINISH else health.check(lambda: report(*cell.ask())))
+            finish(asker, cell, wait, warn) if step is Step.FINISH else health.check(lambda: report(*cell.ask())))
     if as_json:
         print(json.dumps(result, indent=2))
     elif step is Step.FINISH:
@@ -65,8 +70,18 @@ def progress_of(cell: Report) -> dict[str, Any]:
         "level": cell["level"],
         "rollback_possible": rollback_verdict(cell),
         "next": dict(zip(("action", "replica", "text"), next_step(cell), strict=True)),
+        "warnings": _warnings(cell),
         "replicas": [{key: row[key] for key in SHOWN} for row in cell["replicas"]],
     }
+
+
+def _warnings(cell: Report) -> list[str]:
+    # What the end of the upgrade will break, until it has ended.
+    if all(row["level"] == target_of(cell) for row in answering(cell)):
+        return []
+    return [
+        f"at level {target_of(cell)}, `backup`, `export` and `restore` of earlier releases can't read the cell's "
+        "snapshots: upgrade the program wherever these run, as in cron jobs"]
 
 
 def answering(cell: Report) -> list[Row]:
@@ -129,7 +144,8 @@ def table(result: dict[str, Any]) -> Group:
     for role in columns["role"]:
         role.style = ROLE_STYLES.get(role.plain, "")
     title = f"cell {result['cell']}: level {result['level'] or 'unknown'}, {rollback_text(result)}"
-    return Group(Text(text(title)), Columns(columns), Text(text(f"next: {result['next']['text']}")))
+    warnings = [Text(f"warning: {warning}", "yellow") for warning in result.get("warnings", ())]
+    return Group(Text(text(title)), Columns(columns), *warnings, Text(text(f"next: {result['next']['text']}")))
 
 
 def obstacles(cell: Report, target: int) -> list[str]:
@@ -142,7 +158,7 @@ def obstacles(cell: Report, target: int) -> list[str]:
     ]  # fmt: skip
 
 
-def finish(asker: Asker, survey: Survey, wait_s: float) -> Report:
+def finish(asker: Asker, survey: Survey, wait_s: float, warn: Callable[[str], None] = lambda text: None) -> Report:
     """Raise the level, and return a report in which all replicas have it. Raises CommandFailed.
 
     A master that fails meanwhile may take the request with it. So it is repeated, to whichever replica is master.
@@ -159,6 +175,8 @@ def finish(asker: Asker, survey: Survey, wait_s: float) -> Report:
 
     if reasons := obstacles(cell, target):
         raise failed("; ".join(reasons))
+    for warning in _warnings(cell):
+        warn(warning)
     while lacking := [row["name"] for row in cell["replicas"] if (row["level"] or 0) < target]:
         master = next((row for row in cell["replicas"] if row["name"] == cell["master"]), None)
         has_begun |= not may_roll_back(cell)
