@@ -177,3 +177,12 @@ def test_swapped_files_are_noticed_without_a_signal(cell: Cell) -> None:
         (files / "link").replace(files / name)
         wait_until(lambda line=line: line in cell.log(2).read_text(), line)  # type: ignore[misc]
     assert cell.info(2)["tls_certificate_days_left"] == 49
+
+
+def test_prometheus_discovers_the_members(cell: Cell, ca: str) -> None:
+    with closing(Login.of_environment().admin(Address(HOST, cell.admin_ports[1]), WAIT_S)) as connection:
+        response = connection.get("/targets")
+        assert (response.status, response.headers.get_content_type()) == (200, "application/json")
+        groups = json.load(response)
+    found = {group["labels"]["__meta_fastpaxos_replica"]: group["targets"] for group in groups}
+    assert found == {f"r{i}": [f"{HOST}:{cell.admin_ports[i]}"] for i in cell.members()}

@@ -54,12 +54,12 @@ DOWNLOAD = "/snapshot"
 LIVE = "/livez"
 METRICS = "/metrics"
 PAGE = "/page"
-PATHS = "/page, /page.json, /metrics, /status, /profile, /livez, /readyz, /healthz and /snapshot"
+PATHS = "/page, /page.json, /metrics, /targets, /status, /profile, /livez, /readyz, /healthz and /snapshot"
 # Browsers list this type when they open an address. Some libraries accept text/html by default, also in health checks.
 OF_BROWSERS = b"application/xhtml+xml"
 METHODS = ("GET", "HEAD", "OPTIONS")  # HAProxy checks with OPTIONS, so that has the status of GET
 
-Answer = tuple[int, str]  # status and text; JSON if it begins with a brace
+Answer = tuple[int, str]  # status and text; JSON if it begins with a brace or a bracket
 ALIVE: Answer = 200, "ok\n"  # always: a replica ends by itself whenever a restart helps, and a hung one can't answer
 FAILED: Answer = 500, "internal error\n"
 
@@ -263,6 +263,7 @@ class Admin(HttpServer):
         self._routes: dict[str, Callable[[], Answer]] = {
             "/status": lambda: (200, json.dumps(self.status())),
             "/profile": lambda: (200, json.dumps(self.profile())),
+            "/targets": lambda: (200, json.dumps(self._targets())),
             LIVE: lambda: ALIVE,
             "/readyz": self.ready,
             "/healthz": self.health,
@@ -316,6 +317,14 @@ class Admin(HttpServer):
             log.exception("an admin request failed")
             return response(FAILED, with_body=with_body)
         return response((200, text), with_body=with_body, kind=metrics.CONTENT_TYPE)
+
+    def _targets(self) -> list[dict[str, Any]]:
+        # For Prometheus's `http_sd_configs`. It drops labels with `__meta`, so the lists of several replicas merge.
+        return [
+            {"targets": [str(each.admin)],
+             "labels": {"__meta_fastpaxos_replica": each.name, "__meta_fastpaxos_standing": STANDINGS[each.standing]}}
+            for each in self.cell.replicas
+        ]  # fmt: skip
 
     def profile(self) -> dict[str, Any]:
         """Return the edge's counters, the time at which they were read, and the number of operations until then."""
@@ -389,7 +398,7 @@ def response(
 ) -> bytes:
     status, text = answer
     body = text.encode("utf-8", "surrogateescape")
-    kind = kind or ("application/json" if text.startswith("{") else "text/plain")
+    kind = kind or ("application/json" if text.startswith(("{", "[")) else "text/plain")
     lines = (
         f"HTTP/1.1 {status} {HTTPStatus(status).phrase}", f"Content-Type: {kind}; charset=utf-8",
         f"Content-Length: {len(body)}", f"Allow: {', '.join(allowed)}", *[CHALLENGE] * (status == 401),
