@@ -113,6 +113,8 @@ def import_(
     """
     if address is None and not dry_run:
         raise typer.BadParameter("name the cell's address after the source, or use --dry-run")
+    if address is not None and (address == STANDARD or os.path.exists(address)) and not _has_port(address):
+        raise InputError(f"{address} is no address: the source comes first, as in `import FILE HOST:PORT`")
     target = None if address is None else Target(answering(address))
     tally = Tally(VALUE_BYTES_MAX if target is None else longest_value(target.client))
     tally.takes_collections = target is None or target.takes_collections
@@ -142,6 +144,10 @@ def entries_of(source: str, tally: Tally, password_file: str | None, one_node: b
             raise InputError(f"{password_file}: expected the password alone, in one line")
         url = url._replace(password=password)
     yield from server.entries(url, tally, one_node)
+
+
+def _has_port(text: str) -> bool:
+    return is_url(text) or text.rpartition(":")[2].isdecimal()
 
 
 def is_address(source: str) -> bool:

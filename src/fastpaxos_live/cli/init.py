@@ -28,6 +28,7 @@ from .local import CONFIG, DRAFT, RESTORED, SECRET, cell_id_text, lock_directory
 
 PASSWORD_FILE = "password"
 TLS_DIR = "tls"
+_MACHINES = "machines"  # with TLS: it has a directory for each replica, without the keys of others
 PRIVILEGED_BELOW = 1024  # ports that Linux lets only root bind, by default
 HEAD = "# Written by `fastpaxos-live init`, and the same on every machine. docs/configuration.md has all settings.\n"
 COMMENTS = {
@@ -166,6 +167,8 @@ def create(out: Path, text: str, config: CellConfig) -> list[str]:
             make_certificates(out / TLS_DIR, config, undo)
         undo.callback(remove, out / CONFIG)
         try:
+            if _has_machines(config):
+                _make_machines(out, text, config, undo)
             write(out / CONFIG, text)
             if is_new:
                 sync(out.absolute().parent)
@@ -186,6 +189,27 @@ def make_certificates(directory: Path, config: CellConfig, undo: ExitStack) -> N
     authority.save(directory, "ca")
     for replica in config.replicas:
         for_replica(authority, replica.name, [replica.client.host]).save(directory, f"replica-{replica.name}")
+
+
+def _has_machines(config: CellConfig) -> bool:
+    return config.tls_dir is not None and not all(is_loopback(each.client.host) for each in config.replicas)
+
+
+def _make_machines(out: Path, text: str, config: CellConfig, undo: ExitStack) -> None:
+    # Raises CommandFailed, OSError.
+    if os.path.lexists(machines := out / _MACHINES):
+        raise CommandFailed(f"{machines} exists, and is never overwritten: move it away, or choose another --out")
+    machines.mkdir()
+    undo.callback(shutil.rmtree, machines, ignore_errors=True)
+    for replica in config.replicas:
+        own = machines / replica.name
+        (own / TLS_DIR).mkdir(parents=True)
+        names = [SECRET, PASSWORD_FILE] if config.password_file else [SECRET]
+        names += [f"{TLS_DIR}/{name}" for name in (CA, f"replica-{replica.name}.crt", f"replica-{replica.name}.key")]
+        for name in names:
+            (own / name).touch(0o600)  # or others could open the copy before it has its mode
+            shutil.copy(out / name, own / name)
+        write(own / CONFIG, text)
 
 
 def remove(path: Path) -> None:
@@ -221,6 +245,7 @@ def describe(config: CellConfig, out: Path, warnings: list[str], data: list[str]
         {
             "name": each.name, "client": str(each.client), "peer": str(each.peer), "admin": str(each.admin),
             "data": directory, "command": [*serve, each.name, "--new"],
+            "directory": str(out / _MACHINES / each.name) if _has_machines(config) else None,
         }
         for each, directory in zip(config.replicas, data, strict=True)
     ]  # fmt: skip
@@ -238,11 +263,18 @@ def instructions(said: dict[str, Any], places: list[Place], out: Path) -> list[s
     if said["ca_file"]:
         names, last = [*names, last], f"the certificates in {out / TLS_DIR}"
     lines = [f"Wrote {', '.join(names)} and {last}.", ""]
-    if all(is_loopback(place.host) for place in places):
+    commands = [shlex.join(replica["command"]) for replica in said["replicas"]]
+    if said["replicas"][0].get("directory"):
+        lines.append("Copy to each machine only its own directory:")
+        for replica, place in zip(said["replicas"], places, strict=True):
+            host = f"[{place.host}]" if ":" in place.host else place.host
+            lines.append(f"  {shlex.join(['scp', '-rp', replica['directory'], f'{host}:'])}")
+        lines.append("Run there, at every start:")
+        commands = [f"fastpaxos-live serve --config {each.name}/{CONFIG} --name {each.name} --new" for each in places]
+    elif all(is_loopback(place.host) for place in places):
         lines.append("Run each replica, with the same line at every start:")
     else:
         lines.append(f"Copy the directory {out} to each machine (scp -rp), and run there, at every start:")
-    commands = [shlex.join(replica["command"]) for replica in said["replicas"]]
     width = max(map(len, commands))
     lines += [f"  {line:<{width}}   # on {place.host}" for line, place in zip(commands, places, strict=True)]
     status = shlex.join(["fastpaxos-live", "status", said["replicas"][0]["client"]])
@@ -250,6 +282,6 @@ def instructions(said: dict[str, Any], places: list[Place], out: Path) -> list[s
         status = f"{PASSWORD}_FILE={shlex.quote(said['password_file'])} {status}"
     if said["ca_file"]:
         status = f"{CA_FILE}={shlex.quote(said['ca_file'])} {status}"
-        lines += ["", f"Of {out / TLS_DIR}, a replica needs only {CA} and its own two files, and a client only {CA}. "
-                  "Keep ca.key elsewhere: it issues certificates."]
+        lines += ["", f"A client needs only {said['ca_file']}. Keep {out / TLS_DIR / 'ca.key'} off the replicas' "
+                  "machines: it issues certificates."]
     return [*lines, "", f"The cell begins once all its replicas run. `{status}` shows it."]

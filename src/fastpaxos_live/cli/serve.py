@@ -51,11 +51,16 @@ PasswordOption = Annotated[Path | None, typer.Option(
     help="The file with the cell's password, in place of the configured one.")]
 
 
+def _cell_file(path: Path | None) -> Path | None:
+    # The directory that `init` wrote stands for its file.
+    return path / "cell.toml" if path is not None and os.path.isfile(path / "cell.toml") else path
+
+
 def serve(
     config: Annotated[
         Path | None,
         typer.Option(
-            envvar=CONFIG,
+            envvar=CONFIG, callback=_cell_file,
             help="The cell's configuration file, the same for all replicas. Without one, variables describe the cell.",
         ),
     ] = None,

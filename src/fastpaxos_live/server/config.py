@@ -165,6 +165,8 @@ def parse_fsync(text: str) -> FsyncPolicy:
         return FsyncPolicy("always")
     if text == "never":
         return FsyncPolicy("never")
+    if text == "everysec":  # as Redis calls it
+        return FsyncPolicy("interval", 1000)
     kind, _, interval = text.partition(":")
     if kind != "interval" or not interval:
         raise ConfigError(f"fsync {text!r}: expected always, interval:MS or never")

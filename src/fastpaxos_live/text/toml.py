@@ -17,6 +17,11 @@ UNITS = {"ms": "milliseconds", "s": "seconds"}  # by the end of a key
 TRUTHS = dict.fromkeys(("true", "yes", "on", "1"), True) | dict.fromkeys(("false", "no", "off", "0"), False)
 # Errors don't quote such keys and values.
 CONFIDENTIAL = re.compile("secret|password|requirepass|[0-9a-f]{32}", re.IGNORECASE)
+_OF_REDIS = {  # our keys for those of redis.conf
+    "maxmemory": "memory_bytes_max", "maxclients": "clients_max", "appendfsync": "fsync", "bind": "listen",
+    "dir": "data", "port": "client", "notify-keyspace-events": "keyspace_events",
+    "proto-max-bulk-len": "value_bytes_max", "client-query-buffer-limit": "client_bytes_max",
+}  # fmt: skip
 
 
 def read_toml(text: str) -> dict[str, Any]:
@@ -85,6 +90,8 @@ def check_keys(table: dict[str, Any], known: list[str], where: str, homes: Mappi
         if key not in known:
             if homes and key in homes:
                 raise InputError(f"{where}: `{key}` belongs in `{homes[key]}`")
+            if homes and (ours := _OF_REDIS.get(key, "")) in homes:
+                raise InputError(f"{where}: unknown key {quoted(key)}; Redis's `{key}` is `{ours}` in `{homes[ours]}`")
             raise InputError(f"{where}: unknown key {quoted(key)}{did_you_mean(key, known)}")
 
 
