@@ -9,13 +9,14 @@ import inspect
 import io
 import json
 import pkgutil
+import re
 import subprocess
 import sys
 import tomllib
-import urllib.request
-from contextlib import redirect_stdout
+from contextlib import closing, redirect_stdout
 from enum import EnumType
 from functools import cache, partial
+from http.client import HTTPConnection
 from importlib import import_module
 from importlib.util import find_spec
 from itertools import pairwise
@@ -28,6 +29,7 @@ import fastpaxos_live
 from fastpaxos_live.testing import LONG_LEASE, Cell, wait_until
 
 BY_DATA = {"databases", "faults", "followers", "parts", "rows"}  # objects whose keys are data
+ROUTES = ("/", "/healthz", "/livez", "/metrics", "/page", "/page.json", "/profile", "/readyz", "/snapshot", "/status")
 
 
 def modules():
@@ -133,6 +135,8 @@ def flags():
         for name, command in typer.main.get_command(app).commands.items():
             yield f"flag {prefix} {name}"
             for parameter in command.params:
+                if parameter.param_type_name == "argument":  # such as the `add` of `member add`
+                    yield from (f"flag {prefix} {name} {one}" for one in _choices(parameter.type_descriptor.annotation))
                 for option in (one for one in (*parameter.opts, *parameter.secondary_opts) if one.startswith("-")):
                     yield f"flag {prefix} {name} {option}"
                     for choice in _choices(parameter.type_descriptor.annotation):
@@ -186,21 +190,21 @@ def program(*words):
     return done.stdout
 
 
-def called(*words):
+def called(*words, codes=(0,)):
     """Do as `program` does, in this process: most commands take less time than the start of Python."""
     with redirect_stdout(io.TextIOWrapper(io.BytesIO(), encoding="utf-8")) as out:
         code = import_module("fastpaxos_live.cli").run([*map(str, words)])
     out.seek(0)
     text = out.read()
-    assert code == 0, (words, text)
+    assert code in codes, (words, text)
     return text
 
 
-def _printed(name, *words):
+def _printed(name, *words, **options):
     """Yield the keys of what a command prints with `--json`: one value, or one on each line."""
     if words[0] not in _COMMANDS:
         return
-    text = (program if words[0] in ("sim", "check") else called)(*words, "--json")
+    text = (program if words[0] in ("sim", "check") else called)(*words, "--json", **options)
     try:
         values = [json.loads(text)]
     except ValueError:
@@ -215,6 +219,22 @@ _COMMANDS = {one.name.rstrip("_") for one in pkgutil.iter_modules(import_module(
 def _info(cell, replica):
     with cell.client(replica) as client:
         return client.info("everything")
+
+
+def _routes(admin):
+    """Yield the paths that the admin port knows, the keys of their JSON, and the names of the metrics."""
+    for route in ROUTES:
+        with closing(HTTPConnection(admin, timeout=60)) as connection:
+            connection.request("GET", route)
+            reply = connection.getresponse()
+            body = reply.read()
+        if reply.status == 404:
+            continue
+        yield f"route {route}"
+        if route in ("/status", "/profile"):
+            yield from (f"json {route} {key}" for key in keys(json.loads(body)))
+        elif route == "/metrics":
+            yield from (f"metric {name}" for name in re.findall(r"^# TYPE (\S+)", body.decode(), re.MULTILINE))
 
 
 def answers(directory):
@@ -232,16 +252,16 @@ def answers(directory):
         fields |= _info(cell, master % 3 + 1)
         yield from (f"info {name}" for name in fields if not name.startswith(("cmdstat_", "errorstat_")))
         admin = tomllib.loads(cell.config.read_text())["replica"][master - 1]["admin"]
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        for route in ("/status", "/profile", "/healthz"):
-            with direct.open(f"http://{admin}{route}") as reply:
-                yield f"route {route}"
-                if route != "/healthz":
-                    yield from (f"json {route} {key}" for key in keys(json.load(reply)))
         yield from _printed("status", "status", address)
-        yield from _printed("profile", "profile", address, "--seconds", "0.1")
+        yield from _printed("doctor", "doctor", address, codes=(0, 1))  # it objects to the shared host
+        yield from _printed("upgrade", "upgrade", "status", address)
+        yield from _printed("member", "member", "list", address)
+        yield from _printed("member-add", "member", "add", address, "r4=127.0.0.1:3101", "--learner", "--dry-run")
+        profile = _printed("profile", "profile", address, "--seconds", "0.1")
+        yield from (line for line in profile if ".parts[]." not in line)  # an idle cell may have run no part
         yield from _printed("snapshot", "snapshot", address)
         yield from _printed("backup", "backup", address, directory / "backup")
+        yield from _routes(admin)
         yield from _printed("export", "export", directory / "backup")
         (directory / "keys").write_text('{"key": "other", "value": "1"}\n')
         yield from _printed("import", "import", directory / "keys", address)
@@ -249,6 +269,10 @@ def answers(directory):
             cell.stop(i)
     data = cell.data(master)
     yield from _printed("restore", "restore", directory / "backup", "--data", directory / "restored")
+    if "cert" in _COMMANDS:  # `init` has `--json` from the same release on
+        yield from _printed("init", "init", "--out", directory / "new", "a=127.0.0.1")
+        yield from _printed("cert", "cert", directory / "tls", "--new-ca", "a=127.0.0.1")
+        yield from _printed("secret", "secret", "begin", directory / "cell/secret")
     yield from _printed("verify", "verify", data)
     yield from _printed("replay", "replay", data)
     yield from _printed("recover", "recover", data)

@@ -11,6 +11,7 @@ import sys
 import tarfile
 import tempfile
 import threading
+import time
 from pathlib import Path
 
 import interface
@@ -22,6 +23,8 @@ LIMITS = {"segment_bytes": 1 << 16}  # the smallest, so that a short log has sev
 DEADLINE_MS = 7_000_000_000_000  # in 2191
 PARTS = {one.name for one in pkgutil.iter_modules(fastpaxos_live.__path__)}
 IS_FIRST = "embed" not in PARTS  # the first release has one database, and neither snapshots nor sessions
+
+HAS_TYPES = "scripts" in PARTS  # the release of level 2 brought collections, scripts, users and changes of members
 
 
 def write(client, round):
@@ -90,6 +93,47 @@ def store_cell(directory, replicas, killed):
     directory.with_suffix(".json").write_text(json.dumps(found))
 
 
+def store_full_cell(directory):
+    """Store all types in snapshots and in the log after them, and changes of members in both."""
+    import full_cell
+
+    sessions = []
+
+    def write_round(round):
+        with cell.client(cell.master(), protocol=2) as client:
+            full_cell.write(ask := full_cell.asker(client), round)
+            sessions.append(ask("FPL.SESSION", "OPEN").decode())
+            ask("FPL.SESSION", sessions[-1], 7, "INCR", "in sessions")
+        cell.wait_equal()
+
+    with full_cell.fixed_ports(), full_cell.FullCell(directory, restarts=True) as cell:
+        write_round(0)
+        cell.join(2)
+        cell.member("promote", "r4", "r5")
+        cell.member("remove", "r2", "r3")
+        cell.wait_end(2), cell.wait_end(3)
+        write_round(1)
+        for i in cell.running():
+            with cell.client(i) as client:
+                client.save()
+        cell.join()  # r2 again
+        cell.member("replace", "r5", "r2")
+        cell.wait_end(5)
+        cell.join()  # it stays a learner
+        write_round(2)
+        found = {
+            "contents": full_cell.contents(cell, cell.master()), "members": full_cell.members(cell),
+            "replicas": cell.running(), "sessions": sessions, "time": int(time.time()),
+        }  # fmt: skip
+        interface.program("backup", f"127.0.0.1:{cell.ports[1]}", directory.with_suffix(".backup"))
+        exported = interface.program("export", directory.with_suffix(".backup"))
+        assert cell.stop(7) == 0  # the others are killed
+    for path in {*map(cell.config_of, cell.ids), *map(cell.log, cell.ids)}:
+        path.unlink()
+    directory.with_suffix(".json").write_text(json.dumps(found))
+    directory.with_suffix(".export").write_text(exported)
+
+
 def store_embedded(directory):
     """Store the values 0 to 29, with snapshots of their list after 9 and 19."""
     from fastpaxos_live.embed import Log
@@ -127,6 +171,8 @@ def main(name, *results):
         store_cell(stored / "three", 3, killed=True)
         if not IS_FIRST:
             store_embedded(stored / "embedded")
+        if HAS_TYPES:
+            store_full_cell(stored / "full")
         with tarfile.open(out / "stored.tar.xz", "w:xz") as archive:
             for path in sorted(stored.iterdir()):
                 archive.add(path, path.name, filter=anonymous)

@@ -147,7 +147,7 @@ def test_commands_flags_and_settings_remain(release):
 
 
 def test_replies_have_the_same_keys(tmp_path):
-    kinds = ("command", "config", "info", "json", "route")
+    kinds = ("command", "config", "info", "json", "metric", "route")
     promised = {line for release in RELEASES for line in recorded(release, *kinds)}
     assert sorted(promised - set(interface.answers(tmp_path))) == []
 

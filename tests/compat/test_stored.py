@@ -1,11 +1,18 @@
 """Data that a release stored opens, whole."""
 
 import json
+import struct
+import subprocess
 import tarfile
 import threading
+import time
 from base64 import b64decode
+from hashlib import sha1
 
 import pytest
+import redis
+from tests.cell.pauses_machines import CLOCK_SOURCE
+from tests.compat import full_cell
 from tests.compat.interface import called
 from tests.compat.recorded import RELEASES
 
@@ -81,6 +88,72 @@ def test_a_backup_is_exported_and_restored(stored):
     assert listed(called("export", stored / "one.backup")) == expected
     called("restore", stored / "one.backup", "--data", stored / "restored", "--replicas", 1)
     assert listed(called("replay", stored / "restored/r1", "--dump")) == expected
+
+
+@pytest.fixture
+def full(stored):
+    """Return what the release said of its full cell."""
+    return json.loads((stored / "full.json").read_text())
+
+
+@pytest.fixture
+def back_then(stored, full):
+    """Return variables for each replica that set its clock to when the cell was stored: sessions last ten minutes."""
+    subprocess.run(["gcc", "-shared", "-fPIC", "-o", stored / "clock.so", CLOCK_SOURCE, "-ldl"], check=True)
+    (stored / "clock").write_bytes(struct.pack("qq", full["time"] + 30 - int(time.time()), 1_000_000))
+    variables = {"LD_PRELOAD": str(stored / "clock.so"), "FPL_CLOCK": str(stored / "clock")}
+    return dict.fromkeys(full["replicas"], variables)
+
+
+def assert_whole(cell, full):
+    """Check keys, functions, users, scripts and sessions, and that each of them works."""
+    master = cell.master()
+    assert full_cell.contents(cell, master) == full["contents"]
+    assert len(full["sessions"]) == 3
+    for round, session in enumerate(full["sessions"]):
+        with cell.client(master, protocol=2) as client:  # as the session's request was
+            digest = sha1(full_cell.SCRIPT.format(round=round).encode()).hexdigest()
+            assert client.evalsha(digest, 1, "hash:large:2") == full_cell.SIZES["large"] + round
+            assert client.fcall(f"add{round}", 0, 10) == 10 + round
+            assert client.execute_command("FPL.SESSION", session, 7, "INCR", "in sessions") == round + 1
+        with cell.client(master, username=f"user{round}", password=f"password{round}") as client:
+            assert client.hget("hash:packed:0", "field 3") == b"9"
+            with pytest.raises(redis.exceptions.NoPermissionError):
+                client.get("string:0")
+
+
+@pytest.mark.long
+@having("full")
+def test_a_cell_with_all_types_and_changed_members_opens_whole(stored, full, back_then):
+    assert [(name, standing) for name, _, standing, *_ in full["members"]] == [
+        ("r1", "voter"), ("r2", "voter"), ("r4", "voter"), ("r7", "learner")]
+    cell = full_cell.FullCell(stored / "full", env=back_then).resume_with(full["replicas"])
+    with full_cell.fixed_ports(), cell:
+        assert cell.running() == full["replicas"]
+        assert full_cell.members(cell) == full["members"]
+        assert_whole(cell, full)
+        cell.start(3)
+        assert cell.wait_end(3) == 65  # it was removed
+        cell.wait_equal()
+    assert list((stored / "full").glob("r*/lost.*")) == []
+
+
+@having("full.backup")
+def test_a_backup_with_all_types_is_exported_and_restored(stored, full, back_then):
+    expected = sorted((stored / "full.export").read_text().splitlines())
+    assert sorted(called("export", stored / "full.backup").splitlines()) == expected
+    cell = Cell(stored / "restored", 1, env=back_then)
+    called("restore", stored / "full.backup", "--config", cell.config, "--name", "r1")
+    with cell:
+        assert_whole(cell, full)
+
+
+@having("full")
+def test_the_tools_read_directories_with_all_types(stored):
+    expected = sorted((stored / "full.export").read_text().splitlines())
+    for name in ("r1", "r7"):  # one was killed, the other stopped
+        called("verify", stored / "full" / name)
+        assert sorted(called("replay", stored / "full" / name, "--dump").splitlines()) == expected
 
 
 @having("embedded")
