@@ -21,6 +21,7 @@ from fastpaxos_live.cli.member_requests import Remote
 from fastpaxos_live.cli.up import Supervisor
 from fastpaxos_live.host.member_changes import Request
 from fastpaxos_live.server.config import load_config
+from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, Connection, connect, free_ports, listens, request, wait_until
 
 SERVE = [sys.executable, "-m", "fastpaxos_live", "serve"]
@@ -97,7 +98,7 @@ def is_ready(port: int) -> bool:
 
 
 def founded(cell: Cell) -> Cell:
-    wait_until(lambda: cell.info(cell.master())["level"] == 2, "level 2")
+    wait_until(lambda: cell.info(cell.master())["level"] == LEVEL_MAX, "the highest level")
     cell.client(1).set("key", "value")
     return cell
 

@@ -1,6 +1,6 @@
 """Nothing that replicas must agree on changes within a level: opcodes, frames, layouts, numbers, and effects.
 
-levels/ has a record of each level; that of level 1 was made with the release 11d03f4. If a test here fails, raise
+levels/ has a record of each level; those of levels 1 and 2 are of 11d03f4 and bb7e9002. If a test here fails, raise
 LEVEL_MAX in spec/levels.py, and make the change depend on the new level. FPL_REWRITE=1 then writes the record of the
 highest level. Never do that for a level that a release has had.
 """
@@ -147,7 +147,8 @@ def test_the_tables_of_a_level_stay(level: int) -> None:
     record = recorded(level)
     for name, table in tables(level).items():
         if level < LEVEL_MAX and name not in ("opcodes", "commands"):  # a later level may have added to it
-            table = {key: SPLIT.get((key, table.get(key)), table.get(key)) for key in record[name]}
+            split = SPLIT if level == 1 else {}
+            table = {key: split.get((key, table.get(key)), table.get(key)) for key in record[name]}
         assert table == record[name], ADVICE
 
 

@@ -21,6 +21,7 @@ from fastpaxos_live.cli.query import Asker, Survey
 from fastpaxos_live.cli.status import look
 from fastpaxos_live.cli.upgrade import finish
 from fastpaxos_live.host.exits import AGAIN
+from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import HOST, WAIT_S, Cell, wait_until
 
 pytestmark = pytest.mark.long
@@ -51,8 +52,11 @@ class MixedCell(Cell):
                 assert code == AGAIN, f"r{i} ended by itself with code {code}"
                 self.start(i)
 
-    def until(self, condition: Callable[[], object], what: str) -> None:
-        wait_until(lambda: self.check_alive() or condition(), what)
+    def until(self, condition: Callable[[], object], what: str) -> Any:
+        return wait_until(lambda: self.check_alive() or condition(), what)
+
+    def wait_counting(self) -> None:
+        self.until(lambda: all(self.info(i)["incarnation"] for i in self.running()), "voting replicas")
 
     def wait_served(self) -> None:
         """Wait until the clients of all running replicas have got more replies."""
@@ -122,7 +126,7 @@ class MixedCell(Cell):
         return json.loads(done.stdout)
 
     def next_step(self) -> dict[str, Any]:
-        return wait_until(lambda: (step := self.upgrade("status")["next"])["action"] != "wait" and step, "a next step")
+        return self.until(lambda: (step := self.upgrade("status")["next"])["action"] != "wait" and step, "a next step")
 
     def upgrade_next(self, *, is_clean: bool = True) -> int:
         """Upgrade the replica that `upgrade status` names, and return it."""
@@ -196,7 +200,7 @@ def test_upgrade_roll_back_upgrade_and_finish(cell: MixedCell, tmp_path: Path) -
 
     assert sorted(cell.upgrade_next(is_clean=i != 2) for i in cell.ids) == [*cell.ids]
     finish_while_the_master_fails(cell)
-    assert cell.upgrade("finish")["level"] == 2
+    assert cell.upgrade("finish")["level"] == LEVEL_MAX
     assert cell.next_step()["action"] == "none"
     for i in cell.ids:
         cell.survive(i)
@@ -218,13 +222,15 @@ def finish_while_the_master_fails(cell: MixedCell) -> None:
 
     cell.wait_healthy()
     with closing(Asker()) as asker:
-        assert [row["level"] for row in finish(asker, Failing(asker, cell.address), WAIT_S)["replicas"]] == [2, 2, 2]
+        replicas = finish(asker, Failing(asker, cell.address), WAIT_S)["replicas"]
+    assert [row["level"] for row in replicas] == [LEVEL_MAX] * 3
 
 
 def the_old_version_is_refused(cell: MixedCell, tmp_path: Path) -> None:
     with cell.without(1, is_clean=True):
         before = files_of(cell.data(1))
-        assert_one_line(cell.run_old("serve", "--config", cell.config, "--name", "r1"), 1, "format", "5")
+        refused = cell.run_old("serve", "--config", cell.config, "--name", "r1")
+        assert_one_line(refused, 1, "format", str(LEVEL_MAX + 3))
         assert files_of(cell.data(1)) == before
 
         shutil.rmtree(cell.data(1))

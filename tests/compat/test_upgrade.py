@@ -10,6 +10,7 @@ from tests.compat.recorded import FOLDER
 from tests.compat.test_stored import served
 
 from fastpaxos_live.cli.application import run
+from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import HOST, Cell
 
 
@@ -39,7 +40,8 @@ def test_a_stored_cell_keeps_its_level_until_the_upgrade_is_finished(
         assert json.loads(said(0, "upgrade", "status", "--json"))["next"]["replica"] == f"r{down}"
         assert "does not answer" in said(3, "status", "--check")
         for i, level, error in (
-            (master, 2, f"r{down} is not connected"), (other, 2, "only the master"), (master, 3, "to level 2"),
+            (master, LEVEL_MAX, f"r{down} is not connected"), (other, LEVEL_MAX, "only the master"),
+            (master, LEVEL_MAX + 1, f"to level {LEVEL_MAX}"),
         ):  # fmt: skip
             with cell.client(i) as client, pytest.raises(redis.ResponseError, match=error):
                 client.execute_command("FPL.UPGRADE", level)
@@ -48,9 +50,10 @@ def test_a_stored_cell_keeps_its_level_until_the_upgrade_is_finished(
         cell.start(down)
         said(0, "status", "--wait", "1m")
         for _ in range(2):
-            assert said(0, "upgrade", "finish").endswith("level 2 on all replicas; a rollback is no longer possible\n")
+            assert said(0, "upgrade", "finish").endswith(
+                f"level {LEVEL_MAX} on all replicas; a rollback is no longer possible\n")
         result = json.loads(said(0, "upgrade", "status", "--json"))
-        assert (result["level"], result["rollback_possible"], result["next"]["action"]) == (2, False, "none")
-        assert formats() == {5}
+        assert (result["level"], result["rollback_possible"], result["next"]["action"]) == (LEVEL_MAX, False, "none")
+        assert formats() == {LEVEL_MAX + 3}
         assert served(cell) == json.loads((tmp_path / "three.json").read_text())
     assert json.loads(said(1, "status", "--check", "--json"))["health"] == "unavailable"

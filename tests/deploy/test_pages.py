@@ -16,6 +16,7 @@ from tests.kit.programs import require_tool
 from tests.kit.releases import release_env
 
 from fastpaxos_live import __version__
+from fastpaxos_live.spec.levels import LEVEL_MAX
 from fastpaxos_live.testing import wait_until
 
 pytestmark = pytest.mark.long
@@ -266,7 +267,7 @@ def test_an_upgrade_a_rollback_and_an_upgrade_to_its_end(old_site: Site) -> None
         saved = list(site.written)
         site.follow(switch)
         site.follow(finish)
-        assert versions(site) == (2, [__version__] * 3)
+        assert versions(site) == (LEVEL_MAX, [__version__] * 3)
 
         for name, machine in site.machines.items():  # "From 0.1.0"
             machine.run("""sed -i '/^.cell.$/a bootstrap = "all"' /etc/fastpaxos/cell.toml""")

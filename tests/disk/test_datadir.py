@@ -17,6 +17,7 @@ from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES
 from fastpaxos_live.disk.startup import REFUSALS
 from fastpaxos_live.disk.storage import Storage
 from fastpaxos_live.server.files import OsDirectory, kernel_boot_id
+from fastpaxos_live.spec.levels import LEVEL_MAX
 
 ME = Identity(cell_id=7, cell="main", replica_id=2, replica="r2")
 
@@ -150,10 +151,11 @@ def test_a_meta_file_that_is_nested_too_deeply_is_refused(path):
 
 
 def test_a_newer_format_is_refused(path):
-    write_fields(path, format=6, more=1)
-    refused(path, "format version 6, this program reads up to 5: the cell was raised to level 3")
-    (path / "file of level 3").touch()
-    refused(path, "raised to level 3")
+    newest, raised = LEVEL_MAX + 3, f"the cell was raised to level {LEVEL_MAX + 1}"
+    write_fields(path, format=newest + 1, more=1)
+    refused(path, f"format version {newest + 1}, this program reads up to {newest}: {raised}")
+    (path / "file of that level").touch()
+    refused(path, raised)
 
 
 def test_starts_are_counted_and_ends_marked(path):
