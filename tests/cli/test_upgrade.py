@@ -6,15 +6,17 @@ from tests.cli.test_status import MEMBERS, info
 from fastpaxos_live import __version__
 from fastpaxos_live.cli.status import report
 from fastpaxos_live.cli.upgrade import progress_of
+from fastpaxos_live.spec.levels import LEVEL_MAX
 
-NEW = {"fastpaxos_version": __version__, "level": 1, "level_needed": 1, "level_supported": 2}
+NEW = {"fastpaxos_version": __version__, "level": 1, "level_needed": 1, "level_supported": LEVEL_MAX}
 KINDS = {
     "old": {"fastpaxos_version": "0.1.0"},
+    "second": {"fastpaxos_version": "0.2.0", "level": 2, "level_needed": 2, "level_supported": 2},
     "new": NEW,
     "behind": NEW | {"not_ready_reason": "catching up"},
-    "rising": NEW | {"level_needed": 2},
-    "raised": NEW | {"level": 2, "level_needed": 2},
-    "patched": NEW | {"level": 2, "level_needed": 2, "fastpaxos_version": "0.10.1"},
+    "rising": NEW | {"level_needed": LEVEL_MAX},
+    "raised": NEW | {"level": LEVEL_MAX, "level_needed": LEVEL_MAX},
+    "patched": NEW | {"level": LEVEL_MAX, "level_needed": LEVEL_MAX, "fastpaxos_version": "0.10.1"},
 }
 
 
@@ -22,6 +24,7 @@ KINDS = {
     ("replicas", "action", "replica", "may_roll_back"),
     [
         ("old old old", "upgrade", "r2", True),  # the first one is the master
+        ("second second second", "upgrade", "r2", True),
         ("old new old", "upgrade", "r3", True),
         ("old new new", "upgrade", "r1", True),
         ("old behind old", "wait", None, True),
@@ -45,9 +48,9 @@ def test_the_next_step(replicas: str, action: str, replica: str | None, may_roll
     assert result["rollback_possible"] is may_roll_back
 
 
-@pytest.mark.parametrize(("level", "warnings"), [(1, 1), (2, 0)])
+@pytest.mark.parametrize(("level", "warnings"), [(1, 1), (2, 1), (LEVEL_MAX, 0)])
 def test_it_warns_of_old_tools_until_the_end(level: int, warnings: int) -> None:
     row = {"name": "a", "client": "h:1", "role": "master", "version": "0.2.0"}
-    row |= {"level": level, "level_needed": level, "level_supported": 2}
+    row |= {"level": level, "level_needed": level, "level_supported": max(level, 2)}
     result = progress_of({"cell": "c", "master": "a", "level": level, "problems": [], "replicas": [row]})
     assert ["`backup`" in each and "cron" in each for each in result["warnings"]] == [True] * warnings

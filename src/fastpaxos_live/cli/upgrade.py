@@ -93,9 +93,8 @@ def highest(cell: Report, key: str) -> int:
 
 
 def target_of(cell: Report) -> int:
-    """Return the level at which an upgrade ends: that of the newest replica, or of this program if none is new."""
-    supported = highest(cell, "level_supported")
-    return supported if supported > 1 else LEVEL_MAX
+    """Return the level at which an upgrade ends: that of this program, or of a replica that is newer."""
+    return max(highest(cell, "level_supported"), LEVEL_MAX)
 
 
 def may_roll_back(cell: Report) -> bool:
