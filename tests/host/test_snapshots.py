@@ -134,6 +134,20 @@ def test_a_disk_that_hangs_is_logged_and_does_not_let_the_memory_grow(loaded):
     assert loaded.saving.taken == 1
 
 
+def test_a_snapshot_on_a_disk_with_slow_syncs_takes_few_steps():
+    taker = Taker()
+    taker.change(80)
+    submit = taker.runtime.submit
+
+    def submit_slowly(thread, job):
+        taker.disk_hangs_until = taker.now + 280_000
+        submit(thread, job)
+
+    taker.runtime.submit = submit_slowly
+    taker.take()
+    assert taker.saving.taken == 1 and taker.now < 7.5e6  # in steps of 256 KiB, the writes alone take 5.6 s
+
+
 def test_a_snapshot_leaves_its_space_to_the_entries_that_it_waits_for():
     taker = Taker()
     taker.shown["disk_full"], taker.replica.keeps = True, lambda _: False

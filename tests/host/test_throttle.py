@@ -14,6 +14,7 @@ from fastpaxos_live.host.throttle import (
     URGENT,
     CatchUpThrottle,
     Throttle,
+    _StepSize,
     block_s,
     log_pressure,
 )
@@ -38,6 +39,16 @@ def test_the_share_of_the_disk_depends_on_the_log(values_per_s, step_s, pressure
         now += step_s
         now += throttle.sleep_s(step_s, int(now * values_per_s), pressure)
     assert steps * step_s / now == pytest.approx(share, rel=0.02)
+
+
+@pytest.mark.parametrize(("sync_s", "bytes_per_s", "kib"), [
+    (0.001, 500e6, 256), (0.04, 500e6, 1024), (0.28, 500e6, 4096), (0.001, 1e6, 512),
+])  # fmt: skip
+def test_steps_grow_only_if_syncs_are_slow_whatever_they_write(sync_s: float, bytes_per_s: float, kib: int) -> None:
+    size = _StepSize(LIMITS)
+    for _ in range(20):
+        size.note(sync_s + size.bytes / bytes_per_s)
+    assert size.bytes == kib << 10
 
 
 def test_sleeps_end_soon_after_the_writes() -> None:

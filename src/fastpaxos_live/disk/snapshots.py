@@ -190,6 +190,7 @@ class SnapshotWriter:
         self._unfinished = False  # the file exists, and has not got its name yet
         self._unread: Iterator[_Chunk] | None = None  # its chunks, once it is complete
         self.size = 0  # bytes so far
+        self.syncs = 0  # after `sync_bytes`, so far
 
     def begin(self) -> None:
         """Create the file. Call this first."""
@@ -213,7 +214,7 @@ class SnapshotWriter:
         self._unsynced += len(data)
         if self._unsynced >= self.sync_bytes:
             self._file.sync()
-            self._unsynced = 0
+            self._unsynced, self.syncs = 0, self.syncs + 1
 
     def add(self, section: int, database: int, count: int, payload: bytes) -> None:
         """Write the next chunk, as `_api.Replica.step_snapshot` returns it."""

@@ -27,7 +27,7 @@ from .exits import reason_of
 from .limits import HostLimits
 from .removals import free_all, free_gently, retire
 from .runtime import Cancelled, Job, Task, join, sleep
-from .throttle import URGENT, Throttle, block_s, log_pressure
+from .throttle import URGENT, Throttle, _StepSize, block_s, log_pressure
 
 THREAD = "snapshot"  # only one: a discard waits for the write under way
 OUTDATED = 4  # files that take this many times the size of the data, and some more, mostly have data that is gone
@@ -58,6 +58,7 @@ class SnapshotFiles:
         self._began_at = 0  # where the log ended when it began
         self._has_logged_aside = False
         self._throttle = Throttle(context.limits)
+        self._step_size = _StepSize(context.limits)
         self._yielded_at = 0.0  # when the loop was last free for others
         self._freeing: Task | None = None
         self.urged = 0.0  # the pressure on the snapshot under way, as far as the application knows it
@@ -80,7 +81,8 @@ class SnapshotFiles:
     async def step(self, work: Callable[..., T], *args: object) -> T:
         """Do a step of the snapshot under way in the thread, as fast as its pressure demands."""
         assert self._writer is not None
-        context, self._writer.sync_bytes = self._context, self.step_bytes()
+        context, writer, syncs = self._context, self._writer, self._writer.syncs
+        writer.sync_bytes = self.step_bytes()
         began, job = context.now(), context.submit(THREAD, work, *args)
         while self._block_s() and context.now() < began + self._limits.slow_step_s:
             context.runtime.block(job, self._block_left_s())
@@ -88,6 +90,8 @@ class SnapshotFiles:
                 break
             await self._yield(0)
         result = await self._result(job)
+        if writer.syncs > syncs and writer.sync_bytes == self._step_size.bytes:
+            self._step_size.note((context.now() - began) / (writer.syncs - syncs))
         await self.sleep(self._throttle.sleep_s(context.now() - began, self._replica.delivered(), self.pressure()))
         return result
 
@@ -112,7 +116,7 @@ class SnapshotFiles:
 
     def step_bytes(self) -> int:
         """Return how many bytes a step should write and sync."""
-        return self._limits.sync_bytes if self.pressure() < URGENT else self._limits.urgent_sync_bytes
+        return self._step_size.bytes if self.pressure() < URGENT else self._limits.urgent_sync_bytes
 
     def written(self) -> int:
         """Return the bytes of the snapshot under way; 0: there is no such snapshot."""
@@ -129,7 +133,7 @@ class SnapshotFiles:
         Raises OSError, BadSnapshot, and the exceptions of `copy`.
         """
         writer = self._writer = SnapshotWriter(self._data_dir.directory, self._data_dir.meta.cell_id, handle)
-        self._at_once, self._began_at = False, log_end(self._replica)
+        self._at_once, self._began_at, self._step_size = False, log_end(self._replica), _StepSize(self._limits)
         try:
             await self.run(writer.begin)
             await copy(writer)

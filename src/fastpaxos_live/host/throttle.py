@@ -70,6 +70,27 @@ class Throttle:
         return sleep_s
 
 
+class _StepSize:
+    """The bytes that a snapshot writes for each sync.
+
+    Small steps spare the log nothing if a sync is slow whatever it writes. So they double while that makes them hardly
+    slower. On a disk that is slow for each byte they stay small, since the log's syncs wait for them.
+    """
+
+    def __init__(self, limits: HostLimits) -> None:
+        self._limits = limits
+        self._sync_s = inf  # the fastest step since the last one of the least size
+        self.bytes = limits.sync_bytes
+
+    def note(self, step_s: float) -> None:
+        """Take the time of a step with one sync."""
+        limits = self._limits
+        self._sync_s = step_s if self.bytes == limits.sync_bytes else min(self._sync_s, step_s)
+        factor = 2 if step_s <= 1.5 * self._sync_s else 1 if step_s <= 3 * self._sync_s else 0.5
+        most = min(limits.urgent_sync_bytes, limits.sync_bytes * int(self._sync_s / limits.sync_s))
+        self.bytes = max(limits.sync_bytes, min(int(factor * self.bytes), most))
+
+
 class CatchUpThrottle:
     """Spaces out the reads of the log for peers that catch up (PML 4.2).
 
