@@ -156,6 +156,7 @@ class Memory(TypedDict):
     peak: int  # the most since the start
     store: int  # entries, tables and deadlines of all databases, sessions included: what the limit is for
     entries: int  # of these, keys and values
+    stored: int  # what those take in a snapshot, without the heads of its chunks
     log: int  # its newest entries, and the positions of the others
     clients: int  # requests and replies
     limit: int  # for the store; 0: no limit

@@ -14,6 +14,7 @@ from .context import Context
 
 GROWTH_SHARE = 8  # the data may grow by 1/GROWTH_SHARE until the snapshot begins
 SPARE_FILES = 2  # with space for fewer log files, space is low
+_HEADS_SHARE = 1024  # the heads of chunks, and of the pieces that these begin with, add less than 1/_HEADS_SHARE
 
 
 class Headroom:
@@ -43,8 +44,9 @@ class Headroom:
                 self._note(free)
 
     def snapshot_bytes(self) -> int:
-        """Return an upper bound for the size of a snapshot: an entry is shorter there than in memory."""
-        return self._replica.memory()["entries"] + self._context.limits.snapshot_state_bytes
+        """Return an upper bound for the size of a snapshot."""
+        stored = self._replica.memory()["stored"]
+        return stored + stored // _HEADS_SHARE + self._context.limits.snapshot_state_bytes
 
     def is_low(self) -> bool:
         """Return whether the log is about to be stopped for the sake of a snapshot, or that may not fit.

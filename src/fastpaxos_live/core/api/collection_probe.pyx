@@ -26,7 +26,7 @@ cdef int node_check(const TreeChild *child, PackShape shape, size_t height, dict
     assert child.sum.count > 0, "no node is empty"
     nodes[<size_t>node] = node.room
     if height:
-        assert node.size <= TREE_FANOUT
+        assert node.size <= TREE_FANOUT and inner_room(node.size) <= node.room
         for i in range(node.size):
             node_check(&node_children(node)[i], shape, height - 1, nodes)
         return 0

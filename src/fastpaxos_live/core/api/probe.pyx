@@ -274,6 +274,10 @@ cdef class Probe(LogSteps):
         """Return the members that writes, and reads, have visited since a MultiOp began."""
         return self.dbs.afforded[0], self.dbs.afforded[1]
 
+    def stored(self) -> int:
+        """Return the bytes that all entries take in a snapshot."""
+        return db_stored(&self.dbs)
+
     def weighed(self) -> tuple:
         """Return the memory of the store, as `_api.Replica.weighed` does, and the part of it that is for tables."""
         return self.dbs.shared.memory, db_all_weighed(&self.dbs), db_tables_memory(&self.dbs)

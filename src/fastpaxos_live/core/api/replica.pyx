@@ -335,6 +335,7 @@ cdef class Replica(LogInterface):
             "peak": u64_max(replica.memory_peak, used),
             "store": replica.dbs.shared.memory,
             "entries": replica.dbs.shared.memory - db_tables_memory(&replica.dbs),
+            "stored": db_stored(&replica.dbs),
             "log": log_memory(&replica.log),
             "clients": replica.clients_bytes,
             "limit": limit if limit < <uint64_t>INSTANCE_MAX else 0,

@@ -2,6 +2,9 @@
 
 from posix.unistd cimport _SC_PAGESIZE, sysconf
 
+cdef extern from *:
+    void *sbrk(long more) noexcept nogil
+
 cdef enum:
     HUGE_BYTES_MIN = 8 << 20  # the processor caches the addresses of about this much memory in small pages
 
@@ -37,6 +40,11 @@ cdef void *memory_zeroed(size_t size) noexcept nogil:
     if block == NULL:
         memory_lacking(size)
     return block
+
+
+cdef inline size_t memory_heap_end() noexcept nogil:
+    # Return where the heap ends. The C library knows that without a system call.
+    return <size_t>sbrk(0)
 
 
 cdef void pages_prefer_huge(void *block, size_t size) noexcept nogil:

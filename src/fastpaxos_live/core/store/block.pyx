@@ -29,6 +29,7 @@ cdef struct Blocks:
     size_t untrimmed    # about the bytes of freed small blocks whose pages are neither returned nor reused
     void *last          # a small block that is freed after the trim; NULL: no trim is in progress
     Deferred *trimmed   # large blocks without pages, made of the others
+    size_t heap_end     # when the trim began; 0: it has used up the free memory below that, or does not try to
 
 
 cdef inline size_t blocks_room(size_t size) noexcept nogil:
@@ -93,22 +94,29 @@ cdef inline bint blocks_trim_much(const Blocks *b) noexcept nogil:
     return blocks_need_trim(b) and (b.untrimmed >= UNTRIMMED_BYTES or b.trimmed != NULL)
 
 
-cdef void blocks_trim(Blocks *b) noexcept nogil:
+cdef void blocks_trim(Blocks *b, bint is_thorough) noexcept nogil:
     # No cleared table is left. Allocate large blocks out of the free memory, and return their pages. Free them only at
     # the end, or the allocator would hand out the same ones again.
+    #
+    # Blocks that earlier trims found between live ones may have joined the new ones, so `untrimmed` can be far too low.
+    # A thorough trim goes on until the allocator has to extend the heap.
     cdef Deferred *head
     cdef size_t done = 0
-    while b.untrimmed >= UNTRIMMED_BYTES and done < RELEASED_BYTES:
+    if is_thorough and b.trimmed == NULL and b.untrimmed >= UNTRIMMED_BYTES:
+        b.heap_end = memory_heap_end()
+    while (b.untrimmed >= UNTRIMMED_BYTES or b.heap_end) and done < RELEASED_BYTES:
         head = <Deferred *>memory_try(NULL, TRIMMED_BYTES)
         if head == NULL:   # the system allows no more addresses: then the allocator keeps the pages
-            b.untrimmed = 0
+            b.untrimmed = b.heap_end = 0
             break
         pages_give_back(head, TRIMMED_BYTES)
         head.next = b.trimmed
         b.trimmed = head
-        b.untrimmed -= TRIMMED_BYTES
+        b.untrimmed -= u64_min(b.untrimmed, TRIMMED_BYTES)
+        if <size_t>head + TRIMMED_BYTES > b.heap_end:
+            b.heap_end = 0
         done += TRIMMED_BYTES
-    while b.untrimmed < UNTRIMMED_BYTES and b.trimmed != NULL and done < RELEASED_BYTES:
+    while b.untrimmed < UNTRIMMED_BYTES and not b.heap_end and b.trimmed != NULL and done < RELEASED_BYTES:
         head = b.trimmed
         b.trimmed = head.next
         free(head)

@@ -181,6 +181,16 @@ cdef uint64_t coll_value_memory(const char *value) noexcept nogil:
     return COLL_MEMORY_BASE + leaves + leaves // COLL_MEMORY_SHARE
 
 
+cdef inline uint64_t coll_value_stored(const char *value) noexcept nogil:
+    # Return the bytes that the members of a large collection with this head take in a snapshot, as one piece.
+    cdef CollectionHead head
+    memcpy(&head, value, sizeof(head))
+    return ENTRY_BYTES + PIECE_HEAD_BYTES + head.bytes + RAW_BYTES * (head.counts[TREE_MAIN] + head.counts[TREE_EXTRA])
+
+
+assert RAW_BYTES == sizeof(double)   # so a sorted set's second tree counts for its scores there
+
+
 cdef bint coll_is_sound(const char *value, size_t size) noexcept nogil:
     # Whether bytes from outside are a packed collection that is not empty, or may be a large one's head.
     cdef const char *pack = value + PACK_AT

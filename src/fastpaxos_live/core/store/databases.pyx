@@ -148,7 +148,7 @@ cdef void db_tidy(Databases *all) noexcept nogil:
     if forest_has_garbage(&all.shared.forest):
         forest_sweep(&all.shared.forest, TIDIED_BYTES // 2)
     if blocks_need_trim(&all.shared.blocks) and not db_has_garbage(&all.shared):
-        blocks_trim(&all.shared.blocks)
+        blocks_trim(&all.shared.blocks, True)
     while left:
         s = db_next(all, &left)
         if s.old != NULL:
@@ -179,6 +179,15 @@ cdef uint64_t db_tables_memory(const Databases *all) noexcept nogil:
     cdef uint32_t i
     for i in range(STORES_MAX):
         total += db_table_memory(&all.stores[i])
+    return total
+
+
+cdef uint64_t db_stored(const Databases *all) noexcept nogil:
+    # Return the bytes that all entries take in a snapshot.
+    cdef uint64_t total = 0
+    cdef uint32_t i
+    for i in range(STORES_MAX):
+        total += all.stores[i].stored
     return total
 
 

@@ -150,6 +150,12 @@ cdef inline size_t entry_memory(const Entry *entry) noexcept nogil:
     return entry_room(entry) + BLOCK_HEAD + entry_trees_memory(entry)
 
 
+cdef inline size_t entry_stored(const Entry *entry) noexcept nogil:
+    # Return the bytes that the entry takes in a snapshot.
+    cdef size_t members = coll_value_stored(db_value(entry)) if entry.meta & ENTRY_TREES else 0
+    return ENTRY_BYTES + db_key_size(entry) + entry.value_size + members
+
+
 cdef inline void entry_begin(
     Entry *entry, uint64_t meta, const char *key, uint64_t key_size, uint64_t hash
 ) noexcept nogil:

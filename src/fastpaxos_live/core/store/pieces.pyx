@@ -1,24 +1,59 @@
 # Large collections in snapshots. The members come in pieces, which end where a chunk does, and then comes the key with
 # the head. Until then the snapshot lacks that entry, so it keeps the entry as it does any other, and needs only a rank
-# to go on with it.
+# to go on with it. A kept copy loses the members that are written, so that writes don't copy their nodes.
 
 # Writing.
 cdef bint snapshot_write_pieces(Store *s, const Entry *entry) noexcept nogil:
     # Add the next members of a large collection to the chunk. Return whether its key may follow them there.
     cdef Snapshot *snapshot = s.snapshot
     cdef Collection c
+    cdef Kept *kept = snapshot_kept(snapshot, db_hash_of(s, entry))
+    cdef Weight weight
     cdef uint64_t count
     db_verify_whole(s, entry)
-    if not db_open_collection(s, entry, &c):
+    if snapshot.dropped and s.shared.fault == NULL:   # the head does not fit the trees any more
+        coll_begin(&c, &s.shared.forest, db_value(entry)[0], LAYOUT_LARGE)
+        c.trees = entry_trees(entry)
+    elif not db_open_collection(s, entry, &c):
         return False
+    db_weigh(entry, &weight)
     count = coll_count(&c) + (ordered_count(&c, TREE_EXTRA) if c.type == TYPE_STREAM else 0)
-    if snapshot.records < count:
-        snapshot.records = piece_write(&snapshot.chunk, &c, snapshot.records, count)
+    if snapshot.dropped + count != weight.members:
+        c.forest.damaged = True
+    elif snapshot.records < weight.members:
+        snapshot.records = snapshot.dropped + piece_write(
+            &snapshot.chunk, &c, snapshot.records - snapshot.dropped, count)
+        if kept != NULL and kept.block == entry and not c.forest.damaged:
+            kept_drop(s, kept, &c, snapshot.records - snapshot.dropped)
+            snapshot.dropped = snapshot.records
     db_close_collection(s, entry, &c)
     if buf_size(&snapshot.chunk) >= SNAPSHOT_CHUNK_BYTES:
         return False
-    snapshot.records = 0
+    snapshot.records = snapshot.dropped = 0
     return True
+
+
+cdef void kept_drop(Store *s, Kept *kept, Collection *c, uint64_t records) noexcept nogil:
+    # Remove the first records of a kept collection, and count what that frees. Other garbage is set aside meanwhile.
+    cdef Forest *f = c.forest
+    cdef TreeNode *other = f.garbage
+    cdef TreeNode *last
+    cdef uint64_t held = f.held, copied = f.copied, main = u64_min(records, coll_count(c))
+    cdef size_t swept = 0
+    f.garbage = NULL
+    ordered_remove(c, TREE_MAIN, 0, main)
+    ordered_remove(c, TREE_EXTRA, 0, ordered_count(c, TREE_EXTRA) if c.type == TYPE_ZSET else records - main)
+    while f.garbage != NULL and swept < 4 * SNAPSHOT_CHUNK_BYTES:
+        swept += forest_sweep(f, SWEPT_BYTES)
+    last = f.garbage
+    while last != NULL and last.check:
+        last = <TreeNode *><size_t>last.check
+    if last == NULL:
+        f.garbage = other
+    else:
+        last.check = <size_t>other
+    f.copied = copied   # no write has made these copies
+    kept_hold(s, kept, kept.held - u64_min(kept.held, held - u64_min(held, f.held)))
 
 
 cdef uint64_t piece_write(Buf *chunk, Collection *c, uint64_t first, uint64_t end) noexcept nogil:

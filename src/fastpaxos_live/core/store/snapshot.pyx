@@ -8,7 +8,7 @@
 # * It borrows a large entry whose deadline changes, and notes only the old head (db_keep_head). A later change of the
 #   value, or the end of the entry, turns that loan into one of the other two.
 # * It copies an entry that changes in place (db_keep). The copy of a large collection shares all nodes of its trees,
-#   and counts those that the store gives up afterwards (snapshot_hold).
+#   and counts those that the store gives up afterwards (snapshot_hold). It drops the members that are written.
 #
 # So it holds each entry at most once. The host watches how much that is, and throttles the snapshot less as it grows.
 #
@@ -50,6 +50,7 @@ cdef struct Snapshot:
     Buf chunk           # the chunk in progress
     uint32_t count      # entries in it
     uint64_t records    # of the next entry that are written, if that is a large collection
+    uint64_t dropped    # of these, how many its copy has no more
     uint64_t sum        # over the entries still to be written
 
 # A part of a snapshot.
@@ -198,14 +199,28 @@ cdef bint snapshot_take_over(Store *s, Entry *entry, uint64_t hash) noexcept nog
 
 cdef void snapshot_hold(Store *s, uint64_t hash, uint64_t bytes) noexcept nogil:
     # A large collection has copied or lost nodes with so many bytes. Count them if the snapshot has kept its trees.
-    cdef Kept *kept = NULL if s.snapshot.over else snapshot_list(s.snapshot, hash, True)[0]
+    cdef Kept *kept = NULL if s.snapshot.over else snapshot_kept(s.snapshot, hash)
+    if kept != NULL:
+        kept_hold(s, kept, kept.held + u64_min(bytes, entry_trees_memory(kept.block)))
+
+
+cdef Kept *snapshot_kept(const Snapshot *snapshot, uint64_t hash) noexcept nogil:
+    # Return the copy of the large collection with this hash, or NULL.
+    cdef Kept *kept = snapshot_list(snapshot, hash, True)[0]
     cdef uint64_t reversed = bits_reversed(hash)
     while kept != NULL and (kept.reversed != reversed or kept.block == NULL):
         kept = kept.next
-    if kept != NULL:
-        bytes = u64_min(bytes, entry_trees_memory(kept.block) - kept.held)
-        kept.held += bytes
-        s.shared.kept_bytes += bytes
+    return kept
+
+
+cdef void kept_hold(Store *s, Kept *kept, uint64_t held) noexcept nogil:
+    # Count so many bytes for its trees, but no more than these still have.
+    cdef Collection c
+    if kept.block.meta & ENTRY_TREES:
+        c.type, c.layout, c.trees = db_value(kept.block)[0], LAYOUT_LARGE, entry_trees(kept.block)
+        held = u64_min(held, coll_value_memory(coll_value(&c).at))
+        s.shared.kept_bytes += held - kept.held
+        kept.held = held
 
 
 cdef inline bint db_must_keep(const Store *s, const Entry *entry, uint64_t hash) noexcept nogil:

@@ -9,7 +9,8 @@
 # 4. An entry whose deadline is not above `time_ms` is hidden: db_entry does not find it.
 # 5. `check` is right, unless the memory is corrupt. Then `fault` is set as soon as the entry is used, and the replica
 #    sends no more replies. `expiry` is frozen from then on, because it may lack the deadline of the entry.
-# 6. `memory` is the sum of entry_memory over all entries, and what the tables and the deadlines take.
+# 6. `memory` is the sum of entry_memory over all entries, and what the tables and the deadlines take. `stored` is
+#    that of entry_stored.
 # 7. db_keep, db_keep_head or db_hand_over runs before an entry changes or goes. The entry then gets `stamp`, which
 #    differs for each write: so a snapshot knows entries that have changed since it began.
 # 8. While `feed.is_on`, each function here that changes a key reports that to the feed.
@@ -118,6 +119,7 @@ cdef struct Store:
     ExpiryNode *expiry      # entries by deadline
     uint64_t expiring       # entries with a deadline
     uint64_t memory         # bytes that this store needs: entries, tables and deadlines
+    uint64_t stored         # bytes that its entries take in a snapshot
     Snapshot *snapshot      # its part of the snapshot in progress; NULL: none
 
 # All databases. `of` names each store once. A database that `used` lacks has been empty so far, and costs nothing.
@@ -251,6 +253,7 @@ cdef inline bint db_overwrite(
     if db_unlikely(xxh64(<char *>entry + head, old_size, hash) != digest):
         db_blame_entry(s, entry)
     s.state_sum -= digest
+    s.stored += value_size - old_size
     bytes_copy(<char *>entry + head, value, value_size)
     digest = xxh64(value, value_size, hash)
     entry.meta = key_size << ENTRY_SIZE_AT | s.shared.stamp << ENTRY_VERSION_AT | form
@@ -287,6 +290,7 @@ cdef Entry *db_put_at(
     cdef size_t room = blocks_room(entry_bytes(meta, key_size, value_size)), old_room
     cdef Entry *entry = slot_entry(slot[0])
     cdef bint handed
+    s.stored += ENTRY_BYTES + key_size + value_size - (entry_stored(entry) if entry != NULL else 0)
     if (entry == NULL or db_hidden(s, entry)) and db_stamp(s.shared):
         created_note(&s.shared.created, key, key_size, s.number, db_stamp(s.shared))
     if entry == NULL:
@@ -330,6 +334,7 @@ cdef Entry *db_resize(Store *s, Slot *slot, size_t value_size, uint64_t deadline
     # Run entry_resize on the slot's entry, and return it. A long value moves only if it grows.
     cdef Entry *entry = slot_entry(slot[0])
     cdef size_t memory = entry_memory(entry)
+    s.stored += value_size - entry.value_size
     entry = entry_resize(&s.shared.blocks, entry, value_size, deadline)
     db_account(s, entry_memory(entry), memory)
     slot_set(slot, entry)
@@ -423,6 +428,7 @@ cdef inline void db_unlink(Store *s, Slot *slot, uint64_t hash) noexcept nogil:
     cdef Entry *entry = slot_entry(slot[0])
     db_update_expiry(s, hash, db_deadline_of(entry), 0)
     s.state_sum -= db_sum(entry)
+    s.stored -= entry_stored(entry)
     s.size -= 1
     db_empty_slot(s, slot)
 
@@ -464,6 +470,7 @@ cdef void db_relink(Store *s, const Item *item, Store *target, const Item *to) n
     entry_change(entry, s.shared.stamp, form)
     slot_set(db_slot_of(target, to.key, to.key_size, to_hash), entry)
     target.state_sum += db_sum(entry) - db_sum(empty)
+    target.stored += entry.value_size
     db_account(target, entry_memory(entry), 0)
     db_free_block(target, empty, entry_room(empty), entry_memory(empty))
     if edit != NULL:

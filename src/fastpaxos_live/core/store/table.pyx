@@ -256,7 +256,7 @@ cdef void db_give_back(Shared *shared) noexcept nogil:
         forest_sweep(&shared.forest, TIDIED_BYTES)
     blocks_release(&shared.blocks, <size_t>-1)
     while blocks_need_trim(&shared.blocks):
-        blocks_trim(&shared.blocks)
+        blocks_trim(&shared.blocks, False)
 
 
 cdef inline size_t db_next_bytes(Store *s) noexcept nogil:
@@ -276,7 +276,7 @@ cdef void db_clear(Store *s) noexcept nogil:
     s.old = s.next = NULL
     s.old_left = s.next_ready = 0
     s.expiry = NULL
-    s.size = s.longest = s.expiring = s.state_sum = s.next_deadline = 0
+    s.size = s.longest = s.expiring = s.state_sum = s.next_deadline = s.stored = 0
     db_account(s, 0, s.memory)   # the entries and tables are soon freed
     db_new_slots(s, SLOTS_OF_STORE_MIN)
 

@@ -77,11 +77,12 @@ cdef void place_adopt(const Tree *tree, const TreePlace *place, TreeChild siblin
         node = place.path[depth].node
         slot = place.path[depth + 1] - node_children(node) + 1
         if node.size < TREE_FANOUT:
-            inner_insert(node, slot, &sibling)
+            inner_insert(inner_resize(tree.forest, place.path[depth], node.size + 1), slot, &sibling)
             return
-        right = node_new(tree.forest, sizeof(TreeInner), node.height)
+        right = node_new(tree.forest, inner_room(half + 1), node.height)
         memcpy(node_children(right), node_children(node) + half, half * sizeof(TreeChild))
         node.size = right.size = half
+        node = inner_resize(tree.forest, place.path[depth], half + 1)
         if slot <= half:
             inner_insert(node, slot, &sibling)
         else:
@@ -92,7 +93,7 @@ cdef void place_adopt(const Tree *tree, const TreePlace *place, TreeChild siblin
         if before.count != sibling.sum.count or before.bytes != sibling.sum.bytes:   # or the new totals would hide it
             tree.forest.damaged = True
     expect(tree.root.node.height + 1 < TREE_DEPTH_MAX, b"tree: the depth is bounded by the insertions")
-    node = node_new(tree.forest, sizeof(TreeInner), tree.root.node.height + 1)
+    node = node_new(tree.forest, inner_room(2), tree.root.node.height + 1)
     inner_insert(node, 0, tree.root)
     inner_insert(node, 1, &sibling)
     tree.root[0] = child_of(node, tree.shape)
@@ -149,6 +150,7 @@ cdef bint inner_join(const Tree *tree, TreeNode *parent, TreeChild *left) noexce
     node = child_own(f, left)
     child_own(f, right)   # its references to children and blobs move
     if node.height:
+        node = inner_resize(f, left, size)
         memcpy(node_children(node) + node.size, node_children(right.node), right.node.size * sizeof(TreeChild))
         node.size = size
     else:
@@ -173,22 +175,38 @@ cdef void place_mend(const Tree *tree, const TreePlace *place) noexcept nogil:
     while depth:
         child, parent = place.path[depth], place.path[depth - 1].node
         depth -= 1
-        if 4 * child.node.size > node_size_max(child.node):
-            continue
-        if child == node_children(parent) or not inner_join(tree, parent, child - 1):
-            if child + 1 != node_children(parent) + parent.size:
-                inner_join(tree, parent, child)
+        if 4 * child.node.size <= node_size_max(child.node):
+            if child == node_children(parent) or not inner_join(tree, parent, child - 1):
+                if child + 1 != node_children(parent) + parent.size:
+                    inner_join(tree, parent, child)
+        if parent.room > inner_room(parent.size) + INNER_STEP * sizeof(TreeChild):
+            inner_resize(tree.forest, place.path[depth], parent.size)
     while tree.root.node.height and tree.root.node.size == 1:
         old = tree.root[0]
         tree.root[0] = node_children(old.node)[0]
         tree.root.node.refs += 1
         child_drop(tree.forest, &old)
         forest_sweep(tree.forest, 1)   # that very node, if it is garbage: its child must not look shared
+    if not tree_is_long(tree) and tree.root.node.refs == 1:
+        child = node_children(tree.root.node) if tree.root.node.height else tree.root
+        leaf_fit(tree.forest, child)
+        if tree.root.node.height:
+            leaf_fit(tree.forest, child + tree.root.node.size - 1)
 
 
-cdef inline bint place_is_outer(const TreePlace *place) noexcept nogil:
-    # Whether its leaf is one of the two outer ones among several. A queue changes these, so they keep their full size.
-    return place.depth > 0 and (place_is_at_edge(place, False) or place_is_at_edge(place, True))
+cdef inline bint tree_is_long(const Tree *tree) noexcept nogil:
+    return tree.root.node.height > 1 or (tree.root.node.height == 1 and tree.root.node.size >= QUEUE_LEAVES)
+
+
+cdef inline void leaf_fit(Forest *f, TreeChild *child) noexcept nogil:
+    # Take from a leaf the room that it had as an outer one of a long tree.
+    if child.node.refs == 1 and child.node.size + LEAF_SLACK_MAX < child.node.room:
+        leaf_resize(f, child, child.node.size)
+
+
+cdef inline bint place_is_outer(const Tree *tree, const TreePlace *place) noexcept nogil:
+    # Whether its leaf is one of the two outer ones of a long tree. A queue changes these, so they keep their full size.
+    return tree_is_long(tree) and (place_is_at_edge(place, False) or place_is_at_edge(place, True))
 
 
 cdef void place_splice(const Tree *tree, TreePlace *place, size_t removed, const TreeRecord *new) noexcept nogil:
@@ -223,16 +241,18 @@ cdef void place_splice(const Tree *tree, TreePlace *place, size_t removed, const
             record.blobs[1] = blob_new(f, record.value, new.value_hash)
         size += pack_needs(shape, &record)
         if sizeof(TreeNode) + size > leaf.room:
-            leaf = leaf_resize(f, child, u64_max(size, LEAF_BYTES_MAX) if place_is_outer(place) else size)
+            leaf = leaf_resize(f, child, u64_max(size, LEAF_BYTES_MAX) if place_is_outer(tree, place) else size)
     pack_splice(leaf_pack(leaf), shape, place.index, removed, &record if new != NULL else NULL)
     leaf.size = size
     place_account(tree, place, place.depth + 1, &gone, &added)
     if size > LEAF_BYTES_MAX and new != NULL:
         place_split(tree, place)
         return
-    if size + LEAF_SLACK_MAX < leaf.room and not place_is_outer(place):
+    if size + LEAF_SLACK_MAX < leaf.room and not place_is_outer(tree, place):
         leaf = leaf_resize(f, child, size)
     leaf_seal(f, leaf)
+    if new != NULL and gone.bytes > added.bytes and 4 * size <= LEAF_BYTES_MAX:   # a shorter record took its place
+        place_mend(tree, place)
 
 
 cdef uint64_t place_cut(const Tree *tree, TreePlace *place, uint64_t most) noexcept nogil:

@@ -4,10 +4,12 @@ include "tree_check.pyx"
 
 cdef enum:
     TREE_FANOUT = 32         # children of an inner node
+    INNER_STEP = 4           # its block has room for a multiple of this
+    QUEUE_LEAVES = 24        # in a tree with so many, the spare room of the two outer leaves hardly counts
     TREE_DEPTH_MAX = 18      # a level more needs TREE_FANOUT / 2 times the insertions, whatever is removed
     LEAF_BYTES_MAX = 1536    # of its pack; each use hashes it
     LEAF_STEP = 64           # a leaf's block grows by this many bytes, ...
-    LEAF_SLACK_MAX = 256     # ... and shrinks if it has more to spare
+    LEAF_SLACK_MAX = 160     # ... and shrinks if it has more to spare
     LEAF_TEXT_MAX = 256      # a longer member or value gets a blob
     VERIFIED_BYTES_MAX = 128 << 20  # of blobs, by one command
     SWEPT_BYTES = 16 << 10   # of garbage in one step
@@ -48,7 +50,7 @@ cdef struct TreeChild:
 
 cdef struct TreeInner:
     TreeNode head                    # as in a leaf
-    TreeChild children[TREE_FANOUT]  # in order
+    TreeChild children[TREE_FANOUT]  # in order; the block may end earlier
 
 
 cdef inline char *leaf_pack(const TreeNode *leaf) noexcept nogil:
@@ -62,6 +64,11 @@ cdef inline TreeChild *node_children(const TreeNode *node) noexcept nogil:
 cdef inline size_t leaf_room(size_t size) noexcept nogil:
     # Return the bytes of the block for a pack of that size.
     return ((sizeof(TreeNode) + size + BLOCK_HEAD + LEAF_STEP - 1) & ~<size_t>(LEAF_STEP - 1)) - BLOCK_HEAD
+
+
+cdef inline size_t inner_room(size_t children) noexcept nogil:
+    # Return the bytes of the block for so many children.
+    return sizeof(TreeInner) - (TREE_FANOUT - children) // INNER_STEP * INNER_STEP * sizeof(TreeChild)
 
 
 cdef inline void leaf_seal(Forest *f, TreeNode *leaf) noexcept nogil:
@@ -226,9 +233,9 @@ cdef TreeNode *leaf_new(Forest *f, PackShape shape, size_t span) noexcept nogil:
     return leaf
 
 
-cdef TreeNode *leaf_resize(Forest *f, TreeChild *child, size_t size) noexcept nogil:
-    # Give a leaf that is not shared the block for a pack of that size. It may move.
-    cdef size_t room = leaf_room(size), before = child.node.room
+cdef TreeNode *node_resize(Forest *f, TreeChild *child, size_t room) noexcept nogil:
+    # Give a node that is not shared a block of that size. It may move.
+    cdef size_t before = child.node.room
     if room > before:
         forest_repay(f, room - before)
         blocks_need(f.blocks, room, room - before)
@@ -236,6 +243,16 @@ cdef TreeNode *leaf_resize(Forest *f, TreeChild *child, size_t size) noexcept no
     child.node.room = room
     f.held += room - before
     return child.node
+
+
+cdef inline TreeNode *leaf_resize(Forest *f, TreeChild *child, size_t size) noexcept nogil:
+    # The same with the block for a pack of that size.
+    return node_resize(f, child, leaf_room(size))
+
+
+cdef inline TreeNode *inner_resize(Forest *f, TreeChild *child, size_t children) noexcept nogil:
+    # The same with the block for so many children.
+    return child.node if child.node.room == inner_room(children) else node_resize(f, child, inner_room(children))
 
 
 cdef void child_unshare(Forest *f, TreeChild *child) noexcept nogil:

@@ -97,6 +97,7 @@ cdef Entry *db_put_typed(
     if trees != NULL:
         entry_set_trees(entry, trees)
         db_account(s, entry_trees_memory(entry), 0)
+        s.stored += coll_value_stored(value.at)
     return entry
 
 
@@ -147,6 +148,7 @@ cdef void db_update_collection(
             entry_set_trees(entry, c.trees)
         before, after = entry_trees_memory(entry), coll_value_memory(value.at)
         db_account(s, after, before)
+        s.stored += coll_value_stored(value.at) - coll_value_stored(db_value(entry))
         if s.snapshot != NULL and (copied or after < before):
             snapshot_hold(s, hash, copied + before - u64_min(after, before))
         s.state_sum -= db_sum(entry)
@@ -159,6 +161,7 @@ cdef void db_update_collection(
         if room != old_room:
             entry = entry_move_head(s, entry, old_room, room)
             slot_set(slot, entry)
+        s.stored += value.size - entry.value_size
         entry.value_size = <uint32_t>value.size
     entry.meta = entry.meta & ((1 << ENTRY_VERSION_AT) - 1) | s.shared.stamp << ENTRY_VERSION_AT
     bytes_copy(db_value(entry), value.at, value.size)

@@ -201,6 +201,10 @@ class Probe(LogSteps):
         """Return the members that writes, and reads, have visited since a MultiOp began."""
         return tuple(self._dbs.afforded)
 
+    def stored(self) -> int:
+        """Return the bytes that all entries take in a snapshot."""
+        return self._dbs.stored
+
     def weighed(self) -> tuple[int, int, int]:
         """Return the memory of the store, as `_api.Replica.weighed` does, and the part of it that is for tables."""
         return self._dbs.shared.memory, self._dbs.weighed(), self._dbs.table_memory

@@ -242,6 +242,7 @@ class Replica(LogInterface, ReplicaTools):
             "peak": max(self.memory_peak, used),
             "store": self.dbs.shared.memory,
             "entries": self.dbs.shared.memory - self.dbs.table_memory,
+            "stored": self.dbs.stored,
             "log": self.log.memory(),
             "clients": self.clients.bytes,
             "limit": limit if limit < INSTANCE_MAX else 0,

@@ -34,6 +34,7 @@ from ...spec.collections import (
     TYPE_STREAM,
     TYPE_ZSET,
 )
+from ...spec.formats import ENTRY_BYTES, PIECE_HEAD_BYTES, RAW_BYTES
 
 _PACKED_HEAD = struct.Struct("<BBH")
 _LARGE_HEAD = struct.Struct("<BBxxIQQQQ")
@@ -421,6 +422,13 @@ def value_memory(value: bytes) -> int:
     leaves: int = 2 * size if kind == TYPE_ZSET else size
     leaves += (main + extra * (kind == TYPE_STREAM)) * _LEAF_EXTRA[kind]
     return COLL_MEMORY_BASE + leaves + leaves // COLL_MEMORY_SHARE
+
+
+def _value_stored(value: bytes) -> int:
+    """Return the bytes that the members of a large collection with this head take in a snapshot, as one piece."""
+    _, _, _, main, extra, size, _ = _LARGE_HEAD.unpack_from(value)
+    records: int = size + RAW_BYTES * (main + extra)  # a sorted set's second tree counts for its scores
+    return ENTRY_BYTES + PIECE_HEAD_BYTES + records
 
 
 def is_sound(value: bytes) -> bool:

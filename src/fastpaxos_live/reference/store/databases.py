@@ -104,6 +104,11 @@ class Databases:
         """The bytes of memory that are not those of entries."""
         return self._unused_memory() + sum(store.table_memory() for store in self._stores.values())
 
+    @property
+    def stored(self) -> int:
+        """The bytes that all entries take in a snapshot."""
+        return sum(store.stored for store in self._stores.values())
+
     def weighed(self) -> int:
         """Recompute `Shared.memory`, from all entries."""
         return self._unused_memory() + sum(store.weighed() for store in self._stores.values())

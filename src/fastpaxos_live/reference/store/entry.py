@@ -6,9 +6,9 @@ from typing import NamedTuple
 from xxhash import xxh64_intdigest
 
 from ...spec.collections import TREE_EXTRA, TYPE_NONE, TYPE_STREAM, TYPE_STRING
-from ...spec.formats import FORM_COLLECTION
+from ...spec.formats import ENTRY_BYTES, FORM_COLLECTION
 from ...spec.limits import BLOCK_HEAD, BLOCK_STEP, CHECKED_BYTES, ENTRY_FIELD, ENTRY_HEAD, ENTRY_LARGE, ENTRY_SIZE_MAX
-from .collection import Collection, value_memory
+from .collection import Collection, _value_stored, value_memory
 
 
 class WrongType(Exception):
@@ -100,6 +100,11 @@ def entry_memory(key: bytes, entry: Entry) -> int:
 def trees_memory(entry: Entry) -> int:
     """Return the part of that which is outside its block."""
     return value_memory(entry.value) if entry.trees else 0
+
+
+def _entry_stored(key: bytes, entry: Entry) -> int:
+    """Return the bytes that the entry takes in a snapshot."""
+    return ENTRY_BYTES + len(key) + len(entry.value) + (_value_stored(entry.value) if entry.trees else 0)
 
 
 class Fault(NamedTuple):

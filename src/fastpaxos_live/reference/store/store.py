@@ -53,6 +53,7 @@ from .entry import (
     Entry,
     Trees,
     WrongType,
+    _entry_stored,
     changed_bit,
     collection_of,
     entry_digest,
@@ -86,6 +87,7 @@ class Store(Tables):
         self._entries: dict[bytes, Entry] = {}
         self._order: list[Rank] | None = None  # see `in_order`
         self._expiry = Deadlines()
+        self.stored = 0  # bytes that the entries take in a snapshot
         self.longest = 0  # bytes of the longest key so far
         self.state_sum = 0  # sum mod 2^64 over all entries, hidden ones included, in any order
 
@@ -308,6 +310,7 @@ class Store(Tables):
     def _add(self, key: bytes, entry: Entry) -> None:
         self._entries[key] = entry
         self._account(entry_memory(key, entry))
+        self.stored += _entry_stored(key, entry)
         self.state_sum = (self.state_sum + entry_sum(entry)) & _MASK
         if entry.deadline and not self._shared.fault:
             self._expiry.add(self._expiry_of(key, entry))
@@ -328,6 +331,7 @@ class Store(Tables):
             self._shared.snapshot.touch(place, size, value_stays=value_stays)
         del self._entries[key]
         self._account(-entry_memory(key, entry))
+        self.stored -= _entry_stored(key, entry)
         self.state_sum = (self.state_sum - entry_sum(entry)) & _MASK
         if entry.deadline and not self._shared.fault:
             self._expiry.remove(self._expiry_of(key, entry))
