@@ -126,6 +126,7 @@ GAINS = (ON_MEMBERS & (NEEDS_MEMORY | MOVES)) | REGROUPS | {OP_COPY, OP_RENAME, 
 GIVES_VALUE |= VISITS
 TAKES_LONG |= {opcode for opcode in ON_MEMBERS & VISITS & READS if FUNCTIONS["visits"][opcode] not in ("one", "words")}
 GROWS = LENGTHENS | GAINS
+MULTIPLIES = NEEDS_MEMORY & (LENGTHENS - APPENDS - MOVES)  # may need far more memory than the request has bytes
 
 # The `arg` of OP_GET, OP_BITCOUNT and OP_BITPOS: a deferred error in the request, which is reported only if the key
 # exists. OP_MISTAKE always reports it, except that with FLAG_NX a key that exists is the error.

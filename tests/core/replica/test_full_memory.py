@@ -6,6 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 from structlog.testing import capture_logs
+from tests.core.replica.test_later_commands import Leveled
 from tests.kit import CORES
 from tests.kit.hand import Cell
 
@@ -113,6 +114,59 @@ def test_writes_wait_for_the_memory_of_expired_keys(core: str) -> None:
     assert cell.ask(master, b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$200000\r\n" + 200 * VALUE) == b"+OK\r\n"
     assert cell.replicas[master].memory()["store"] > 3 * LIMIT
     assert cell.ask(master, b"SET a 1") == b"+OK\r\n"
+
+
+def transaction(*commands: bytes) -> list[bytes]:
+    return [b"MULTI", *commands, b"EXEC"]
+
+
+def last_replies(core: str, requests: list[bytes]) -> tuple[bytes, int]:
+    """Return the replies in a cell that has a sorted set of 200 kB and a limit of 2 MB, and its memory afterwards."""
+    cell = Leveled(core, memory_bytes_max=20 * LIMIT).ready()
+    cell.until(lambda: not cell.ask(cell.master(), b"ZCARD z").startswith(b"-"))
+    master = cell.master()
+    assert cell.ask(master, b"ZADD z " + b" ".join(b"1 %d%b" % (n, VALUE) for n in range(50))) == b":50\r\n"
+    assert cell.ask(master, b"ZADD z " + b" ".join(b"2 %b%d" % (VALUE, n) for n in range(50))) == b":50\r\n"
+    cell.replies[master] = b""
+    cell.feed_client(master, *requests, b"ECHO end")
+    cell.until(lambda: cell.replies[master].endswith(b"end\r\n"))
+    return cell.replies[master], cell.replicas[master].memory()["store"]
+
+
+COPIES = [b"COPY z %d" % n for n in range(30)]
+MULTIPLYING = {
+    "COPY": transaction(*COPIES),
+    "a pending source": [b"RENAME z y", *transaction(*(copy.replace(b"z", b"y") for copy in COPIES))],
+    "ZUNIONSTORE": transaction(*(b"ZUNIONSTORE %d 1 z" % n for n in range(20))),
+    "ZRANGESTORE": transaction(*(b"ZRANGESTORE %d z 0 -1" % n for n in range(20))),
+    "SORT": transaction(*(b"SORT z ALPHA STORE %d" % n for n in range(40))),
+    "SETRANGE": [b"SETRANGE s 5000000 x"],
+    "BITOP": transaction(b"SETBIT s 4000000 1", *(b"BITOP NOT %d s" % n for n in range(9))),
+    "ELSE": [b"FPL.MULTIOP IF ABSENT z THEN 2 DEL z" + b"".join(b" ELSE 3 " + copy for copy in COPIES)],
+    "a script": [b"EVAL \"for n = 1, 30 do redis.call('COPY', 'z', n) end\" 0"],
+}
+HARMLESS = {
+    "one target": transaction(*[b"COPY z y REPLACE"] * 30),
+    "one bitmap": transaction(*(b"SETBIT s %d 1" % (4_000_000 + n) for n in range(30))),
+    "deleted again": transaction(*COPIES, b"DEL " + b" ".join(b"%d" % n for n in range(30))),
+    "a flush": [b"SETRANGE s 1500000 x", *transaction(b"FLUSHALL", b"SETRANGE t 1900000 x", b"SETRANGE t 1900000 y")],
+    "a failed test": [b"FPL.MULTIOP IF ABSENT z" + b"".join(b" THEN 3 " + copy for copy in COPIES)],
+    "a script": [b"EVAL \"for n = 1, 30 do redis.call('COPY', 'z', n) redis.call('DEL', n) end\" 0"],
+}
+
+
+@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("case", MULTIPLYING)
+def test_no_request_takes_the_memory_far_beyond_the_limit(core: str, case: str) -> None:
+    replies, memory = last_replies(core, MULTIPLYING[case])
+    assert b"-OOM nothing was done" in replies and memory < 3 * LIMIT
+
+
+@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("case", HARMLESS)
+def test_a_request_that_only_might_is_not_refused(core: str, case: str) -> None:
+    replies, _ = last_replies(core, HARMLESS[case])
+    assert b"\n-" not in b"\n" + replies
 
 
 PARTS = {

@@ -53,7 +53,7 @@ def check_stored(probe: Any) -> list[Any]:
 
 
 def check_memory(probe: Any, before: int) -> None:
-    """The default limit leaves a third of the data to spare."""
+    # The default limit leaves a third of the data to spare.
     tidy(probe)
     used, counted = in_use() - before, probe.weighed()[0]
     assert 0.75 * counted - BUFFERS < used < counted * 4 / 3 + BUFFERS

@@ -10,6 +10,8 @@ cdef class Scratch:
     cdef Databases *copies
     cdef list seen                 # by database: the set of the keys that were named
     cdef int origins[STORES_MAX]   # by database: the real one with its other keys; -1: it was flushed
+    cdef uint64_t replaced[STORES_MAX]   # by real database: its bytes that were copied or flushed
+    cdef uint64_t others           # what `memory` adds to that of the copies, modulo 2^64
 
     def __dealloc__(self):
         if self.copies != NULL:
@@ -30,11 +32,20 @@ cdef class Scratch:
         for number in range(STORES_MAX):
             db_clear(self.copies.of[number])
             (<set>self.seen[number]).clear()
-            self.origins[number] = number
+            self.origins[number], self.replaced[number] = number, 0
         db_give_back(shared)
         shared.time_ms, shared.epoch, shared.least_ms = time_ms, real.epoch, real.least_ms
         shared.stamp, shared.uncounted = real.stamp, real.uncounted
-        self.copies.level = self.real.level
+        self.copies.level, self.others = self.real.level, real.memory - shared.memory
+
+    cdef uint64_t memory(self) noexcept:
+        # Return about the memory that the real databases need after the writes so far.
+        return <uint64_t>max(<int64_t>(self.others + self.copies.shared.memory), 0)
+
+    cdef void replace(self, uint32_t database, uint64_t size) noexcept:
+        # So many more bytes of the real database beneath this one don't count.
+        self.replaced[self.origins[database]] += size
+        self.others -= size
 
     cdef uint64_t prepare(self, const char *op, uint64_t room):
         # Copy the keys of an operation without parts, or of a session's record. Return the cost; stop above `room`. The
@@ -58,7 +69,7 @@ cdef class Scratch:
     cdef uint64_t copy(self, uint32_t database, const Item *item):
         cdef set seen = <set>self.seen[database]
         cdef bytes key = item.key[:item.key_size]
-        cdef uint64_t stamp = self.copies.shared.stamp
+        cdef uint64_t stamp = self.copies.shared.stamp, memory = self.copies.shared.memory
         cdef const Entry *entry
         if key in seen:
             return 0
@@ -70,6 +81,7 @@ cdef class Scratch:
         self.copies.shared.stamp = entry_changed(entry)
         db_put_copy(self.copies.of[database], text_of(item.key, item.key_size), entry)
         self.copies.shared.stamp = stamp
+        self.replace(database, self.copies.shared.memory - memory)
         return COST_WRITTEN_KEY + (<uint64_t>COST_KEPT_KIB * entry.value_size >> 10)
 
     cdef const Entry *original(self, uint32_t database, bytes key) noexcept:
@@ -108,6 +120,9 @@ cdef class Scratch:
             (<set>self.seen[SCRIPTS_AT]).add(item.key[:item.key_size])
 
     cdef void detach(self, uint32_t database):
+        cdef int origin = self.origins[database]
+        if origin >= 0:
+            self.replace(database, self.real.of[origin].memory - self.replaced[origin])
         self.origins[database] = -1
         (<set>self.seen[database]).clear()
 

@@ -197,4 +197,4 @@ cdef void db_gains_note(Databases *all, const char *part, Growth *growth, const 
         at = db_item(at, &item)
     gains_note(&growth.gains, gain_place(&item), &copied, &added)
     if NEEDS_MEMORY[opcode]:
-        growth.memory += copied.bytes + added.bytes + GROWN_MEMBER * (copied.members + added.members)
+        growth.memory += GROWN_COPY * copied.bytes + added.bytes + GROWN_MEMBER * (2 * copied.members + added.members)

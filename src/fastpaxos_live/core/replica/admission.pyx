@@ -5,7 +5,8 @@
 #  3. admit_level, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
 #     Then replica_route, at a replica that is not the master: redirect it, forward it, or wait for a master.
 #  4. admit_write, at the master: the disk is full; the memory is full; it has a script, or scripts wait
-#     (scripts.pyx); it is too costly; the batch or the replies of the batch are full, so it waits, up to write_timeout.
+#     (scripts.pyx); it is too costly; the batch or the replies of the batch are full, so it waits, up to write_timeout;
+#     it may multiply memory beyond the limit, so it is tried on scratch databases when scripts run.
 #  5. admit_read, admit_deferred_read: it is too costly; the replies of the batch are full.
 #
 # Unless noted, a function returns False if the request has to wait and be retried.
@@ -33,6 +34,7 @@ cdef const char *ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
 cdef const char *ERR_MEMORY = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
 cdef const char *ERR_EXEC_MEMORY = (
     b"-EXECABORT Transaction discarded because of: OOM command not allowed when used memory > 'maxmemory'.\r\n")
+cdef const char *ERR_OVERSHOOT = b"-OOM nothing was done: this would take the used memory far beyond 'maxmemory'\r\n"
 cdef const char *ERR_COST = (
     b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n")
 
@@ -137,7 +139,7 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     if replica_lacks_memory(replica, c):
         return replica_refuse_memory(replica, c)
     if db_unlikely(c.is_script | (replica.scripts.waiting.end != 0)) and scripts_concern(replica, c):
-        return scripts_admit(replica, c) if c.is_script else scripts_hold_back(replica, c)
+        return scripts_admit(replica, c) if c.is_script or c.awaits_trial else scripts_hold_back(replica, c)
     full = buf_size(&b.body) - VALUE_BYTES >= replica.settings.batch_bytes
     full = full or log_is_late(&replica.log) or replica_may_exceed_memory(replica)
     if c.reply_bound and (full or batch_lacks_space(b, c.reply_bound, c.waiting_since)):
@@ -153,6 +155,10 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     if given and c.pending and c.hooked_bytes + given > HOOKED_BYTES_MAX:
         batch_leave_out(b, c)
         return False   # applying a batch can't pause for a client that does not read
+    if bound and not full and replica.scripts.phase != TRIED and replica_may_overshoot(replica, c):
+        batch_leave_out(b, c)
+        c.awaits_trial = True
+        return scripts_admit(replica, c)
     if full or not batch_reserve(b, bound, c.waiting_since):
         batch_leave_out(b, c)
         c.reply_bound = bound
@@ -202,6 +208,31 @@ cdef inline bint replica_may_exceed_memory(const ReplicaState *replica) noexcept
     # values or do nothing. So further writes wait for their outcome, and are not refused.
     cdef uint64_t more = replica.flight_memory + replica.open.growth.memory, most = replica.settings.memory_bytes_max
     return not replica_is_over_memory(replica) and replica.dbs.shared.memory + more > most + most // GROWN_SHARE
+
+
+cdef inline bint replica_overshoots(const ReplicaState *replica, uint64_t before, uint64_t after) noexcept nogil:
+    # Whether a request that changes the memory of the store like this takes it too far beyond the limit.
+    cdef uint64_t most = replica.settings.memory_bytes_max
+    return after > u64_max(before, most) + most // GROWN_SHARE + GROWN_LEEWAY
+
+
+cdef bint replica_may_overshoot(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Whether a write needs a trial. This bound is often far too high, so it refuses nothing.
+    cdef uint64_t memory = replica.dbs.shared.memory, more
+    cdef const char *op = c.data.data
+    cdef Growths growths
+    cdef Growth growth
+    if not db_op_has(op, MULTIPLIES):
+        return False
+    if FILLS[db_op_code(op)]:
+        return replica_overshoots(replica, memory, memory + db_made_bytes(op))
+    memset(&growth, 0, sizeof(growth))
+    replica_growths(replica, &growths)
+    db_growths_add(&growths, &growth)
+    db_growth_note(&replica.dbs, op, &growth, &growths)
+    more = growth.memory
+    db_growth_free(&growth)
+    return replica_overshoots(replica, memory, memory + more) and not db_is_settled(&replica.dbs, op)
 
 
 cdef inline bint replica_is_too_costly(ReplicaState *replica, const Client *c) noexcept nogil:

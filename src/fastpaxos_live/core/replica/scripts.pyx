@@ -8,6 +8,7 @@ cdef enum Phase:  # only the first one lasts beyond a turn
     RUNNING
     ENDED
     JOINING
+    TRIED  # a write has passed its trial, and is being admitted
 
 cdef struct Scripts:
     Buf waiting      # clients with a script ...
@@ -29,7 +30,7 @@ cdef void scripts_free(Scripts *scripts) noexcept nogil:
 cdef inline bint scripts_concern(const ReplicaState *replica, const Client *c) noexcept nogil:
     # Whether a write has a script, or would delay some. It may join other writes: those delay the scripts anyway.
     cdef int phase = replica.scripts.phase
-    return c.is_script or not (phase == JOINING or (phase == GATHERING and replica.open.count))
+    return c.is_script or not (phase >= JOINING or (phase == GATHERING and replica.open.count))
 
 
 cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
@@ -43,6 +44,10 @@ cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
     if scripts.phase == RUNNING and scripts.ran:
         if scripts_fill_batch(replica) or (replica.open.count and client_watches(c)):
             scripts.phase = ENDED
+    if scripts.phase == RUNNING and not c.is_script:
+        if not replica.open.count:
+            return scripts_try(replica, c)
+        scripts.phase = ENDED
     if scripts.phase == RUNNING:
         scripts_run(replica, c)
         return True
@@ -52,6 +57,21 @@ cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
         c.awaits_script = True
         client_push(&scripts.waiting, c)
     return False
+
+
+cdef bint scripts_try(ReplicaState *replica, Client *c) noexcept nogil:
+    # Refuse a write that takes the memory far beyond the limit. Otherwise it enters the batch, and no script follows.
+    cdef bint done
+    debug_expect(scripts_may_run(replica), b"a trial must see all earlier writes")
+    c.awaits_trial = False
+    if workspace_overshoots(replica, c.data.data):
+        done = replica_refuse(replica, c, ERR_OVERSHOOT)
+        replica.refused_memory += done
+    else:
+        replica.scripts.phase = TRIED
+        done = admit_write(replica, c)
+    replica.scripts.phase = ENDED
+    return done
 
 
 cdef bint scripts_hold_back(ReplicaState *replica, Client *c) noexcept nogil:
@@ -174,7 +194,7 @@ cdef void scripts_run_waiting(ReplicaState *replica) noexcept:
         ran = scripts.ran
         replica_run(replica, c)
         if scripts.phase == RUNNING:
-            c.awaits_script = False
+            c.awaits_script = c.awaits_trial = False
         elif scripts.ran > ran:
             client_push(&scripts.waiting, c)
         else:
@@ -191,6 +211,6 @@ cdef void scripts_release(ReplicaState *replica) noexcept nogil:
     debug_expect(scripts.phase != RUNNING, b"clients must stay listed while their scripts run")
     while buf_size(&scripts.waiting) or buf_size(&scripts.held_back):
         c = client_pop(&scripts.waiting if buf_size(&scripts.waiting) else &scripts.held_back)
-        c.awaits_script = c.is_held_back = False
+        c.awaits_script = c.awaits_trial = c.is_held_back = False
         replica_queue(replica, c)
         client_unref(c)

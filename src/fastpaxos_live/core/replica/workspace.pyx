@@ -38,6 +38,54 @@ cdef bint workspace_reply_former(ReplicaState *replica, Client *c) noexcept with
     return replica_reply(replica, c, reply, len(reply))
 
 
+cdef bint workspace_overshoots(ReplicaState *replica, const char *write) noexcept with gil:
+    # Try a write without a script on scratch databases, and return whether it needs too much memory.
+    cdef Shared *shared = &replica.dbs.shared
+    cdef uint64_t log_time = shared.time_ms, spent = 0, after
+    cdef Scratch scratch = Scratch()
+    cdef const char *part
+    cdef Parts parts
+    cdef uint32_t _
+    shared.time_ms = replica_master_ms(replica)
+    scratch.attach(&replica.dbs)
+    scratch.begin(shared.time_ms)
+    for _ in range(workspace_choose_parts(&replica.dbs, write, &parts)):
+        part = db_next_part(&parts)
+        if READS[db_op_code(part)] or (VISITS[db_op_code(part)] and scratch.copies.afforded[0] > AFFORDED_MAX):
+            continue
+        spent += scratch.prepare(part, COST_MAX - spent)
+        if spent > COST_MAX:
+            break
+        scratch.run(part, 2, NULL)
+    if scratch.copies.shared.fault != NULL:
+        db_blame(shared, FAULT_SUM, NULL, NULL, -1)
+    shared.time_ms = log_time
+    after = scratch.memory() if spent <= COST_MAX else <uint64_t>1 << 63   # its values are too long to copy
+    return replica_overshoots(replica, shared.memory, after)
+
+
+cdef uint32_t workspace_choose_parts(Databases *all, const char *write, Parts *parts) noexcept nogil:
+    # Go to the parts that run, if watched keys are unchanged, and return their number.
+    cdef const char *inner = db_inner(write) if db_op_code(write) == OP_SESSION else write
+    cdef uint32_t tests = db_op_counted(db_op_arg(inner), 0), count = db_op_counted(db_op_arg(inner), 1), _
+    cdef const char *test
+    cdef bint passed = True
+    db_parts(write, parts)
+    if not MULTIOPS[db_op_code(inner)]:
+        return 1
+    if db_handled_bytes(all, parts[0], tests, &NO_GROWTHS) > HANDLED_BYTES_MAX:
+        return 0
+    for _ in range(tests):
+        test = db_next_part(parts)
+        if not db_op_flags(test) & TEST_UNCHANGED and not db_passes(all, test):
+            passed = False
+    if not passed:
+        for _ in range(count):
+            db_next_part(parts)
+        count = db_op_counted(db_op_arg(inner), 2)
+    return count if db_handled_bytes(all, parts[0], count, &NO_GROWTHS) <= HANDLED_BYTES_MAX else 0
+
+
 cdef uint64_t workspace_cost(void *workspace) noexcept with gil:
     return (<Workspace>workspace).cost
 
@@ -104,7 +152,7 @@ cdef class Workspace:
 
     cdef bytes run(self, Client *c):
         cdef Shared *shared = &self.replica.dbs.shared
-        cdef uint64_t log_time = shared.time_ms
+        cdef uint64_t log_time = shared.time_ms, before = self.scratch.memory()
         cdef const char *op = c.data.data
         cdef bytes reply
         self.client, self.resp, self.is_memory_full = c, c.resp, replica_is_over_memory(self.replica)
@@ -121,6 +169,10 @@ cdef class Workspace:
         except BaseException:   # such as a failed import, while no file can be opened
             self.rewind()
             reply = b"-ERR nothing was done: the interpreter could not be started\r\n"
+        if replica_overshoots(self.replica, before, self.scratch.memory()):
+            self.rewind()
+            self.replica.refused_memory += 1
+            reply = <bytes>ERR_OVERSHOOT
         if self.scratch.copies.shared.fault != NULL:
             db_blame(shared, FAULT_SUM, NULL, NULL, -1)
         if shared.fault != NULL:   # the writes may stem from corrupt memory. The reply never leaves

@@ -32,6 +32,17 @@ class Scratch:
         self.copies.level = self.real.level
         self.seen: list[set[bytes]] = [set() for _ in range(STORES_MAX)]  # by database: the keys that were named
         self.origins = list(range(STORES_MAX))  # by database: the real one with its other keys; -1: it was flushed
+        self._replaced = [0] * STORES_MAX  # by real database: its bytes that were copied or flushed
+        self._others = real.memory - shared.memory  # what `memory` adds to that of the copies
+
+    def memory(self) -> int:
+        """Return about the memory that the real databases need after the writes so far."""
+        return max(self._others + self.copies.shared.memory, 0)
+
+    def _replace(self, database: int, size: int) -> None:
+        # So many more bytes of the real database beneath this one don't count.
+        self._replaced[self.origins[database]] += size
+        self._others -= size
 
     def prepare(self, operation: bytes, room: int) -> int:
         """Copy the keys of an operation without parts, or of a session's record. Return the cost; stop above `room`.
@@ -56,7 +67,9 @@ class Scratch:
         entry = self._original(database, key)
         if entry is None:
             return spec.COST_READ_KEY
+        memory = self.copies.shared.memory
         self.copies.of(database).put_copy(key, entry, entry.version)
+        self._replace(database, self.copies.shared.memory - memory)
         return spec.COST_WRITTEN_KEY + (spec.COST_KEPT_KIB * len(entry.value) >> 10)
 
     def _original(self, database: int, key: bytes) -> Entry | None:
@@ -91,5 +104,7 @@ class Scratch:
         return bytes(reply)
 
     def _detach(self, database: int) -> None:
+        if (origin := self.origins[database]) >= 0:
+            self._replace(database, self.real.of(origin).memory - self._replaced[origin])
         self.origins[database] = -1
         self.seen[database].clear()

@@ -14,7 +14,7 @@ from ...codec.integer import INTEGER_MAX
 from ...codec.ops import op_code, op_database, op_decode
 from ...codec.words import unpack_words
 from ...spec import operations as spec
-from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, GAINED_PLACES, GROWN_MEMBER
+from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, GAINED_PLACES, GROWN_COPY, GROWN_MEMBER
 from ...spec.types.sort import SORT_BYTES_MAX, SORT_STEP_VISITS
 from ..store.databases import Databases
 from ..store.entry import Weight, weight
@@ -147,5 +147,5 @@ def note_gains(all: Databases, part: bytes, gains: Gains, growths: Sequence[Pend
     if not gain.copied_members and not gain.members:
         return 0
     gains.add(_place(keys[target]), gain, longest)
-    memory = gain.copied_bytes + gain.bytes + GROWN_MEMBER * (gain.copied_members + gain.members)
+    memory = GROWN_COPY * gain.copied_bytes + gain.bytes + GROWN_MEMBER * (2 * gain.copied_members + gain.members)
     return memory if opcode in spec.NEEDS_MEMORY else 0

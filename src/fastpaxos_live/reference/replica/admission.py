@@ -5,7 +5,8 @@
 3. `admit_level`, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
    Then `route`, at a replica that is not the master: redirect it, forward it, or wait for a master.
 4. `admit_write`, at the master: the disk is full; the memory is full; it has a script, or scripts wait
-   (`scripts.py`); it is too costly; the batch or the replies of the batch are full, so it waits, up to write_timeout.
+   (`scripts.py`); it is too costly; the batch or the replies of the batch are full, so it waits, up to write_timeout;
+   it may multiply memory beyond the limit, so it is tried on scratch databases when scripts run.
 5. `admit_read`, `admit_deferred_read`: it is too costly; the replies of the batch are full.
 
 Only the master checks the memory limit, before a write gets into the log: a log entry has its effect on every replica,
@@ -23,15 +24,25 @@ from ...spec.levels import LEVEL_CHANGES
 from ...spec.limits import (
     CLIENT_BYTES_MAX,
     EVICTIONS_MAX,
+    GROWN_LEEWAY,
     GROWN_SHARE,
     HOOKED_BYTES_MAX,
     HOOKED_READS_MAX,
     INSTANCE_MAX,
     REQUEST_KEYS_MAX,
 )
-from ...spec.operations import COST_FREE_KEYS, COST_MAX, FIELD_ALONE, IN_PLACE, NEEDS_MEMORY, OP_BITFIELD
+from ...spec.operations import (
+    COST_FREE_KEYS,
+    COST_MAX,
+    FIELD_ALONE,
+    FILLS,
+    IN_PLACE,
+    MULTIPLIES,
+    NEEDS_MEMORY,
+    OP_BITFIELD,
+)
 from ...spec.pushes import MARK_LISTENS
-from ..commands.bounds import change_bound, cost, is_cheap, reply_bound, takes_long
+from ..commands.bounds import Growth, change_bound, cost, is_cheap, made_bytes, reply_bound, takes_long
 from ..commands.request import CALL, DISCARD, EXEC, READ, WRITE
 from ..commands.sessions import is_settled
 from ..log.paxos import PaxosLog
@@ -53,6 +64,7 @@ ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most %d\
 ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
 ERR_MEMORY = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
 ERR_EXEC_MEMORY = b"-EXECABORT Transaction discarded because of: " + ERR_MEMORY[1:]
+_ERR_OVERSHOOT = b"-OOM nothing was done: this would take the used memory far beyond 'maxmemory'\r\n"
 ERR_COST = b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n"
 
 
@@ -71,7 +83,8 @@ class Admission:
         self.masterless = 0  # since when no master is known; 0: one is known
         self.outage = b""  # the driver's error in place of ERR_NO_MASTER
         self.admitted_at = 0  # when a request last got into the open batch
-        self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it
+        self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it, ...
+        self.with_trial: Callable[[Client], bool | None]  # ... and this
 
     # --- 1. after parsing
     def admit_request(self, client: Client, oversized: bool = False) -> bool:
@@ -169,6 +182,9 @@ class Admission:
         if replied and client.pending and client.hooked_bytes + replied > HOOKED_BYTES_MAX:
             self._leave_out(operation)
             return False  # applying a batch can't pause for a client that does not read
+        if bound and not full and (done := self.with_trial(client)) is not None:
+            self._leave_out(operation)
+            return done
         if full or not batch.reserve(bound, client.waiting_since):
             self._leave_out(operation)
             client.reply_bound = bound
@@ -205,6 +221,20 @@ class Admission:
         # replace values or do nothing. So further writes wait for their outcome, and are not refused.
         most = self.dbs.shared.memory + self.batches.flight_memory + self.batches.open.growth.memory
         return not self.is_over_memory() and most > self.memory_max + self.memory_max // GROWN_SHARE
+
+    def overshoots(self, before: int, after: int) -> bool:
+        """Return whether a request that changes the memory of the store like this takes it too far beyond the limit."""
+        return after > max(before, self.memory_max) + self.memory_max // GROWN_SHARE + GROWN_LEEWAY
+
+    def may_overshoot(self, operation: bytes) -> bool:
+        """Return whether a write needs a trial. This bound is often far too high, so it refuses nothing."""
+        memory, growth = self.dbs.shared.memory, Growth()
+        if not op_has(operation, MULTIPLIES):
+            return False
+        if op_code(operation, 0) in FILLS:
+            return self.overshoots(memory, memory + made_bytes(operation))
+        growth.note(self.dbs, operation, [*self.batches.growths(), growth])
+        return self.overshoots(memory, memory + growth.memory) and not is_settled(self.dbs, operation)
 
     def _is_too_costly(self, operation: bytes) -> bool:
         # Whether it would block the cell for too long. A retry in a session gets its first reply.

@@ -12,15 +12,15 @@ from ...spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX
 from ...spec.operations import SCRIPTS_COST_MAX
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
-from .admission import Admission
+from .admission import _ERR_OVERSHOOT, Admission
 from .batch import Batches
 from .client import SCRIPT_HOOK, Client, Scheduler, is_exec
 from .clock import Clock
 from .replies import ERR_NOT_DONE, TIMED_OUT
 from .watch import renew
-from .workspace import Workspace
+from .workspace import Workspace, _memory_after
 
-GATHERING, RUNNING, ENDED, JOINING = range(4)  # the phases. Only the first one lasts beyond a turn
+GATHERING, RUNNING, ENDED, JOINING, _TRIED = range(5)  # the phases. Only the first one lasts beyond a turn
 
 
 class Scripts:
@@ -38,7 +38,7 @@ class Scripts:
         self.ran = 0  # requests in the open batch
         self.yields = False  # the last ones left no room for the writes, so these get the next batch
         self.workspace: Workspace | None = None
-        admission.with_scripts = self.take
+        admission.with_scripts, admission.with_trial = self.take, self._await_trial
 
     # --- requests
     def take(self, client: Client) -> bool | None:
@@ -46,8 +46,30 @@ class Scripts:
         if client.is_script:
             return self._admit(client)
         # It may join other writes: those delay the scripts anyway.
-        may_enter = self.phase == JOINING or self.phase == GATHERING and self.batches.open.count
-        return None if not self.waiting or may_enter else self._hold_back(client)
+        may_enter = self.phase >= JOINING or self.phase == GATHERING and self.batches.open.count
+        if not self.waiting or may_enter:
+            return None
+        return self._admit(client) if client.awaits_trial else self._hold_back(client)
+
+    def _await_trial(self, client: Client) -> bool | None:
+        # Returns None for a write that needs no trial, or has passed it.
+        if self.phase == _TRIED or not self.admission.may_overshoot(client.data):
+            return None
+        client.awaits_trial = True
+        return self._admit(client)
+
+    def _try(self, client: Client) -> bool:
+        # Refuses a write that takes the memory far beyond the limit. Else it enters the batch; no script follows.
+        admission, client.awaits_trial = self.admission, False
+        after = _memory_after(self.config, self.dbs, client.data, admission.clock.master_ms())
+        if admission.overshoots(self.dbs.shared.memory, after):
+            done = admission.refuse(client, _ERR_OVERSHOOT)
+            admission.refused_memory += done
+        else:
+            self.phase = _TRIED
+            done = admission.admit_write(client)
+        self.phase = ENDED
+        return done
 
     def _admit(self, client: Client) -> bool:
         admission, batch = self.admission, self.batches.open
@@ -56,6 +78,10 @@ class Scripts:
         if client.pending and client.hooked_bytes > HOOKED_BYTES_MAX:
             return False  # applying a batch can't pause for a client that does not read
         if self.phase == RUNNING and self.ran and (self._is_batch_full() or batch.count and _watches(client)):
+            self.phase = ENDED
+        if self.phase == RUNNING and not client.is_script:
+            if not batch.count:
+                return self._try(client)
             self.phase = ENDED
         if self.phase == RUNNING:
             self._run(client)
@@ -96,7 +122,12 @@ class Scripts:
             self.workspace.open(batch, self.clock.master_ms())
         self.ran += 1
         data = renew(self.dbs, self.log, self.batches, client.data, True) if is_exec(client) else client.data
+        before = self.workspace.memory()
         reply = self.workspace.run(client, data[: op_size(data, 0)], self.admission.is_over_memory())
+        if self.admission.overshoots(before, self.workspace.memory()):
+            reply = _ERR_OVERSHOOT
+            self.workspace.undo()
+            self.admission.refused_memory += 1
         writes = bytes(batch.body[first:])
         for at in op_places(writes, 0):
             batch.growth.note(self.dbs, writes[at : at + op_size(writes, at)], self.batches.growths())
@@ -143,7 +174,7 @@ class Scripts:
             client, ran = self.waiting[0], self.ran
             run(client)
             if self.phase == RUNNING:
-                self.waiting.popleft().awaits_script = False
+                self.waiting.popleft().awaits_script = client.awaits_trial = False
             elif self.ran > ran:
                 self.waiting.rotate(-1)
         if self.ran:
@@ -155,7 +186,7 @@ class Scripts:
         for clients in (self.waiting, self.held_back):
             while clients:
                 client = clients.popleft()
-                client.awaits_script = client.is_held_back = False
+                client.awaits_script = client.awaits_trial = client.is_held_back = False
                 self.scheduler.queue(client)
 
 

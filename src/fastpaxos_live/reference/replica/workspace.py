@@ -4,7 +4,20 @@
 """
 
 from ..._api import Tapped
-from ...codec.ops import is_read, op_code, op_database, op_decode, op_encode, op_has, op_place, op_places, op_size
+from ...codec.ops import (
+    is_read,
+    op_code,
+    op_counts,
+    op_database,
+    op_decode,
+    op_encode,
+    op_has,
+    op_inner,
+    op_parts,
+    op_place,
+    op_places,
+    op_size,
+)
 from ...codec.reply import OK, array, bulk, integer
 from ...spec import errors
 from ...spec import operations as spec
@@ -12,7 +25,7 @@ from ...spec.commands import COMMANDS as ROWS
 from ...spec.formats import FAULT_SUM
 from ...spec.limits import SCRIPTED
 from ..commands.apply import run
-from ..commands.bounds import cost
+from ..commands.bounds import cost, handled_bytes
 from ..commands.dispatch import COMMANDS, encode
 from ..commands.request import CALL, READ, REPLY, SELECT, WRITE, Encoded
 from ..commands.scratch import Scratch
@@ -31,6 +44,42 @@ def former_reply(operation: bytes) -> bytes:
     from ...scripts import former
 
     return former.former_reply([word for word, _ in op_decode(operation, 0).items])
+
+
+def _memory_after(config: dict, dbs: Databases, write: bytes, time_ms: int) -> int:
+    """Return the memory of the store after a write without a script, by a trial on scratch databases."""
+    scratch, shared = Scratch(dbs, config.get("hash_seed", config["cell_id"])), dbs.shared
+    log_time, shared.time_ms = shared.time_ms, time_ms
+    scratch.begin(time_ms)
+    spent = 0
+    for part in _chosen_parts(dbs, write):
+        opcode = op_code(part, 0)
+        if is_read(opcode) or opcode in spec.VISITS and scratch.copies.afforded[0] > spec.AFFORDED_MAX:
+            continue
+        spent += scratch.prepare(part, spec.COST_MAX - spent)
+        if spent > spec.COST_MAX:
+            break
+        scratch.run(part, 2)
+    if scratch.copies.shared.fault:
+        shared.blame(FAULT_SUM)
+    shared.time_ms = log_time
+    return scratch.memory() if spent <= spec.COST_MAX else 1 << 63  # its values are too long to copy
+
+
+def _chosen_parts(dbs: Databases, write: bytes) -> list[bytes]:
+    # Returns the parts that run, if watched keys are unchanged.
+    inner, parts = op_inner(write, 0) if op_code(write, 0) == spec.OP_SESSION else 0, list(op_parts(write))
+    if op_code(write, inner) not in spec.MULTIOPS:
+        return parts
+    tests, count, _ = op_counts(op_decode(write, inner).arg)
+    if handled_bytes(dbs, parts[:tests]) > spec.HANDLED_BYTES_MAX:
+        return []
+    results = bytearray()
+    for test in parts[:tests]:
+        if not test[17] & spec.TEST_UNCHANGED:
+            run(dbs, test, 0, dbs.shared.time_ms, 2, results)
+    chosen = parts[tests + count :] if integer(0) in results else parts[tests : tests + count]
+    return chosen if handled_bytes(dbs, chosen) <= spec.HANDLED_BYTES_MAX else []
 
 
 class Workspace:
@@ -77,6 +126,17 @@ class Workspace:
         shared.time_ms = log_time
         self._settle()
         return reply
+
+    def memory(self) -> int:
+        """Return about the memory of the store after the writes of the batch."""
+        return self._scratch.memory()
+
+    def undo(self) -> None:
+        """Take back the request that has just run."""
+        shared = self._dbs.shared
+        log_time, shared.time_ms = shared.time_ms, self.time_ms
+        self.rewind()
+        shared.time_ms = log_time
 
     # --- for the runner
     def charge(self, cost: int) -> bool:
