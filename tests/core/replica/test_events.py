@@ -9,14 +9,14 @@ from tests.kit.feed import Watched
 from tests.kit.hand import WALL_MS
 
 from fastpaxos_live._api import Change
-from fastpaxos_live.codec.chunks import entries_of
+from fastpaxos_live.codec.chunks import entries_of, records_of
 from fastpaxos_live.spec import events
 from fastpaxos_live.spec.commands import COMMANDS
 from fastpaxos_live.spec.formats import SECTION_ENTRIES, SNAPSHOT_MORE
 from fastpaxos_live.spec.limits import DATABASES_MAX, REMOVED_KEYS
 
 State = dict[tuple[int, bytes], tuple[Any, ...]]
-"""By database and key: the rest of its entry in a snapshot, with the version last."""
+"""By database and key: the members in its pieces and the rest of its entry in a snapshot, with the version last."""
 
 
 def listening(core: str, **settings: int) -> Watched:
@@ -32,11 +32,16 @@ def told(cell: Watched, line: str) -> list[str]:
 
 def state_of(replica: Any) -> State:
     state: State = {}
+    members: list[tuple[int, bytes, bytes]] = []
     replica.begin_snapshot()
     while True:
         step = replica.step_snapshot()
         if step.chunk and step.section == SECTION_ENTRIES and step.database < DATABASES_MAX:
-            state |= {(step.database, key): tuple(rest) for key, *rest in entries_of(step.chunk, step.entries)}
+            for entry in entries_of(step.chunk, step.entries):
+                if entry.is_piece:  # of the key that follows, though its own key is empty
+                    members += records_of(entry)
+                else:
+                    state[step.database, entry.key], members = (members, *entry[1:]), []
         if step.state != SNAPSHOT_MORE:
             replica.end_snapshot()
             return state
