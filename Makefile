@@ -79,20 +79,9 @@ else
 endif
 
 # The long tests: packages built from scratch, every scope and mutant of the model check, sanitizers, many inputs, a
-# thousand connections, real pauses.
+# thousand connections, real pauses. tests/long.py has the parts; PART=asan runs one.
 test-long: build
-	$(BIN)/python -m pytest --durations=10 -m long --numprocesses $$(nproc) --dist worksteal \
-		tests/core tests/spec tests/disk tests/host tests/server tests/cli tests/client tests/fuzz tests/sim tests/mutants \
-		tests/lint
-	$(BIN)/python -m pytest --durations=10 -m long tests/bench tests/compat tests/access tests/tls tests/pushes \
-		tests/cell $(wildcard tests/deploy)
-	$(BIN)/fastpaxos-live check
-	$(BIN)/fastpaxos-live check --mutants
-	$(MAKE) asan
-	$(MAKE) fuzz
-	$(MAKE) memory
-	$(MAKE) masterships
-	$(MAKE) pauses MINUTES=$(or $(MINUTES),5)
+	$(BIN)/python -m tests.long $(PART)
 
 # Simulate cells with new seeds until Ctrl-C; violations go to soak-failures.txt.
 soak: build

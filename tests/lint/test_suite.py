@@ -1,14 +1,39 @@
-"""No directory of tests is left out of the make targets."""
+"""No test is left out of the make targets, and no failure out of their results."""
 
 import re
+import sys
 import tomllib
+from pathlib import Path
 
+import pytest
+from tests import long
 from tests.kit import ROOT
 
 
 def test_each_directory_is_in_make_test_and_make_test_long() -> None:
     directories = {f"tests/{path.relative_to(ROOT).parts[1]}" for path in ROOT.glob("tests/*/**/test_*.py")}
     quick = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["pytest"]["ini_options"]["testpaths"]
-    long = (ROOT / "Makefile").read_text().partition("\ntest-long:")[2].partition("\n\n")[0]
+    words = [word for part in long.PARTS.values() for word in part.command]
     assert directories - set(quick) == {"tests/lint"}  # `make lint` runs that
-    assert directories <= set(re.findall(r"tests/\w+", long))
+    assert sorted(directories) == sorted(word for word in words if word.startswith("tests/"))
+
+
+def test_the_long_tests_go_on_after_a_failure_and_name_what_was_skipped(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (file := tmp_path / "test_it.py").write_text(
+        "import pytest\ndef test_red(): assert 0\ndef test_tool(): pytest.skip('no helm')\n"
+    )
+    parts = {
+        "first": long.Part([sys.executable, "-m", "pytest", "--disable-plugin-autoload", str(file)]),
+        "second": long.Part(["true"]),
+        "third": long.Part(["false"], needs="no-such-program"),
+    }
+    assert long.main([], parts) == 1
+    said = capsys.readouterr().out
+    for row in ("first: FAILED .*test_red", "first.*FAILED.*1: no helm", "second.*passed", "third.*skipped.*no-such"):
+        assert re.search(row, said), said
+    assert long.main(["second,third"], parts) == 0
+    with pytest.raises(SystemExit):
+        long.main(["fourth"], parts)
+    assert "there are: first, second, third" in capsys.readouterr().err

@@ -123,16 +123,10 @@ def test_a_bounded_scope_has_all_executions_of_its_steps() -> None:
     assert all(one.bounded == ("steps" in one.limits) for one in SCOPES)
 
 
-SLOW = {"lease and reads", "lease and reads, other settings"}  # scopes that take long
-
-
 @pytest.mark.long
-@pytest.mark.parametrize(
-    "known", [known for known in catching.KNOWN[::4] if known.scope not in SLOW],
-    ids=lambda known: known.mutant.name.replace(" ", "-"),
-)  # fmt: skip
+@pytest.mark.parametrize("known", catching.KNOWN, ids=lambda known: known.mutant.name.replace(" ", "-"))
 def test_a_mutant_is_caught(known: Known) -> None:
-    """`make test-long` checks all mutants with `check --mutants`."""
+    """With the simulator's bugs in tests/mutants, this is all that `check --mutants` looks for."""
     caught = catching.catch(catching.KNOWN.index(known) + 1)
     assert "check" in caught.caught_by
     assert caught.what
