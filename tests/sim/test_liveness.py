@@ -108,6 +108,25 @@ def test_no_progress_under_load_is_noticed(monkeypatch: pytest.MonkeyPatch, sett
     assert problem in (case.world().run().violation or "")
 
 
+@pytest.mark.parametrize("is_excused", [True, False])
+def test_a_large_snapshot_may_take_long_to_reach_a_slow_disk(monkeypatch: pytest.MonkeyPatch, is_excused: bool) -> None:
+    def slow(random: Random) -> Plan:
+        return replace(
+            calm(random), clients=2, readers=0, keys=100, value_bytes=4000, think_us=20_000, disk_us=(8000, 10_000),
+            snapshot_us=200_000, segment_bytes=64 << 10)
+
+    monkeypatch.setattr(world_module, "LIVENESS_US", 1_000_000)
+    stay_broken(monkeypatch, {})
+    if not is_excused:
+        monkeypatch.setattr(Simulation, "_transfer_us", lambda self: 0)
+    world = Simulation(0, load_core("cython"), 6.0, draw=slow)
+    world.nodes[3].offline = True
+    world.at(world.heal_at, setattr, world.nodes[3], "offline", False)
+    violation = world.run().violation
+    assert violation is None if is_excused else "not live" in (violation or "")
+    assert world.outcome.faults["snapshot_installed"] >= is_excused
+
+
 def test_masters_that_come_and_go_are_noticed() -> None:
     world = Simulation(11, load_core("cython"), 4.0, draw=calm)
     for round in range(CHANGES_MAX + 1):

@@ -6,6 +6,7 @@ from random import Random
 
 import pytest
 
+from fastpaxos_live.sim.runs.campaign import COUNTED
 from fastpaxos_live.sim.runs.case import CONDITIONS, Case, conditions, parse_names, parse_setting
 from fastpaxos_live.sim.runs.plans import PLANS, draw_plan
 from fastpaxos_live.sim.runs.shrink import LEAST, ddmin, shrink
@@ -66,7 +67,8 @@ def test_with_nothing_no_fault_and_no_condition_is_left(seed: int) -> None:
     world = Case(seed, seconds=2.0, only=()).world()
     outcome = world.run()
     assert outcome.violation is None
-    assert not outcome.faults
+    assert not world.happened
+    assert outcome.faults.keys().isdisjoint(COUNTED)  # it also counts events such as published messages
     assert not conditions(world.plan)
     assert outcome.operations > 50
 
