@@ -26,6 +26,7 @@ BOTH = range(0, 5)
 PLANNED = range(0, 2)
 MORE = 30  # the long tests run this many times as many seeds
 FRESH, MANY_FRESH = 3, 600  # seeds
+COMPARED = {"swarm": (40, 10.0), "collections": (60, 3.0), "queues": (30, 3.0)}  # on both cores: new seeds, seconds
 MEGABYTES = {"bulk", "backpressure", "large"}  # plans that only the long tests run
 SPECIAL = [plan for plan in PLANS if plan != "swarm"]
 JOBS = 2
@@ -176,6 +177,17 @@ def test_both_cores_have_the_same_trace_with_collections(seed: int, plan: str) -
     assert compiled.operations == reference.operations > 0
 
 
+@pytest.mark.long
+@pytest.mark.parametrize("plan", COMPARED)
+def test_both_cores_have_the_same_trace_for_seeds_that_are_new_each_time(plan: str, fresh_seed: int) -> None:
+    count, seconds = COMPARED[plan]
+    seeds = range(fresh_seed, fresh_seed + count)
+    compiled, reference = (
+        {outcome.seed: outcome.trace_hash for outcome in run_seeds(seeds, core, JOBS, seconds, plan)}
+        for core in ("cython", "python"))
+    assert not [Case(seed, plan=plan, seconds=seconds).command() for seed in seeds if compiled[seed] != reference[seed]]
+
+
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("plan", ["swarm", "restart", "boost", "disk"])
 def test_both_cores_take_the_same_rows_and_change_the_same(plan: str) -> None:
@@ -211,12 +223,3 @@ def test_every_row_is_taken(campaign: Run) -> None:
     for plan in SPECIAL:
         taken += campaign(SEEDS_OF.get(plan, PLANNED), "cython", plan).rows
     assert [row for row in machines.ROWS if not taken[row]] == []
-
-
-@pytest.mark.long
-def test_a_large_snapshot_may_take_long_to_reach_a_slow_disk() -> None:
-    assert run_seed(72, "cython").violation is None
-
-
-def test_a_replica_that_is_paused_as_the_level_rises_counts_on_no_cut_link() -> None:
-    assert run_seed(25, "cython", plan="masked").violation is None

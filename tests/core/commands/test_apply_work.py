@@ -1,12 +1,18 @@
 """Short operations on long values count by their work, in both cores alike, and a turn ends by it."""
 
-from itertools import pairwise
+from itertools import islice, pairwise
+from random import Random
 
 import pytest
+from tests.compat.redis_server.types.beside import NAMES, generator
+from tests.kit import quick_and_long
 from tests.kit.hand import CELL_ID, Cell, config
 
 from fastpaxos_live.disk.recovery import replay
+from fastpaxos_live.reference.commands.dispatch import operation_of
 from fastpaxos_live.spec.formats import FETCH, NACK
+from fastpaxos_live.spec.levels import LEVEL_MAX
+from fastpaxos_live.testing import request as encoded
 
 LONG = 100_000
 WRITES = 150  # more than a master keeps in memory
@@ -44,6 +50,21 @@ def test_a_series_of_small_changes_counts_a_long_value_once() -> None:
     compiled = works("cython", *requests)
     assert compiled == works("python", *requests)
     assert all(2 * LONG < work < 3 * LONG for work in compiled)
+
+
+@pytest.mark.parametrize("name", NAMES)
+@quick_and_long("is_large", False, True)
+def test_any_command_counts_the_same_in_both_cores(name: str, is_large: bool) -> None:
+    """The count ends turns and asks for snapshots, so a shortcut of one core must count, too."""
+    cells = [Cell(core, 1, level_stored=LEVEL_MAX).start() for core in ("cython", "python")]
+    for args in islice(generator(name).requests(Random(300), is_large), 1000 if is_large else 300):
+        if operation_of(args):
+            for cell in cells:  # in a transaction, no command blocks
+                assert cell.ask(cell.master(), b"MULTI") == b"+OK\r\n"
+                cell.ask(1, encoded(*args).removesuffix(b"\r\n"))
+                cell.ask(1, b"EXEC")
+            compiled, reference = (cell.replicas[1].status()["apply_work"] for cell in cells)
+            assert compiled == reference, args
 
 
 def test_reads_and_plain_writes_do_not_count() -> None:

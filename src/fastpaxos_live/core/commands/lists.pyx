@@ -111,7 +111,7 @@ cdef void db_list_pop(DbCall *call, Collection *c, bint right, int64_t most, con
     # Remove elements, and reply with them after the key, if there is one. `most` is -1 for one that is in no array.
     cdef uint64_t count = 1 if most < 0 else u64_min(<uint64_t>most, coll_count(c))
     cdef uint64_t first = coll_count(c) - count if right else 0
-    if count > 1 and not db_affords(call, count, 0, coll_bytes(c, first, first + count)):
+    if not db_affords(call, count, 0, coll_bytes(c, first, first + count)):
         return
     if key != NULL:
         reply_number(call.out, c'*', 2)
