@@ -507,6 +507,12 @@ class Network:
                     for data, damaged in held:  # at once: nothing sent later may overtake it
                         self._arrive(conn, receiver, data, damaged)
 
+    def hold_replies(self, receiver: int, time: int) -> None:
+        """Let nothing new reach a machine over the second channel for that time (us), as if a packet were lost."""
+        for conn in self.live.values():
+            if conn.channel and receiver in conn.arrival:
+                conn.arrival[receiver] = max(conn.arrival[receiver], self.world.now + time)
+
     def slow(self, pairs: Collection[tuple[int, int]], rate: int) -> None:
         """Limit each connection from the first to the second of each pair to `rate` bytes per second."""
         self.bandwidth.update(dict.fromkeys(pairs, min(rate, self.standing or rate)))

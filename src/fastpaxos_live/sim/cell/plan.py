@@ -117,6 +117,7 @@ class Plan:
     collections_us: int = field(default=0, repr=False)  # the same for `sim/load/collections.py`, ...
     jobs_us: int = field(default=0, repr=False)  # ... and for the producers of `sim/load/queues.py`
     queues: tuple[str, ...] = field(default=("list",), repr=False)  # their types; the first one has three consumers
+    races: bool = field(default=False, repr=False)  # instead each has one, and gets a job only as that begins to wait
     typed_resp: int = field(default=2, repr=False)  # version of the protocol of all these
     fill_bytes: int = field(default=0, repr=False)  # of the members that make a collection large
     watches: bool = False  # clients send nothing but WATCH, GET, and a transaction

@@ -97,8 +97,11 @@ class Consumer(TypedClient):
         self._waited = next((request for request in requests if request.waits_ms() is not None), None)
         if self._waited is not None:
             self.world.after(self.world.plan.lease_us, self._look, self._waited)
-            if self.random.random() < RACES:
+            if self.random.random() < RACES or self.world.plan.races:
                 self.world.after(self.random.randrange(2 * self.world.plan.delay_us[1]), self.racer.push, self.queue)
+            if self.world.plan.races and self.world.faulty and not is_undisturbed(self.world):
+                # The replica may then apply the push before it hears that the try has found nothing.
+                self.world.network.hold_replies(self.link.node.id, self.random.randrange(self.world.plan.lease_us // 2))
 
     def _answered(self, request: Request, reply: object) -> None:
         super()._answered(request, reply)
@@ -148,6 +151,11 @@ def typed_clients(world: "World", first_id: int, jobs: Jobs) -> list[Client]:
     clients: list[Client] = [CollectionClient(world, next(ids)) for _ in range(2 if plan.collections_us else 0)]
     if plan.jobs_us:
         jobs.queues = [QUEUES[name] for name in plan.queues]
+    if plan.jobs_us and plan.races:  # neither a later job nor another consumer makes up for a lost wake-up
+        for queue in jobs.queues:
+            racer = Racer(world, next(ids), jobs)
+            clients += [racer, Consumer(world, next(ids), jobs, queue, racer)]
+    elif plan.jobs_us:
         racer = Racer(world, next(ids), jobs)
         clients += [racer, *(Producer(world, next(ids), jobs) for _ in range(2))]
         clients += [Consumer(world, next(ids), jobs, queue, racer) for queue in [*jobs.queues, *jobs.queues[:1] * 2]]

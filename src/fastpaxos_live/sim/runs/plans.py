@@ -466,7 +466,8 @@ def queues_plan(random: Random) -> Plan:
         failover_plan, failover_plan, lossy_plan, restart_plan, disconnect_plan, hand_over_plan, hand_over_plan,
         troubled_hand_over_plan, masked_plan, changes_plan, snapshots_plan, disk_full_plan, upgrade_plan))
     plan = _quiet(draw(random))
-    return _with_queues(random, plan, plan.lease_us * random.choice((1, 3)))
+    plan = _with_queues(random, plan, plan.lease_us * random.choice((1, 3)))
+    return replace(plan, races=random.random() < 0.4)
 
 
 def _quiet(plan: Plan) -> Plan:
