@@ -59,6 +59,7 @@ class Config(TypedDict, total=False):
     fetch_bytes: int  # of the log in one read for catch-up (absent: FETCH_BYTES)
     login: int  # of the default user with the replica's `requirepass` (absent: LOGIN_ANONYMOUS, no password)
     interpreter: dict[str, Any]  # arguments for that of scripts (absent: none, and it is deterministic)
+    founding: int  # of the cell, if this replica proposes its first members entry (absent: 0)
     level_max: int  # the highest level that the replica supports; less than LEVEL_MAX acts as an older program
     # The level that its directory has recorded. Absent: the driver ignores `level_wanted`, and a new cell stays at 1.
     level_stored: int

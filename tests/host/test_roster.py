@@ -189,8 +189,8 @@ def test_founders_that_began_again_yield_to_the_members_that_they_never_knew(sid
 
 
 @pytest.mark.parametrize(
-    ("own", "theirs", "is_taken"), [(1, 1, True), (3, 1, False), (1, 3, True), (1, 5 << RANDOM_BITS, False)])
-def test_members_of_another_generation_count_only_if_it_outranks_the_own(side, own, theirs, is_taken):
+    ("own", "theirs", "is_taken"), [(1, 1, True), (3, 1, False), (1, 3, False), (1, 5 << RANDOM_BITS, False)])
+def test_members_of_another_generation_do_not_count(side, own, theirs, is_taken):
     first = side(1, "a", "a b c")
     first.data_dir.adopt(own)
     first.roster.hear(2, Membership(theirs, 50, seats_of("a b -c d")), True)

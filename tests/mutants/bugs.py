@@ -14,6 +14,7 @@ from fastpaxos_live.mutants import (
     in_pushes,
     in_replica,
     in_scripts,
+    in_slips,
     in_store,
     specification,
 )
@@ -80,7 +81,7 @@ RAISES = {"one promise is a majority": "IndexError"}
 AROUND = tuple(
     one for part in (
         in_log, in_catchup, in_store, in_replica, in_host, in_disk, in_levels, in_follower_reads, in_health, in_members,
-        in_scripts, in_feed, in_pushes, in_collections)
+        in_scripts, in_feed, in_pushes, in_collections, in_slips)
     for one in part.MUTANTS)
 
 # Names that bugs had in a release: `sim --mutant` takes them, too.

@@ -10,6 +10,7 @@ be removed because `cell.toml` does not name them.
 import json
 import os
 import re
+import sys
 import time
 from collections.abc import Sequence
 from contextlib import ExitStack, closing
@@ -66,6 +67,8 @@ def restore(
     name: Annotated[str | None, typer.Option(help="The one replica of that file to restore, for `serve`.")] = None,
     generation: Annotated[int | None, typer.Option(
         min=1, max=GENERATION_MAX, help="The number that `restore` printed for the cell's other replicas.")] = None,
+    other_members: Annotated[bool, typer.Option(
+        "--other-members", help="Restore although the configuration lacks voters of the old cell.")] = False,
 ) -> None:
     """Make a cell, or one replica of it, with the keys of a backup.
 
@@ -90,9 +93,9 @@ def restore(
         job = Restore(source, time.time(), discard_newer=discard_newer, generation=generation)
         try:
             if one is None:
-                restore_cell(job, source.size, data, replicas, port)
+                restore_cell(job, source.size, data, replicas, port, other_members)
             else:
-                restore_one(job, source.size, cell, one)
+                restore_one(job, source.size, cell, one, other_members)
         except Refused as error:
             raise CommandFailed(str(error)) from None
         keys = keys_in(source, job.handle)
@@ -112,7 +115,7 @@ def restore(
         print(f"This is generation {said['generation']}. Restore the others to the same one first (--generation).")
 
 
-def restore_one(job: Restore, size: int, cell: CellConfig, replica: ReplicaConfig) -> None:
+def restore_one(job: Restore, size: int, cell: CellConfig, replica: ReplicaConfig, other_members: bool = False) -> None:
     """Restore one replica in its directory, from a backup of `size` bytes. Raises CommandFailed, ConfigError."""
     if cell.id != job.cell_id:
         wanted = cell_id_text(job.cell_id)
@@ -121,6 +124,7 @@ def restore_one(job: Restore, size: int, cell: CellConfig, replica: ReplicaConfi
         raise CommandFailed(f'{cell.path} has cell {cell.id:#x}, and the backup is of another one: set id = "{wanted}"')
     with opened(replica.data, changes=True, make=True) as directory:
         job.examine(directory, identity_of(cell, replica), load_core("cython").Replica)
+        _compare_members(job, cell, other_members)
         job.decide(whole_cell=False)
         if cell.secret is not None:
             if replica.id == 1 and cell.bootstrap != "all":  # the machines must not each make their own
@@ -129,7 +133,14 @@ def restore_one(job: Restore, size: int, cell: CellConfig, replica: ReplicaConfi
         write_replica(job, size, cell, replica, directory)
 
 
-def restore_cell(job: Restore, size: int, data: Path, replicas: int | None, port: int | None) -> None:
+def _compare_members(job: Restore, cell: CellConfig, other_members: bool) -> None:
+    for difference in job.compare([replica.seat() for replica in cell.replicas], other_members=other_members):
+        print(f"fastpaxos-live: {escape(difference)}", file=sys.stderr)
+
+
+def restore_cell(
+    job: Restore, size: int, data: Path, replicas: int | None, port: int | None, other_members: bool = False
+) -> None:
     """Restore all replicas of the cell in a directory. Raises CommandFailed, ConfigError."""
     with ExitStack() as stack:
         stack.callback(os.close, lock_directory(data))
@@ -142,6 +153,7 @@ def restore_cell(job: Restore, size: int, data: Path, replicas: int | None, port
                 raise CommandFailed(
                     f"{data} has cell {cell.id:#x}, and the backup is of cell {job.cell_id:#x}: choose another --data")
             examine_cell(job, cell, locks)
+            _compare_members(job, cell, other_members)
             before = config_file_text(path)
         job.decide(whole_cell=True)
         remove_unused(data)

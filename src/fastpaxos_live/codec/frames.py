@@ -6,6 +6,7 @@ from typing import NamedTuple
 from xxhash import xxh3_64_intdigest, xxh64_intdigest
 
 from ..spec.formats import (
+    FOUNDING_BYTES,
     FRAME_MAGIC,
     GROUP_MAGIC,
     HASH_XXH3,
@@ -27,7 +28,7 @@ from ..spec.formats import (
     ValueHead,
     packing,
 )
-from ..spec.levels import LEVEL_MAX, LEVEL_MEMBERS, LEVEL_XXH3
+from ..spec.levels import LEVEL_FOUNDING, LEVEL_MAX, LEVEL_MEMBERS, LEVEL_XXH3
 from ..spec.limits import (
     FRAME_BYTES_MAX,
     GROUP_ALIGN,
@@ -212,11 +213,15 @@ def value_level(value: bytes) -> int:
     return LEVEL_XXH3 if value_hash(value) == HASH_XXH3 else 1
 
 
-def members_encode(seed: int, epoch: int, members: Iterable[Member], level: int = 1, managed: bool = False) -> bytes:
+def members_encode(
+    seed: int, epoch: int, members: Iterable[Member], level: int = 1, managed: bool = False, founding: int = 0
+) -> bytes:
     """Return a members entry; from then on the epoch and the level are at least these."""
     body = b"".join(
         _MEMBER.pack(member.replica, member.out, member.incarnation, len(member.text), member.disk_id) + member.text
         for member in members)
+    if level >= LEVEL_FOUNDING:
+        body += founding.to_bytes(FOUNDING_BYTES, "little")
     return value_encode(seed, 0, epoch, (level if level > 1 else 0) | MEMBERS_MANAGED * managed, MEMBERS, body)
 
 
@@ -225,17 +230,27 @@ def members_managed(value: bytes) -> bool:
     return bool(value_header(value).operations & MEMBERS_MANAGED)
 
 
+def _records_end(value: bytes) -> int:
+    has_founding = len(value) > VALUE_BYTES and value_level(value) >= LEVEL_FOUNDING
+    return len(value) - FOUNDING_BYTES * has_founding
+
+
+def members_founding(value: bytes) -> int:
+    """Return the founding that a members entry states, or 0."""
+    return int.from_bytes(value[_records_end(value) :], "little")
+
+
 def members_decode(value: bytes) -> list[Member]:
     """Return the records of a members entry. Raises ValueError if one is truncated."""
     members = []
-    at = VALUE_BYTES
-    while at < len(value):
+    at, end = VALUE_BYTES, _records_end(value)
+    while at < end:
         start = at + MEMBER_BYTES
-        if start > len(value):
+        if start > end:
             raise ValueError("a members entry has a truncated record")
         replica, out, incarnation, size, disk_id = _MEMBER.unpack_from(value, at)
         at = start + size
-        if at > len(value):
+        if at > end:
             raise ValueError("a members entry has a truncated text")
         members.append(Member(replica, out, incarnation, disk_id, value[start:at]))
     return members

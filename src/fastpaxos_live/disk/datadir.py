@@ -261,12 +261,10 @@ class DataDir:
         fields = {str(replica): list(note) for replica, note in notes.items()}
         _write_file(self.directory, NOTES, _sealed({"generation": generation, **fields}))
 
-    def keep_members(self, founders: int, lines: Mapping[str, str]) -> None:
-        """Make the newest known members durable; see `host.roster.recall`."""
-        meta = self.meta
-        owner = {"cell_id": meta.cell_id, "replica_id": meta.replica_id, "replica": meta.replica}
+    def keep_members(self, founders: int, lines: Mapping[str, str], former: Sequence[str] = ()) -> None:
+        """Make the newest known members durable, and the addresses that they have left; see `host.roster.recall`."""
         with self._saving:
-            write_fields(self.directory, MEMBERS, {**owner, "founders": founders, "members": dict(lines)})
+            _write_members(self.directory, self.meta, founders, lines, former)
 
     def faults(self) -> list[dict[str, Any]]:
         """Return the evidence of memory faults, the newest last; `memory_faults.py` knows the fields."""
@@ -666,6 +664,13 @@ def read_fields(directory: Directory, name: str) -> dict[str, Any] | None:
 def write_fields(directory: Directory, name: str, fields: dict[str, Any]) -> None:
     """Replace a file of JSON in a locked directory, atomically and durably. Raises OSError."""
     _write_file(directory, name, _sealed(fields))
+
+def _write_members(
+    directory: Directory, meta: Meta, founders: int, lines: Mapping[str, str], former: Sequence[str]
+) -> None:
+    owner = {"cell_id": meta.cell_id, "replica_id": meta.replica_id, "replica": meta.replica}
+    write_fields(directory, MEMBERS, {**owner, "founders": founders, "members": dict(lines), "former": list(former)})
+
 
 def damaged_texts(directory: Directory) -> Iterator[tuple[str, str]]:
     """Yield the names of files of text that have changed since they were written, with the reason.

@@ -180,11 +180,13 @@ def records(groups: bytes, cell_id: int) -> Iterator[Frame]:
         at += group.length
 
 
-def members_value(cell_id: int, epoch: int, incarnation: int, disks: Mapping[int, int], level: int = 1) -> bytes:
+def members_value(
+    cell_id: int, epoch: int, incarnation: int, disks: Mapping[int, int], level: int = 1, founding: int = 0
+) -> bytes:
     """Return a log entry after which only these replicas vote, with these disks, and the epoch is at least that one."""
     members = [
         Member(peer, peer not in disks, incarnation, disks.get(peer, 0), b"") for peer in range(1, REPLICAS_MAX + 1)]
-    return members_encode(cell_id, epoch, members, level)
+    return members_encode(cell_id, epoch, members, level, founding=founding)
 
 
 def learned_group(

@@ -7,7 +7,7 @@ accepted is chosen, and it can choose one more entry alone: as in `recover`, one
 
 from typing import Protocol
 
-from ..codec.frames import Member, members_decode, value_header
+from ..codec.frames import Member, members_decode, members_founding, value_header
 from ..spec.formats import HEADER_BYTES, MEMBERS
 from .datadir import DataDir, DataDirError
 from .groups import ReadAhead, group_header, learned_group, members_value, records
@@ -35,19 +35,23 @@ def grow(replica: Grows, data_dir: DataDir, storage: Storage, found: Recovery, b
         return found
     meta, members = data_dir.meta, [member for member in members_decode(replica.members()) if not member.out]
     old = [member for member in members if member.text or member.disk_id]
+    entry = b""
     if not old:  # a cell of one that stops at once has no later group that commits its membership entry
-        old = _sole(data_dir, storage, found.last, found.position, b"")
+        entry = _last_entry(data_dir, storage, found.last, found.position, b"")
+        old = _sole(entry)
     elif not all(member.text for member in old):  # an entry with addresses has them for each replica of its cell
         if len(old) > 1 or len(members) == 1:
             return found
-        old = _sole(data_dir, storage, meta.begins.position, found.position, bytes.fromhex(meta.begins.members))
+        first = bytes.fromhex(meta.begins.members)
+        old = _sole(_last_entry(data_dir, storage, meta.begins.position, found.position, first))
     if not old or len(old) > len(members) // 2:
         return found
     if [(member.replica, member.disk_id) for member in old] != [(meta.replica_id, meta.disk_id)]:
         raise DataDirError(
             f"data directory {data_dir.directory.path}: the cell has {len(old)} members, which are no majority of "
             f"{len(members)}: grow it to at most {2 * len(old) - 1} first, and add the others when all of these vote")
-    value = members_value(meta.cell_id, 0, replica.incarnation(), {meta.replica_id: meta.disk_id}, meta.level)
+    disks, founding = {meta.replica_id: meta.disk_id}, members_founding(entry or replica.members())
+    value = members_value(meta.cell_id, 0, replica.incarnation(), disks, meta.level, founding)
     group = learned_group(
         meta, replica.incarnation(), found.position, replica.newest(), [(replica.highest() + 1, value)])
     if replica.feed_log(group) != len(group):
@@ -61,13 +65,17 @@ def grow(replica: Grows, data_dir: DataDir, storage: Storage, found: Recovery, b
     return found
 
 
-def _sole(data_dir: DataDir, storage: Storage, position: int, end: int, named: bytes) -> list[Member]:
-    # Returns the member if the last membership entry, in this part of the log or else `named`, has only one.
+def _last_entry(data_dir: DataDir, storage: Storage, position: int, end: int, named: bytes) -> bytes:
+    # Returns the last membership entry in this part of the log, or else `named`.
     cell_id, read = data_dir.meta.cell_id, ReadAhead(storage.read, end, None)
     while position < end and (group := group_header(read(position, HEADER_BYTES), 0, cell_id)) is not None:
         for frame in records(read(position, group.length), cell_id):
             if frame.instance and value_header(frame.payload).kind == MEMBERS:
                 named = frame.payload
         position += group.length
-    members = members_decode(named)
+    return named
+
+
+def _sole(entry: bytes) -> list[Member]:
+    members = members_decode(entry)
     return members if len(members) == 1 else []

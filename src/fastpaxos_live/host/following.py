@@ -34,6 +34,12 @@ def _removal(known: Membership, data_dir: DataDir) -> Removed:
         "again with an empty directory (`serve --join`)")
 
 
+def _replaced(seat: Seat, data_dir: DataDir) -> Removed:
+    return Removed(
+        f"another machine, at {seat.client}, has taken the place of {seat.name} in the cell. This one's files in "
+        f"{data_dir.directory.path} are kept; it can join under another name, with an empty directory (`serve --join`)")
+
+
 class Following:
     """Follows the roster of a running host."""
 
@@ -76,6 +82,9 @@ class Following:
             await self._record()
             if context.stopping.is_set:
                 return
+            if roster.successor is not None:
+                context.fail(_replaced(roster.successor, context.data_dir))
+                return
             if roster.is_dismissed and (known := roster.known) is not None:
                 await self._record()  # that may have come up during the last write
                 context.fail(_removal(known, context.data_dir))
@@ -87,7 +96,7 @@ class Following:
     def record(self) -> None:
         """Make the members durable, if they have changed. Raises OSError."""
         if (known := self._unrecorded()) is not None:
-            self._context.data_dir.keep_members(self._founders, membership_lines(known))
+            self._context.data_dir.keep_members(self._founders, membership_lines(known), self._roster.former)
             self._kept = known
         elif self._is_abandoned():
             remove_members(self._context.data_dir.directory)

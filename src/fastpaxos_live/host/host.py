@@ -15,10 +15,11 @@ from typing import Any, Protocol, cast
 
 from .._api import Config, ReplicaDriver
 from ..disk.datadir import Identity, open_data_dir
-from ..disk.files import Directory
+from ..disk.files import Directory, LostState
 from ..disk.groups import Progress
 from ..disk.startup import SMALLER, Load, R, Started, start_up
 from ..disk.transfer import Part
+from ..peers._lineage import new_founding
 from ..peers.handshake import COUNTER_SHIFT, Greeter, Terms
 from ..peers.seats import Membership, Seat
 from ..spec.formats import AUDIENCE, FACTS, SNAPSHOT_TURN
@@ -26,12 +27,12 @@ from ..spec.levels import LEVEL_MAX
 from .context import Context
 from .exits import Fatal, LevelUnsupported, MustRebuild
 from .faults import MemoryFaults
-from .following import Following, check_member
+from .following import Following, _replaced, check_member
 from .headroom import Headroom
 from .health import Health
 from .limits import HostLimits
 from .rebuild import keep_notes, load_notes, log_if_rebuilding, watch_rebuild
-from .roster import Roster, recall
+from .roster import Roster, _former_addresses, _was_added_again, recall
 from .runtime import ANY_THREAD, Runtime, join
 from .saving import Saving
 from .snapshot_files import SnapshotFiles
@@ -77,6 +78,7 @@ class Host:
         if self._known is not None:
             replicas = len({identity.replica_id, *self._known.present()})
             new = new and replicas == 1  # an empty directory must not found that cell again
+        self._former = _former_addresses(directory) if recalled else []
         self._fsync = fsync
         self._level_max = level_max
         # A blank disk may be that of a cell of one that has grown. Only the others know, so they get time to call.
@@ -99,11 +101,13 @@ class Host:
         """
         runtime, data_dir, log = self.runtime, self.data_dir, self.runtime.log
 
+        founding = new_founding(runtime.wall_ms(), data_dir.meta.disk_id)
+
         def make(incarnation: int) -> R:
             meta = data_dir.meta
             own = Config(
                 incarnation=incarnation, silence_us=meta.lease_us, disk_id=meta.disk_id,
-                segment_bytes=meta.segment_bytes, level_max=self._level_max, level_stored=meta.level)
+                segment_bytes=meta.segment_bytes, level_max=self._level_max, level_stored=meta.level, founding=founding)
             if self._known is not None:  # the configuration has no say any more
                 own["replica"], own["replicas"] = meta.replica_id, self._founders
                 own["texts"] = own["clients"] = [""] * self._founders
@@ -111,6 +115,7 @@ class Host:
 
         if self._known is not None and self._known.generation >= data_dir.meta.generation:
             check_member(self._known, data_dir)  # before anything is repaired
+            self._check_seat(self._known)
         began = runtime.now()
         started = start_up(data_dir, runtime.boot_id(), make, runtime.new_lock(), progress, load, smaller)
         found = started.found
@@ -124,7 +129,7 @@ class Host:
         log.info("log replayed", position=found.position, snapshot=started.snapshot, seconds=seconds)
         self._on_end = on_end
         replica = cast(ReplicaDriver, started.replica)
-        roster = self.roster = Roster(replica, data_dir, self._configured, self._known, runtime.now)
+        roster = self.roster = Roster(replica, data_dir, self._configured, self._known, runtime.now, self._former)
         context = self.context = Context(
             runtime, self.limits, replica, data_dir, started.storage, roster.peers, touch, self.fail)
         context.roster = roster
@@ -138,6 +143,17 @@ class Host:
         self.health = Health(context, self.notes)
         self._turns = Turns(context)
         return started
+
+    def _check_seat(self, known: Membership) -> None:
+        # A removed replica may have been told at this start that its name is a member's again.
+        data_dir, meta = self.data_dir, self.data_dir.meta
+        if self._kept is None or not _was_added_again(self._kept, known, meta.replica_id, meta.replica):
+            return
+        seat = known.seats[meta.replica_id - 1]
+        if not any((each.name, each.peer) == (seat.name, seat.peer) for each in self._configured):
+            raise _replaced(seat, data_dir)
+        if meta.boots:
+            data_dir.begin_rebuild(LostState("this replica was removed, and added again"))
 
     def greeter(self, terms: Terms) -> Greeter:
         """Return the maker of this run's handshakes."""

@@ -14,7 +14,7 @@ from .._api import PeerState
 from ..codec.frames import Member, members_decode, members_encode
 from ..peers.seats import seat_of
 from ..spec.formats import CHANGE_ABSENT, LEARNER, REMOVED, RETURNING, VOTER
-from ..spec.levels import LEVEL_MEMBERS
+from ..spec.levels import LEVEL_ADDED, LEVEL_MEMBERS
 from ..spec.limits import MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX
 from .context import Context
 from .handover import HandOverFailed, hand_over
@@ -71,17 +71,21 @@ def voters_of(members: Sequence[Member]) -> set[int]:
     return {member.replica for member in members if member.out == VOTER}
 
 
-def next_members(present: Sequence[Member], request: Request) -> list[Member]:
-    """Return the records that a request asks for; `present` if it is fulfilled already. Raises Refused."""
+def next_members(present: Sequence[Member], request: Request, instance: int = 0) -> list[Member]:
+    """Return the records that a request asks for; `present` if it is fulfilled already. Raises Refused.
+
+    New members note that they were added after this `instance`.
+    """
     for texts in (request.add + request.move, request.promote + request.remove, request.move + request.remove):
         names = [text.partition(" ")[0] for text in texts]
         if twice := next((name for name in names if names.count(name) > 1), None):
             raise Refused(f"{twice} is named twice")
     members = list(present)
     for text in request.add:
-        _add(members, text.encode())
+        _add(members, text.encode(), instance)
     for text in request.move:
-        _set(members, _find(members, text.partition(" ")[0])._replace(text=text.encode()))
+        moved = _find(members, text.partition(" ")[0])
+        _set(members, _with_text(moved, text.encode(), seat_of(moved).added))
     if request.add or request.move:  # with those that leave, since a learner runs beside the voter that it replaces
         _check_addresses(members)
     for name in request.promote:
@@ -111,11 +115,16 @@ def _find(members: Sequence[Member], name: str, may_be_removed: bool = False) ->
     return found
 
 
-def _add(members: list[Member], text: bytes) -> None:
-    new = Member(len(members) + 1, LEARNER, 1, 0, text)
+def _with_text(member: Member, text: bytes, added: int) -> Member:
+    member = member._replace(text=text)
+    return member._replace(text=seat_of(member)._replace(added=added).record_text()) if added else member
+
+
+def _add(members: list[Member], text: bytes, instance: int) -> None:
+    new = _with_text(Member(len(members) + 1, LEARNER, 1, 0, text), text, instance)
     same = next((each for each in members if name_of(each) == name_of(new)), None)
     if same is not None and same.out != REMOVED:
-        if same.text != text:
+        if seat_of(same).text() != seat_of(new).text():
             seat = seat_of(same)
             raise Refused(f"{seat.name} is a member already, at {seat.client}; `member move` gives it new addresses")
         return
@@ -124,7 +133,7 @@ def _add(members: list[Member], text: bytes) -> None:
         same = next((each for each in members if each.out == REMOVED), None)
         if same is None:
             raise Refused(f"a cell has at most {REPLICAS_MAX} members, learners included: remove one first")
-    _set(members, new if same is None else same._replace(out=LEARNER, text=text))
+    _set(members, new if same is None else same._replace(out=LEARNER, text=new.text))
 
 
 def _check_addresses(members: Sequence[Member]) -> None:
@@ -223,7 +232,8 @@ async def _prepare(context: Context, request: Request) -> tuple[list[Member], li
         context.roster.poll()
         _check_master(context)
         present, is_last = members_in_force(context), context.now() >= deadline
-        wanted, peers = next_members(present, request), replica.peer_states()
+        added = replica.delivered() if replica.levels().current >= LEVEL_ADDED else 0
+        wanted, peers = next_members(present, request, added), replica.peer_states()
         unfit = {
             each.replica: reason for each in present if each.replica != own
             and (reason := why_unfit(peers[each.replica], each.out == VOTER, since_us, status["instance_committed"]))

@@ -19,7 +19,8 @@ def load_notes(context: Context, *, was_used: bool = False) -> Notes:
         context.log.warning("the notes about the peers' disks are damaged, and were discarded")
     notes = tuple((peer, Note(*note)) for peer, note in (known or {}).items())
     past = Past(data_dir.meta.generation, data_dir.runs(replica.highest()), context.runtime.random_id(), notes)
-    return Notes(data_dir.meta.disk_id, past, replica, data_dir.adopt, was_used=was_used)
+    founding = context.roster.founding
+    return Notes(data_dir.meta.disk_id, past, replica, data_dir.adopt, was_used=was_used, founding=founding)
 
 
 async def keep_notes(context: Context, notes: Notes) -> None:

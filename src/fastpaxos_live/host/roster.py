@@ -8,6 +8,9 @@ to whom. Who votes, and what a majority is, follows from the replica's own log a
 If the master dies just after a removal, the others may need the removed replica to learn of it, or to elect the next
 master. So each keeps its connections with it until the own log has the removal, and the removed one stays until a
 majority of the voters has told it so.
+
+A seat outlives its disks, and a name may be used again. A disk that has lost its seat never votes again: it is rebuilt
+if the seat has this replica's address, and otherwise the replica ends.
 """
 
 from collections.abc import Callable, Iterable
@@ -19,10 +22,16 @@ from ..codec.frames import members_decode, members_managed
 from ..disk.datadir import DataDir, DataDirError, read_fields, read_meta
 from ..disk.files import Directory, LostState
 from ..disk.names import MEMBERS
-from ..peers.notes import Forgotten, is_restored
+from ..peers._lineage import LOST, Dispute, Lineage, founding_of, is_restored
+from ..peers.handshake import Hello
+from ..peers.notes import Forgotten
 from ..peers.refusals import Refusals
 from ..peers.seats import Membership, Seat, membership_of, seat_of
 from ..spec.formats import REMOVED, RETURNING, VOTER
+
+_SEAT_LOST = "lost state: the cell has changed its members, and names another disk for this replica"
+_FORMER_MAX = 64  # addresses that a directory remembers
+_WITNESS_S = 15.0  # a refused peer calls again well within this time, so a majority is one of replicas that run
 
 
 class Follows(Protocol):
@@ -34,6 +43,13 @@ class Follows(Protocol):
     def peer_states(self) -> list[PeerState]: ...
     def highest(self) -> int: ...
     def incarnation(self) -> int: ...
+
+
+class _Witness(NamedTuple):
+    # A voting peer of another lineage.
+    lineage: Lineage
+    disk_id: int
+    at: float  # of its last handshake
 
 
 class Recalled(NamedTuple):
@@ -62,14 +78,36 @@ def recall(directory: Directory, cell_id: int, name: str) -> Recalled | None:
     return Recalled(own, founders, known)
 
 
+def _has_majority(seats: Iterable[Seat], agrees: Callable[[Seat], bool]) -> bool:
+    # Every majority outside the log is counted here, so that learners and strangers never count.
+    voters = [seat for seat in seats if seat.is_voter]
+    return 2 * sum(map(agrees, voters)) > len(voters)
+
+
+def _former_addresses(directory: Directory) -> list[str]:
+    # Returns the peer addresses that members have left, as far as the directory has seen that.
+    former = (read_fields(directory, MEMBERS) or {}).get("former")
+    return [str(address) for address in former] if isinstance(former, list) else []
+
+
+def _was_added_again(before: Membership, now: Membership, own: int, name: str) -> bool:
+    # Returns whether that replica was removed between these two, and its name given out anew.
+    old, new = next((seat for seat in before.seats if seat[:2] == (own, name)), None), now.named(name)
+    is_same_log = Lineage(before.generation, before.founding, 0).is_like(Lineage(now.generation, now.founding, 0))
+    return is_same_log and old is not None and new is not None and (old.standing == REMOVED or old.added != new.added)
+
+
 class Roster:
     """The members of one replica's cell."""
 
     def __init__(
         self, log: Follows, data_dir: DataDir, configured: Iterable[Seat], known: Membership | None,
-        now: Callable[[], float],
+        now: Callable[[], float], former: Iterable[str] = (),
     ) -> None:
-        """Begin after the replay of the log, with what an earlier process or a peer knew."""
+        """Begin after the replay of the log, with what an earlier process or a peer knew.
+
+        `former` are the peer addresses that members have left.
+        """
         self.known = known  # None: the cell is not managed, as far as this replica knows
         self.configured = {seat.id: seat for seat in configured}
         self.seats: dict[int, Seat] = {}  # by id, without the removed ones
@@ -77,8 +115,14 @@ class Roster:
         self.peers: list[int] = []  # the ids of the others among them; always the same list
         self.is_applied = True  # the own log has come as far as the roster
         self.is_dismissed = False  # this replica was removed, and nobody needs it any more
+        self.successor: Seat | None = None  # the seat of this replica's name, if another machine has it now
+        self.former = list(former)  # the latest last
         self.refusals = Refusals(now)
+        self._founding = 0  # by the own log
+        self._witnesses: dict[str, _Witness] = {}  # by name, since a configuration may have other ids than the log
+        self._has_given_way = False
         self._log = log
+        self._now = now
         self._data_dir = data_dir
         self._own, self.name = data_dir.meta.replica_id, data_dir.meta.replica
         self._polled: tuple[int, int, bool, bool] | None = None
@@ -104,6 +148,11 @@ class Roster:
         seat = self.seats.get(self._own)
         return seat if seat is not None and (seat.name == self.name or not self.is_managed) else None
 
+    def founding(self) -> int:
+        """Return the founding of the cell, or 0 if this replica does not know it yet."""
+        self.poll()
+        return self._founding or (self.known.founding if self.known is not None else 0)
+
     def subscribe(self, on_change: Callable[[], object]) -> None:
         """Have this called after each change, from within `poll` or a handshake."""
         self._subscribers.append(on_change)
@@ -111,6 +160,54 @@ class Roster:
     def calls(self) -> dict[int, Seat]:
         """Return the replicas to dial. A call of a lower id is only an inquiry (`peers/handshake.py`)."""
         return {} if self.is_dismissed else {id: self.reachable[id] for id in self.peers}
+
+    def addresses(self, id: int) -> list[str]:
+        """Return where to dial one of `calls`: at its address in the log, and if that fails, at the configured one."""
+        seat = self.reachable[id]
+        return [*dict.fromkeys(each.peer for each in (seat, *self.configured.values()) if each.name == seat.name)]
+
+    def is_member_at(self, id: int, name: str, address: str) -> bool:
+        """Return whether a process that answers at this address, and under this name, is that member."""
+        return id in self.seats and self.seats[id].name == name and address not in self.former
+
+    def is_outvoted(self, hello: Hello, kind: Dispute | None) -> bool:
+        """Note the lineage of a peer; return whether this replica must give up its own for it, by a majority.
+
+        That is a majority of its own voters. But a cell that was founded or restored with too few members has not heard
+        of the others. So an earlier lineage that has a seat for this replica may also count its own.
+        """
+        # An empty disk has the lineage of whichever peer it met first, and would count that peer twice.
+        now = self._now()
+        self._witnesses = {
+            name: each for name, each in self._witnesses.items() if name != hello.name and now < each.at + _WITNESS_S}
+        if hello.incarnation and hello.begun and kind is not None:
+            self._witnesses[hello.name] = _Witness(hello.past.lineage, hello.disk_id, now)
+        if kind not in LOST or not hello.begun:
+            return False
+        if self._is_shown(hello.past.lineage, self.seats.values()):
+            return True
+        theirs = hello.members
+        if kind not in (Dispute.FOUNDED_EARLIER, Dispute.NOT_RESTORED) or theirs is None:
+            return False
+        if (seat := theirs.named(self.name)) is None:
+            return False
+        if kind is Dispute.FOUNDED_EARLIER and sum(each.is_voter for each in self._in_force) == 1:
+            return True  # a cell of one asks nobody when it begins
+        return self._is_shown(hello.past.lineage, [each for each in theirs.seats if each is not seat], by_disk=True)
+
+    def _is_shown(self, lineage: Lineage, seats: Iterable[Seat], *, by_disk: bool = False) -> bool:
+        def shows(seat: Seat) -> bool:
+            if (witness := self._witnesses.get(seat.name)) is None:
+                return False
+            return witness.lineage.is_like(lineage) and (not by_disk or seat.disk_id in (0, witness.disk_id))
+
+        return _has_majority(seats, shows)
+
+    def give_way(self, theirs: Membership | None) -> None:
+        """Take the members of the lineage for which this replica gives up its log, for its next process."""
+        self.known = theirs if theirs is not None and theirs.named(self.name) else None
+        self._has_given_way = True
+        self._publish()
 
     def keeps(self, id: int, name: str) -> bool:
         """Return whether an open connection with that replica may stay."""
@@ -122,41 +219,55 @@ class Roster:
         # A snapshot may be a backup, whose members the entry after it replaces.
         is_evidence = log.delivered() > meta.begins.instance or log.incarnation() > 0
         polled = meta.generation, log.members_instance(), is_evidence, self._has_source()
-        if polled == self._polled:
+        if polled == self._polled or self._has_given_way:
             return
         self._polled, value = polled, log.members()
         self._in_force = [seat_of(member) for member in members_decode(value)]
+        self._founding = founding_of(value)
         if self.known is not None and self.known.generation < meta.generation:
             self.known = None  # that log was abandoned
         if is_evidence and members_managed(value):
             founders = len(self.configured) if self.known is None else self.known.founders
-            self._take(Membership(meta.generation, polled[1], tuple(self._in_force), founders))
+            self._take(Membership(meta.generation, polled[1], tuple(self._in_force), founders, self._founding))
         self._publish()
 
     def hear(self, peer: int, theirs: Membership, is_applied: bool) -> None:
         """Take what a peer knows, if it is newer; `is_applied`: its own log has come that far.
 
-        Raises Forgotten if this disk has founded the cell a second time.
+        The peer must have the same lineage. Raises Forgotten if this disk has lost its seat, and must be rebuilt.
         """
         self.poll()
         meta = self._data_dir.meta
+        if self._has_given_way:  # its process is about to end
+            raise Forgotten(_SEAT_LOST)
         if theirs.generation < meta.generation:
             return
-        if theirs.generation > meta.generation and is_restored(theirs.generation) and self._log.highest():
-            return  # such a generation has no rank: see `peers/notes.py`
-        self._take(theirs)
+        if theirs.generation > meta.generation and self._log.highest():
+            return  # that peer has given way to another lineage, and is about to rebuild
+        newest = max(filter(None, (self.known, theirs)), key=lambda each: each[:2])
+        if (seat := newest.named(self.name)) is not None and seat.id == self._own and self._has_lost(seat, newest):
+            if self._is_at(seat) or not self._log.highest():
+                self.give_way(newest)
+                raise Forgotten(_SEAT_LOST)
+            self.successor = seat
+        else:
+            self._take(theirs)
         if is_applied and self.known is not None and theirs.seats == self.known.seats:
             self._told_by.add(peer)
         self._publish()
-        if (me := self.me) is not None and me.disk_id not in (0, meta.disk_id) and self._is_founder():
-            raise Forgotten("lost state: the cell has changed its members, and names another disk for this replica")
 
-    def _is_founder(self) -> bool:
-        # Whether this disk votes among the configured members, and their cell has begun or needs nobody else for that.
-        # `--new` on empty disks founds that cell again, since members that the configuration lacks are not asked.
+    def _has_lost(self, seat: Seat, newest: Membership) -> bool:
+        # Whether this disk had the seat of its name, and the cell has given it away since.
         log = self._log
-        has_begun = log.highest() > 0 or len(self._in_force) == 1
-        return has_begun and log.incarnation() > 0 and not members_managed(log.members())
+        if self.known is not None and log.highest() and _was_added_again(self.known, newest, self._own, self.name):
+            return True
+        # A cell of one that --new has just begun needs nobody else to go on.
+        votes = log.incarnation() > 0 and (log.highest() > 0 or len(self._in_force) == 1)
+        is_named = seat.disk_id in (0, self._data_dir.meta.disk_id)
+        return votes and (seat.is_voter and not is_named or self.known is None and seat.added > 0)
+
+    def _is_at(self, seat: Seat) -> bool:
+        return any((each.name, each.peer) == (seat.name, seat.peer) for each in self.configured.values())
 
     def _take(self, known: Membership) -> None:
         if self.known is None or known[:2] > self.known[:2]:
@@ -181,20 +292,25 @@ class Roster:
         return {seat.id: seat for seat in known.seats if seat.standing == REMOVED and seat.id in needed}
 
     def _publish(self) -> None:
+        before = [seat.peer for seat in self.seats.values()]
         if self.known is None:
             returning = {seat.id for seat in self._in_force if seat.standing == RETURNING}
             self.seats = {
                 id: seat._replace(standing=RETURNING if id in returning else VOTER)
                 for id, seat in self.configured.items()}
-            self.reachable, self.is_applied = self.seats, True
+            self.reachable, self.is_applied, self.is_dismissed = self.seats, True, False
         else:
             self.seats = self.known.present()
             self.is_applied = (
                 self._log.delivered() >= self.known.instance or tuple(self._in_force) == self.known.seats)
             self.reachable = dict(sorted((self.seats | self._leaving(self.known)).items()))
             is_listed = self._own in self.reachable and self.reachable[self._own].name == self.name
-            is_known = 2 * len(self._told_by.intersection(self.voters)) > len(self.voters)
+            is_known = _has_majority(self.seats.values(), lambda seat: seat.id in self._told_by)
             self.is_dismissed = self.me is None and (is_known or not is_listed)
+        self.is_dismissed |= self.successor is not None
+        if self._log.highest():  # an empty disk had only its configuration
+            taken = {seat.peer for seat in self.seats.values()}
+            self.former = [*dict.fromkeys(each for each in (*self.former, *before) if each not in taken)][-_FORMER_MAX:]
         self.peers[:] = [id for id in self.reachable if id != self._own]
         self._data_dir.alone = not self.peers
         if self._published != (state := (self.reachable, self.known, self.is_dismissed)):

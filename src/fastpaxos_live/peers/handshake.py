@@ -19,6 +19,8 @@ The lower id dials. Once the members were changed through the log, a HELLO state
 and the other side adopts them before it judges the sender. So after any handshake both agree on who is who. A replica
 also calls a lower id that does not call it: such an *inquiry* only exchanges the members, and ends with the handshake.
 
+Replicas of different lineages (`_lineage.py`) refuse each other, and adopt no members.
+
 Two programs connect if each supports the level that the other one's disk needs. One that states no level has level 1.
 """
 
@@ -32,7 +34,8 @@ from .._api import Levels
 from ..codec.frames import BadFrame, frame_decode, frame_encode
 from ..spec.formats import CHALLENGE, FIRST_GENERATION, FRAME_MAGIC, HEADER_BYTES, HELLO, PROOF, REMOVED, VERSION
 from ..spec.levels import LEVEL_MEMBERS, RELEASES
-from .notes import Notes, Past, past_lines, past_of
+from ._lineage import LOST, REFUSED, Dispute, is_recovered
+from .notes import Forgotten, Notes, Past, past_lines, past_of
 from .refusals import Refusals
 from .seats import LINES_BYTES_MAX, Membership, Seat, listing, membership_lines, membership_of
 from .secret import Secret
@@ -77,10 +80,14 @@ class Seating(Protocol):
     known: Membership | None
     reachable: dict[int, Seat]
     is_applied: bool
+    is_dismissed: bool
     refusals: Refusals
 
     def poll(self) -> None: ...
     def hear(self, peer: int, theirs: Membership, is_applied: bool) -> None: ...
+    def is_member_at(self, id: int, name: str, address: str) -> bool: ...
+    def is_outvoted(self, hello: "Hello", kind: Dispute | None) -> bool: ...
+    def give_way(self, theirs: Membership | None) -> None: ...
 
 
 def handshake_key(cell_id: int, secret: bytes | None) -> bytes:
@@ -337,6 +344,7 @@ class Greeter:
         self._incarnation = incarnation
         self._notes = notes
         self._counters: dict[tuple[int, int, int], int] = {}  # by replica, disk and channel
+        self._doubted: set[int] = set()  # replicas in whose name a recovered process has called
         self._blank = {own}  # replicas that were started as new, and had nothing when they were last heard
 
     def call(self, peer: int, channel: int, counter: int, nonce: bytes) -> Handshake:
@@ -352,8 +360,14 @@ class Greeter:
         """Return whether the members may have changed without this replica, so that it should call lower ids."""
         if self._notes is None:
             return False
+        if self._doubted:
+            return True
         # A removed replica may never get the entry that raises the level, and must still hear from a majority.
         return self._levels().needed >= LEVEL_MEMBERS or not self._notes.begun() or self._known() is not None
+
+    def doubts(self, peer: int) -> bool:
+        """Return whether a caller's claim is to be checked at once, by a call of that replica."""
+        return peer in self._doubted
 
     def _known(self) -> Membership | None:
         if self._roster is None:
@@ -394,7 +408,7 @@ class Greeter:
         """
         self.refusals.clear(None, address)
         try:
-            self._accept(hello, dialled)
+            self._accept(hello, dialled, address)
         except Inquiry:
             raise
         except Refused as error:
@@ -402,9 +416,11 @@ class Greeter:
             raise
         self.refusals.clear(hello.name, address)
 
-    def _accept(self, hello: Hello, dialled: int | None) -> None:
+    def _accept(self, hello: Hello, dialled: int | None, address: str) -> None:
         if hello.cell_id != self._terms.cell_id:
             raise Refused(f"cell mismatch: got {hello.cell_id}, want {self._terms.cell_id}")
+        if self._notes is not None:
+            self._check_lineage(self._notes, hello, dialled, address)
         if self._roster is not None and hello.members is not None:
             self._roster.hear(hello.replica, hello.members, hello.is_applied)
         seats = self._seats()
@@ -415,17 +431,12 @@ class Greeter:
             raise Inquiry(f"replica {hello.name} must wait to be called: the lower id calls")
         if self._notes is not None:
             self._notes.join_if_blank(hello.past)
-            # Disks that were wiped and started as new must not outvote one that has data.
-            votes = hello.incarnation > 0 and hello.begun
-            self._notes.check_majority(hello.replica, votes, hello.past, sum(seat.is_voter for seat in seats.values()))
             self._notes.check_own(self._own, hello.past)
         if dialled is None:
             self._check_call(hello)
         elif hello.replica != dialled:
             raise Refused(f"reached replica {hello.name}, want {seats[dialled].name if dialled in seats else dialled}")
         if self._notes is not None:
-            if not hello.begun and hello.past.generation == FIRST_GENERATION < self._notes.past().generation:
-                raise Refused(f"{hello.name} has a new disk, which must first adopt the generation of the cell")
             if problem := self._notes.problem(hello.replica, hello.disk_id, hello.past):
                 raise Refused(f"{hello.name}: {problem}")
             self._check_beginning(hello)
@@ -434,8 +445,40 @@ class Greeter:
         if dialled is None:
             self._counters[hello.replica, hello.disk_id, hello.channel] = hello.counter
 
+    def _check_lineage(self, notes: Notes, hello: Hello, dialled: int | None, address: str) -> None:
+        # Raises Forgotten if this replica must give up its log for the peer's, and Refused if each keeps its own.
+        roster, past, known = self._roster, hello.past, self._known()
+        kind = notes.dispute(past)
+        # An empty disk that took a recovery from a caller would hand it on to the members that dial it.
+        is_news = notes.may_adopt(past) and (known is None or known.generation != past.generation)
+        must_adopt = kind is None and is_news and is_recovered(past.generation)
+        if kind is not None or must_adopt:
+            self._check_level(hello)
+            self._check_settings(hello)
+        is_found = dialled is not None and (roster is None or roster.is_member_at(dialled, hello.name, address))
+        if is_found:
+            self._doubted.discard(hello.replica)
+        if must_adopt and is_found:
+            notes.join_if_blank(past)
+        elif must_adopt:
+            kind = Dispute.RECOVERED
+        if roster is None:
+            notes.check_majority(hello.replica, hello.incarnation > 0 and hello.begun, past, len(self._terms.names))
+        is_outvoted = roster is not None and roster.is_outvoted(hello, kind)
+        if kind is None:
+            return
+        if is_found if kind is Dispute.RECOVERED else is_outvoted:
+            if roster is not None:
+                roster.give_way(hello.members)
+            raise Forgotten(LOST[kind])
+        if kind is Dispute.RECOVERED and hello.replica in self._seats():
+            self._doubted.add(hello.replica)
+        if not hello.begun and past.generation == FIRST_GENERATION and not past.founding:
+            raise Refused(f"{hello.name} has a new disk, which must first adopt the generation of the cell")
+        raise Refused(f"{hello.name}: {REFUSED[kind]}")
+
     def _check_identity(self, hello: Hello, seats: Mapping[int, Seat]) -> None:
-        own = seats.get(self._own)
+        own = None if self._roster is not None and self._roster.is_dismissed else seats.get(self._own)
         is_voter = hello.incarnation or hello.replica in seats and seats[hello.replica].is_voter
         is_needed = is_voter and not hello.is_applied
         if own is None or own.name != self._name or own.standing == REMOVED and not is_needed:

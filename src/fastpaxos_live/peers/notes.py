@@ -8,8 +8,7 @@ earlier one had, something is lost. HELLO and meta.json call the runs "lives".
 Replicas exchange all this when they connect, before anything else. The one that lost something finds out itself, and
 rebuilds. Its peers refuse it until then, as they refuse a second process on a copy of a directory.
 
-They also exchange the *generation* of the cell. That of a recovery outranks all earlier ones, since an operator has
-decided so. That of a restore has no rank: a replica gives up its log only for a majority of the cell.
+They also exchange the lineage of their logs (`_lineage.py`); notes count only within one.
 """
 
 from collections.abc import Callable, Sequence
@@ -17,11 +16,11 @@ from typing import NamedTuple, Protocol
 
 from .._api import Levels
 from ..spec.formats import FIRST_GENERATION
-from ..spec.levels import LEVEL_GENERATIONS
+from ._lineage import LOST, REFUSED, Dispute, Lineage, dispute
+from ._lineage import RANDOM_BITS as RANDOM_BITS
+from ._lineage import is_restored as is_restored
 
 _U64_END = 1 << 64
-
-RANDOM_BITS = 16  # of a generation, after its time. In that of a restore they are zero, in that of a recovery never.
 
 Lives = tuple[tuple[int, int], ...]
 """Number of a process run, and the last instance on the disk when it began; the newest run comes last."""
@@ -44,6 +43,11 @@ class Past(NamedTuple):
     process: int = 0  # random, of the newest run
     notes: tuple[tuple[int, Note], ...] = ()  # by replica
     level: int = 1  # that a program needs for this disk
+    founding: int = 0  # of the cell to which the disk belongs, 0: it does not know yet
+
+    @property
+    def lineage(self) -> Lineage:
+        return Lineage(self.generation, self.founding, self.level)
 
 
 class Knows(Protocol):
@@ -62,11 +66,6 @@ class Forgotten(Exception):
     """This replica's disk has lost something that it had; the text is one line that says what."""
 
 
-def is_restored(generation: int) -> bool:
-    """Return whether this generation of a cell began with a backup."""
-    return generation > 0 and not generation % (1 << RANDOM_BITS)
-
-
 def past_lines(past: Past) -> dict[str, str]:
     """Return the lines of a HELLO that state this."""
     if not past.lives:
@@ -76,7 +75,7 @@ def past_lines(past: Past) -> dict[str, str]:
         "process": str(past.process),
         "lives": ",".join(f"{run}:{instance}" for run, instance in past.lives),
         "notes": ",".join(":".join(map(str, (replica, *note))) for replica, note in past.notes),
-    }
+    } | ({"founding": str(past.founding)} if past.founding else {})
 
 
 def past_of(lines: dict[str, str]) -> Past:
@@ -90,7 +89,8 @@ def past_of(lines: dict[str, str]) -> Past:
 
     generation, process = int(lines.pop("generation", "0")), int(lines.pop("process", "0"))
     lives = tuple((run, instance) for run, instance in rows("lives", 2))
-    return Past(generation, lives, process, tuple((replica, Note(*note)) for replica, *note in rows("notes", 5)))
+    notes = tuple((replica, Note(*note)) for replica, *note in rows("notes", 5))
+    return Past(generation, lives, process, notes, founding=max((row[0] for row in rows("founding", 1)), default=0))
 
 
 def what_is_lost(note: Note | None, disk_id: int, lives: Lives, process: int, highest: int | None = None) -> str:
@@ -115,18 +115,21 @@ class Notes:
     """The notes of one replica, and the state of its own disk."""
 
     def __init__(
-        self, disk_id: int, past: Past, log: Knows, adopt: Callable[[int], None], *, was_used: bool = False
+        self, disk_id: int, past: Past, log: Knows, adopt: Callable[[int], None], *, was_used: bool = False,
+        founding: Callable[[], int] = lambda: 0,
     ) -> None:
         """Begin the last process run of `past`, with the notes of earlier ones. `adopt` makes a generation durable.
 
-        `was_used`: an earlier run wrote to the log, if only a promise.
+        `was_used`: an earlier run wrote to the log, if only a promise. `founding` returns that of the cell, or 0.
         """
         self.disk_id = disk_id
         self._generation = past.generation
         self._lives = past.lives
         self._process = past.process
         self._known = dict(past.notes)
-        self._generations: dict[int, int] = {}  # of the peers that voted when they last connected
+        self._founding = founding
+        self._first_founding = 0  # of the first peer that stated one; it counts until the log or the roster has one
+        self._generations: dict[int, int] = {}  # for `check_majority`
         self._has_met = was_used  # it has accepted a peer: in this process, or in an earlier one that left a record
         self.log = log
         self._adopt = adopt
@@ -142,7 +145,11 @@ class Notes:
     def past(self) -> Past:
         """Return what this replica says when it connects."""
         known = tuple(sorted(self.known().items()))
-        return Past(self._generation, self._lives, self._process, known, self.log.levels().needed)
+        generation, founding, level = self._lineage()
+        return Past(generation, self._lives, self._process, known, level, founding)
+
+    def _lineage(self) -> Lineage:
+        return Lineage(self._generation, self._founding() or self._first_founding, self.log.levels().needed)
 
     def begun(self) -> bool:
         """Return whether this replica has accepted anything.
@@ -155,31 +162,35 @@ class Notes:
         """Return whether this replica votes by now, also if its disk was new at the start."""
         return self.log.is_back()
 
-    def check_majority(self, replica: int, votes: bool, past: Past, replicas: int) -> None:
-        """Note the generation of a peer. Raises Forgotten if it is another one, and a majority of `replicas` has it.
+    def dispute(self, past: Past) -> Dispute | None:
+        """Return how a peer's lineage stands to this disk's; None if it is the same, or this disk may adopt it."""
+        own = self._lineage()
+        if self.may_adopt(past):
+            own = own._replace(generation=0)
+        return None if own.is_like(past.lineage) else dispute(own, past.lineage)
 
-        This is the only way to lose against a restored generation, or with one against an earlier one.
+    def check_majority(self, replica: int, votes: bool, past: Past, replicas: int) -> None:
+        """Note the generation of a voter. Raises Forgotten if a restore parts the two, and a majority has that one.
+
+        This is for a caller without a roster, which knows that all its `replicas` are voters.
         """
         self._generations[replica] = past.generation if votes else 0
-        if not self._is_undecided(past) or [*self._generations.values()].count(past.generation) <= replicas // 2:
-            return
-        if past.generation > self._generation:
-            raise Forgotten("lost state: a majority of the cell was restored from a backup, without this disk")
-        raise Forgotten("lost state: this disk was restored from a backup, and a majority of the cell was not with it")
+        has_majority = [*self._generations.values()].count(past.generation) > replicas // 2
+        if has_majority and (kind := self.dispute(past)) in (Dispute.RESTORED, Dispute.NOT_RESTORED):
+            raise Forgotten(LOST[kind])
 
-    def _is_undecided(self, past: Past) -> bool:
-        # Are the generations different, and may the later one be that of a restore? Release 0.1.0 did not mark these.
-        own = self._generation, self.log.levels().needed
-        (earlier, level_before), (later, level_after) = sorted((own, (past.generation, past.level)))
-        return 0 < earlier < later and (is_restored(later) or level_after < LEVEL_GENERATIONS <= level_before)
-
-    def join_if_blank(self, past: Past) -> None:
-        """Adopt a peer's later generation if this disk was formatted for a new cell, and has nothing to give up.
+    def may_adopt(self, past: Past) -> bool:
+        """Return whether this disk would take a peer's later generation, since it has nothing to give up.
 
         Only the first peer decides: the entries of one that is connected already would arrive in the wrong generation.
         And a disk with a promise is not blank: it would keep its vote, which belongs to the abandoned generation.
         """
-        if self._generation == FIRST_GENERATION < past.generation and not (self.begun() or self._has_met):
+        is_blank = self._generation == FIRST_GENERATION and not (self.begun() or self._has_met)
+        return self._generation < past.generation and (is_blank or not self._generation)
+
+    def join_if_blank(self, past: Past) -> None:
+        """Adopt a peer's generation if this disk may."""
+        if self.may_adopt(past):
             self._enter(past.generation)
 
     def _enter(self, generation: int) -> None:
@@ -189,8 +200,8 @@ class Notes:
 
     def check_own(self, own: int, past: Past) -> None:
         """Compare what a peer says of the cell, and of this replica's disk, with the disk. Raises Forgotten."""
-        if 0 < self._generation < past.generation and not self._is_undecided(past):
-            raise Forgotten("lost state: the cell went on without this disk (see `recover`)")
+        if self.dispute(past) is Dispute.RECOVERED:
+            raise Forgotten(LOST[Dispute.RECOVERED])
         if self._generation != past.generation:
             return
         note, highest = dict(past.notes).get(own), self.log.highest()
@@ -199,13 +210,8 @@ class Notes:
 
     def problem(self, replica: int, disk_id: int, past: Past) -> str:
         """Return why a process with this disk can't be that replica, or ""."""
-        if self._is_undecided(past):
-            which = "its" if past.generation > self._generation else "this replica's"
-            return (
-                f"{which} disk was restored from a backup without the other one: the disks that a majority of the cell "
-                "shares will be used; restore all replicas with the same --generation, or empty the odd directory")
-        if 0 < past.generation < self._generation:
-            return "the cell went on without its disk"
+        if (kind := self.dispute(past)) not in (None, Dispute.RECOVERED):
+            return REFUSED[kind]
         note = self.known().get(replica) if past.generation == self._generation else None
         if lost := what_is_lost(note, disk_id, past.lives, past.process):
             return f"its disk was rolled back or copied: {lost}"
@@ -220,6 +226,7 @@ class Notes:
             return
         if past.generation > self._generation:
             self._enter(past.generation)
+        self._first_founding = self._first_founding or past.founding
         run = past.lives[-1][0]
         note = self.known().get(replica)
         instance = note.instance if note is not None and note.disk_id == disk_id else 0

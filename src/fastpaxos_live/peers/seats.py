@@ -11,10 +11,11 @@ from ..codec.frames import Member
 from ..spec.formats import LEARNER, REMOVED, VOTER
 from ..spec.limits import MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX
 
-LINES_BYTES_MAX = 80 + REPLICAS_MAX * (40 + MEMBER_TEXT_BYTES_MAX)  # of `membership_lines`, with their keys
+LINES_BYTES_MAX = 160 + REPLICAS_MAX * (70 + MEMBER_TEXT_BYTES_MAX)  # of `membership_lines`, with their keys
 
 _AS_OF = "members_at"
 _FOUNDERS = "founders"
+_FOUNDING = "members_founding"
 _U64_END = 1 << 64
 
 
@@ -28,6 +29,7 @@ class Seat(NamedTuple):
     admin: str = ""
     standing: int = VOTER
     disk_id: int = 0  # with which it votes; 0: no entry names one
+    added: int = 0  # the instance after which it was added; 0: it is a founder, or the cell had level 2
 
     @property
     def is_voter(self) -> bool:
@@ -35,8 +37,12 @@ class Seat(NamedTuple):
         return self.standing not in (LEARNER, REMOVED)
 
     def text(self) -> bytes:
-        """Return its name and addresses as a members entry has them."""
+        """Return its name and addresses as its record in a members entry has them."""
         return f"{self.name} {self.client} {self.peer} {self.admin}".encode()
+
+    def record_text(self) -> bytes:
+        """Return the whole text of its record in a members entry."""
+        return self.text() + (b" %d" % self.added if self.added else b"")
 
 
 class Membership(NamedTuple):
@@ -46,6 +52,7 @@ class Membership(NamedTuple):
     instance: int
     seats: tuple[Seat, ...]  # in the order of their ids, with the removed ones
     founders: int = 0  # the size of the configuration before the first change; 0: unknown
+    founding: int = 0  # of the cell; 0: unknown
 
     def present(self) -> dict[int, Seat]:
         """Return the seats by id, without the removed ones."""
@@ -58,8 +65,9 @@ class Membership(NamedTuple):
 
 def seat_of(member: Member) -> Seat:
     """Return what a record of a members entry says."""
-    name, client, peer, admin = (*member.text.decode(errors="replace").split(" "), "", "", "")[:4]
-    return Seat(member.replica, name, client, peer, admin, member.out, member.disk_id)
+    name, client, peer, admin, added = (*member.text.decode(errors="replace").split(" "), "", "", "", "")[:5]
+    is_number = added.isascii() and added.isdecimal() and int(added) < _U64_END
+    return Seat(member.replica, name, client, peer, admin, member.out, member.disk_id, int(added) if is_number else 0)
 
 
 def listing(seats: Iterable[Seat]) -> str:
@@ -72,7 +80,10 @@ def membership_lines(known: Membership | None) -> dict[str, str]:
     if known is None:
         return {}
     seats = {f"member{seat.id}": f"{seat.standing} {seat.disk_id} {seat.text().decode()}" for seat in known.seats}
-    return {_AS_OF: f"{known.generation}:{known.instance}", _FOUNDERS: str(known.founders), **seats}
+    # What level 3 has brought stands in lines of its own, which older programs pass over.
+    later = {f"added{seat.id}": str(seat.added) for seat in known.seats if seat.added}
+    later |= {_FOUNDING: str(known.founding)} if known.founding else {}
+    return {_AS_OF: f"{known.generation}:{known.instance}", _FOUNDERS: str(known.founders), **seats, **later}
 
 
 def membership_of(lines: dict[str, str]) -> Membership | None:
@@ -85,7 +96,7 @@ def membership_of(lines: dict[str, str]) -> Membership | None:
         if (line := lines.pop(f"member{id}", None)) is None:
             continue
         standing, disk_id, name, client, peer, admin = line.split(" ")
-        seat = Seat(id, name, client, peer, admin, int(standing), int(disk_id))
+        seat = Seat(id, name, client, peer, admin, int(standing), int(disk_id), _number(lines, f"added{id}"))
         if not (0 <= seat.standing <= REMOVED and 0 <= seat.disk_id < _U64_END and line.isprintable()):
             raise ValueError(line)
         if len(seat.text()) > MEMBER_TEXT_BYTES_MAX:
@@ -95,4 +106,10 @@ def membership_of(lines: dict[str, str]) -> Membership | None:
         raise ValueError(_AS_OF)
     if not 0 <= (founders := int(lines.pop(_FOUNDERS, "0"))) <= REPLICAS_MAX:
         raise ValueError(_FOUNDERS)
-    return Membership(generation, instance, tuple(seats), founders)
+    return Membership(generation, instance, tuple(seats), founders, _number(lines, _FOUNDING))
+
+
+def _number(lines: dict[str, str], key: str) -> int:
+    if not 0 <= (number := int(lines.pop(key, "0"))) < _U64_END:
+        raise ValueError(key)
+    return number

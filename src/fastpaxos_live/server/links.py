@@ -14,8 +14,10 @@ import errno
 import os
 import re
 import socket
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from itertools import chain
 from random import random
 from secrets import token_bytes
 from typing import Any
@@ -86,6 +88,7 @@ class Links:
         self._roster = roster
         self._drop = drop
         self._addresses = {id: address for id, address in enumerate(addresses, 1) if id != own}
+        self._spares: dict[int, list[tuple[str, int]]] = {}  # by peer: where to dial if its address does not answer
         self._resolvers: dict[tuple[str, int], Resolver] = {}
         self._callers: dict[int, list[asyncio.Task[None]]] = {}  # by peer
         self._open: dict[tuple[int, int], str] = {}  # the name of the peer, for each connection that the edge owns
@@ -95,6 +98,7 @@ class Links:
         self._adopt = adopt
         self._forgotten = forgotten
         self._lost: dict[tuple[int, int], asyncio.Event] = {}
+        self._doubts: defaultdict[int, asyncio.Event] = defaultdict(asyncio.Event)  # by peer: inquire at once
         self._tasks: set[asyncio.Task[None]] = set()
         self._greetings: list[Greeting] = []  # the oldest first
         self._warned: set[tuple[str, str]] = set()
@@ -112,10 +116,10 @@ class Links:
         if self._is_closed:
             return
         if (roster := self._roster) is not None:
-            self._addresses = {}
+            self._addresses, self._spares = {}, {}
             for peer, seat in roster.calls().items():
                 try:
-                    self._addresses[peer] = parse_address(seat.peer)
+                    self._addresses[peer], *self._spares[peer] = map(parse_address, roster.addresses(peer))
                 except InputError as error:
                     self._warn_once(seat.peer, str(error))
             # The end of channel 0 makes a removed replica ask why. Channel 1 still owes its clients their replies.
@@ -124,7 +128,7 @@ class Links:
                     self._loop.call_later(LEAVING_S if channel else 0, self._drop_if_removed, roster, peer, channel)
         self._resolvers = {
             address: self._resolvers.get(address) or Resolver(self._loop, address)
-            for address in self._addresses.values()}
+            for address in chain(self._addresses.values(), *self._spares.values())}
         for peer in self._callers.keys() - self._addresses.keys():
             for task in self._callers.pop(peer):
                 task.cancel()
@@ -214,7 +218,10 @@ class Links:
                 event = self._lost[peer, 0] = asyncio.Event()
                 await event.wait()
                 delay = INQUIRE_MIN_S
-            await asyncio.sleep(delay)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(delay):
+                    await self._doubts[peer].wait()
+            self._doubts[peer].clear()
             delay = min(delay * 2, INQUIRE_MAX_S)
             if (peer, 0) in self._open or not self._greeter.inquires():
                 continue
@@ -230,13 +237,26 @@ class Links:
                     self._warn_once(self._address_of(peer), _reason(error))
 
     async def _dial(self, peer: int, channel: int) -> tuple[Stream, Hello]:
-        # Calls one address of the peer after the other.
-        resolver = self._resolvers[self._addresses[peer]]
+        # A spare address that has answered is tried first from then on, until the members change.
+        try:
+            return await self._dial_at(peer, channel, self._addresses[peer])
+        except OSError:
+            for spare in self._spares.get(peer, []):
+                with suppress(OSError):
+                    called = await self._dial_at(peer, channel, spare)
+                    if spare in self._spares.get(peer, []):
+                        self._addresses[peer], self._spares[peer] = spare, [self._addresses[peer]]
+                    return called
+            raise
+
+    async def _dial_at(self, peer: int, channel: int, address: tuple[str, int]) -> tuple[Stream, Hello]:
+        # Calls one endpoint of the address after the other.
+        resolver = self._resolvers[address]
         reasons = {}
         for endpoint in await resolver.endpoints():
             try:
                 async with asyncio.timeout(HANDSHAKE_S):
-                    called = await self._call(peer, channel, endpoint)
+                    called = await self._call(peer, channel, endpoint, address_text(address))
             except Inquiry:
                 raise
             except (OSError, Refused) as error:
@@ -248,18 +268,18 @@ class Links:
             raise OSError(alike.pop())
         raise OSError("; ".join(f"at {host}: {reason}" for host, reason in sorted(reasons.items())))
 
-    async def _call(self, peer: int, channel: int, endpoint: Endpoint) -> tuple[Stream, Hello]:
+    async def _call(self, peer: int, channel: int, endpoint: Endpoint, place: str) -> tuple[Stream, Hello]:
         try:
-            return await self._call_with(self._tls, peer, channel, endpoint)
+            return await self._call_with(self._tls, peer, channel, endpoint, place)
         except Unanswered:
             if self._tls is None or not self._tls.is_optional:
                 raise
-        return await self._call_with(None, peer, channel, endpoint)
+        return await self._call_with(None, peer, channel, endpoint, place)
 
     async def _call_with(
-        self, tls: PeerHandshakes | None, peer: int, channel: int, endpoint: Endpoint
+        self, tls: PeerHandshakes | None, peer: int, channel: int, endpoint: Endpoint, place: str
     ) -> tuple[Stream, Hello]:
-        (family, address), place = endpoint, self._address_of(peer)
+        family, address = endpoint
         sock = socket.socket(family, socket.SOCK_STREAM)
         stream = Stream(self._loop, sock)
         try:
@@ -318,6 +338,8 @@ class Links:
             return
         except Refused as error:
             self._warn_once(greeting.host, str(error))
+            if (caller := greeting.handshake.peer) is not None and self._greeter.doubts(caller.replica):
+                self._doubts[caller.replica].set()
             return
         except Forgotten as error:
             self._forgotten(str(error))

@@ -28,6 +28,7 @@ from ..host.drain import Drain
 from ..host.exits import AGAIN, STAY_DOWN, Fatal, LogDiverged, Moved, Removed
 from ..host.host import Host
 from ..host.limits import HostLimits
+from ..peers.handshake import handshake_key
 from ..peers.seats import Membership, Seat
 from ..peers.secret import Secret
 from ..spec.limits import REPLAY_WORK_MAX, REPLICAS_MAX
@@ -49,7 +50,7 @@ from .linger import close_gently
 from .links import Links
 from .listening import _when_routed
 from .logging import DisconnectLog, RowLog, configure_logging, drain_stderr, queue_stderr
-from .members import Listening, at_start, log_differences, with_seats
+from .members import Listening, _prepare_start, at_start, log_differences, with_seats
 from .memory import give_back, settle
 from .monitors import FullMemory, SlowDisk
 from .restart import STOPS, Restart
@@ -137,9 +138,11 @@ async def serve(
     Raises Stopped, and ServeError, ConfigError or one of REFUSALS when it can't start.
     """
     config = with_password(config)
+    config.replica(name)  # a wrong name must not make a secret
+    secret = cell_secret(config, new=new)
+    known = _prepare_start(config, name, handshake_key(config.id, secret), core) or known
     cell = at_start(config, name, known)
     me, limits = cell.replica(name), config.limits
-    secret = cell_secret(config, new=new)
     if (certificates := certificates_of(cell, name)) is not None:
         _keep_fresh(certificates)
     _name_in_log(cell)

@@ -2,20 +2,26 @@
 
 import errno
 from collections.abc import Callable, Iterable
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 
 import structlog
 
-from ..host.roster import recall
+from .._select import load_core
+from ..disk.datadir import DataDirError
+from ..host._relocation import relocate
+from ..host.roster import _was_added_again, recall
+from ..peers.handshake import Refused
 from ..peers.seats import Membership, Seat
 from ..text import Address, InputError, parse_address
 from .config import CellConfig, ReplicaConfig
 from .environment import NO_FILE
-from .files import OsDirectory
+from .files import OsDirectory, kernel_boot_id
+from .joining import hello_of
 from .listening import binding
 from .settings import ROLES
 from .sockets import address_text, is_in_use
+from .tls.certificates import certificates_of
 
 log = structlog.get_logger()
 
@@ -43,7 +49,7 @@ def _seated(seat: Seat, written: ReplicaConfig | None) -> ReplicaConfig | None:
 
 
 def at_start(config: CellConfig, name: str, known: Membership | None = None) -> CellConfig:
-    """Return the configuration with the members that the replica's directory has recorded, or else `known`.
+    """Return the configuration with the members that the replica's directory has recorded, or `known` if newer.
 
     The replica itself is among them, with the id of its directory, even if it was removed.
     """
@@ -52,11 +58,36 @@ def at_start(config: CellConfig, name: str, known: Membership | None = None) -> 
         recalled = recall(directory, config.id, name)
     if recalled is None:
         return config if known is None else with_seats(config, known.present().values())
-    seats = recalled.known.present()
+    seats = max(filter(None, (recalled.known, known)), key=lambda each: each[:2]).present()
     if recalled.own not in seats or seats[recalled.own].name != name:
         seats = {id: seat for id, seat in seats.items() if seat.name != name}
         seats[recalled.own] = written.seat()._replace(id=recalled.own)
     return with_seats(config, sorted(seats.values()))
+
+
+def _prepare_start(config: CellConfig, name: str, key: bytes, core: str) -> Membership | None:
+    """Bring a directory's members up to date before a start; return newer ones, if the cell has told any.
+
+    Raises DataDirError and LostState.
+    """
+    data, seats = config.replica(name).data, [replica.seat() for replica in config.replicas]
+    try:
+        if relocate(OsDirectory(data), config.id, name, seats, load_core(core).Replica, kernel_boot_id()):
+            log.warning("this directory was recovered, and has a new address: the members take the configured ones")
+    except OSError as error:
+        raise DataDirError(f"data directory {data}: {error.strerror or error}") from None
+    with closing(OsDirectory(data)) as directory:
+        recalled = recall(directory, config.id, name)
+    if recalled is None or (kept := recalled.known).named(name) is not None:
+        return None
+    # A removed replica does not start, so only this call can tell it that it was added again.
+    certificates = certificates_of(config, name)
+    for seat in kept.present().values():
+        with suppress(OSError, Refused, InputError):
+            theirs = hello_of(parse_address(seat.peer), key, certificates).members
+            if theirs is not None and theirs[:2] > kept[:2] and _was_added_again(kept, theirs, recalled.own, name):
+                return theirs
+    return None
 
 
 def on_this_machine(config: CellConfig) -> CellConfig:
@@ -103,7 +134,9 @@ class Listening:
             if written.text() == me.text():
                 raise
             self._choose(written)
-            log.warning("listening at the configured addresses, and not at those in the log", reason=error.strerror)
+            log.warning(
+                "listening at the configured addresses, and not at those in the log", reason=error.strerror,
+                advice="if they are to stay, tell the cell with `fastpaxos-live member move`")
 
     def _choose(self, me: ReplicaConfig) -> None:
         self.me = me

@@ -179,7 +179,7 @@ EPOCH = 1
 NOOP = 2
 """no-op"""
 MEMBERS = 3
-"""members (payload: a MemberRecord for each replica)"""
+"""members (payload: a MemberRecord for each replica; from level 3 on then the u64 founding of the cell)"""
 
 # --- standings of a replica in a members entry
 VOTER = 0
@@ -226,9 +226,11 @@ FEATURES = FEATURE_VERSIONS | FEATURE_WATCHES
 RULES = 1
 """those of level 1; a change of the effects needs a level (spec/levels.py)"""
 
-# --- generations of a cell (peers/notes.py)
+# --- generations and foundings of a cell (peers/lineage.py)
 FIRST_GENERATION = 1
 """that of a cell which was neither restored nor recovered"""
+FIRST_FOUNDING = 1
+"""that of a cell which began below level 3; its members entries state 0"""
 
 FRAME_MAGIC = 0x4C505846
 GROUP_MAGIC = 0x474C5046
@@ -245,6 +247,7 @@ OP_BYTES = 20
 ITEM_BYTES = 8
 FIELD_BYTES = 24  # so that no result in a reply is longer than its step
 MEMBER_BYTES = 16
+FOUNDING_BYTES = 8
 HASH_RECORD_BYTES = 16
 HORIZON_BYTES = 8
 HASH_KNOWN = 1 << 32
@@ -346,7 +349,7 @@ class ValueHead:
     """of operations; for kind 3 the level from then on, 0: level 1, plus 65536 if the members are managed"""
     kind: u16
     """0 operations, 1 epoch (payload: u64 number of the master that opens, u64 features), 2 no-op, 3 members (payload:
-    a MemberRecord for each replica)"""
+    a MemberRecord for each replica; from level 3 on then the u64 founding of the cell)"""
     hash: u16
     """of the checksum: 0 XXH64, 1 XXH3 with 64 bits (only for operations, from level 2 on)"""
 
@@ -361,7 +364,8 @@ class MemberRecord:
     incarnation: u16
     """from 1; it rises whenever the replica begins to vote anew, with whichever disk"""
     text: u32
-    """bytes of text that follow: the name and the addresses of the replica, with spaces between them"""
+    """bytes of text that follow: the name and the addresses of the replica, with spaces between them; from level 3 on,
+    if it was added on request, then the instance after which that happened"""
     disk_id: u64
     """of its data directory, 0: any"""
 

@@ -42,3 +42,7 @@ LEVEL_XXH3 = 2
 """entries with operations have an XXH3 checksum, and their frames do not hash them again"""
 LEVEL_SUB_LEASES = 2
 """followers may ask for sub-leases, and answer reads"""
+LEVEL_FOUNDING = 3
+"""a members entry ends with the founding of its cell"""
+LEVEL_ADDED = 3
+"""the text of an added member says when it was added"""

@@ -25,6 +25,7 @@ cdef int settings_from_config(LogSettings *s, dict config) except -1:
     s.fetch_bytes = config.get("fetch_bytes", FETCH_BYTES)
     s.level_max = config.get("level_max", LEVEL_MAX)
     s.level_stored = config.get("level_stored", 0)
+    s.founding = config.get("founding", 0)
     s.sub_leases = config.get("sub_leases", False)
     if not s.level_stored <= s.level_max <= LEVEL_MAX or not s.level_max:
         raise ValueError("level_max must be a level of this program, and level_stored at most that")

@@ -138,11 +138,17 @@ cdef bint members_are_sound(const char *value, size_t size) noexcept nogil:
     return value_level(value) >= LEVEL_MEMBERS and records_are_sound(value, size, REMOVED)
 
 
+cdef inline size_t records_end(const char *value, size_t size) noexcept nogil:
+    # Return where the records of a members entry end: its founding may follow.
+    return size - FOUNDING_BYTES if size > VALUE_BYTES and value_level(value) >= LEVEL_FOUNDING else size
+
+
 cdef bint records_are_sound(const char *value, size_t size, uint32_t last) noexcept nogil:
     # Whether a members entry has one valid record for each replica, in order, with standings up to `last`.
     cdef MemberRecord m
     cdef size_t at = VALUE_BYTES
     cdef uint32_t count = 0
+    size = records_end(value, size)
     while at + MEMBER_BYTES <= size:
         memcpy(&m, value + at, MEMBER_BYTES)
         count += 1

@@ -29,6 +29,7 @@ cdef struct Members:                      # according to the last members entry 
     uint32_t quorum                       # a majority of them
     bint managed                          # the log alone decides the members
     uint64_t instance                     # of the entry
+    uint64_t founding                     # that it states, or 0
     MemberInfo wanted[REPLICAS_MAX + 1]   # the records of the change that this master makes, or takes over ...
     uint32_t wanted_count                 # ... and how many its entry has
     uint32_t unconfigured                 # members that the entry names, and the configuration lacks
@@ -75,7 +76,7 @@ cdef uint32_t records_read(MemberInfo *records, const char *value, size_t size) 
     cdef MemberInfo *member
     cdef size_t at = VALUE_BYTES
     m.replica = 0
-    while at < size:
+    while at < records_end(value, size):
         memcpy(&m, value + at, MEMBER_BYTES)
         member = &records[m.replica]
         member.out, member.incarnation, member.disk_id = m.out, m.incarnation, m.disk_id
@@ -90,7 +91,7 @@ cdef uint32_t members_voters_of(const char *value, size_t size) noexcept nogil:
     cdef MemberRecord m
     cdef size_t at = VALUE_BYTES
     cdef uint32_t voters = 0
-    while at < size:
+    while at < records_end(value, size):
         memcpy(&m, value + at, MEMBER_BYTES)
         voters |= <uint32_t>(m.out == VOTER) << m.replica
         at += MEMBER_BYTES + m.text
@@ -134,7 +135,7 @@ cdef void log_meet(Log *log, uint32_t id, uint64_t disk_id, bint begun) noexcept
     cdef bint is_unnamed = log.members.first_incarnation and not log.members.records[log.me].disk_id
     expect(id != log.me, b"a handshake must be with another replica")
     peer.disk_id = disk_id
-    peer.stored = peer.learned = peer.responded_at = peer.voted_at = 0
+    peer.stored = peer.learned = peer.first_asked = peer.responded_at = peer.voted_at = 0
     peer.responded = peer.responded_as_voter = False
     if begun and disk_id and is_empty and is_unnamed and log.settings.disk_id:
         log.members.first_incarnation = 0
@@ -217,10 +218,12 @@ cdef bint members_need_entry(Log *log) noexcept nogil:
 cdef bint members_may_join(Log *log, uint32_t id) noexcept nogil:
     # Whether a members entry may name the disk that this peer has now. Two processes may claim to be the same replica.
     # The one that votes stays for as long as it is heard.
+    # Few instances may be many bytes, so the peer must also have all that was committed when it first asked.
     cdef bint is_gone = log.now >= log.peers[id].voter_heard_at + REPLACE_LEASES * log.settings.lease_us
     cdef MemberInfo *member = &log.members.records[id]
     cdef bint is_new = log.peers[id].disk_id != member.disk_id
-    return member.out <= RETURNING and members_is_present(log, id) and is_new and is_gone
+    cdef bint has_caught_up = log.peers[id].learned >= log.peers[id].first_asked
+    return member.out <= RETURNING and members_is_present(log, id) and is_new and is_gone and has_caught_up
 
 
 cdef void members_note_change(Log *log, const char *value, size_t size) noexcept nogil:
@@ -297,6 +300,15 @@ cdef PeerState log_peer_state(Log *log, uint32_t id) noexcept nogil:
         peer.links[0].up and peer.links[1].up, peer.disk_id, peer.responded_at, peer.voted_at, commit, behind)
 
 
+cdef uint64_t members_next_founding(Log *log) noexcept nogil:
+    # The first members entry of a cell has the founding that its master drew. Later ones keep what they find.
+    cdef uint32_t id
+    cdef bint is_first = log.levels.current == 1
+    for id in range(1, log.members.count + 1):
+        is_first = is_first and not log.members.records[id].disk_id
+    return log.settings.founding if is_first else log.members.founding
+
+
 cdef void members_seal(
     Log *log, const MemberInfo *records, uint32_t count, uint32_t level, bint managed, Buf *value
 ) noexcept nogil:
@@ -304,6 +316,7 @@ cdef void members_seal(
     cdef uint32_t id
     cdef ValueHead v
     cdef MemberRecord m
+    cdef uint64_t founding = members_next_founding(log)
     memset(&v, 0, sizeof(v))
     v.kind = MEMBERS
     v.count = (level if level > 1 else 0) | (MEMBERS_MANAGED if managed else 0)
@@ -318,6 +331,8 @@ cdef void members_seal(
         m.disk_id = records[id].disk_id
         buf_add(value, &m, MEMBER_BYTES)
         buf_add(value, records[id].text.data + records[id].text.start, m.text)
+    if level >= LEVEL_FOUNDING:
+        buf_add(value, &founding, FOUNDING_BYTES)
     value_seal(value, log.seed, &v)
 
 
@@ -354,6 +369,7 @@ cdef void members_apply(Log *log, const char *value, size_t size) noexcept nogil
     levels_apply(log, value)
     named = records_read(members.records, value, size)
     members.instance, members.managed = log.entries.applied, members_managed(value)
+    members.founding = xx_u64(value + size - FOUNDING_BYTES) if value_level(value) >= LEVEL_FOUNDING else 0
     members.count = named if members.managed else log.settings.replicas
     members.unconfigured = replicas_count(members_voters_of(value, size) >> members.count + 1)
     for id in range(named + 1, members.count + 1):   # only the configuration has these

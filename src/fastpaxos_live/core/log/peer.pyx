@@ -55,6 +55,7 @@ cdef struct Peer:
     uint64_t committed           # all entries up to here are chosen, and on its disk
     uint64_t learned             # its commit index when it last asked to rejoin ...
     uint64_t unlearned           # ... and how far that was below this master's
+    uint64_t first_asked         # the master's commit index that its first such request named
     uint64_t before_gap          # it had all entries up to here when it last reported a gap
     uint64_t goal                # this replica's commit index ...
     uint64_t goal_at             # ... at this time
@@ -269,6 +270,8 @@ cdef void peer_note_progress(Log *log, uint32_t id, const Head *h) noexcept nogi
     elif h.type == REJOIN:
         peer_note_gap(log, peer, h.commit + 1)
         peer.learned, peer.unlearned = h.commit, h.instance - u64_min(h.instance, h.commit)
+        if not peer.first_asked:
+            peer.first_asked = h.instance
 
 
 cdef void peer_note_gap(Log *log, Peer *peer, uint64_t first) noexcept nogil:

@@ -6,6 +6,7 @@ cdef struct LogSettings:
     uint32_t replicas         # number of replicas
     uint32_t incarnation      # until an entry names its disk: 1, or 0 if this replica had another disk
     uint64_t disk_id          # of its disk; 0: no members entry is proposed
+    uint64_t founding         # of the cell, if this replica proposes its first members entry
     uint64_t seed             # of all randomness
     uint32_t align            # write groups begin at multiples of this
     uint64_t segment_bytes    # bytes of the log in each of its files

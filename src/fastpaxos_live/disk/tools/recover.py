@@ -12,14 +12,14 @@ from contextlib import closing
 
 import msgspec
 
-from ...codec.frames import members_decode, members_encode, members_managed
-from ...peers.notes import RANDOM_BITS
-from ...peers.seats import seat_of
+from ...codec.frames import members_decode, members_encode, members_founding, members_managed
+from ...peers._lineage import RANDOM_BITS, founding_of
+from ...peers.seats import Membership, Seat, membership_lines, seat_of
 from ...spec.formats import RETURNING, VOTER
-from ..datadir import Meta, read_meta, write_meta
+from ..datadir import Meta, _write_members, read_fields, read_meta, write_meta
 from ..files import UNFINISHED, Directory
 from ..groups import learned_group, members_value, read_file
-from ..names import META, snapshot_instance, split_name
+from ..names import MEMBERS, META, snapshot_instance, split_name
 from ..recovery import Recovery
 from ..removal import log_sets, move, remove_members, set_aside, set_single_aside, single_name
 from ..segments import SEGMENT_HEADER_BYTES, encode_header, file_name, pieces
@@ -45,10 +45,11 @@ def recover_cell(
     salvage(directory, chosen._replace(epoch=max(log.epoch for log in logs)), generation, boot_id)
 
 
-def salvage(directory: Directory, log: FoundLog, generation: int, boot_id: str) -> None:
+def salvage(directory: Directory, log: FoundLog, generation: int, boot_id: str, moved: Sequence[Seat] = ()) -> None:
     """Begin that generation of the cell with this log. The caller holds the lock. Raises OSError, LostState.
 
-    Wherever this is interrupted, the files of this log remain, and it can be repeated.
+    Wherever this is interrupted, the files of this log remain, and it can be repeated. Members that were changed
+    through the log stay, with the addresses of those seats in `moved` that have their names.
     """
     # The generation changes before the log does, so that a truncated log never votes in the old one.
     meta = msgspec.structs.replace(log.meta, generation=generation, lives=(), end=0)
@@ -58,30 +59,45 @@ def salvage(directory: Directory, log: FoundLog, generation: int, boot_id: str) 
     storage.settle(Recovery(log.position, storage.end, "torn", log.last), log.last)
     named = members_decode(log.members)[meta.replica_id - 1 :][:1]  # a learner has none now, and may have had one
     incarnation = 1 + max([log.incarnation, *(each.incarnation for each in named if each.out > RETURNING)])
-    if not (value := _managed_value(log, incarnation)):
+    if not (value := _managed_value(log, incarnation, moved)):
         remove_members(directory)
         disks = {meta.replica_id: meta.disk_id}
-        value = members_value(meta.cell_id, log.epoch + EPOCHS, incarnation, disks, meta.level)
+        founding = members_founding(log.members)
+        value = members_value(meta.cell_id, log.epoch + EPOCHS, incarnation, disks, meta.level, founding)
     storage.write(log.position, learned_group(
         meta, incarnation, log.position, log.promised, [(log.instances + 1, value)]))
     storage.sync()
     storage.close()
+    if members_managed(value):
+        _record(directory, meta, log.instances + 1, value)
     write_meta(directory, msgspec.structs.replace(
         meta, incarnation=1, boots=meta.boots + 1, clean=True, boot_id=boot_id))
 
 
-def _managed_value(log: FoundLog, incarnation: int) -> bytes:
+def _record(directory: Directory, meta: Meta, instance: int, value: bytes) -> None:
+    # A start chooses its addresses before it opens the log, and the record may have members that this log lacks.
+    if (fields := read_fields(directory, MEMBERS)) is not None and isinstance(founders := fields.get("founders"), int):
+        seats = tuple(map(seat_of, members_decode(value)))
+        known = Membership(meta.generation, instance, seats, founders, founding_of(value))
+        former = [each for each in fields.get("former", []) if all(each != seat.peer for seat in seats)]
+        _write_members(directory, meta, founders, membership_lines(known), former)
+
+
+def _managed_value(log: FoundLog, incarnation: int, moved: Sequence[Seat]) -> bytes:
     # Returns the entry after which only this disk votes, if the log has managed members and this replica among them.
     meta = log.meta
     members = members_decode(log.members) if log.members and members_managed(log.members) else []
     if (meta.replica_id, meta.replica) not in (seat_of(member)[:2] for member in members):
         return b""
+    places = {seat.name: seat for seat in moved}
     for at, member in enumerate(members):
+        if (seat := seat_of(member)).name in places:
+            members[at] = member._replace(text=places[seat.name]._replace(added=seat.added).record_text())
         if member.replica == meta.replica_id:
-            members[at] = member._replace(out=VOTER, incarnation=incarnation, disk_id=meta.disk_id)
+            members[at] = members[at]._replace(out=VOTER, incarnation=incarnation, disk_id=meta.disk_id)
         elif member.out == VOTER:
-            members[at] = member._replace(out=RETURNING, disk_id=0)
-    return members_encode(meta.cell_id, log.epoch + EPOCHS, members, meta.level, managed=True)
+            members[at] = members[at]._replace(out=RETURNING, disk_id=0)
+    return members_encode(meta.cell_id, log.epoch + EPOCHS, members, meta.level, True, members_founding(log.members))
 
 
 def _put_in_use(directory: Directory, log: FoundLog, meta: Meta) -> None:

@@ -8,19 +8,22 @@ The epoch must differ from that of each earlier cell, so it follows from the clo
 log has it in a second entry that is only accepted, at a number of its replica. The first master gets one chosen.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing, suppress
 from functools import partial
 
 from xxhash import xxh64_intdigest
 
-from ...codec.frames import members_decode, value_level
+from ...codec.frames import members_decode, members_founding, value_level
 from ...peers.notes import RANDOM_BITS, is_restored
+from ...peers.seats import Seat, membership_of, seat_of
+from ...spec.formats import REMOVED
 from ...spec.limits import SEGMENT_BYTES
 from ..compaction import Beginning
-from ..datadir import DataDirError, Identity, Meta, check_owner, format_of, lock, write_meta
-from ..files import UNFINISHED, Directory, File, Readable
+from ..datadir import DataDirError, Identity, Meta, check_owner, format_of, lock, read_fields, read_meta, write_meta
+from ..files import UNFINISHED, Directory, File, LostState, Readable
 from ..groups import learned_group, members_value
+from ..names import MEMBERS
 from ..removal import log_sets, remove_members, remove_unfinished, set_aside
 from ..snapshots import OF_DATABASES, Handle, cell_of, check_snapshot, snapshot_name
 from ..storage import Storage
@@ -49,9 +52,13 @@ class Restore:
         self._discard_newer = discard_newer
         self._wanted = generation
         self._logs: list[FoundLog] = []
+        self._members: list[tuple[tuple[int, int], list[Seat]]] = []  # of the directories, by generation and instance
 
     def examine(self, directory: Directory, identity: Identity, make: MakeReplica) -> None:
         """Note the logs in a replica's locked directory. Raises DataDirError if it is another replica's."""
+        with suppress(LostState):  # after changes of members, a replica's id is not its place in the configuration
+            if (meta := read_meta(directory)).replica == identity.replica:
+                identity = identity._replace(replica_id=meta.replica_id)
         check_owner(directory, identity)
         if any(log_sets(directory).values()):
             logs, unusable = survey_all(directory, make, identity)
@@ -59,6 +66,39 @@ class Restore:
             doubts += [f"{directory.path} may have had more: {log.damage}" for log in logs if log.damage]
             self._logs += logs
             self.doubt = doubts[0] if doubts else self.doubt
+            self._members += [
+                ((log.meta.generation, log.instances), _named(log.members)) for log in logs if not log.prefix]
+        with suppress(KeyError, TypeError, ValueError):  # a replica may have heard of members that its log lacks
+            if (known := membership_of((read_fields(directory, MEMBERS) or {})["members"])) is not None:
+                self._members.append((known[:2], [*known.present().values()]))
+
+    def compare(self, configured: Sequence[Seat], *, other_members: bool = False) -> list[str]:
+        """Return how the members to be restored differ from the newest ones of the old directories or the backup.
+
+        Raises Refused if voters are left out, which could go on as a second cell, unless `other_members` allows it.
+        """
+        found = [each for each in self._members if each[1]]
+        (_, instance), newest = max(found, key=lambda each: each[0], default=((0, -1), []))
+        source = "the data directory"
+        if instance < self.handle.instance:
+            source, newest = "the backup", _named(self.handle.members)
+        old, new = ({seat.name: seat for seat in seats} for seats in (newest, configured))
+        is_elsewhere = not found and {seat.peer for seat in newest}.isdisjoint(seat.peer for seat in configured)
+        if not old or is_elsewhere:
+            return []
+        lacking = [name for name in old if name not in new]
+        if not other_members and (voters := [name for name in lacking if old[name].is_voter]):
+            raise Refused(
+                f"{source} has the voters {', '.join(voters)}, which the configuration lacks, and they could go on as "
+                "a second cell: `fastpaxos-live member list --toml` writes the present members. If they are gone for "
+                "good, add --other-members")
+        differences = {
+            "lacks": lacking, "adds": [name for name in new if name not in old],
+            "has other addresses for": [name for name in new if name in old and old[name].text() != new[name].text()],
+            "makes voters of the learners": [name for name in new if name in old and not old[name].is_voter]}
+        return [
+            f"compared with {source}, the configuration {what} {', '.join(names)}"
+            for what, names in differences.items() if names]
 
     def decide(self, *, whole_cell: bool) -> None:
         """Choose a generation after those of the old logs. Raises Refused, also if writes might be lost unasked.
@@ -121,6 +161,11 @@ class Restore:
             copied(len(part))
 
 
+def _named(members: bytes) -> list[Seat]:
+    # Returns the members of an entry that have names. Those that `restore` and `recover` write may have none.
+    return [seat for seat in map(seat_of, members_decode(members)) if seat.name and seat.standing != REMOVED]
+
+
 def lock_empty(directory: Directory) -> None:
     """Lock a directory for a new replica, and create it if it is missing. Raises DataDirError unless it is empty."""
     directory.enter(make=True)
@@ -171,8 +216,9 @@ def fill(
         begins=Beginning(0, handle.instance, handle.history, handle.members.hex()))
     incarnation = 1 + max(member.incarnation for member in members_decode(handle.members))
     number = (handle.opened >> 24) + 1 << 24 | meta.replica_id << 16 | incarnation
-    chosen = [(handle.instance + 1, members_value(meta.cell_id, epoch, incarnation, disks, level))]
-    accepted = members_value(meta.cell_id, own_epoch, incarnation, disks, level) if own_epoch else b""
+    founding = members_founding(handle.members)
+    chosen = [(handle.instance + 1, members_value(meta.cell_id, epoch, incarnation, disks, level, founding))]
+    accepted = members_value(meta.cell_id, own_epoch, incarnation, disks, level, founding) if own_epoch else b""
     with closing(Storage(directory, meta.segment_header(), fresh=True)) as storage:
         storage.write(0, learned_group(meta, incarnation, 0, number, chosen, accepted))
         storage.sync()

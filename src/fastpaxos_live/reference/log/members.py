@@ -9,7 +9,15 @@ longer counts.
 from collections.abc import Iterable
 from typing import Any
 
-from ...codec.frames import Frame, Member, frame_encode, members_decode, members_encode, members_managed
+from ...codec.frames import (
+    Frame,
+    Member,
+    frame_encode,
+    members_decode,
+    members_encode,
+    members_founding,
+    members_managed,
+)
 from ...spec.formats import (
     CHANGE_ABSENT,
     CHANGE_OWN,
@@ -47,6 +55,7 @@ class Members:
         self.quorum = settings.replicas // 2 + 1  # a majority of them
         self.managed = False  # the log alone decides the members
         self.instance = 0  # of the entry
+        self._founding = 0  # that it states
         self.wanted = list(UNUSED)  # the records of the change that this master makes, or takes over ...
         self.wanted_count = 0  # ... and how many its entry has
         self.unconfigured = 0  # members that the entry names, and the configuration lacks
@@ -120,11 +129,13 @@ class Members:
     def may_join(self, id: int) -> bool:
         """Return whether a members entry may name the disk that this peer has now.
 
-        Two processes may claim to be the same replica. The one that votes stays for as long as it is heard.
+        Two processes may claim to be the same replica. The one that votes stays for as long as it is heard. Few
+        instances may be many bytes, so the peer must also have all that was committed when it first asked.
         """
         peer, member = self.peers[id], self.records[id]
         is_gone = self.clock.now >= peer.voter_heard_at + REPLACE_LEASES * self.settings.lease_us
-        return member.out <= RETURNING and self._is_present(id) and peer.disk_id != member.disk_id and is_gone
+        is_new, has_caught_up = peer.disk_id != member.disk_id, peer.learned >= peer.first_asked
+        return member.out <= RETURNING and self._is_present(id) and is_new and is_gone and has_caught_up
 
     def want(self, members: list[Member]) -> int:
         """Note the records of a requested change, with the disks of its voters; return 0, or why it is refused."""
@@ -159,10 +170,16 @@ class Members:
         voters = voters_of(members_decode(value))
         return voters if members_managed(value) and voters != self.voters else 0
 
+    def _seal(self, members: list[Member], level: int, managed: bool) -> bytes:
+        # The first members entry of a cell has the founding that its master drew. Later ones keep what they find.
+        is_first = self.levels.current == 1 and not any(each.disk_id for each in self.records[1 : self.count + 1])
+        founding = self.settings.founding if is_first else self._founding
+        return members_encode(self.settings.cell_id, 0, members, level, managed, founding)
+
     def wanted_value(self) -> bytes:
         """Return the members entry of the requested change."""
         members = self.wanted[1 : self.wanted_count + 1]
-        return members_encode(self.settings.cell_id, 0, members, self.levels.needed, managed=True)
+        return self._seal(members, self.levels.needed, managed=True)
 
     def next_value(self, joins: int) -> bytes:
         """Return the next members entry: the disks named before, that of the replica that joins, and unnamed ones."""
@@ -174,18 +191,18 @@ class Members:
             elif self._is_unnamed_voter(id):
                 member = member._replace(disk_id=disk_id)
             members.append(member)
-        return members_encode(self.settings.cell_id, 0, members, self.levels.needed, self.managed)
+        return self._seal(members, self.levels.needed, self.managed)
 
     def value(self) -> bytes:
         """See `_api.LogInterface.members`."""
         members = self.records[1 : self.count + 1]
-        return members_encode(self.settings.cell_id, 0, members, self.levels.current, self.managed)
+        return self._seal(members, self.levels.current, self.managed)
 
     def apply(self, instance: int, value: bytes) -> None:
         """Apply the members entry that holds at this instance. `Events.reconfigure` must follow."""
         self.levels.apply(value)
         members = members_decode(value)
-        self.instance, self.managed = instance, members_managed(value)
+        self.instance, self.managed, self._founding = instance, members_managed(value), members_founding(value)
         self.count = count = len(members) if self.managed else self.settings.replicas
         self.widen(count)
         added = [member._replace(out=VOTER) for member in self.records[len(members) + 1 : count + 1]]

@@ -410,7 +410,7 @@ class PaxosLog:
         """
         peer, members, me = self.peers[id], self.members, self.settings.replica
         peer.disk_id, peer.stored, peer.responded, peer.responded_as_voter = disk_id, 0, False, False
-        peer.responded_at = peer.voted_at = peer.learned = 0
+        peer.responded_at = peer.voted_at = peer.learned = peer.first_asked = 0
         is_empty = not self.entries.highest and not self.acceptor.promised
         is_unnamed = self.settings.disk_id and members.first_incarnation and not members.records[me].disk_id
         if begun and disk_id and is_empty and is_unnamed:

@@ -122,6 +122,7 @@ class Peer:
     committed: int = 0  # all entries up to here are chosen, and on its disk
     learned: int = 0  # its commit index when it last asked to rejoin ...
     unlearned: int = 0  # ... and how far that was below this master's
+    first_asked: int = 0  # the master's commit index that its first such request named
     before_gap: int = 0  # it had all entries up to here when it last reported a gap
     goal: int = 0  # this replica's commit index ...
     goal_at: int = 0  # ... at this time
@@ -174,6 +175,7 @@ class Progress:
         elif type == REJOIN:
             self._note_gap(peer, frame.commit + 1)
             peer.learned, peer.unlearned = frame.commit, max(0, frame.instance - frame.commit)
+            peer.first_asked = peer.first_asked or frame.instance
 
     def _note_gap(self, peer: Peer, first: int) -> None:
         # Entries that are still in memory are sent again, and new ones follow them without a gap.

@@ -33,6 +33,7 @@ class LogSettings:
     level_max: int = LEVEL_MAX
     level_stored: int = 0
     sub_leases: bool = False
+    founding: int = 0
 
     @classmethod
     def of(cls, config: dict) -> "LogSettings":

@@ -11,6 +11,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Collection
 from typing import Protocol
 
+from ...peers._lineage import REFUSED, Dispute
 from ...peers.handshake import CHANNELS, Handshake, Hello, Inquiry, Refused
 from ...peers.notes import Forgotten
 from ...spec.formats import FETCH, FETCHED, LEARN
@@ -239,6 +240,8 @@ class Network:
             if not is_inquiry and not self._may_refuse(conn, receiver):
                 raise Violation(f"replica {receiver} refuses replica {other}: {error}") from None
             self.world.after(2 * self.delay(), self._hang_up, conn, other)
+            if receiver == conn.high and str(error).endswith(REFUSED[Dispute.RECOVERED]):
+                self._look_for_recovery(receiver, other)
             return
         except Forgotten as error:
             self.close(conn)
@@ -260,6 +263,14 @@ class Network:
             self.handshakes.heard[conn.low, conn.high, conn.channel] = conn.said
         self.world.nodes[receiver].post(("open_peer", conn))
 
+    def _look_for_recovery(self, doubter: int, recovered: int) -> None:
+        node = self.world.nodes[doubter]
+        if node.calls(recovered):
+            self._dial(doubter, recovered, 0)
+        elif self.world.members.has(node) and not node.machine.must_join:  # the refusal asks the operator for that
+            node.machine.must_join = True
+            node.fail(Refused("its operator tells it the members"))
+
     def _hang_up(self, conn: Connection, receiver: int) -> None:
         # As with a socket, what was sent arrives before the end: that HELLO tells the refused replica why.
         if not conn.closed and (conn.queued[receiver] or conn.arrival[receiver] >= self.world.now):
@@ -271,6 +282,8 @@ class Network:
         node, other = self.world.nodes[receiver], self.world.nodes[conn.other(receiver)]
         if conn.damaged or other.damage or other.is_non_voting():
             return True  # also a disk that was put back, or the end of the last connection that was not noticed
+        if node.data_dir.meta.generation < other.data_dir.meta.generation:
+            return True  # it must find a recovery by its own call
         if node.machine.was_removed or other.machine.was_removed:
             return True
         if min(conn.programs.values()) < self.world.levels.allowed:

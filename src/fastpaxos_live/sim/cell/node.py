@@ -319,8 +319,8 @@ class Node:
 
     def calls(self, other: int) -> int:
         """Return the id under which it dials the address of another machine, or 0."""
-        address = self.world.nodes[other].address.peer
-        return next((id for id, seat in self.host.roster.calls().items() if seat.peer == address), 0)
+        address, roster = self.world.nodes[other].address.peer, self.host.roster
+        return next((id for id in roster.calls() if address in roster.addresses(id)), 0)
 
     def _on_removed(self, error: Removed) -> None:
         if not self.machine.was_removed:
@@ -516,6 +516,8 @@ class Node:
 
     def forget(self, lost: str) -> None:
         """End the process, which lacks something that others know its disk had; its next start rebuilds it."""
+        if not self.damage and self.machine.was_removed:
+            self.damage, self.sure = "added again", False
         if not self.damage:
             raise Violation(f"replica {self.id} is told that its disk lost data, though it is sound: {lost}")
         try:
@@ -536,6 +538,8 @@ class Node:
         # Its disk was damaged or empty: nothing of its earlier processes counts.
         if self.damage:
             self.world.count(f"renewed_{self.damage.partition('#')[0]}")
+        elif self.machine.was_removed:
+            self.world.count("renewed_added again")
         elif self.writer.durable or not self.program.starts_as_new:  # else --new formats an unused directory again
             raise Violation(f"replica {self.id} rebuilds, though its disk is sound: {self.data_dir.lost}")
         self.non_voting = True

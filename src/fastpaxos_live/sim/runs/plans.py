@@ -47,6 +47,7 @@ PUSHES_SHARE = 0.25  # ... in which clients publish, subscribe and cache
 COLLECTIONS_SHARE = 0.5  # ... in which clients use collections
 QUEUES_SHARE = 0.5  # ... in which consumers wait for jobs
 ALWAYS_NEW_SHARE = 0.25  # ... in which each start has --new
+_SLIPS_SHARE = 0.1  # ... after which a clumsy operator gets a cell
 DRIFT_SMALL_PPM = 200  # the drift of quartz clocks
 
 BASIC_CELLS = {1: 12, 3: 70, 5: 16, 7: 2}  # size -> how often it is drawn
@@ -73,6 +74,8 @@ def draw_plan(random: Random) -> Plan:
         plan = _with_new(plan)
     if Random(f"pushes {plan!r}").random() < PUSHES_SHARE:
         plan = replace(plan, pushes_us=40_000)
+    if Random(f"slips {plan!r}").random() < _SLIPS_SHARE:
+        plan = replace(plan, slips=6)
     if (user := Random(f"types {plan!r}")).random() < COLLECTIONS_SHARE:
         plan = _with_collections(user, plan, 150_000)
     if user.random() < QUEUES_SHARE:
@@ -793,6 +796,11 @@ def bootstrap_plan(random: Random) -> Plan:
     return _with_new(replace(plan, faults=faults))
 
 
+def slips_plan(random: Random) -> Plan:
+    """Draw a plan in which a clumsy operator restores, recovers, wipes and moves replicas, with old files."""
+    return replace(runbook_plan(random), replicas=1, clients=1, faults={}, slips=10)
+
+
 def members_plan(random: Random) -> Plan:
     """Draw a plan in which the members change all the time, among any other faults, and under a light load."""
     draw = random.choices(
@@ -843,5 +851,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     torn_tail_plan, snapshots_plan, compaction_plan, memory_plan, divergence_plan, memory_full_plan, sessions_plan,
     watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, heavy_plan, bootstrap_plan,
     members_plan, changes_plan, sub_leases_plan, masked_plan, lost_snapshot_plan, outdated_plan, scripts_plan,
-    pushes_plan, feed_plan, collections_plan, queues_plan,
+    pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan,
 ))  # fmt: skip

@@ -41,6 +41,7 @@ from ..checks.requests import FOREVER, TYPED_DATABASE, Request
 from ..checks.restarted import RestartedCheck
 from ..checks.tolerance import ToleranceCheck
 from ..checks.trace import Trace
+from ..faults._slips import Operator
 from ..faults.permanent import PERIODS, PERMANENT, draw_broken, pairs_cut, start_flapping
 from ..faults.runbook import check_backup, restore
 from ..faults.schedule import Schedule
@@ -291,6 +292,8 @@ class Simulation:
             SecondPhase(self, self.restart).check_all()
         if self.backups:
             SecondPhase(self, restore(self, self.backups[-1])).check_all()
+        if self.plan.slips:
+            Operator(self).run(self.plan.slips)
 
     def _await(
         self, missing: Callable[[], str | None], patience: int, verdict: str, excused: Callable[[], int] = int
@@ -500,7 +503,7 @@ class SecondPhase(Simulation):
         faults = {kind: mean // 2 for kind, mean in first.plan.faults.items() if kind in SECOND_PHASE_FAULTS}
         plan = replace(
             first.plan, faults={"crash": 4 * first.plan.lease_us, **faults}, drift_ppm=(0,) * replicas,
-            wall_offset_ms=(ahead_ms,) * replicas, program_level=max(first.plan.program_level, restart.level))
+            wall_offset_ms=(ahead_ms,) * replicas, program_level=max(first.plan.program_level, restart.level), slips=0)
         super().__init__(first.seed, first.core, SECOND_PHASE_S, draw=lambda _: plan)
 
     def _build(self, takes: Callable[[str], bool] | None) -> None:

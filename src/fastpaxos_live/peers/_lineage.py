@@ -1,0 +1,116 @@
+"""Which of two logs with the same cell id gives way to the other.
+
+A log's *lineage* is its founding, which `--new` draws, and its generation, which `recover` and `restore` begin. Both
+are a time followed by RANDOM_BITS. Replicas of different lineages never connect, so they never compare logs. The way in
+which the later lineage began decides what a replica must see before it gives up its log:
+
+| the later lineage is a | the earlier one gives way          | the later one gives way |
+|------------------------|------------------------------------|-------------------------|
+| recovery               | to one member that it has dialled  | never                   |
+| restore                | to a majority                      | to a majority           |
+| founding               | never                              | to a majority           |
+
+docs/internals/roster.md has the reasons.
+"""
+
+from enum import Enum, auto
+from typing import NamedTuple
+
+from ..codec.frames import members_decode, members_founding, value_level
+from ..spec.formats import FIRST_FOUNDING, FIRST_GENERATION
+from ..spec.levels import LEVEL_GENERATIONS
+
+RANDOM_BITS = 16  # of a generation, after its time. In that of a restore they are zero, in that of a recovery never.
+
+
+class Lineage(NamedTuple):
+    """A founding or generation of 0 is not known yet, and fits any other."""
+
+    generation: int
+    founding: int
+    level: int  # that the disk needs
+
+    def is_like(self, other: "Lineage") -> bool:
+        """Return whether two replicas may have parts of the same log."""
+        return _fit(self.generation, other.generation) and _fit(self.founding, other.founding)
+
+
+class Dispute(Enum):
+    """How a peer's lineage stands to the own one."""
+
+    RECOVERED = auto()  # it is a later recovery
+    ABANDONED = auto()  # the own one is
+    RESTORED = auto()  # it is a later restore
+    NOT_RESTORED = auto()  # the own one is
+    FOUNDED_LATER = auto()
+    FOUNDED_EARLIER = auto()
+
+
+def _fit(one: int, other: int) -> bool:
+    return one == other or not one or not other
+
+
+def is_restored(generation: int) -> bool:
+    """Return whether this generation of a cell began with a backup."""
+    return generation > 0 and not generation % (1 << RANDOM_BITS)
+
+
+def is_recovered(generation: int) -> bool:
+    """Return whether this generation of a cell began with `recover`, or with a restore by release 0.1.0."""
+    return generation > FIRST_GENERATION and not is_restored(generation)
+
+
+def new_founding(wall_ms: int, random_bits: int) -> int:
+    """Return the founding of a cell that begins at that time."""
+    return max(1, wall_ms) << RANDOM_BITS | random_bits % (1 << RANDOM_BITS)
+
+
+def founding_of(members: bytes) -> int:
+    """Return the founding of the cell with this members entry; 0 if the log has had no such entry yet."""
+    was_chosen = value_level(members) > 1 or any(member.disk_id for member in members_decode(members))
+    return members_founding(members) or (FIRST_FOUNDING if was_chosen else 0)
+
+
+def dispute(own: Lineage, theirs: Lineage) -> Dispute:
+    """Return how two lineages that are not alike stand to each other."""
+    has_two_foundings = not _fit(own.founding, theirs.founding)
+
+    def start(lineage: Lineage) -> tuple[int, int]:
+        founding = lineage.founding if has_two_foundings else 0
+        return max(lineage.generation, founding), founding
+
+    earlier, later = sorted((own, theirs), key=start)
+    if has_two_foundings and (later.generation <= later.founding or _fit(own.generation, theirs.generation)):
+        return Dispute.FOUNDED_LATER if theirs.founding > own.founding else Dispute.FOUNDED_EARLIER
+    # Release 0.1.0 did not mark the generations of its restores.
+    if is_restored(later.generation) or later.level < LEVEL_GENERATIONS <= earlier.level:
+        return Dispute.RESTORED if later is theirs else Dispute.NOT_RESTORED
+    return Dispute.RECOVERED if later is theirs else Dispute.ABANDONED
+
+
+_ODD_ONE = (
+    "disk was restored from a backup without the other one: the disks that a majority of the cell shares will be used; "
+    "restore all replicas with the same --generation, or empty the odd directory")
+_TWICE = (
+    "cell was founded with --new while an older one had data: empty the directories of the one that is not wanted")
+
+REFUSED = {
+    Dispute.RECOVERED: (
+        "it was recovered, and counts only if this replica finds it at a member's address: stop it if it is a copy, "
+        "or else put its address into this replica's configuration"),
+    Dispute.ABANDONED: "the cell went on without its disk",
+    Dispute.RESTORED: f"its {_ODD_ONE}",
+    Dispute.NOT_RESTORED: f"this replica's {_ODD_ONE}",
+    Dispute.FOUNDED_LATER: f"its {_TWICE}",
+    Dispute.FOUNDED_EARLIER: f"this replica's {_TWICE}",
+}
+"""Why a replica that keeps its log refuses the peer."""
+
+LOST = {
+    Dispute.RECOVERED: "lost state: the cell went on without this disk (see `recover`)",
+    Dispute.RESTORED: "lost state: a majority of the cell was restored from a backup, without this disk",
+    Dispute.NOT_RESTORED: (
+        "lost state: this disk was restored from a backup, and a majority of the cell was not with it"),
+    Dispute.FOUNDED_EARLIER: "lost state: --new has founded this cell a second time, and the first one has its data",
+}
+"""Why a replica gives up its log; in any other dispute it never does."""

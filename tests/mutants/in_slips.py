@@ -1,0 +1,33 @@
+"""Bugs that let a slip of an operator cost a healthy cell its data."""
+
+from fastpaxos_live.mutants.core_mutant import Mutant
+
+
+def _planted(name: str, module: str, old: str, new: str) -> Mutant:
+    return Mutant(name, module, old, new, "slips")
+
+
+MUTANTS = (
+    _planted(
+        "count learners in the majority for a restore", "host/roster",
+        "return 2 * sum(map(agrees, voters)) > len(voters)", "return 2 * sum(map(agrees, seats)) > len(voters)"),
+    _planted(
+        "take two foundings for one cell", "peers/_lineage",
+        "return _fit(self.generation, other.generation) and _fit(self.founding, other.founding)",
+        "return _fit(self.generation, other.generation)"),
+    _planted(
+        "believe a caller that it was recovered", "peers/handshake",
+        "if is_found if kind is Dispute.RECOVERED else is_outvoted:", "if kind is Dispute.RECOVERED or is_outvoted:"),
+    _planted(
+        "let an empty disk take a recovery from a caller", "peers/handshake",
+        "must_adopt = kind is None and is_news and is_recovered(past.generation)", "must_adopt = False"),
+    _planted(
+        "restore with a configuration that lacks voters", "disk/tools/restore",
+        "if not other_members and (voters := ", "if False and (voters := "),
+    _planted(
+        "dial only the addresses in the log", "host/roster",
+        "for each in (seat, *self.configured.values()) if", "for each in (seat,) if"),
+    _planted(
+        "let a former machine take the seat of its name", "host/roster",
+        "            self.successor = seat\n", "            self._take(theirs)\n"),
+)
