@@ -119,7 +119,8 @@ class Links:
             self._addresses, self._spares = {}, {}
             for peer, seat in roster.calls().items():
                 try:
-                    self._addresses[peer], *self._spares[peer] = map(parse_address, roster.addresses(peer))
+                    first, *spares = map(parse_address, roster.addresses(peer))
+                    self._addresses[peer], self._spares[peer] = first, [*spares]
                 except InputError as error:
                     self._warn_once(seat.peer, str(error))
             # The end of channel 0 makes a removed replica ask why. Channel 1 still owes its clients their replies.

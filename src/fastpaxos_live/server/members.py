@@ -11,7 +11,7 @@ from .._select import load_core
 from ..disk.datadir import DataDirError
 from ..host._relocation import relocate
 from ..host.roster import _was_added_again, recall
-from ..peers.handshake import Refused
+from ..peers.handshake import Hello, Refused
 from ..peers.seats import Membership, Seat
 from ..text import Address, InputError, parse_address
 from .config import CellConfig, ReplicaConfig
@@ -78,15 +78,24 @@ def _prepare_start(config: CellConfig, name: str, key: bytes, core: str) -> Memb
         raise DataDirError(f"data directory {data}: {error.strerror or error}") from None
     with closing(OsDirectory(data)) as directory:
         recalled = recall(directory, config.id, name)
-    if recalled is None or (kept := recalled.known).named(name) is not None:
+    if recalled is None:
         return None
-    # A removed replica does not start, so only this call can tell it that it was added again.
-    certificates = certificates_of(config, name)
-    for seat in kept.present().values():
+    kept, me = recalled.known, recalled.known.named(name)
+
+    def ask(seat: Seat) -> Hello | None:
         with suppress(OSError, Refused, InputError):
-            theirs = hello_of(parse_address(seat.peer), key, certificates).members
-            if theirs is not None and theirs[:2] > kept[:2] and _was_added_again(kept, theirs, recalled.own, name):
-                return theirs
+            return hello_of(parse_address(seat.peer), key, certificates_of(config, name))
+        return None
+
+    if me is None:  # a removed replica does not start, so only these calls can tell it that it was added again
+        heard = (hello.members for hello in map(ask, kept.present().values()) if hello and hello.members)
+        newer = (each for each in heard if each[:2] > kept[:2])
+        return next((each for each in newer if _was_added_again(kept, each, recalled.own, name)), None)
+    # A copy would dial the cell in the log, and take the seat of the original when that is down.
+    if me.peer != config.replica(name).seat().peer and (original := ask(me)) and original.name == name:
+        raise DataDirError(
+            f"{name} runs already at {me.client}, its address in the log, so {data} is a copy: `fastpaxos-live "
+            "recover` makes a cell of its own from it")
     return None
 
 

@@ -4,8 +4,16 @@ import pytest
 from tests.kit.hand import CELL_ID, LEASE_US, Cell, config
 
 from fastpaxos_live._select import load_core
-from fastpaxos_live.codec.frames import frame_encode, group_encode, members_are_sound, members_decode, value_encode
+from fastpaxos_live.codec.frames import (
+    frame_encode,
+    group_encode,
+    members_are_sound,
+    members_decode,
+    members_founding,
+    value_encode,
+)
 from fastpaxos_live.spec.formats import ACCEPT, LEARN, MEMBERS, MemberRecord, packing
+from fastpaxos_live.spec.levels import LEVEL_FOUNDING
 from fastpaxos_live.spec.limits import GROUP_ALIGN, MEMBER_TEXT_BYTES_MAX
 
 RECORD = packing(MemberRecord)
@@ -108,6 +116,30 @@ def test_a_cell_names_no_disk_before_all_replicas_are_there(core: str) -> None:
     assert not any(sent.frame.type == ACCEPT and sent.frame.payload[28] == MEMBERS for sent in cell.wire)
     cell.boot(3)
     cell.until(lambda: any(sent.frame.type == ACCEPT and sent.frame.payload[28] == MEMBERS for sent in cell.wire))
+
+
+def test_a_new_disk_is_not_admitted_with_nothing_however_short_the_log_is(cell: Cell) -> None:
+    master = cell.master()
+    write(cell, master, b"key")
+    lost = cell.others(master)[0]
+    cell.stop(lost)
+    cell.lose |= {LEARN, ACCEPT}
+    lose_disk(cell, lost, 77, 0)
+    cell.run(10 * LEASE_US)
+    assert cell.rows(master, "membership.readmit") == 0
+    cell.lose.clear()
+    cell.until(lambda: votes(cell, lost), PATIENCE)
+
+
+def test_a_cell_keeps_the_founding_of_its_first_master(core: str) -> None:
+    cell = with_disk_ids(Cell(core, level_stored=LEVEL_FOUNDING))
+    cell.own = {me: {"founding": 500 + me} for me in cell.ids}
+    first = cell.start().master()
+    write(cell, first, b"key")
+    cell.stop(first)
+    lose_disk(cell, first, 77, 0)
+    cell.until(lambda: votes(cell, first), PATIENCE)
+    assert {members_founding(cell.replicas[me].members()) for me in cell.ids} == {500 + first}
 
 
 def test_a_disk_that_is_lost_before_all_were_named(core: str) -> None:

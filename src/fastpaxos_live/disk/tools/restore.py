@@ -86,7 +86,7 @@ class Restore:
         is_elsewhere = not found and {seat.peer for seat in newest}.isdisjoint(seat.peer for seat in configured)
         if not old or is_elsewhere:
             return []
-        lacking = [name for name in old if name not in new]
+        lacking = sorted(old.keys() - new.keys())
         if not other_members and (voters := [name for name in lacking if old[name].is_voter]):
             raise Refused(
                 f"{source} has the voters {', '.join(voters)}, which the configuration lacks, and they could go on as "

@@ -1,0 +1,26 @@
+"""The clumsy operator of the simulator; tests/mutants has the bugs that it must find."""
+
+import pytest
+
+from fastpaxos_live.sim.runs.case import Case, run_case
+
+ACTS = {
+    "resize", "reuse_name", "add_restored_learners", "restore_minority", "wipe_minority", "drill", "move_all",
+    "boot_retired", "recover_cell", "restore_cell"}
+
+
+def slips(seed, **more):
+    return run_case(Case(seed, plan="slips", seconds=0.5, **more))
+
+
+def test_no_slip_costs_a_write_on_either_core(fresh_seed):
+    compiled, reference = (slips(fresh_seed, core=core, settings=(("slips", 3),)) for core in ("cython", "python"))
+    assert (compiled.violation, reference.violation) == (None, None)
+    assert compiled.trace_hash == reference.trace_hash
+
+
+@pytest.mark.long
+def test_many_seeds_reach_each_act(fresh_seed):
+    outcomes = [slips(fresh_seed + number) for number in range(100)]
+    assert [(outcome.seed, outcome.violation) for outcome in outcomes if outcome.violation] == []
+    assert {kind for outcome in outcomes for kind in outcome.faults} >= {f"slip_{act}" for act in ACTS}
