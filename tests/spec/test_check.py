@@ -132,6 +132,22 @@ def test_a_mutant_is_caught(known: Known) -> None:
     assert caught.what
 
 
+# A bounded scope proves nothing about its subject if its steps end before a bug there can show.
+SUBJECTS = {
+    "a replacement, wide": "a master writes while its change is in flight",
+    "rebuild of five, wide": "a replica with a new disk votes at once",
+    "held reads, wide": "a read is confirmed by an older answer",
+    "sub-leases, wide": "a boost forgets the holders",
+}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("name", SUBJECTS)
+def test_a_wide_scope_finds_a_bug_of_its_subject(name: str) -> None:
+    number = next(i for i, known in enumerate(MUTANTS, 1) if known.mutant.name == SUBJECTS[name])
+    assert run.explore(scope(name), mutant=number).violation
+
+
 @pytest.mark.long
 def test_a_connection_is_explored_by_every_rule() -> None:
     found = run.explore(ONE_CONNECTION)

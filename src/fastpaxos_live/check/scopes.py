@@ -47,6 +47,8 @@ NEW_DISK = (
     ("deliver", 1, "Ack"), ("deliver", 4, "Propose"), ("teach", 5, 1),
 )  # fmt: skip
 PROPOSED = (("request", 1, 0), ("deliver", 2, "Enlist"), ("deliver", 1, "Enlisted"), ("tick", 1, 0))
+# The same where a crash may follow, so that a sync is a step of its own.
+PROPOSED_DURABLY = (*PROPOSED[:2], ("sync", 2, 0), *PROPOSED[2:], ("sync", 1, 0))
 # Replica 3 is elected with the promise of replica 1, which shows it the change.
 TAKEN_OVER = (
     *PROPOSED, ("stand", 3, 0), ("deliver", 1, "Propose"), ("deliver", 3, "Entry"), ("deliver", 3, "Promise"),
@@ -69,7 +71,9 @@ FIVE_TO_THREE = {
     "teach": voters(2, 3), "submits": 0,
 }  # fmt: skip
 LENT = (("tick", 1, 0), ("deliver", 3, "Heartbeat"), ("deliver", 1, "Borrow"))
-RESTARTED = (*LENT, ("deliver", 3, "Lend"), ("submit", 1, 0), ("deliver", 3, "Accept"), ("crash", 3, 0))
+HOLDING = (*LENT, ("deliver", 3, "Lend"))
+RESTARTED = (*HOLDING, ("submit", 1, 0), ("deliver", 3, "Accept"), ("crash", 3, 0))
+TWO_TICKS = tuple(("pass", replica, 0) for replica in (1, 2, 3)) * 2  # the first grants end with the next one
 
 
 def five_ticks(replicas: int) -> tuple[tuple[str, int, int], ...]:
@@ -203,9 +207,9 @@ SCOPES = (
         {**SUB_LEASE, "ticks": 1, "borrows": 2, "submits": 2, "instances": 3, "crashes": 1, "opening": RESTARTED},
     ),
     Scope(
-        "sub-leases, wide", "six ticks, two requests, a write, a boost, an election, a restart",
+        "sub-leases, wide", "a holder; six ticks, another request, a write, a boost, an election, a restart",
         {**SUB_LEASE, "ticks": 6, "beats": 2, "borrows": 2, "submits": 1, "boosts": 1, "coordinators": 2, "stands": 1,
-         "crashes": 1, "instances": 3, "rounds": 3, "teach": 0xFF, "opening": LENT, "steps": 10}, bounded=True,
+         "crashes": 1, "instances": 3, "rounds": 3, "teach": 0xFF, "opening": HOLDING, "steps": 10}, bounded=True,
     ),
     Scope(
         "four replicas", "four replicas of which two are interchangeable, two elections",
@@ -248,8 +252,9 @@ SCOPES = (
          "opening": TAKEN_OVER},
     ),
     Scope(
-        "a replacement, wide", "a replacement, two elections, a write and a crash",
-        {**REPLACE, "coordinators": 3, "stands": 2, "rounds": 4, "crashes": 1, "ordered": 1, "steps": 12}, bounded=True,
+        "a replacement, wide", "a replacement is proposed; two elections, a write and a crash",
+        {**REPLACE, "coordinators": 3, "stands": 2, "rounds": 4, "crashes": 1, "ordered": 1, "window": 2,
+         "opening": PROPOSED_DURABLY, "steps": 11}, bounded=True,
     ),
     Scope(
         "lease and a removal", "two of five are removed and still answer; a lease, an election",
@@ -264,8 +269,8 @@ SCOPES = (
         SNAPSHOT,
     ),
     Scope(
-        "rebuild of five, wide", "one of five loses its disk, another is elected; two are interchangeable",
-        {**FIVE, "steps": 16}, bounded=True,
+        "rebuild of five, wide", "one of five promises a candidate and loses its disk; two are interchangeable",
+        {**FIVE, "opening": LOST_PROMISE, "steps": 16}, bounded=True,
     ),
     Scope(
         "a lost promise", "a master of five names a new disk, and a candidate has the promise of the old one",
@@ -286,9 +291,9 @@ SCOPES = (
          "boosts": 1, "steps": 16}, bounded=True,
     ),
     Scope(
-        "held reads, wide", "six ticks, held reads, a restart",
+        "held reads, wide", "the grants are about to end; four more ticks, held reads, an election, a restart",
         {"instances": 2, "rounds": 2, "coordinators": 2, "stands": 1, "crashes": 1, "beats": 9, "ticks": 6,
-         "reads": 1, **TIME, "steps": 16}, bounded=True,
+         "reads": 1, **TIME, "opening": TWO_TICKS, "steps": 13}, bounded=True,
     ),
     ONE_CONNECTION,
 )  # fmt: skip
