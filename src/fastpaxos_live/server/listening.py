@@ -39,7 +39,7 @@ def _when_routed(attempt: Callable[[], T], on_step: Callable[[], None]) -> T:
             if said != (said := f"waiting: {error.strerror}"):
                 log.warning(said)
                 notifier.status(said)
-        notifier.alive()
+        notifier.progress()
         on_step()
         time.sleep(_RETRY_S)
 
