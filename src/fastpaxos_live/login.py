@@ -29,7 +29,7 @@ from .text.tls import CA, CA_FILE, CERT_FILE, KEY_FILE, NO_TLS, TLS_DIR, no_pass
 
 DEFAULT_USER = "default"
 ADVICE = f"set {PASSWORD}_FILE or {PASSWORD}, and {USER} for another user than {DEFAULT_USER}"
-NEEDS_TLS = f"it needs TLS (set {CA_FILE} to the cell's {CA})"
+NEEDS_TLS = f"it needs TLS (set {CA_FILE} to the cell's {CA}, or give --tls-dir)"
 
 
 @dataclass(frozen=True)
@@ -119,7 +119,7 @@ class Login:
     def check(self, text: str) -> None:
         """Raise InputError if addresses ask for TLS, and this login would connect without."""
         if self.trust is None and names_tls(text):
-            raise InputError(f"rediss:// and https:// need a CA: set {CA_FILE} to the cell's {CA}")
+            raise InputError(f"rediss:// and https:// need a CA: set {CA_FILE} to the cell's {CA}, or --tls-dir")
 
     def addresses(self, text: str) -> list[Address]:
         """Parse client addresses as a user gives them. Raises InputError."""

@@ -83,6 +83,6 @@ def test_started_cell_and_plot(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_errors_are_one_line(tmp_path: Path) -> None:
-    assert_one_line(run("profile", "nonsense"), 2, "host:port")
+    assert_one_line(run("profile", "no/sense"), 2, "host:port")
     assert_one_line(run("profile", f"{HOST}:{free_ports(1)[0]}"), 1, "no replica answers")
     assert_one_line(run("profile", "--out", tmp_path / "stages.gif"), 2, ".png")

@@ -30,7 +30,7 @@ WRONG_USE = {
     "serve": "--name",
     "serve --name r1": "--config",
     "serve --config cell.toml": "--name",
-    "status nonsense": "host:port",
+    "status no/sense": "host:port",
     "status 127.0.0.1:0": "1 to 65535",
     "status [::1": "host:port",
     "status ,": "host:port",

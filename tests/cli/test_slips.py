@@ -1,11 +1,15 @@
 """Slips of an operator: each works, or gets a message that names its cause."""
 
+import os
+import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from fastpaxos_live.cli.application import run
 from fastpaxos_live.server.config import load_config
+from fastpaxos_live.testing import HOST, PROGRAM, free_ports, listens, wait_until
 
 Capture = pytest.CaptureFixture[str]
 
@@ -51,3 +55,70 @@ def test_each_machine_gets_only_its_own_key(capsys: Capture) -> None:
         assert (copy.read_bytes(), copy.stat().st_mode) == (original.read_bytes(), original.stat().st_mode)
     assert "scp -rp cell/machines/b db2:\n" in out and "--config b/cell.toml --name b --new" in out
     assert "Copy the directory cell" not in out and Path("cell/tls/ca.key").exists()
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Path, int]]:
+    """Yield the directory and port of a cell with quotes in its password, and a memory limit without a unit."""
+    home, (port,) = tmp_path_factory.mktemp("cell"), free_ports(1, (0, 1000, 2000))
+    (home / "password").touch(0o600)
+    (home / "password").write_text('"pw"\n')
+    assert run(["init", "--out", str(home), "--tls", f"a={HOST}:{port}"]) == 0
+    with open(home / "cell.toml", "a") as file:
+        file.write("[limits]\nmemory_bytes_max = 512\nsegment_bytes = 65536\n")
+    command = [*PROGRAM, "serve", "--config", str(home), "--name", "a", "--new"]
+    with open(home / "log", "w") as log, subprocess.Popen(command, stderr=log) as process:
+        try:
+            wait_until(lambda: listens(port), "the replica")
+            assert run(["status", "--config", str(home), "--wait", "30"]) != 2
+            yield home, port
+        finally:
+            process.kill()
+
+
+def access(home: Path) -> list[str]:
+    return ["--password-file", str(home / "password"), "--tls-dir", str(home / "tls")]
+
+
+@pytest.mark.parametrize("line", [
+    "status @", "snapshot @", "backup @ file", "export @", "member list @", "member transfer @ a", "upgrade status @",
+])  # fmt: skip
+def test_a_tool_takes_the_file_of_the_cell(served: tuple[Path, int], line: str) -> None:
+    home, port = served
+    assert run([*line.replace("@", "").split(), "--config", str(home)]) == 0
+    assert run([*line.replace("@", f"{HOST}:{port}").replace("file", "other").split(), *access(home)]) == 0
+    assert not [name for name in os.environ if name.startswith(("FASTPAXOS_PASSWORD", "FASTPAXOS_CA"))]
+
+
+def test_a_missing_address_or_file_is_named(served: tuple[Path, int], capsys: Capture) -> None:
+    for line, cause in (
+        ("snapshot", "HOST:PORT, or --config"), (f"backup --config {served[0]}", "FILE"),
+        (f"status {HOST}:{served[1]} --password-file hunter2", "--password-file names no file"),
+    ):
+        assert run(line.split()) == 2
+        assert cause in (said := capsys.readouterr().err) and "hunter2" not in said
+
+
+def test_a_start_warns_of_likely_slips(served: tuple[Path, int]) -> None:
+    log = (served[0] / "log").read_text()
+    assert 'write "512MB"' in log and "quotes" in log
+
+
+def test_quotes_in_a_wrong_password_are_named(served: tuple[Path, int], capsys: Capture) -> None:
+    Path("password").write_text("'pw'\n")
+    assert run(["status", "--config", str(served[0]), "--password-file", "password"]) == 1
+    assert "quotes" in capsys.readouterr().err
+
+
+def test_status_at_a_host_or_another_port(
+    served: tuple[Path, int], capsys: Capture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    home, port = served
+    monkeypatch.setattr("fastpaxos_live.cli._access.PORT", port)
+    for address in (HOST, f"{HOST}:{port + 2000}"):
+        assert run(["status", address, *access(home)]) == 0, capsys.readouterr().err
+    assert run(["status", f"{HOST}:{port + 1000}", *access(home)]) == 1
+    assert f"port for peers, clients usually have {port}" in capsys.readouterr().err
+    for options in ([], ["--config", str(home)]):
+        assert run(["member", "remove", "r3", "r4", *options]) == 2
+        assert "'r3' is not an address" in capsys.readouterr().err

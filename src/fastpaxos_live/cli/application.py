@@ -29,6 +29,9 @@ COMMANDS = (
     "replay", "inspect", "verify", "recover", "member", "upgrade", "profile", "bench", "sim", "check",
 )
 
+# Those that connect to a cell, and share the options of `_access`.
+_TOOLS = ("status", "doctor", "snapshot", "backup", "export", "import", "member", "upgrade", "profile")
+
 INTERRUPTED = 130  # what typer returns for a KeyboardInterrupt in a command
 
 
@@ -62,6 +65,10 @@ def application(args: list[str]) -> typer.Typer:
         module = f"{name}_" if iskeyword(name) else name
         names = vars(import_module(f".{module}", __package__))
         function = names[module]
+        if name in _TOOLS:
+            from ._access import _with_access  # late: `serve` must start without redis-py
+
+            function = _with_access(name, function)
         summary = " ".join((getdoc(function) or "").partition("\n\n")[0].split())
         # Without `short_help`, typer would cut the summary at the end of the line.
         app.command(name, short_help=summary, context_settings=names.get("CONTEXT"))(function)

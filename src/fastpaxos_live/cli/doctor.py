@@ -14,7 +14,7 @@ from ..spec.levels import LEVEL_FACTS
 from . import health
 from .errors import CommandFailed
 from .query import Asker, Survey
-from .status import ADDRESS, DEFAULT, NO_MASTER, TOLERATES, TWO_SECRETS, look, text, title
+from .status import _SHOWN_DOWN, ADDRESS, DEFAULT, NO_MASTER, TOLERATES, TWO_SECRETS, look, text, title
 from .terminal import output
 
 OK, FAILED, UNKNOWN = "ok", "failed", "unknown"
@@ -105,6 +105,8 @@ def findings(report: health.Report) -> list[Finding]:
         elif problem not in told and not (problem.startswith(TOLERATES) and ":" in problem):
             found.append(finding("replica", PROBLEM, problem))
     for hint in report["hints"]:
+        if hint.startswith(_SHOWN_DOWN):  # it only explains the table of `status`
+            continue
         kind = "secret" if hint.startswith(TWO_SECRETS) else "version" if "upgrade" in hint else "no_majority"
         found.append(finding(kind, WARNING, hint))
     if {row["level_supported"] for row in report["replicas"]} - {None} == {1}:

@@ -38,18 +38,20 @@ from ..server.joining import hello_of
 from ..server.layout import PORT, Place, parse_places
 from ..server.listening import ANY_PORT, binding, facing
 from ..server.settings import NAME, ROLES
-from ..server.sockets import error_text, is_in_use, resolve
-from ..server.tls.certificates import certificates_of
+from ..server.sockets import error_text, is_in_use, local_endpoints, resolve
+from ..server.tls.certificates import _hosts_in, _is_valid_for, certificates_of
 from ..spec.formats import VOTER
 from ..text import Address, escape, parse_address, quoted
 from ..text.hosts import parse_endpoint
 from ..text.passwords import REQUIREPASS, password_in
+from ..text.tls import CA, replica_files
 from .errors import CommandFailed
 
 if TYPE_CHECKING:
     from .member_requests import Remote
 
 PORTS_TRIED = 100  # from PORT on, if none is given
+_IN_ALL_CERTIFICATES = ("localhost", "127.0.0.1", "::1")
 
 
 class Told(NamedTuple):
@@ -97,7 +99,7 @@ class Join:
         return self._configured(told, written, self._own_seat(told, written)), told.known
 
     def _first_start(self, written: CellConfig | None, data: Path) -> Told:
-        from ..login import ADVICE, Login, Trust  # late: redis-py would delay every restart
+        from ..login import ADVICE, NEEDS_TLS, Login, Trust  # late: redis-py would delay every restart
         from .member_requests import Remote
 
         login = Login.of_environment({name: self.environ[name] for name in OF_TOOLS if name in self.environ})
@@ -112,9 +114,10 @@ class Join:
                 told = self._enter(remote, written, data, is_used=any(map(is_data, directory.names())))
                 write_fields(directory, JOINED, {"replica": self.name, **told._asdict()})
         except CommandFailed as error:
+            text = str(error).replace(NEEDS_TLS, f"it needs TLS: {self._tls_advice()}")
             if is_own:  # one file then serves for the login, and for the replica
-                raise CommandFailed(str(error).replace(ADVICE, "name the cell's with --password-file")) from None
-            raise
+                text = text.replace(ADVICE, "name the cell's with --password-file")
+            raise CommandFailed(text, error.more) from None
         except DataDirError as error:
             raise CommandFailed(str(error)) from None
         except OSError as error:
@@ -145,6 +148,19 @@ class Join:
             return parse_path(text, "directory", "[cell] tls_dir", self.config.absolute().parent)
         return path
 
+    def _tls_advice(self) -> str:
+        return (
+            f"add --tls-dir DIR, with the cell's {CA} and the two files that `fastpaxos-live cert CA_DIR "
+            f"{self.name}=HOST` issues")
+
+    def _certified_host(self, told: Told, found: str) -> str:
+        # Clients check the certificate, so a host that it names is better than the address that was found.
+        directory = self._tls_dir() or told.settings["cell"].get("tls_dir")
+        hosts = _hosts_in(replica_files(Path(directory), self.name)[0]) if directory else []
+        if found in hosts:
+            return found
+        return next((host for host in hosts if host not in _IN_ALL_CERTIFICATES and _is_here(host)), found)
+
     def _password(self) -> bytes | None:
         # The one that this replica will demand, as far as that is known before the cell has answered.
         if (path := path_in(self.environ, "requirepass_file")) is not None:
@@ -172,6 +188,7 @@ class Join:
         _check_ports(cell, self.name)
         _check_peers(cell, told, self.name)
         if present is None:
+            _check_certificate(cell, self.name)
             remote.change(Request(add=(own.text().decode(),)))
             _say(f"{self.name} is now a learner of cell {cell.name}, at {own.client}")
             if self.name not in (told := _ask(remote)).seats:
@@ -188,7 +205,7 @@ class Join:
             raise ConfigError(f"--address: {error}") from None
         if present is not None and (client := parse_address(present.client)) == (host or client[0], port or client[1]):
             return present
-        host = host or _own_host(told)
+        host = host or self._certified_host(told, _own_host(told))
         port = port or (parse_address(present.client).port if present else _free_port(told, host))
         (place,) = parse_places(f"{self.name}={Address(host, port)}")
         row = place.row()
@@ -216,6 +233,9 @@ class Join:
             raise ConfigError(
                 f"the cell has a {' and a '.join(lacking)}, which this replica needs, too: copy from another replica's "
                 f"machine, and add {' '.join(f'--{what}-file FILE' for what in lacking)}")
+        if not self.config and "tls_dir" in table and not self._tls_dir() and not os.path.lexists(
+                replica_files(Path(table["tls_dir"]), self.name)[0]):
+            raise ConfigError(f"the cell has TLS: {self._tls_advice()}")
 
     def _described(self, told: Told, own: Seat) -> CellConfig:
         # The cell's settings, or those of the file, with the cell's replicas and this one.
@@ -251,6 +271,21 @@ def _own_host(told: Told) -> str:
         if own := next(filter(None, found), None):
             return str(own[1][0])
     raise CommandFailed("this machine finds no way to any replica's peer address; check the names and the network")
+
+
+def _is_here(host: str) -> bool:
+    try:
+        return "*" not in host and bool(local_endpoints(Address(host, ANY_PORT)))
+    except OSError:
+        return False
+
+
+def _check_certificate(cell: CellConfig, name: str) -> None:
+    certificates, host = certificates_of(cell, name), cell.replica(name).client.host
+    if certificates and not _is_valid_for(certificates.contexts.calling, certificates.contexts.called, host):
+        raise CommandFailed(
+            f"the certificate of {name} lacks the host {host}, so clients would refuse it, and the cell is unchanged: "
+            f"give one of its hosts as --address, or run `fastpaxos-live cert CA_DIR --renew {name}={host}`")
 
 
 def _free_port(told: Told, host: str) -> int:

@@ -7,16 +7,20 @@ from collections.abc import Sequence
 from contextlib import closing
 from enum import StrEnum
 from itertools import count
+from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 from rich.table import Table
 
 from ..host.member_changes import Request
+from ..login import Trust
 from ..server.layout import PORT, Place, parse_places
 from ..server.settings import NAME, ROLES
 from ..text import Address, InputError, did_you_mean, escape, hide_passwords, parse_address, quoted
 from ..text.hosts import parse_endpoint, split_list
+from ..text.tls import CA
+from ._access import _is_file, _program
 from .choices import seconds_option
 from .errors import CommandFailed
 from .member_requests import PATIENCE_S, NotYet, Remote, View
@@ -53,7 +57,8 @@ USAGE = {
 def member(
     action: Annotated[Action, typer.Argument(
         metavar="ACTION", case_sensitive=False, help="list, add, promote, replace, remove, move or transfer.")],
-    address: Annotated[str, typer.Argument(metavar="HOST:PORT", help=ADDRESS_HELP)],
+    address: Annotated[str, typer.Argument(
+        metavar="HOST:PORT", help=f"{ADDRESS_HELP} `list` also takes a backup or a data directory.")],
     names: Annotated[list[str] | None, typer.Argument(
         metavar="[NAME...]", help="Members; a new one, or one that moves, as NAME=HOST[:PORT].")] = None,
     learner: Annotated[bool, typer.Option("--learner", help="With `add`: don't wait, and don't promote.")] = False,
@@ -66,6 +71,11 @@ def member(
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Check the change and show its result only.")] = False,
     as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
     wait: Annotated[float, seconds_option("How long to wait for new replicas to start and catch up.", 0)] = 3600,
+    as_toml: Annotated[bool, typer.Option(
+        "--toml", help="With `list`: print the `[[replica]]` tables for a restore; with --config, the whole file.",
+    )] = False,
+    config: Annotated[Path | None, typer.Option(
+        metavar="FILE", help="The cell's file, for its password, its CA, and its addresses if none is given.")] = None,
 ) -> None:
     """List or change the members of a running cell, or pass on the mastership.
 
@@ -77,11 +87,14 @@ def member(
     items = split_list(" ".join(names or []))
     others = {role: text for role, text in (("peer", peer), ("admin", admin)) if text is not None}
     check_usage(action, items, learner, others)
+    if as_toml and (as_json or action is not Action.LIST):
+        raise InputError("--toml is for `member list`, without --json")
+    if action is Action.LIST:
+        _list(address, config, as_toml=as_toml, as_json=as_json, dry_run=dry_run)
+        return
     with closing(Remote(address)) as cell:
         try:
-            if action is Action.LIST:
-                result = cell.members()
-            elif action is Action.TRANSFER:
+            if action is Action.TRANSFER:
                 result = transfer(cell, items[0] if items else None, dry_run)
             else:
                 before = cell.repeat(cell.master, min(wait, PATIENCE_S))
@@ -93,11 +106,32 @@ def member(
         except CommandFailed as error:
             unsure = "; the change may have been made: repeat the command" if cell.is_unsure else ""
             raise CommandFailed(f"{error}{unsure}", error.more) from None
+    _print(result, as_json=as_json, dry_run=dry_run, is_change=True)
+
+
+def _list(source: str, config: Path | None, *, as_toml: bool, as_json: bool, dry_run: bool) -> None:
+    from ._member_list import _as_toml, _stored_view  # late: a change needs none of its imports
+    from .files import file_name
+
+    if _is_file(source):
+        view = _stored_view(file_name(source))
+    elif "/" in source and "://" not in source:
+        raise InputError(f"there is no file or directory {quoted(source)}")
+    else:
+        with closing(Remote(source)) as cell:
+            view = cell.members()
+    if as_toml:
+        print(_as_toml(view, config), end="")
+    else:
+        _print(view, as_json=as_json, dry_run=dry_run, is_change=False)
+
+
+def _print(result: View, *, as_json: bool, dry_run: bool, is_change: bool) -> None:
     result = {"changed": False, "next": []} | result | {"dry_run": dry_run}
     if as_json:
         print(json.dumps(result, indent=2))
     else:
-        show(result, is_change=action is not Action.LIST)
+        show(result, is_change)
 
 
 def check_usage(action: Action, items: Sequence[str], learner: bool, others: dict[str, str]) -> None:
@@ -274,11 +308,27 @@ def client_of(view: View) -> str:
 
 def join_steps(view: View, rows: Sequence[Row]) -> list[str]:
     files = "".join(f" --{what}-file FILE" for what in ("secret", "password") if view[f"has_{what}"])
-    return [
+    steps = []
+    if rows and _has_tls(view):
+        files += " --tls-dir DIR"
+        hosts = " ".join(f"{row['name']}={_host_text(row)}" for row in rows)
+        steps.append(
+            f"a new replica needs a certificate: `fastpaxos-live cert CA_DIR {hosts}`; copy {CA} and its two files to "
+            "DIR on its machine")
+    return steps + [
         f"unless {row['name']} runs, start it on {parse_address(row['peer']).host}: `fastpaxos-live serve --join "
         f"{client_of(view)} --name {row['name']} --data DIRECTORY{files}`"
         for row in rows
     ]  # fmt: skip
+
+
+def _has_tls(view: View) -> bool:
+    # Replicas of 0.2.0 don't say.
+    return bool(view["has_tls"] if "has_tls" in view else Trust.of_environment())
+
+
+def _host_text(row: Row) -> str:
+    return str(row["client"]).rpartition(":")[0]
 
 
 def next_steps(before: View, after: View) -> list[str]:
@@ -288,7 +338,7 @@ def next_steps(before: View, after: View) -> list[str]:
     steps = join_steps(after, [row for row in waiting if not row["connected"]])
     if waiting:
         names = " ".join(row["name"] for row in waiting)
-        step = f"to let learners vote, run `fastpaxos-live member promote {client_of(after)} {names}`"
+        step = f"to let learners vote, run `{_program()} member promote {client_of(after)} {names}`"
         even = f"with {names} the voters would be an even number: add another learner, or use `member replace`"
         steps.append(step if len(new) % 2 else even)
     steps += [f"disable the service of {name}, which exits by itself if it runs" for name in old if name not in new]
@@ -300,12 +350,17 @@ def next_steps(before: View, after: View) -> list[str]:
         f"if {name} moves to another machine, start it there with {data}, and the new addresses in its file or "
         "as --address" for name in moved
     ]  # fmt: skip
+    steps += [
+        f"unless the certificate of {row['name']} has its new host, run `fastpaxos-live cert CA_DIR --renew "
+        f"{row['name']}={_host_text(row)}`, and copy its two files"
+        for row in after["members"] if row["name"] in moved and _has_tls(after)
+    ]  # fmt: skip
     if len(first := voters_in(before)) == 1 < len(voters) and first[0] in voters:
         steps.append(
             f"if the file of {first[0]} lists no other replica, take --new off its command line: on an empty disk it "
             "would found a second cell")
     if old != new:
-        steps.append(f"check the cell with `fastpaxos-live status --wait 1m {client_of(after)}`")
+        steps.append(f"check the cell with `{_program()} status --wait 1m {client_of(after)}`")
     return steps
 
 

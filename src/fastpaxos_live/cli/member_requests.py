@@ -8,7 +8,7 @@ from typing import Any
 import redis
 
 from ..host.member_changes import Request
-from ..login import Login
+from ..login import Login, refusal_of
 from ..text import Address, parse_address
 from .errors import CommandFailed
 from .health import Waiting
@@ -86,7 +86,7 @@ class Remote:
             raise Denied(str(error)) from None
         except redis.ResponseError as error:
             if "unknown command" not in str(error):
-                raise CommandFailed(str(error)) from None
+                raise CommandFailed(refusal_of(error) or str(error)) from None
             is_replica = self._quick.ask(address) is not None
             old = "its version can't change members; `fastpaxos-live upgrade status` shows what to do"
             raise CommandFailed(old if is_replica else "not a fastpaxos-live replica") from None

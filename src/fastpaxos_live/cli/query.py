@@ -4,13 +4,14 @@ import json
 import re
 from collections.abc import Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import closing
+from contextlib import closing, suppress
 from http.client import HTTPException
 from typing import Any, NamedTuple
 
 import redis
 
 from ..login import Login, refusal_of, status_text
+from ..server.layout import PEER_OFFSET
 from ..spec.limits import REPLICAS_MAX
 from ..text import Address, parse_address
 from .errors import CommandFailed
@@ -25,6 +26,7 @@ ADMIN_URL = re.compile(r"\s*https?://([^/]*)(?:/status|/)?\s*", re.IGNORECASE)
 FIRST_VERSION = "0.1.0"  # its /status does not state one
 LEVELS = ("level", "level_needed", "level_supported")
 CLIENTS_FULL = "max number of clients reached"
+_OF_PEER_PORTS = ("connection closed", "Connection reset by peer", "not a fastpaxos-live replica")  # as `trouble_text`
 
 Info = dict[str, Any]
 
@@ -89,9 +91,20 @@ class Asker:
         places = self._login.addresses(addresses)
         if found := next(filter(None, map(self.ask, places)), None):
             return found
+        if len(places) == 1 and self._errors[places[0]] in (*_OF_PEER_PORTS, "timed out"):
+            return self._ask_other_port(places[0])
         is_full = any(self._errors[place] == CLIENTS_FULL for place in places)
         hint = "; try its admin address, as http://HOST:PORT" if is_full else ""
         raise CommandFailed(self.no_answer(*places) + hint)
+
+    def _ask_other_port(self, place: Address) -> Info:
+        # It may be an admin port, which waits for the end of a request that it can't read. Raises CommandFailed.
+        with suppress(CommandFailed):
+            if "members" in (info := self._ask_admin(place)):
+                return info
+        hint = f"; if that is its port for peers, clients usually have {place.port - PEER_OFFSET}"
+        may_be_for_peers = place.port > PEER_OFFSET and self._errors[place] in _OF_PEER_PORTS
+        raise CommandFailed(self.no_answer(place) + hint * may_be_for_peers)
 
     def no_answer(self, *addresses: Address) -> str:
         """Return the message for addresses at which `ask` has failed, with the causes."""
@@ -181,6 +194,10 @@ class Survey:
             members = members_of(first)
             infos = self._asker.ask_all(members)
         return str(first["cell"]), members, infos
+
+    def _refusal(self, member: Member) -> str:
+        """Return why TLS or the login has failed at the last query of a member, or ""."""
+        return self._asker._refusals.get(member.client, "")
 
 
 def trouble_text(error: BaseException) -> str:

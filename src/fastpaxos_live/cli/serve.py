@@ -8,6 +8,7 @@ import signal
 import sys
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Annotated, TypeVar
@@ -18,18 +19,21 @@ from .._select import CORES
 from ..disk.names import JOINED
 from ..peers.seats import Membership
 from ..server import restart as restarts
+from ..server.access.password import read_password
 from ..server.config import CellConfig, ConfigError
 from ..server.environment import CONFIG, NAME, load_settings, path_in, with_options
 from ..server.restart import Restart
 from ..text import escape
+from ..text.passwords import _is_quoted
 from .choices import Core, LogFormat, LogLevel
 from .errors import CommandFailed
-from .serve_early import LOG_FORMAT
+from .serve_early import LOG_FORMAT, _cell_file
 
 T = TypeVar("T")
 
 PR_SET_PDEATHSIG = 1
 POLL_S = 0.25  # while a restart waits
+_MEMORY_BYTES_LIKELY = 1 << 16  # a lower limit was probably meant in another unit
 
 RestartOption = Annotated[bool, typer.Option(
     envvar="FASTPAXOS_RESTART",
@@ -49,11 +53,6 @@ SecretOption = Annotated[Path | None, typer.Option(
     help="The file with the cell's secret, in place of the configured one.")]
 PasswordOption = Annotated[Path | None, typer.Option(
     help="The file with the cell's password, in place of the configured one.")]
-
-
-def _cell_file(path: Path | None) -> Path | None:
-    # The directory that `init` wrote stands for its file.
-    return path / "cell.toml" if path is not None and os.path.isfile(path / "cell.toml") else path
 
 
 def serve(
@@ -83,9 +82,7 @@ def serve(
             help="The lowest level to log; debug adds each state machine transition.",
         ),
     ] = LogLevel.INFO,
-    with_parent: Annotated[
-        bool, typer.Option("--with-parent", help="Exit when the parent process exits.")
-    ] = False,
+    with_parent: Annotated[bool, typer.Option("--with-parent", help="Exit when the parent process exits.")] = False,
     log_format: Annotated[
         LogFormat,
         typer.Option(envvar=LOG_FORMAT, case_sensitive=False, help="json writes one object a line, errors included."),
@@ -112,6 +109,7 @@ def serve(
     settings = partial(settings_for, config, name, join, address, environ)
     cell, known = settings() if again is None or not again.count else when_valid(again, settings)
     chosen = choose_core(core, cell)
+    _warn_of_slips(cell)
     new = new and join is None and not (again is not None and again.has_opened)
     os.environ[LOG_FORMAT] = log_format.value  # for the last line of a compiled core that fails
     from ..server.main import run  # late, since the other commands don't need its imports
@@ -126,6 +124,19 @@ def serve(
     except ImportError as error:
         raise CommandFailed(f"the core {chosen!r} can't be loaded: {error}") from None
     raise typer.Exit(code)
+
+
+def _warn_of_slips(cell: CellConfig) -> None:
+    # These settings are valid, and a cell may rely on them.
+    warn = partial(print, "fastpaxos-live: warning:", file=sys.stderr)
+    if 0 < (limit := cell.limits.memory_bytes_max) < _MEMORY_BYTES_LIKELY:
+        warn(f'memory_bytes_max is {limit} bytes, so nearly all writes are refused: for megabytes, write "{limit}MB"')
+    password = cell.password
+    if cell.password_file is not None and os.path.isfile(cell.password_file):  # a pipe can't be read twice
+        with suppress(ConfigError):  # the start reports it
+            password = read_password(cell)
+    if _is_quoted(password):
+        warn("the quotes around the password count as a part of it, so clients must send them, too")
 
 
 def settings_for(

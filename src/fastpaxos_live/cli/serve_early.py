@@ -2,6 +2,7 @@
 
 import os
 import sys
+from pathlib import Path
 
 from ..server.json_lines import stderr_as_json
 from ..server.restart import take_over
@@ -19,3 +20,8 @@ def begin(args: list[str]) -> None:
             log_format = value if equals else following
     if log_format.lower() == "json" and sys.stderr is not None:
         stderr_as_json()
+
+
+def _cell_file(path: Path | None) -> Path | None:
+    # The directory that `init` wrote stands for its file.
+    return path / "cell.toml" if path is not None and os.path.isfile(path / "cell.toml") else path

@@ -27,6 +27,7 @@ DEFAULT = "127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003"  # the default addresse
 LAG_INSTANCES = 1000  # a replica that lags the master by more than this is a problem
 TOLERATES, NO_MASTER = "tolerates", "no master"  # how two problems begin
 TWO_SECRETS = "the old secret still works, since its change is unfinished"  # how a hint begins
+_SHOWN_DOWN = "down from here"  # how the hints about such a member begin
 # The causes that a replica knows of itself, also at a level at which it can't tell its peers.
 FIRST_HAND = {
     "stopping", "disk_stalled", "disk_full", "disk_overdue", "rebuilding", "slow_disk", "diverged", "volatile",
@@ -59,7 +60,7 @@ def status(
     is_checked = check or wait is not None
     with closing(Asker()) as asker:
         cell = Survey(asker, address)
-        result = health.check(partial(look, cell), wait or 0) if is_checked else report(*cell.ask())
+        result = health.check(partial(look, cell), wait or 0) if is_checked else _surveyed(cell)
     if as_json:
         print(json.dumps(result, indent=2))
     elif result["replicas"]:
@@ -74,9 +75,29 @@ def status(
 def look(cell: Survey) -> dict[str, Any]:
     """Return a report of the cell, with no replicas if none has answered yet."""
     try:
-        return report(*cell.ask())
+        return _surveyed(cell)
     except CommandFailed as error:
         return report("", [], []) | {"cell": None, "failures_configured": None, "problems": [str(error)]}
+
+
+def _surveyed(survey: Survey) -> dict[str, Any]:
+    """Return `report` for a running cell, with all that is known of the members that it shows as down."""
+    cell, members, infos = survey.ask()
+    result = report(cell, members, infos)
+    heard = next((str(info["heard"]) for info in infos if info and info["replica"] == result["master"]), "").split(",")
+    for member, info, row in zip(members, infos, result["replicas"], strict=True):
+        if row["role"] != "down":
+            continue
+        said = explained = silence(cell, member, info)
+        if refusal := survey._refusal(member):
+            explained += f": {refusal}"
+            result["problems"] = [explained if problem == said else problem for problem in result["problems"]]
+        if not member.is_voter:
+            result["hints"].append(f"{_SHOWN_DOWN}: {explained}; it is a learner, on which the cell does not count")
+        elif member.name in heard:
+            result["hints"].append(
+                f"{_SHOWN_DOWN}: {result['master']} still hears {member.name}, so the tolerance counts it as up")
+    return result
 
 
 def report(cell: str, members: Sequence[Member], infos: Sequence[Info | None]) -> dict[str, Any]:

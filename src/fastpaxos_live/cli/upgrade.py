@@ -22,7 +22,7 @@ from .choices import seconds_option
 from .errors import CommandFailed
 from .health import Report, Waiting
 from .query import ADDRESS_HELP, Asker, Survey, trouble_text
-from .status import ROLE_STYLES, Columns, report, text
+from .status import ROLE_STYLES, Columns, _surveyed, text
 from .terminal import output
 
 Row = dict[str, Any]
@@ -53,7 +53,7 @@ def upgrade(
     with closing(Asker()) as asker:
         cell = Survey(asker, address)
         result = progress_of(
-            finish(asker, cell, wait, warn) if step is Step.FINISH else health.check(lambda: report(*cell.ask())))
+            finish(asker, cell, wait, warn) if step is Step.FINISH else health.check(lambda: _surveyed(cell)))
     if as_json:
         print(json.dumps(result, indent=2))
     elif step is Step.FINISH:
@@ -162,7 +162,7 @@ def finish(asker: Asker, survey: Survey, wait_s: float, warn: Callable[[str], No
 
     A master that fails meanwhile may take the request with it. So it is repeated, to whichever replica is master.
     """
-    cell = report(*survey.ask())
+    cell = _surveyed(survey)
     target, deadline, waiting = target_of(cell), time.monotonic() + wait_s, Waiting()
     has_begun = not may_roll_back(cell)  # or may have
 
@@ -192,5 +192,5 @@ def finish(asker: Asker, survey: Survey, wait_s: float, warn: Callable[[str], No
         if time.monotonic() >= deadline:
             raise failed(reason)
         waiting.pause(reason)
-        cell = report(*survey.ask())
+        cell = _surveyed(survey)
     return cell

@@ -1,5 +1,6 @@
 """A replica that joins a cell: its first look at a peer, and the lines about its progress."""
 
+import shlex
 import socket
 import ssl
 import time
@@ -71,6 +72,8 @@ class LearnerLog:
             learners = [each.name for each in cell.replicas if each not in cell.voters]
             is_odd = len(cell.replicas) % 2
             command = f"fastpaxos-live member promote {master.client} {' '.join(learners) if is_odd else me.name}"
+            for option, path in (("--password-file", cell.password_file), ("--tls-dir", cell.tls_dir)):
+                command += f" {option} {shlex.quote(str(path))}" if path is not None else ""
             advice = "" if is_odd or len(cell.voters) % 2 == 0 else (
                 "; the voters would be an even number, so join another replica and name both, or use `member replace`")
             log.info(f"this learner has caught up; to let it vote, run `{command}`{advice}", keys=status["keys"])

@@ -102,6 +102,6 @@ def _view(context: Context, seats: Iterable[Seat]) -> dict[str, object]:
         "master": known[status["master"]].name if status["master"] in known else None, "serving": status["serving"],
         "level": replica.levels().current, "instance": replica.members_instance(), "committed": committed,
         "has_secret": cell.secret is not None or cell.secret_value is not None,
-        "has_password": cell.password is not None,
+        "has_password": cell.password is not None, "has_tls": cell.tls_dir is not None,
         "members": [row(seat) for seat in seats if seat.standing != REMOVED],
     }  # fmt: skip

@@ -95,7 +95,9 @@ class Certificates:
         # A handshake with itself finds all that a peer would object to.
         certificate, key = replica_files(self._directory, self._name)
         if not os.path.exists(certificate) and os.access(self._directory, os.X_OK):
-            raise InputError(f"{SETTING}: {certificate} is missing: `fastpaxos-live cert` issues it")
+            raise InputError(
+                f"{SETTING}: {certificate} is missing: `fastpaxos-live cert` issues it, and --tls-dir names another "
+                "directory")
         read_private(key, SETTING, "key", 0)
         clients = self._context(ssl.PROTOCOL_TLS_SERVER, certificate, key, verifies=self._auth_clients)
         called = self._context(ssl.PROTOCOL_TLS_SERVER, certificate, key)
@@ -107,12 +109,8 @@ class Certificates:
         if self._name not in replica_names(session):
             raise InputError(
                 f"{SETTING}: {certificate} is not for {self._name}: it has no name {REPLICA_URI}{self._name}")
-        calling.check_hostname = True
-        try:
-            _meet(calling, called, self._host)
-        except (ssl.SSLError, ValueError):
+        if not _is_valid_for(calling, called, self._host):
             log.warning("the certificate lacks the host to which clients connect", host=self._host)
-        calling.check_hostname = False  # a peer is known by its name, wherever it is
         own: Any = session.state.getpeercert()
         authorities: Any = calling.get_ca_certs()
         issuers = [_end_of(each) for each in authorities if each["subject"] == own["issuer"]]
@@ -147,6 +145,30 @@ def replica_names(session: Session) -> list[str]:
     with suppress(ValueError):  # Python can't decode the certificate
         names = (session.state.getpeercert() or {}).get("subjectAltName", ())
     return [uri.removeprefix(REPLICA_URI) for kind, uri in names if kind == "URI" and uri.startswith(REPLICA_URI)]
+
+
+def _is_valid_for(calling: ssl.SSLContext, called: ssl.SSLContext, host: str) -> bool:
+    """Return whether clients that connect to this host accept the certificate."""
+    calling.check_hostname = True
+    try:
+        _meet(calling, called, host)
+    except (ssl.SSLError, ValueError):
+        return False
+    finally:
+        calling.check_hostname = False  # a peer is known by its name, wherever it is
+    return True
+
+
+def _hosts_in(certificate: Path) -> list[str]:
+    """Return the hosts that a certificate names; none if it can't be read, which `Certificates` explains."""
+    from cryptography import x509  # late: it takes long to load
+
+    try:
+        extensions = x509.load_pem_x509_certificate(certificate.read_bytes()).extensions
+        names = extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except (OSError, ValueError, x509.ExtensionNotFound):
+        return []
+    return [str(name.value) for name in names if isinstance(name, x509.DNSName | x509.IPAddress)]
 
 
 def _end_of(certificate: dict[str, Any]) -> float:

@@ -1,0 +1,172 @@
+"""The options with which any tool reaches a cell: --config, --password-file and --tls-dir.
+
+They stand for the variables that `Login` reads, for as long as the command runs. An option wins over a variable, and a
+variable over the cell's file.
+"""
+
+import os
+import re
+import shlex
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from copy import copy
+from functools import wraps
+from inspect import Parameter, signature
+from pathlib import Path
+from typing import Annotated, Any, get_args
+
+import typer
+
+from ..login import Login
+from ..server.config import parse_path, read_tables
+from ..server.layout import PORT
+from ..text import STANDARD, InputError
+from ..text.passwords import PASSWORD, REQUIREPASS, USER, _is_quoted
+from ..text.tls import CA, CA_FILE, CERT_FILE, KEY_FILE, TLS_DIR
+from .errors import CommandFailed
+from .serve_early import _cell_file
+
+_PASSWORD_FILE = f"{PASSWORD}_FILE"
+_HOST = re.compile(r"(?![0-9]+\Z)\w[\w.-]*|\[[0-9A-Fa-f:]+\]")
+_OPTIONS = {
+    "config": "The cell's file, for its password, its CA, and its addresses if none is given.",
+    "password_file": f"The file with the password. Default: {_PASSWORD_FILE}.",
+    "tls_dir": f"The directory with {CA}, and with a certificate if the cell demands one. Default: {CA_FILE}.",
+}
+
+
+def _with_access(name: str, command: Callable[..., None]) -> Callable[..., None]:
+    """Return the command with these options. One that it has already keeps its meaning."""
+    own = signature(command).parameters
+    place = "source" if name == "export" else "address"
+    added = [option for option in _OPTIONS if option not in own]
+
+    @wraps(command)
+    def run(**given: Any) -> None:
+        options = {option: given.pop(option) for option in added}
+        config = _cell_file(options["config"] if "config" in options else given["config"])
+        if "config" in own:
+            given["config"] = config
+        tables = read_tables(config) if config else None
+        if given[place] is None or tables is not None and _shift(name, given):
+            given[place] = _addresses_in(tables, config) if tables is not None else own[place].default
+        if given[place] is Parameter.empty:
+            raise InputError("give the cell's address as HOST:PORT, or --config")
+        if name == "backup" and given["file"] is None:
+            raise InputError("Missing argument 'FILE'.")
+        if name in ("export", "member") and _is_file(given[place]):
+            return command(**given)  # this machine may have no password and no CA yet
+        if _only_looks(name, given):
+            given[place] = _with_ports(given[place])
+        with _variables(_login_of(tables or {}, config, options.get("password_file"), options["tls_dir"])):
+            try:
+                return command(**given)
+            except CommandFailed as error:
+                if re.search("wrong user or password|401 Unauth", str(error)) and _is_quoted(
+                        Login.of_environment().password):
+                    raise CommandFailed(f"{error}; the quotes around the password count as a part of it") from None
+                raise
+
+    def optional(each: Parameter) -> Parameter:
+        if each.name not in (place, "file"):
+            return each
+        kind, argument = get_args(each.annotation)
+        if isinstance(each.default, str):
+            argument = copy(argument)  # commands share it
+            argument.help += f" Default: {each.default}."
+        return each.replace(default=None, annotation=Annotated[kind | None, argument])
+
+    parameters = [optional(each) for each in own.values()] + [
+        Parameter(option, Parameter.KEYWORD_ONLY, default=None, annotation=Annotated[
+            Path | None, typer.Option(metavar="DIR" if option == "tls_dir" else "FILE", help=_OPTIONS[option])])
+        for option in added]
+    run.__signature__ = signature(command).replace(parameters=parameters)  # type: ignore[attr-defined]
+    run.__annotations__ = {each.name: each.annotation for each in parameters}
+    return run
+
+
+def _is_file(text: str) -> bool:
+    """Return whether an argument that may be an address names a file or a directory."""
+    return text == STANDARD or os.path.exists(text)
+
+
+def _only_looks(name: str, given: Mapping[str, Any]) -> bool:
+    # Only these get a default port: `member remove r3 r4` would take r3 for the address.
+    return name in ("status", "doctor", "profile", "snapshot") or given.get("step") == "status" or (
+        given.get("action") == "list")
+
+
+def _with_ports(text: str) -> str:
+    return ",".join(f"{part.strip()}:{PORT}" if _HOST.fullmatch(part.strip()) else part for part in text.split(","))
+
+
+def _shift(name: str, given: dict[str, Any]) -> bool:
+    # Gives the word in the place of an address that was left out to the next argument. Returns whether it did.
+    word = given.get("address", "")
+    if name == "backup" and given["file"] is None and not re.search(r":[0-9]+\Z", word):
+        from .files import file_name  # late: few commands need its imports
+
+        given["file"] = file_name(word)
+        return True
+    # Members are often named after their hosts, so in `remove db1 db4` the first may be meant as the address.
+    if name == "member" and given["action"] not in ("list", "remove", "replace") and ("=" in word or ":" not in word):
+        given["names"] = [word, *(given["names"] or [])]
+        return True
+    return False
+
+
+def _addresses_in(tables: Mapping[str, Any], config: Path | None) -> str:
+    rows = tables.get("replica")
+    found = [row.get("client") for row in rows if isinstance(row, dict)] if isinstance(rows, list) else []
+    if not found or not all(isinstance(each, str) for each in found):
+        raise InputError(f"{config}: expected [[replica]] tables, each with `client`; or give an address")
+    return ",".join(map(str, found))
+
+
+def _login_of(
+    tables: Mapping[str, Any], config: Path | None, password_file: Path | None, tls_dir: Path | None
+) -> dict[str, str]:
+    # Returns the variables for the options. An empty one counts as not set.
+    def configured(key: str, what: str, *variables: str) -> Path | None:
+        text = cell.get(key) if isinstance(cell := tables.get("cell"), dict) else None
+        if config is None or not isinstance(text, str) or any(os.environ.get(each, "").strip() for each in variables):
+            return None
+        return parse_path(text, what, f"{config}: [cell] {key}", config.absolute().parent)
+
+    found: dict[str, str] = {}
+    passwords = (USER, PASSWORD, _PASSWORD_FILE, REQUIREPASS, f"{REQUIREPASS}_FILE")
+    if file := password_file or configured("requirepass_file", "file", *passwords):
+        if not os.path.exists(file := file.expanduser()):  # its name may be the password itself
+            source = "--password-file" if password_file else f"{config}: [cell] requirepass_file"
+            raise InputError(f"{source} names no file that this user can reach")
+        found |= {PASSWORD: "", _PASSWORD_FILE: str(file)}
+    if directory := tls_dir or configured("tls_dir", "directory", CA_FILE, TLS_DIR):
+        if os.path.isfile(directory):
+            raise InputError(f"{directory} is a file: --tls-dir names the directory that has {CA}")
+        found[CA_FILE] = str(directory / CA)
+        own = [each for pattern in ("client-*.crt", "tls.crt", "replica-*.crt") for each in sorted(
+            directory.glob(pattern)) if os.access(each.with_suffix(".key"), os.R_OK)]
+        if own and not os.environ.get(CERT_FILE, "").strip():
+            found[CERT_FILE] = str(own[0])
+    return found
+
+
+@contextmanager
+def _variables(values: Mapping[str, str]) -> Iterator[None]:
+    before = {name: os.environ.get(name) for name in values}
+    os.environ.update(values)
+    try:
+        yield
+    finally:
+        for name, value in before.items():
+            if value is None:
+                del os.environ[name]
+            else:
+                os.environ[name] = value
+
+
+def _program() -> str:
+    """Return how a printed command begins, so that it reaches the cell as this one has. It never has a password."""
+    values = {name: os.environ.get(name, "").strip() for name in (USER, _PASSWORD_FILE, CA_FILE, CERT_FILE, KEY_FILE)}
+    lasting = {name: value for name, value in values.items() if value and (name == USER or os.path.isfile(value))}
+    return "".join(f"{name}={shlex.quote(value)} " for name, value in lasting.items()) + "fastpaxos-live"
