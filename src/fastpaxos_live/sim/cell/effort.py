@@ -24,6 +24,8 @@ class Effort:
 
     def end_turn(self, total: int, heaviest: int) -> bool:
         """Check the turn by the result of `Replica.effort`; return whether there may be more to do at once."""
+        if total == self._total and not self._fed:
+            return False
         work, self._total = total - self._total, total
         fed, self._fed = self._fed, 0
         if work > fed + 2 * (self._most + heaviest + WORK_TRY):

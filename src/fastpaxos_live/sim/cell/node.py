@@ -61,12 +61,25 @@ class Nodes(Cell, Protocol):
 class Node:
     """Machine number `id` of the world, with a replica that runs or not."""
 
+    # CPython is slow to find the attributes and methods of an object with more than 30 attributes in its dictionary.
+    __slots__ = (
+        "__dict__", "_first_index", "_installed_at", "_paused_at", "_received", "_told", "address", "boot_offset",
+        "boots", "clock_stopped", "damage", "data_dir", "disk", "disk_hangs_until", "disk_hung_at", "disk_slow_until",
+        "down_for_good", "drain", "drainable", "dying", "effort", "events", "founders", "halted", "held_up_us", "host",
+        "id", "in_turn", "inbox", "is_dismissed", "is_installed", "kernel", "last_wake", "links", "machine", "memory",
+        "non_voting", "note", "notes", "offline", "outbound", "paused_until", "peers", "program", "pushes", "rate",
+        "received", "refused", "replica", "replica_id", "runtime", "saving", "scheduled", "served_at", "serving",
+        "settings", "slow", "spins", "stall", "stalled_until", "started", "starts", "stopped", "storage", "sure",
+        "turn_us", "undrained", "wake_at", "wall_ahead_ms", "wall_behind_ms", "wall_offset_ms", "when_ended", "world",
+        "writer",
+    )  # fmt: skip
+
     # Of the newest process.
     host: Host
     runtime: VirtualRuntime
     saving: Saving
     pushes: Pushes
-    _told: Membership | None = None  # by the operator
+    _told: Membership | None  # by the operator
     founders: int  # `Config.replicas`
 
     def __init__(self, world: Nodes, id: int, machine: Machine | None = None) -> None:
@@ -77,6 +90,7 @@ class Node:
         self.machine = machine or Machine(Seat(id, ""))
         self.is_installed = machine is not None
         self._installed_at = world.now  # so that it draws other random ids than an earlier machine in its place
+        self._told = None
         self.is_dismissed = False  # it has ended as a removed replica, so no supervisor starts it again
         self.address = self.machine.seat  # at which its newest process listens
         self.replica: Any = None  # a Replica while it runs
@@ -781,7 +795,8 @@ class Node:
             return
         self.in_turn = False
         replica.turn(boot, wall)
-        if self.effort.end_turn(*replica.effort()):
+        total, heaviest = replica.effort()
+        if self.effort.end_turn(total, heaviest):
             self.spins = 0  # it goes on with requests that were left over
         if self.memory.is_found():
             return

@@ -106,7 +106,7 @@ class Events(Model):
         return xxh64_intdigest(place.rpartition(b"/")[2], self._seed)
 
     def run(self, operation: bytes) -> tuple[object, list[bytes]]:
-        opcode, flags, arg, items = ops.op_decode(operation, 0)
+        opcode = ops.op_code(operation, 0)
         if opcode in operations.CONTAINERS or opcode in operations.SESSIONS or ops.is_read(opcode):
             return super().run(operation)
         database = ops.op_database(operation, 0)
@@ -115,6 +115,7 @@ class Events(Model):
             for change in self.reported:
                 self._note(database, events.NAMES[change.event], change.key, change.version)
             return result
+        _, flags, arg, items = ops.op_decode(operation, 0)
         before = {place: self.entries.get(place) for place in (place_of(database, key) for key, _ in items)}
         result = super().run(operation)
         if opcode == operations.OP_CURSOR:

@@ -123,13 +123,15 @@ class Log:
     takes effect.
     """
 
-    def __init__(self, values: Iterable[bytes], applied_at: list[int], given: int = 0, resp: int = 2) -> None:
+    def __init__(
+        self, values: Iterable[bytes], applied_at: list[int], given: int = 0, resp: int = 2, model: Model | None = None
+    ) -> None:
         """Replay the values; `applied_at` has the time (us) at which the first replica applied each of them.
 
         The first `given` values are older than the history: they only make the state with which it begins. `resp`
-        is the version of the protocol that the clients of collections speak.
+        is the version of the protocol that the clients of collections speak. `model` is a new one, of a subclass.
         """
-        self.model = Model(resp)
+        self.model = model or Model(resp)
         self.values = list(values)
         self.applied_at = [0, *applied_at]  # from here on indexed by instance
         self.starts = [0]  # first place of each instance
@@ -163,7 +165,7 @@ class Log:
                 self.published |= dict.fromkeys(messages, self.applied_at[len(self.starts) - 1])
             elif reply is not WAITS and op_code(operation, 0) not in (OP_CURSOR, OP_STOPCHANGES):  # see feed.py
                 self.writes.setdefault(without_tests(operation), Places([], [])).add(self.last, reply)
-            for key in changed:
+            for key in dict.fromkeys(changed):
                 self._changed(key, model.entries.get(key))
 
     def _changed(self, key: bytes, entry: Entry | None) -> None:

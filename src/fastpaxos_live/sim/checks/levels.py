@@ -46,6 +46,7 @@ FACTS_LEVEL = 2
 PUSHES_LEVEL = 2
 PARTS_LEVEL = 2  # of requests that are forwarded in several frames
 
+_HIGHEST = max(FORMAT_LEVELS.values())
 _VALUE = Struct("<24xII")  # of a value's header: count, kind
 _SNAPSHOT = Struct("<12xI")  # of a snapshot's header: version
 
@@ -146,8 +147,10 @@ def check_files(
     path: str, files: Mapping[str, Stored], durable: Mapping[str, Stored], groups: Iterable[bytes] = ()
 ) -> None:
     """Check the files of a directory, and these groups of its log. `durable` has the names that are on the disk."""
-    stated = min(stated_level(files), stated_level(durable))
-    if not 0 < stated < max(FORMAT_LEVELS.values()):
+    stated = stated_level(files)
+    if files.get(META) is not durable.get(META):
+        stated = min(stated, stated_level(durable))
+    if not 0 < stated < _HIGHEST:
         return
     contents = [*_contents(files)] if stated_level(files) == stated else [
         (name, level) for name, level in _contents(files) if name in files]  # that meta.json is replaced as a whole
@@ -183,6 +186,8 @@ class LevelCheck:
         if replica in self._stale:
             return
         first, last = self._seen.get(level, (instance, instance))
+        if level in self._seen and first <= instance <= last:
+            return  # each other level has been compared with this whole range
         self._seen[level] = min(first, instance), max(last, instance)
         for other, (first, last) in self._seen.items():
             if other > level and first <= instance or other < level and last >= instance:

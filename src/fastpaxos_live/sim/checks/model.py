@@ -55,7 +55,8 @@ class Model:
             self.level = max(self.level, header.operations)
         self.time_ms = max(self.time_ms, header.time_ms)
         self.told_ms = max(self.told_ms, self.time_ms)
-        self.sessions = {id: last for id, last in self.sessions.items() if last[2] > self.time_ms}
+        if self.sessions:
+            self.sessions = {id: last for id, last in self.sessions.items() if last[2] > self.time_ms}
         if self.next_deadline > self.time_ms:
             return []
         due = [key for key, (_, deadline, _) in self.entries.items() if 0 < deadline <= self.time_ms]

@@ -1,8 +1,9 @@
 """The clients' requests: each command, its spelling, its form in the log, and its answer."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field, fields
 from enum import IntEnum, auto
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from ...codec import ops
@@ -95,16 +96,18 @@ class Command(NamedTuple):
     fits: Callable[["Request", object], bool]  # may this be the answer, whatever is stored?
     opcode: int = 0
     flags: int = 0
+    names: frozenset[str] = frozenset()  # the words that are not bytes
 
     def has(self, *words: str) -> bool:
         """Return whether one of these is among its words."""
-        return not set(words).isdisjoint(self.words)
+        return not self.names.isdisjoint(words)
 
 
 def _row(
     words: str, weight: int, fits: Callable[["Request", object], bool], opcode: int = 0, flags: int = 0
 ) -> Command:
-    return Command([word if word.islower() else word.encode() for word in words.split()], weight, fits, opcode, flags)
+    said = [word if word.islower() else word.encode() for word in words.split()]
+    return Command(said, weight, fits, opcode, flags, frozenset(filter(str.islower, words.split())))
 
 
 # --- possible answers
@@ -206,6 +209,7 @@ def _null_or_replies(request: "Request", reply: object) -> bool:
     return isinstance(reply, list) and len(reply) == len(then) and not any(map(Request.misfit, then, reply))
 
 
+_OF_EPOCH = Kind.EPOCH, Kind.IF_EPOCH
 _VERSION_IS = operations.TEST_VERSION | operations.TEST_EQUAL
 _VERSION_ABOVE = operations.TEST_VERSION | operations.TEST_GREATER
 _EPOCH_IS = operations.TEST_EPOCH | operations.TEST_EQUAL
@@ -376,7 +380,7 @@ class Request:
         if self.parts is not None:
             some = [place for parts in self.parts for part in parts for place in part.shown_places()]
             return list(dict.fromkeys(some))
-        if self.kind in (Kind.EPOCH, Kind.IF_EPOCH):
+        if self.kind in _OF_EPOCH:
             return [EPOCH_PLACE]
         if self.kind == Kind.SCAN and isinstance(self.reply, list):
             return [place_of(self.database, key) for key in self.reply[1]]
@@ -401,12 +405,14 @@ class Request:
 
     def is_refused(self, reply: object) -> bool:
         """Return whether it is in the log, but had no effect: it was too heavy, or its session did not execute it."""
-        if self.kind == Kind.MULTIOP and reply == TOO_HEAVY:
+        if reply == TOO_HEAVY and self.kind == Kind.MULTIOP:
             return True
         return self.once is not None and reply in (NO_SESSION, LATER_REQUEST)
 
     def balance(self) -> int:
         """Return the sum of the accounts, if the answer shows all of them at one moment: it must be 0."""
+        if self.parts is None and self.keys != ACCOUNTS:
+            return 0
         return sum(
             int(value or 0) for part, reply in self.answers()
             if part.keys == ACCOUNTS and isinstance(reply, list) for value in reply
@@ -414,6 +420,8 @@ class Request:
 
     def shown_epochs(self) -> list[int]:
         """Return the epochs in which it was executed, as the answer says."""
+        if self.parts is None and self.kind not in _OF_EPOCH:
+            return []
         return [
             reply if part.kind == Kind.EPOCH else part.number for part, reply in self.answers()
             if isinstance(reply, int) and (part.kind == Kind.EPOCH or part.kind == Kind.IF_EPOCH and reply)
@@ -496,11 +504,11 @@ class Request:
     def queued(self) -> list["Request"]:
         """Return the requests that must come directly before an EXEC."""
         assert self.parts is not None
-        begin, said = replace(self, kind=Kind.MULTI, parts=None), [part.words() for part in self.parts.then]
+        begin, said = altered(self, kind=Kind.MULTI, parts=None), [part.words() for part in self.parts.then]
         first = int(self.parts.then[0].kind == Kind.SELECT)
         for at in range(first, len(said), 2) if self.script else ():
             said[at] = [b"EVAL", lua.COMMAND, b"0", self._mark() if at == first else b"", *said[at]]
-        return [begin, *(replace(begin, kind=Kind.QUEUED, values=tuple(words)) for words in said)]
+        return [begin, *(altered(begin, kind=Kind.QUEUED, values=tuple(words)) for words in said)]
 
     def misfit(self, reply: object) -> bool:
         """Return whether this can't be the answer, whatever is stored: then it belongs to another request."""
@@ -508,7 +516,18 @@ class Request:
 
     def __str__(self) -> str:
         """Describe the request for an explanation."""
-        text = b" ".join(word[:40] for word in replace(self, script=b"").words()[:60]) + b" in Lua" * bool(self.script)
+        text = b" ".join(word[:40] for word in altered(self, script=b"").words()[:60]) + b" in Lua" * bool(self.script)
         end = "" if self.answered == FOREVER else f", answered {self.answered / 1e6:.6f} {self.reply!r:.200}"
         where = f" in database {self.database}" if self.database else ""
         return f"{text.decode('latin-1')!r}{where} of client {self.client}, asked {self.asked / 1e6:.6f}{end}"
+
+
+_FIELDS = attrgetter(*(one.name for one in fields(Request)))
+
+
+def altered(request: Request, **changes: object) -> Request:
+    """Return what `dataclasses.replace` does, in a fraction of the time."""
+    copy = Request(*_FIELDS(request))
+    for name, value in changes.items():
+        setattr(copy, name, value)
+    return copy

@@ -25,11 +25,11 @@ def run_entry(model: Model, logged: list[bytes]) -> Iterator[Done]:
     left = deque(logged)
     while left:
         operation = left.popleft()
-        opcode, _, _, items = ops.op_decode(operation, 0)
+        opcode = ops.op_code(operation, 0)
         if opcode == operations.OP_CATALOG:
             model.stamp += 1
-        elif opcode == operations.OP_DEL and items[0][0].startswith(MARK):
-            yield _script(model, items[0][0].removeprefix(MARK), left)
+        elif opcode == operations.OP_DEL and (key := ops.op_decode(operation, 0).items[0][0]).startswith(MARK):
+            yield _script(model, key.removeprefix(MARK), left)
         elif (kept := _kept(operation)) is not None:
             if kept or _is_new(model, operation):
                 raise Violation(f"a session takes {kept!r:.100} for the reply of a script that is not in the log")

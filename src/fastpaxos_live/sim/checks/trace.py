@@ -24,7 +24,7 @@ EVENTS = (
 
 HASH_AT_ONCE = 256  # pieces: one call for many is cheaper
 
-_EVENT = Struct("<QBBQQ")
+_pack_event = Struct("<QBBQQ").pack
 _HEADER = Struct("<13xBBBIH2xQQQQQ")  # a frame's header from its type on: docs/internals/formats.md
 _GAPS = re.compile(rb"[^\x21-\x7e]+")
 
@@ -80,7 +80,7 @@ class Trace:
     def event(self, now: int, replica: int, event: int, a: int = 0, b: int = 0, data: bytes = b"") -> None:
         """Record an event at true time `now` (us) at `replica` (0: the whole cell); `a` and `b` depend on the event."""
         waiting = self._waiting
-        waiting.append(_EVENT.pack(now, replica, event, a, b))
+        waiting.append(_pack_event(now, replica, event, a, b))
         if data:
             waiting.append(data)
         if len(waiting) >= HASH_AT_ONCE:

@@ -1,11 +1,10 @@
 """A client whose transactions have another effect at each level, and are long enough to be forwarded in parts."""
 
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from ...spec.limits import REPLIES_BYTES_MAX
 from ...spec.operations import HANDLED_BYTES_MAX, HANDLED_SHARE
-from ..checks.requests import SHUFFLED, Kind, Parts, Request
+from ..checks.requests import SHUFFLED, Kind, Parts, Request, altered
 from .clients import Client
 
 if TYPE_CHECKING:
@@ -33,6 +32,6 @@ class HeavyClient(Client):
         size, self.database = self.world.plan.value_bytes_max, SHUFFLED[0]
         changes = HANDLED_BYTES_MAX * HANDLED_SHARE // (2 * size) + 1
         text = b"x" * (REPLIES_BYTES_MAX // changes + 1 if self.world.random.random() < LONG_SHARE else 1)
-        change = replace(self._request(Kind.SETRANGE, (KEY,)), values=(text,), number=0)
-        then = (replace(change, number=size - len(text)), *[change] * changes, self._request(Kind.DEL, (KEY,)))
-        return [replace(self._request(Kind.MULTIOP, ()), parts=Parts((), then))]
+        change = altered(self._request(Kind.SETRANGE, (KEY,)), values=(text,), number=0)
+        then = (altered(change, number=size - len(text)), *[change] * changes, self._request(Kind.DEL, (KEY,)))
+        return [altered(self._request(Kind.MULTIOP, ()), parts=Parts((), then))]

@@ -90,6 +90,15 @@ class Simulation:
     the rows taken. `takes` chooses among the faults.
     """
 
+    # CPython is slow to find the attributes and methods of an object with more than 30 attributes in its dictionary.
+    __slots__ = (
+        "__dict__", "_events", "_sequence", "around", "backups", "broken", "cell_id", "check", "clients", "completed",
+        "core", "count", "count_reply", "drift_ppm_max", "elected", "end", "faults", "faulty", "fetched_at",
+        "finished_in", "happened", "hash_seed", "heal_at", "history", "jobs", "levels", "load_until", "members",
+        "messages", "network", "new_replica", "nodes", "note_fault", "now", "outcome", "plan", "pushed", "random",
+        "restart", "seed", "streams", "trace", "watchers", "written",
+    )  # fmt: skip
+
     node_type = Node
 
     def __init__(
@@ -421,16 +430,17 @@ class Simulation:
             check_backup(self, backup, log)
 
     def _check_feed(self, log: Log) -> str | None:
+        if not isinstance(log.model, Events):
+            return None
         taken = [one for watcher in self.watchers for one in watcher.taken]
         followed = [one for watcher in self.watchers for one in watcher.followed]
-        if not taken and not followed:
-            return None
-        return check_feed(Events(log.values, self.hash_seed, self.plan.typed_resp), log.applied_at, taken, followed)
+        return check_feed(log.model, log.applied_at, taken, followed)
 
     def _applied_log(self, given: int = 0) -> Log:
         values = applied_values(self.written, self.check.values)
         self.levels.check_log(values)
-        return Log(values, self.check.applied_at, given, self.plan.typed_resp)
+        model = Events((), self.hash_seed, self.plan.typed_resp) if self.watchers else None
+        return Log(values, self.check.applied_at, given, self.plan.typed_resp, model)
 
     def _search(self, history: list[Request]) -> str | None:
         history = [request for request in history if request.database != TYPED_DATABASE]  # it knows only strings
