@@ -8,7 +8,7 @@ import pytest
 from structlog.testing import capture_logs
 from tests.core.replica.test_later_commands import Leveled
 from tests.kit import CORES
-from tests.kit.hand import Cell
+from tests.kit.hand import CLIENT, Cell
 
 from fastpaxos_live.server import monitors
 from fastpaxos_live.server.config import data_bytes, parse_config, replica_config
@@ -120,14 +120,21 @@ def transaction(*commands: bytes) -> list[bytes]:
     return [b"MULTI", *commands, b"EXEC"]
 
 
-def last_replies(core: str, requests: list[bytes]) -> tuple[bytes, int]:
-    """Return the replies in a cell that has a sorted set of 200 kB and a limit of 2 MB, and its memory afterwards."""
+def roomy_cell(core: str) -> tuple[Cell, int]:
+    """Return a cell that has a sorted set of 200 kB and a limit of 2 MB, and its master, which has two clients."""
     cell = Leveled(core, memory_bytes_max=20 * LIMIT).ready()
     cell.until(lambda: not cell.ask(cell.master(), b"ZCARD z").startswith(b"-"))
     master = cell.master()
     assert cell.ask(master, b"ZADD z " + b" ".join(b"1 %d%b" % (n, VALUE) for n in range(50))) == b":50\r\n"
     assert cell.ask(master, b"ZADD z " + b" ".join(b"2 %b%d" % (VALUE, n) for n in range(50))) == b":50\r\n"
     cell.replies[master] = b""
+    cell.replicas[master].open_client(CLIENT + 1)
+    return cell, master
+
+
+def last_replies(core: str, requests: list[bytes]) -> tuple[bytes, int]:
+    """Return the replies in that cell, and its memory afterwards."""
+    cell, master = roomy_cell(core)
     cell.feed_client(master, *requests, b"ECHO end")
     cell.until(lambda: cell.replies[master].endswith(b"end\r\n"))
     return cell.replies[master], cell.replicas[master].memory()["store"]
@@ -167,6 +174,34 @@ def test_no_request_takes_the_memory_far_beyond_the_limit(core: str, case: str) 
 def test_a_request_that_only_might_is_not_refused(core: str, case: str) -> None:
     replies, _ = last_replies(core, HARMLESS[case])
     assert b"\n-" not in b"\n" + replies
+
+
+@pytest.mark.parametrize("core", CORES)
+def test_a_retry_in_a_session_is_not_tried_after_its_first_copy_has_run(core: str) -> None:
+    cell, master = roomy_cell(core)
+    cell.ask(master, b"EVAL return 0")  # so that it is stored, and writes nothing the next time
+    session = cell.ask(master, b"FPL.SESSION OPEN").split()[1]
+    once = b"FPL.SESSION %b 1 FPL.MULTIOP IF ABSENT done THEN 3 SET done 1" % session
+    once += b"".join(b" ELSE 3 " + copy for copy in COPIES)
+    cell.replies[master] = b""
+    cell.feed_client(master, b"DEL done", b"EVAL return 0")  # both copies then wait in line behind the script
+    cell.replicas[master].open_client(CLIENT + 2)
+    for client in CLIENT + 1, CLIENT + 2:
+        cell.replicas[master].feed_client(client, once + b"\r\n")
+    cell.until(lambda: cell.replies[master].count(b"+OK") == 2 or b"-OOM" in cell.replies[master])
+    assert cell.replies[master].count(b"*2\r\n*1\r\n:1\r\n*1\r\n+OK\r\n") == 2
+
+
+@pytest.mark.parametrize("core", CORES)
+@pytest.mark.parametrize("other", [
+    b"EVAL \"return 'other'\" 0", b"FPL.MULTIOP THEN 2 ECHO other" + b" THEN 4 COPY z y REPLACE" * 30,
+], ids=["a script", "a trial"])  # fmt: skip
+def test_a_pipeline_of_refused_writes_does_not_keep_others_waiting(core: str, other: bytes) -> None:
+    cell, master = roomy_cell(core)
+    cell.feed_client(master, *[b"SETRANGE s 5000000 x"] * 20)
+    cell.replicas[master].feed_client(CLIENT + 1, other + b"\r\n")
+    cell.until(lambda: b"other" in cell.replies[master] and cell.replies[master].count(b"-OOM") == 20)
+    assert cell.replies[master].partition(b"other")[0].count(b"-OOM") < 10
 
 
 PARTS = {

@@ -44,6 +44,7 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
             tap_take(replica, c, work, replied, fresh)
         c.kind = RESP_NOTHING
         c.waiting_since = c.reply_bound = 0
+        c.awaits_trial = False
         if c.connection != CONNECTION_CALLING:
             expect(c.consume <= buf_size(&c.input), b"a parsed request must be within the input")
             buf_take(&c.input, c.consume)

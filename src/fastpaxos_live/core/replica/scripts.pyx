@@ -64,7 +64,8 @@ cdef bint scripts_try(ReplicaState *replica, Client *c) noexcept nogil:
     cdef bint done
     debug_expect(scripts_may_run(replica), b"a trial must see all earlier writes")
     c.awaits_trial = False
-    if workspace_overshoots(replica, c.data.data):
+    # The bound may be lower by now, and its session may have executed another copy of it.
+    if replica_may_overshoot(replica, c) and workspace_overshoots(replica, c.data.data):
         done = replica_refuse(replica, c, ERR_OVERSHOOT)
         replica.refused_memory += done
     else:
@@ -186,16 +187,18 @@ cdef void scripts_run_waiting(ReplicaState *replica) noexcept:
     # A client that the batch has no room for stays the first, unless it has had its share.
     cdef Scripts *scripts = &replica.scripts
     cdef uint32_t ran
+    cdef bint is_tried
     cdef Client *c
     scripts.phase = RUNNING
     while buf_size(&scripts.waiting) and scripts.phase == RUNNING and not replica_is_busy(replica):
         memcpy(&c, scripts.waiting.data + scripts.waiting.start, sizeof(Client *))
         expect(c.awaits_script, b"a client that waits for scripts must be marked")
-        ran = scripts.ran
+        ran, is_tried = scripts.ran, c.awaits_trial
         replica_run(replica, c)
-        if scripts.phase == RUNNING:
+        is_tried = is_tried and not c.awaits_trial
+        if scripts.phase == RUNNING or (is_tried and c.is_held_back):   # its next write comes after the others
             c.awaits_script = c.awaits_trial = False
-        elif scripts.ran > ran:
+        elif is_tried or scripts.ran > ran:
             client_push(&scripts.waiting, c)
         else:
             break

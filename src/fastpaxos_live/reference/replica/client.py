@@ -215,7 +215,6 @@ class Client:
     is_script: bool = False  # the request that is being executed has one, ...
     has_read: bool = False  # ... and it may have read keys, which CLIENT TRACKING must note
     awaits_script: bool = False  # it is in `Scripts.waiting`, ...
-    awaits_trial: bool = False  # ... perhaps with a write that has no script, ...
     is_held_back: bool = False  # ... or in `Scripts.held_back`
     # Its reads at a follower (follower_reads.py).
     read_index: int = 0  # they wait until this instance is applied
@@ -234,6 +233,7 @@ class Client:
     batch: "Batch | None" = None  # the batch with its last hook; None without hooks
     held_since: int = 0  # when the lease check of a held reply first failed; 0: it has not
     last_reply: bytes = b""  # a protocol error, to be sent after the replies to all earlier requests
+    awaits_trial: bool = False  # it is in `Scripts.waiting` with a write that has no script
 
     # --- questions of the machines
     def owed(self) -> bool:

@@ -99,6 +99,7 @@ class Requests:
             self.tap.take(client, self._charge(client, handled), replied, fresh)
             client.kind = NOTHING
             client.waiting_since = client.reply_bound = 0
+            client.awaits_trial = False
             if machine.connection_begun(client):
                 self.replies.omit(client)
         self.forwarding.flush(client)

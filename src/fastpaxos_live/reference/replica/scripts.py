@@ -61,8 +61,9 @@ class Scripts:
     def _try(self, client: Client) -> bool:
         # Refuses a write that takes the memory far beyond the limit. Else it enters the batch; no script follows.
         admission, client.awaits_trial = self.admission, False
-        after = _memory_after(self.config, self.dbs, client.data, admission.clock.master_ms())
-        if admission.overshoots(self.dbs.shared.memory, after):
+        # The bound may be lower by now, and its session may have executed another copy of it.
+        if admission.may_overshoot(client.data) and admission.overshoots(
+                self.dbs.shared.memory, _memory_after(self.config, self.dbs, client.data, self.clock.master_ms())):
             done = admission.refuse(client, _ERR_OVERSHOOT)
             admission.refused_memory += done
         else:
@@ -171,11 +172,13 @@ class Scripts:
         # A client that the batch has no room for stays the first, unless it has had its share.
         self.phase = RUNNING
         while self.waiting and self.phase == RUNNING and not self.scheduler.is_busy():
-            client, ran = self.waiting[0], self.ran
+            client = self.waiting[0]
+            ran, is_tried = self.ran, client.awaits_trial
             run(client)
-            if self.phase == RUNNING:
+            is_tried = is_tried and not client.awaits_trial
+            if self.phase == RUNNING or is_tried and client.is_held_back:  # its next write comes after the others
                 self.waiting.popleft().awaits_script = client.awaits_trial = False
-            elif self.ran > ran:
+            elif is_tried or self.ran > ran:
                 self.waiting.rotate(-1)
         if self.ran:
             assert self.workspace is not None
