@@ -7,10 +7,11 @@ import pytest
 from tests.core.store.probes import KINDS, MIB, tidy
 from tests.core.store.test_block import PLAIN_ALLOCATOR, child
 from tests.core.store.test_snapshot import load, snapshot
-from tests.core.store.test_typed import TYPES, adding, ask, changes, new
+from tests.core.store.test_typed import TYPES, adding, ask, changes, is_consistent, new
 from tests.kit.allocator import in_use
 
 from fastpaxos_live.spec.formats import SECTION_END, SECTION_ENTRIES, SNAPSHOT_MORE
+from fastpaxos_live.spec.limits import SNAPSHOT_CHUNK_BYTES
 
 BUFFERS = 64 << 10  # of a probe, and what the allocator caches
 SHAPES = [
@@ -124,6 +125,40 @@ def test_a_snapshot_keeps_no_members_that_it_has_written(kind: str) -> None:
     assert [tuple(step[1:]) for step in steps if step[-1]] == want and probe.kept() == 0
 
 
+@pytest.mark.parametrize("kind", TYPES)
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 12))])
+def test_the_members_that_a_snapshot_drops_stay_in_the_store(kind: str, seed: int) -> None:
+    random, (probe, twin) = Random(seed), (new("compiled"), new("compiled"))
+    width, flushes = random.choice((300, 100)), seed % 4 == 3
+    count = 5 * SNAPSHOT_CHUNK_BYTES // width
+
+    def change(*lines: str) -> None:
+        for line in lines:
+            assert ask(probe, line) == ask(twin, line), line[:99]
+
+    for each in probe, twin:
+        fill(each, kind, ["key"], count, width)
+    if kind == "stream":
+        change("XGROUP CREATE key g 0", "XREADGROUP GROUP g c COUNT 5000 STREAMS key >")
+    change("COPY key copy")
+    want, steps = snapshot(probe), []
+    assert probe.begin_snapshot()
+    while not steps or steps[-1][0] == SNAPSHOT_MORE:
+        key, first = random.choice(("key", "copy")), random.randrange(2 * count)
+        change(*adding(kind, key, range(first, first + 5), random.choice((1, width))), random.choice((
+            f"PEXPIRE {key} 100", f"COPY {key} third REPLACE", f"RENAME third {key}", "DEL copy", "HDEL key f1",
+            "XTRIM key MAXLEN 999", "LTRIM key 500 -500", "ZPOPMIN key 500", "SPOP key 500",
+            "FLUSHDB" if flushes else "PING",
+        )))  # fmt: skip
+        probe.tidy()
+        steps.append(probe.step_snapshot())
+    assert [tuple(step[1:]) for step in steps if step[-1]] == want
+    assert flushes or probe.kept() == 0  # a flushed store counts until the next snapshot
+    probe.end_snapshot()
+    tidy(probe)
+    assert snapshot(probe) == snapshot(twin) and is_consistent(probe)
+
+
 INTERLEAVED = """
 from fastpaxos_live.server.memory import give_back
 give_back()
@@ -150,3 +185,25 @@ def test_collections_that_grew_together_return_their_pages() -> None:
     ended = child(INTERLEAVED)
     assert ended.returncode == 0, ended.stderr
     assert int(ended.stdout) < 8 * MIB
+
+
+# With an unlimited stack, Linux puts mappings below the heap.
+MAPPED_BELOW = """
+import os, resource, sys
+soft, hard = resource.getrlimit(resource.RLIMIT_STACK)
+if soft != hard:
+    resource.setrlimit(resource.RLIMIT_STACK, (hard, hard))
+    os.execv(sys.executable, sys.orig_argv)
+probe.set_level(2)
+for _ in range(6000):
+    probe.feed(b"RPUSH a %b\\r\\n" % (b"a" * 1000), 1)
+probe.feed(b"DEL a\\r\\n", 1)
+print(sum(1 for _ in iter(probe.tidy, False)))
+"""
+
+
+@PLAIN_ALLOCATOR
+def test_a_trim_ends_soon_if_its_blocks_do_not_come_from_the_heap() -> None:
+    ended = child(MAPPED_BELOW, MALLOC_MMAP_THRESHOLD_="131072")
+    assert ended.returncode == 0, ended.stderr
+    assert 0 < int(ended.stdout) < 1000

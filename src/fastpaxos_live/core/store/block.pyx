@@ -17,6 +17,9 @@ cdef enum:
 # From this size on most of a block consists of whole pages.
 cdef size_t paged_bytes = u64_min(4 * page_bytes, LARGE_BYTES)
 
+# The heap does not grow beyond this with an allocator that maps all of its memory.
+cdef size_t first_heap_end = memory_heap_end()
+
 # The header of a block whose release is deferred.
 cdef struct Deferred:
     Deferred *next  # deferred before this one
@@ -29,7 +32,8 @@ cdef struct Blocks:
     size_t untrimmed    # about the bytes of freed small blocks whose pages are neither returned nor reused
     void *last          # a small block that is freed after the trim; NULL: no trim is in progress
     Deferred *trimmed   # large blocks without pages, made of the others
-    size_t heap_end     # when the trim began; 0: it has used up the free memory below that, or does not try to
+    size_t heap_end     # when the trim began
+    size_t unsearched   # bytes that it may still find below that; 0: there are none, or it does not look
 
 
 cdef inline size_t blocks_room(size_t size) noexcept nogil:
@@ -99,24 +103,26 @@ cdef void blocks_trim(Blocks *b, bint is_thorough) noexcept nogil:
     # the end, or the allocator would hand out the same ones again.
     #
     # Blocks that earlier trims found between live ones may have joined the new ones, so `untrimmed` can be far too low.
-    # A thorough trim goes on until the allocator has to extend the heap.
+    # A thorough trim goes on until the allocator has to extend the heap, but takes no more than that has grown.
     cdef Deferred *head
     cdef size_t done = 0
     if is_thorough and b.trimmed == NULL and b.untrimmed >= UNTRIMMED_BYTES:
         b.heap_end = memory_heap_end()
-    while (b.untrimmed >= UNTRIMMED_BYTES or b.heap_end) and done < RELEASED_BYTES:
+        b.unsearched = b.heap_end - u64_min(b.heap_end, first_heap_end)
+    while (b.untrimmed >= UNTRIMMED_BYTES or b.unsearched) and done < RELEASED_BYTES:
         head = <Deferred *>memory_try(NULL, TRIMMED_BYTES)
         if head == NULL:   # the system allows no more addresses: then the allocator keeps the pages
-            b.untrimmed = b.heap_end = 0
+            b.untrimmed = b.unsearched = 0
             break
         pages_give_back(head, TRIMMED_BYTES)
         head.next = b.trimmed
         b.trimmed = head
         b.untrimmed -= u64_min(b.untrimmed, TRIMMED_BYTES)
+        b.unsearched -= u64_min(b.unsearched, TRIMMED_BYTES)
         if <size_t>head + TRIMMED_BYTES > b.heap_end:
-            b.heap_end = 0
+            b.unsearched = 0
         done += TRIMMED_BYTES
-    while b.untrimmed < UNTRIMMED_BYTES and not b.heap_end and b.trimmed != NULL and done < RELEASED_BYTES:
+    while b.untrimmed < UNTRIMMED_BYTES and not b.unsearched and b.trimmed != NULL and done < RELEASED_BYTES:
         head = b.trimmed
         b.trimmed = head.next
         free(head)
