@@ -63,7 +63,7 @@ class Scripts:
         admission, client.awaits_trial = self.admission, False
         # The bound may be lower by now, and its session may have executed another copy of it.
         if admission.may_overshoot(client.data) and admission.overshoots(
-                self.dbs.shared.memory, _memory_after(self.config, self.dbs, client.data, self.clock.master_ms())):
+                self.dbs.shared.memory, _memory_after(self.config, self.dbs, client.data, admission.clock.master_ms())):
             done = admission.refuse(client, _ERR_OVERSHOOT)
             admission.refused_memory += done
         else:
