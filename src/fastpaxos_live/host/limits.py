@@ -27,7 +27,6 @@ class HostLimits:
     snapshot_growth_bytes: int = 2 << 30  # its budget for the growth of the log, besides a multiple of its own size
     sync_bytes: int = SYNC_BYTES  # written and synced in one step ...
     urgent_sync_bytes: int = 4 << 20  # ... and under pressure: the log may write as much with each of its syncs
-    sync_s: float = 0.01  # on a disk whose syncs take longer, steps grow in proportion, up to that size
     sleep_s_max: float = 0.08  # after a step: a slow disk or a busy processor delays the work enough
     block_s_max: float = 0.025  # for which it blocks the loop at a time
     poll_s: float = 0.05  # while it waits for the log or a peer, and between two checks of its budgets
@@ -77,3 +76,6 @@ class HostLimits:
     drain_poll_s: float = 0.005
     stop_s: float = 10.0  # for each of the last writes at a stop ...
     abandon_s: float = 3.0  # ... and for an operation on a snapshot, which the next start can clean up
+
+    # --- steps of a snapshot on a slow disk (throttle.py)
+    sync_s: float = 0.01  # if syncs take longer, steps grow in proportion, up to `urgent_sync_bytes`
