@@ -97,6 +97,12 @@ def test_a_pause_of_all_ends_by_itself_and_never_gets_weaker(served: Served) -> 
     assert other.ask("PING") == b"+PONG\r\n"
 
 
+def test_a_transaction_ends_the_pause_that_it_began(served: Served) -> None:
+    admin = at_master(served)
+    assert admin.ask("MULTI ; CLIENT PAUSE 99999999 WRITE ; CLIENT UNPAUSE ; EXEC").endswith(b"*2\r\n" + OK * 2)
+    assert admin.ask("SET k v") == OK
+
+
 def test_a_paused_master_hands_over_and_stops(served: Served) -> None:
     admin, near, far = at_master(served), at_master(served), at_follower(served)
     admin.ask("CLIENT PAUSE 99999999 WRITE")

@@ -114,6 +114,7 @@ def client_pause(context: Context, client: Client, args: Args) -> object:
 
 
 def client_unpause(context: Context, client: Client, args: Args) -> object:
+    context.tools.pause.end_transaction(client.conn, is_executed=False)  # a pause earlier in the same transaction
     context.tools.pause.end()
     return OK
 
