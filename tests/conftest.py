@@ -1,6 +1,7 @@
 """Settings for all tests: with FPL_REQUIRE_REDIS=1, a test that would be skipped for lack of Redis's tools fails.
 
-Some seeds are new each time. To repeat them, set FPL_SIM_SEED to the value in the header of the output.
+Some seeds, and the cases of sampled tests, are new each time. To repeat them, set FPL_SIM_SEED to the value in the
+header of the output.
 """
 
 import gc
@@ -11,6 +12,7 @@ from collections import defaultdict
 from collections.abc import Generator
 
 import pytest
+from tests.kit.sampling import draw
 
 REQUIRED = os.environ.get("FPL_REQUIRE_REDIS", "0") not in ("", "0")
 
@@ -22,7 +24,7 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:  # as in a shell's backgro
 
 
 def pytest_report_header() -> str:
-    return f"simulated seeds from FPL_SIM_SEED={FRESH_SEED} on"
+    return f"FPL_SIM_SEED={FRESH_SEED} draws the sampled cases, and is the first of the new simulated seeds"
 
 
 @pytest.hookimpl(wrapper=True)
@@ -40,17 +42,16 @@ def pytest_collection() -> Generator[None, object, object]:
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark the cases of a test with `sample(n)` as long, except for n of them, from the first to the last."""
-    cases = defaultdict(list)
+    """Mark the cases of a test with `sample(n)` as long, except for n of them, which the run's seed draws."""
+    tests: defaultdict[str, dict[str, pytest.Item]] = defaultdict(dict)
     for item in items:
         if item.get_closest_marker("sample") and not item.get_closest_marker("long"):
-            cases[item.nodeid.partition("[")[0]].append(item)
-    for found in cases.values():
-        (count,) = found[0].get_closest_marker("sample").args
-        kept = {round(i * (len(found) - 1) / max(1, count - 1)) for i in range(count)}
-        for at, item in enumerate(found):
-            if at not in kept:
-                item.add_marker(pytest.mark.long)
+            test, _, case = item.nodeid.partition("[")
+            tests[test][case.removesuffix("]")] = item
+    for test, cases in tests.items():
+        (count,) = next(iter(cases.values())).get_closest_marker("sample").args
+        for case in cases.keys() - draw(test, list(cases), count, FRESH_SEED):
+            cases[case].add_marker(pytest.mark.long)
 
 
 @pytest.fixture(scope="session")

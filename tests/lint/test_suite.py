@@ -8,6 +8,9 @@ from pathlib import Path
 import pytest
 from tests import long
 from tests.kit import ROOT
+from tests.kit.sampling import UNEVEN, draw, is_compiled
+
+CASES = ["cython-master", "cython-follower", "python-master", "python-follower", "7-reference"]
 
 
 def test_each_directory_is_in_make_test_and_make_test_long() -> None:
@@ -37,3 +40,18 @@ def test_the_long_tests_go_on_after_a_failure_and_name_what_was_skipped(
     with pytest.raises(SystemExit):
         long.main(["fourth"], parts)
     assert "there are: first, second, third" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("count", [1, 2, 9])
+def test_a_sample_has_the_compiled_core_and_varies_with_the_seed(count: int) -> None:
+    samples = [draw("test", CASES, count, seed) for seed in range(40)]
+    assert samples == [draw("test", CASES[::-1], count, seed) for seed in range(40)]
+    assert all(len(sample) == min(count, len(CASES)) and any(map(is_compiled, sample)) for sample in samples)
+    assert set().union(*samples) == set(CASES if count > 1 else CASES[:2])
+
+
+@pytest.mark.parametrize("test", sorted(UNEVEN))
+def test_an_uneven_test_exists_and_keeps_its_cases(test: str) -> None:
+    file, name = test.split("::")
+    assert f"def {name}(" in (ROOT / file).read_text()
+    assert all(draw(test, CASES, 2, seed) == {CASES[0], CASES[-1]} for seed in range(9))

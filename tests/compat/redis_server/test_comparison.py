@@ -16,7 +16,9 @@ def ports() -> Iterator[Witnesses]:
 
 
 @pytest.mark.sample(1)
-@pytest.mark.parametrize(("core", "requests"), [("cython", 1500), ("cython", 10_000), ("python", 3000)])
+@pytest.mark.parametrize(
+    ("core", "requests"), [("cython", 1500), pytest.param("cython", 10_000, marks=pytest.mark.long), ("python", 3000)]
+)
 def test_no_difference_but_those_that_are_documented(core: str, requests: int, ports: Witnesses) -> None:
     comparison = Comparison(InProcess(core), SEED, ports)
     comparison.run(requests)

@@ -1,0 +1,28 @@
+"""Which cases of a test with `sample(n)` a run has."""
+
+from collections.abc import Sequence
+from random import Random
+
+# Some cases of these tests take many times as long as others, so each run has the same ones.
+UNEVEN = {
+    "tests/mutants/test_mutants.py::test_a_planted_bug_is_found",
+    "tests/sim/test_sim.py::test_a_seed_of_each_plan",
+    "tests/sim/test_memory.py::test_both_cores_find_the_same_faults_at_the_same_time",
+    "tests/spec/test_check.py::test_a_scope_is_explored_to_its_end",
+    "tests/spec/test_check.py::test_other_rules_are_noticed",
+}
+
+
+def is_compiled(case: str) -> bool:
+    """Return whether the case with this id runs on the compiled core, as those do that name no core."""
+    return not {"python", "reference"} & set(case.split("-"))
+
+
+def draw(test: str, cases: Sequence[str], count: int, seed: int) -> set[str]:
+    """Return `count` of these ids, at least one of them on the compiled core. Other tests don't change the result."""
+    if test in UNEVEN:
+        order = [cases[round(i * (len(cases) - 1) / max(1, count - 1))] for i in range(count)]
+    else:
+        order = Random(f"{seed} {test}").sample(sorted(cases), len(cases))
+    first = next(filter(is_compiled, [*order, *cases]), order[0])
+    return {first, *[case for case in order if case != first][: count - 1]}
