@@ -104,8 +104,13 @@ MUTANTS = (
         "bootstrap",
     ),
     Mutant(
-        "let blank disks outvote a generation", "peers/handshake",
-        "votes = hello.incarnation > 0 and hello.begun", "votes = hello.incarnation > 0",
+        "let blank disks outvote a generation", "host/roster",
+        "        if hello.incarnation and hello.begun and kind is not None:\n"
+        "            self._witnesses[hello.name] = _Witness(hello.past.lineage, hello.disk_id, now)\n"
+        "        if kind not in LOST or not hello.begun:\n",
+        "        if hello.incarnation and kind is not None:\n"
+        "            self._witnesses[hello.name] = _Witness(hello.past.lineage, hello.disk_id, now)\n"
+        "        if kind not in LOST:\n",
         "bootstrap",
     ),
 )
