@@ -25,10 +25,7 @@ class Replay:
         self._begins = begins
 
     def __getattr__(self, name: str) -> Any:
-        found = getattr(self.made, name)
-        if callable(found):  # the host goes on calling it, and a failed look-up is slow
-            setattr(self, name, found)
-        return found
+        return getattr(self.made, name)
 
     def begin_log(self, position: int, instance: int, history: int, members: bytes) -> None:
         """Begin the log as Replica.begin_log does."""

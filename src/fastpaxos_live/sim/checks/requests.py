@@ -522,12 +522,13 @@ class Request:
         return f"{text.decode('latin-1')!r}{where} of client {self.client}, asked {self.asked / 1e6:.6f}{end}"
 
 
-_FIELDS = attrgetter(*(one.name for one in fields(Request)))
+_POSITIONS = {one.name: at for at, one in enumerate(fields(Request))}
+_FIELDS = attrgetter(*_POSITIONS)
 
 
 def altered(request: Request, **changes: object) -> Request:
     """Return what `dataclasses.replace` does, in a fraction of the time."""
-    copy = Request(*_FIELDS(request))
+    values = [*_FIELDS(request)]
     for name, value in changes.items():
-        setattr(copy, name, value)
-    return copy
+        values[_POSITIONS[name]] = value
+    return Request(*values)
