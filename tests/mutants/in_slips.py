@@ -12,9 +12,11 @@ MUTANTS = (
         "count learners in the majority for a restore", "host/roster",
         "return 2 * sum(map(agrees, voters)) > len(voters)", "return 2 * sum(map(agrees, seats)) > len(voters)"),
     _planted(
-        "take two foundings for one cell", "peers/_lineage",
-        "return _fit(self.generation, other.generation) and _fit(self.founding, other.founding)",
-        "return _fit(self.generation, other.generation)"),
+        "let a cell that was founded again go on", "host/roster",
+        "if kind not in LOST or not hello.begun:", "if kind not in LOST.keys() - {Dispute.FOUNDED_EARLIER}:"),
+    _planted(
+        "let a second cell count only its own voters", "host/roster",
+        "if kind not in (Dispute.FOUNDED_EARLIER, Dispute.NOT_RESTORED) or theirs is None:", "if True:"),
     _planted(
         "believe a caller that it was recovered", "peers/handshake",
         "if is_found if kind is Dispute.RECOVERED else is_outvoted:", "if kind is Dispute.RECOVERED or is_outvoted:"),

@@ -669,7 +669,8 @@ def _write_members(
     directory: Directory, meta: Meta, founders: int, lines: Mapping[str, str], former: Sequence[str]
 ) -> None:
     owner = {"cell_id": meta.cell_id, "replica_id": meta.replica_id, "replica": meta.replica}
-    write_fields(directory, MEMBERS, {**owner, "founders": founders, "members": dict(lines), "former": list(former)})
+    known = {"founders": founders, "members": dict(lines), "former": list(former)}
+    write_fields(directory, MEMBERS, {**owner, "generation": meta.generation, **known})
 
 
 def damaged_texts(directory: Directory) -> Iterator[tuple[str, str]]:

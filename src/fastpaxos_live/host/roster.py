@@ -73,7 +73,9 @@ def recall(directory: Directory, cell_id: int, name: str) -> Recalled | None:
     if known is None:
         return None
     with suppress(DataDirError, LostState, OSError):  # opening the directory deals with these
-        if (generation := read_meta(directory).generation) > known.generation and is_restored(generation):
+        generation = read_meta(directory).generation
+        # A restored disk that has recorded earlier members has given way to them.
+        if generation > known.generation and is_restored(generation) and fields.get("generation") != generation:
             return None  # a restored cell has the members of its configuration
     return Recalled(own, founders, known)
 

@@ -15,7 +15,7 @@ from random import Random
 from typing import Any, cast
 
 from ..._api import Config, Replica
-from ...disk.datadir import Identity
+from ...disk.datadir import DataDirError, Identity
 from ...disk.snapshots import load_snapshot
 from ...host._relocation import relocate
 from ...host.exits import AGAIN, Fatal
@@ -144,10 +144,15 @@ class Server:
             identity = identity._replace(replica_id=seat.id)
         random = Random(site.random.getrandbits(64))
         self.runtime = VirtualRuntime(cast(Environment, site), cast(Process, self), random, lambda event: None)
-        self.host = host = Host(
-            self.runtime, small_limits(site.plan, 64 << 10), self.disk, identity, new=not self.has_joined,
-            replicas=len(self.file), fsync="always", segment_bytes=SEGMENT_BYTES, seats=self.file, known=known,
-            begins_with_all=True)
+        try:
+            self.host = host = Host(
+                self.runtime, small_limits(site.plan, 64 << 10), self.disk, identity, new=not self.has_joined,
+                replicas=len(self.file), fsync="always", segment_bytes=SEGMENT_BYTES, seats=self.file, known=known,
+                begins_with_all=True)
+        except DataDirError as error:
+            self.verdict = Fatal(str(error))
+            self.on_end(self, self.verdict)
+            return
         try:
             started = host.recover(
                 partial(self._new_replica, identity), load_snapshot, beat_us=site.plan.beat_us, touch=self.touch,

@@ -24,7 +24,7 @@ from ...host import member_changes
 from ...host.exits import AGAIN, Fatal, Installed, Removed
 from ...host.member_changes import Request
 from ...host.runtime import Task
-from ...peers._lineage import RANDOM_BITS
+from ...peers._lineage import RANDOM_BITS, REFUSED, Dispute
 from ...peers.seats import Seat
 from ...spec.limits import REPLICAS_MAX
 from ..cell._site import LEASE_US, SEGMENT_BYTES, File, Server, Site
@@ -34,6 +34,7 @@ from ..checks.invariants import Violation
 
 STEP_US = LEASE_US // 2  # between two writes at each master, and between two looks at the cell
 PATIENCE_US = 80 * LEASE_US
+ADVICE_S = 2.0  # after which the operator reads a replica's log
 WRITER, READER = 0, 1  # clients
 
 
@@ -119,8 +120,22 @@ class Operator:
         serving = [server for server in self._cell.values() if server.is_serving]
         return serving[0] if len(serving) == 1 else None
 
-    def _problem(self) -> str | None:
+    def _follow_advice(self) -> None:
+        for server in self._cell.values():
+            if server.replica is not None and server in self._touched and self._knows_nobody(server):
+                self._empty(server)
+                server.has_joined = True
         self._start(server for server in self._cell.values() if server.replica is None and server.has_joined)
+
+    def _knows_nobody(self, server: Server) -> bool:
+        # Whether it has said for a long time that a recovered member must be put into its configuration.
+        return any(
+            each.reason.endswith(REFUSED[Dispute.RECOVERED]) and each.last_at - each.first_at > ADVICE_S
+            and each.name in self._cell and self._cell[each.name].seat.peer not in map(_peer, server.file)
+            for each in server.host.roster.refusals.recent()) and not server.links
+
+    def _problem(self) -> str | None:
+        self._follow_advice()
         if (master := self._master()) is None:
             return f"the masters are {[name for name, server in self._cell.items() if server.is_serving]}"
         if not all(lineage := master.lineage()) or all(self._lineage) and lineage != self._lineage:
@@ -282,16 +297,20 @@ class Operator:
 
     def _minority(self) -> list[Server]:
         voters = self._voters()
-        chosen = self._random.sample(voters, self._random.randint(1, (len(voters) - 1) // 2))
-        return chosen if voters[0] in chosen or self._random.random() < 0.3 else [voters[0], *chosen[1:]]
+        if self._random.random() < 0.7:  # the oldest one has the oldest file
+            voters[1:] = self._random.sample(voters[1:], len(voters) - 1)
+        else:
+            self._random.shuffle(voters)
+        return voters[: max(1, (len(voters) - 1) // 2 - (self._random.random() < 0.3))]
 
     def _start_first(self, servers: Sequence[Server]) -> None:
         # The other machines serve meanwhile, or are down for a while, as when a site starts.
         others = [server for server in self._cell.values() if server not in servers] * (self._random.random() < 0.6)
         for server in others:
             server.stop()
-        for _ in range(self._random.choice((1, 30, 30))):
-            self._start(servers)
+        steps = self._random.choice((1, 40, 40))
+        for step in range(steps):
+            self._start(servers if 2 * step >= steps - 1 else servers[:1])
             self._site.advance(STEP_US)
         self._start(others)
 
@@ -383,9 +402,11 @@ class Operator:
         self._pause(3, 10)
         (victim, *_), empties = self._minority(), self._random.random() < 0.5
         self._empty(victim) if empties else victim.stop()
+        if victim.name == copy.name:  # if the cell outranks the copy, that rebuilds, and may get the vacant seat
+            self._touched.add(victim)
         self._pause(1, 6)
         self._start([victim])
-        self._await(self._problem)
+        self._pause(10)
         copy.stop()
 
     def _move_all(self) -> None:
