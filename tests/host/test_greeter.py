@@ -122,3 +122,11 @@ def test_a_wiped_disk_is_never_connected_to_two_generations(generation, verdict)
     wiped = Side(1, with_all=True)
     assert meet(wiped, Side(2, 2)) == ("", "")
     assert meet(wiped, Side(3, 2, generation=generation))[0].startswith(verdict) and not wiped.adopted
+
+
+@pytest.mark.parametrize("disk", [{"level": 2}, {"incarnation": 0, "generation": 0}], ids=["used", "empty"])
+def test_a_recovery_counts_only_if_it_is_found_by_a_call(disk):
+    recovered, other = Side(1, 2, generation=RECOVERED), Side(2, **disk)
+    assert "counts only if" in meet(recovered, other)[1] and not other.adopted and other.greeter.doubts(1)
+    assert meet(other, recovered)[0].startswith("Forgotten") or other.adopted == [RECOVERED]
+    assert not other.greeter.doubts(1)

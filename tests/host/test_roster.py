@@ -6,7 +6,7 @@ from tests.kit.hand import CELL_ID, config
 from fastpaxos_live import _core
 from fastpaxos_live.codec.frames import Member, members_encode
 from fastpaxos_live.disk.datadir import Identity, open_data_dir
-from fastpaxos_live.host.roster import Roster, recall
+from fastpaxos_live.host.roster import Roster, _newest, recall
 from fastpaxos_live.peers.handshake import LEVEL_1_TERMS, Greeter, Refused, Terms
 from fastpaxos_live.peers.notes import RANDOM_BITS, Forgotten, Notes, Past
 from fastpaxos_live.peers.refusals import REFUSALS_MAX, Refusals
@@ -206,6 +206,23 @@ def test_the_directory_recalls_members_only_for_its_replica_and_generation(side)
     assert recall(data_dir.directory, CELL_ID, "c") is recall(data_dir.directory, CELL_ID + 1, "b") is None
     data_dir.adopt(5 << RANDOM_BITS)  # restored
     assert recall(data_dir.directory, CELL_ID, "b") is None
+
+
+@pytest.mark.parametrize(("members", "yields"), [("a b", False), ("a b c", True), ("a b c d e", False)])
+def test_a_restored_cell_of_one_yields_only_to_a_majority_of_the_voters_that_it_lacks(side, members, yields):
+    restored = side(1, "a", "a", disk_id=99)
+    restored.data_dir.adopt(5 << RANDOM_BITS)
+    restored.greeter._notes._generation = 5 << RANDOM_BITS
+    callers = [side(id, name, name, members, 50) for id, name in enumerate(members.split()[1:3], 2)]
+    verdicts = [meet(caller, restored)[1] for caller in callers]
+    assert verdicts == ["Refused"] * (len(callers) - yields) + ["Forgotten"] * yields
+
+
+@pytest.mark.parametrize(("generation", "founding", "is_taken"), [
+    (1, 7, True), (1, 0, True), (3, 7, True), (1, 8, False), (5 << RANDOM_BITS, 7, False)])
+def test_what_a_joiner_was_told_does_not_outrank_the_lineage_that_it_has_recorded(generation, founding, is_taken):
+    kept, told = Membership(1, 5, seats_of("a b"), 1, 7), Membership(generation, 500, seats_of("a +b"), 1, founding)
+    assert _newest(kept, told) == (told if is_taken else kept)
 
 
 def test_the_longest_members_fit_into_a_hello(side):

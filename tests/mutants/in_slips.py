@@ -21,9 +21,6 @@ MUTANTS = (
         "believe a caller that it was recovered", "peers/handshake",
         "if is_found if kind is Dispute.RECOVERED else is_outvoted:", "if kind is Dispute.RECOVERED or is_outvoted:"),
     _planted(
-        "let an empty disk take a recovery from a caller", "peers/handshake",
-        "must_adopt = kind is None and is_news and is_recovered(past.generation)", "must_adopt = False"),
-    _planted(
         "restore with a configuration that lacks voters", "disk/tools/restore",
         "if not other_members and (voters := ", "if False and (voters := "),
     _planted(

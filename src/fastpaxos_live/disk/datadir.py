@@ -261,10 +261,15 @@ class DataDir:
         fields = {str(replica): list(note) for replica, note in notes.items()}
         _write_file(self.directory, NOTES, _sealed({"generation": generation, **fields}))
 
-    def keep_members(self, founders: int, lines: Mapping[str, str], former: Sequence[str] = ()) -> None:
-        """Make the newest known members durable, and the addresses that they have left; see `host.roster.recall`."""
+    def keep_members(
+        self, founders: int, lines: Mapping[str, str], former: Sequence[str] = (), configured: str = ""
+    ) -> None:
+        """Make the newest known members durable; see `host.roster.recall`.
+
+        `former` are the peer addresses that they have left, and `configured` is the own one in the configuration.
+        """
         with self._saving:
-            _write_members(self.directory, self.meta, founders, lines, former)
+            _write_members(self.directory, self.meta, founders, lines, former, configured)
 
     def faults(self) -> list[dict[str, Any]]:
         """Return the evidence of memory faults, the newest last; `memory_faults.py` knows the fields."""
@@ -666,10 +671,10 @@ def write_fields(directory: Directory, name: str, fields: dict[str, Any]) -> Non
     _write_file(directory, name, _sealed(fields))
 
 def _write_members(
-    directory: Directory, meta: Meta, founders: int, lines: Mapping[str, str], former: Sequence[str]
+    directory: Directory, meta: Meta, founders: int, lines: Mapping[str, str], former: Sequence[str], configured: str
 ) -> None:
     owner = {"cell_id": meta.cell_id, "replica_id": meta.replica_id, "replica": meta.replica}
-    known = {"founders": founders, "members": dict(lines), "former": list(former)}
+    known = {"founders": founders, "members": dict(lines), "former": list(former), "configured": configured}
     write_fields(directory, MEMBERS, {**owner, "generation": meta.generation, **known})
 
 

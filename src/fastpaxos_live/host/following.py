@@ -43,12 +43,15 @@ def _replaced(seat: Seat, data_dir: DataDir) -> Removed:
 class Following:
     """Follows the roster of a running host."""
 
-    def __init__(self, context: Context, roster: Roster, founders: int, kept: Membership | None) -> None:
-        """`founders` is `Config.replicas` of this process, and `kept` what the directory has recorded."""
+    def __init__(
+        self, context: Context, roster: Roster, founders: int, kept: Membership | None, kept_peer: str = ""
+    ) -> None:
+        """`founders` is `Config.replicas` of this process; the directory has recorded `kept`, and that own address."""
         self._context = context
         self._roster = roster
         self._founders = founders
         self._kept = kept
+        self._kept_peer = kept_peer
         self._seats = roster.seats  # as they were logged
         self._changed = Event()
         self._on_seat: Callable[[Seat], None] | None = None
@@ -96,8 +99,9 @@ class Following:
     def record(self) -> None:
         """Make the members durable, if they have changed. Raises OSError."""
         if (known := self._unrecorded()) is not None:
-            self._context.data_dir.keep_members(self._founders, membership_lines(known), self._roster.former)
-            self._kept = known
+            peer = self._roster.configured_peer
+            self._context.data_dir.keep_members(self._founders, membership_lines(known), self._roster.former, peer)
+            self._kept, self._kept_peer = known, peer
         elif self._is_abandoned():
             remove_members(self._context.data_dir.directory)
             self._kept = None
@@ -110,7 +114,8 @@ class Following:
         # A record of the own removal keeps the replica from starting, so it waits until nobody needs the replica.
         roster = self._roster
         known = roster.known
-        is_due = known is not None and known != self._kept and (known.named(roster.name) or roster.is_dismissed)
+        has_changed = (known, roster.configured_peer) != (self._kept, self._kept_peer)
+        is_due = known is not None and has_changed and (known.named(roster.name) or roster.is_dismissed)
         return known if is_due else None
 
     async def _record(self) -> None:

@@ -32,7 +32,7 @@ from .headroom import Headroom
 from .health import Health
 from .limits import HostLimits
 from .rebuild import keep_notes, load_notes, log_if_rebuilding, watch_rebuild
-from .roster import Roster, _former_addresses, _was_added_again, recall
+from .roster import Roster, _configured_before, _former_addresses, _newest, _was_added_again, recall
 from .runtime import ANY_THREAD, Runtime, join
 from .saving import Saving
 from .snapshot_files import SnapshotFiles
@@ -74,11 +74,12 @@ class Host:
             self._founders = max(known.founders or max(known.present()), identity.replica_id)
         if recalled := recall(directory, identity.cell_id, identity.replica):
             _, self._founders, self._kept = recalled
-        self._known = max(filter(None, (known, self._kept)), key=lambda each: each[:2], default=None)
+        self._known = _newest(self._kept, known)
         if self._known is not None:
             replicas = len({identity.replica_id, *self._known.present()})
             new = new and replicas == 1  # an empty directory must not found that cell again
         self._former = _former_addresses(directory) if recalled else []
+        self._configured_before = _configured_before(directory) if recalled else ""
         self._fsync = fsync
         self._level_max = level_max
         # A blank disk may be that of a cell of one that has grown. Only the others know, so they get time to call.
@@ -133,7 +134,7 @@ class Host:
         context = self.context = Context(
             runtime, self.limits, replica, data_dir, started.storage, roster.peers, touch, self.fail)
         context.roster = roster
-        self.following = Following(context, roster, self._founders, self._kept)
+        self.following = Following(context, roster, self._founders, self._kept, self._configured_before)
         self.notes = load_notes(context, was_used=found.position > 0)
         self.first_call = (data_dir.meta.boots + 1) << COUNTER_SHIFT  # above all calls of earlier runs
         self.catch_up = CatchUpThrottle(self.limits, beat_us / 1e6)

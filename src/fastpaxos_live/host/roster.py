@@ -22,7 +22,7 @@ from ..codec.frames import members_decode, members_managed
 from ..disk.datadir import DataDir, DataDirError, read_fields, read_meta
 from ..disk.files import Directory, LostState
 from ..disk.names import MEMBERS
-from ..peers._lineage import LOST, Dispute, Lineage, founding_of, is_restored
+from ..peers._lineage import LOST, Dispute, Lineage, founding_of, is_recovered, is_restored
 from ..peers.handshake import Hello
 from ..peers.notes import Forgotten
 from ..peers.refusals import Refusals
@@ -92,6 +92,20 @@ def _former_addresses(directory: Directory) -> list[str]:
     return [str(address) for address in former] if isinstance(former, list) else []
 
 
+def _configured_before(directory: Directory) -> str:
+    # Returns the peer address that the configuration gave this replica in its last run; "" if none has recorded it.
+    return str((read_fields(directory, MEMBERS) or {}).get("configured", ""))
+
+
+def _newest(kept: Membership | None, told: Membership | None) -> Membership | None:
+    # A joiner is told the same members at each start, also after it has given up their lineage for the recorded one.
+    if kept is None or told is None:
+        return kept or told
+    is_same_cell = Lineage(0, kept.founding, 0).is_like(Lineage(0, told.founding, 0))
+    has_rank = told.generation == kept.generation or is_recovered(told.generation)
+    return told if is_same_cell and has_rank and told[:2] > kept[:2] else kept
+
+
 def _was_added_again(before: Membership, now: Membership, own: int, name: str) -> bool:
     # Returns whether that replica was removed between these two, and its name given out anew.
     old, new = next((seat for seat in before.seats if seat[:2] == (own, name)), None), now.named(name)
@@ -150,6 +164,11 @@ class Roster:
         seat = self.seats.get(self._own)
         return seat if seat is not None and (seat.name == self.name or not self.is_managed) else None
 
+    @property
+    def configured_peer(self) -> str:
+        """This replica's peer address in the configuration."""
+        return next((seat.peer for seat in self.configured.values() if seat.name == self.name), "")
+
     def founding(self) -> int:
         """Return the founding of the cell, or 0 if this replica does not know it yet."""
         self.poll()
@@ -191,11 +210,11 @@ class Roster:
         theirs = hello.members
         if kind not in (Dispute.FOUNDED_EARLIER, Dispute.NOT_RESTORED) or theirs is None:
             return False
-        if (seat := theirs.named(self.name)) is None:
+        if theirs.named(self.name) is None:
             return False
         if kind is Dispute.FOUNDED_EARLIER and sum(each.is_voter for each in self._in_force) == 1:
             return True  # a cell of one asks nobody when it begins
-        return self._is_shown(hello.past.lineage, [each for each in theirs.seats if each is not seat], by_disk=True)
+        return self._is_shown(hello.past.lineage, theirs.seats, by_disk=True)
 
     def _is_shown(self, lineage: Lineage, seats: Iterable[Seat], *, by_disk: bool = False) -> bool:
         def shows(seat: Seat) -> bool:
@@ -248,7 +267,7 @@ class Roster:
             return  # that peer has given way to another lineage, and is about to rebuild
         newest = max(filter(None, (self.known, theirs)), key=lambda each: each[:2])
         if (seat := newest.named(self.name)) is not None and seat.id == self._own and self._has_lost(seat, newest):
-            if self._is_at(seat) or not self._log.highest():
+            if seat.peer == self.configured_peer or not self._log.highest():
                 self.give_way(newest)
                 raise Forgotten(_SEAT_LOST)
             self.successor = seat
@@ -267,9 +286,6 @@ class Roster:
         votes = log.incarnation() > 0 and (log.highest() > 0 or len(self._in_force) == 1)
         is_named = seat.disk_id in (0, self._data_dir.meta.disk_id)
         return votes and (seat.is_voter and not is_named or self.known is None and seat.added > 0)
-
-    def _is_at(self, seat: Seat) -> bool:
-        return any((each.name, each.peer) == (seat.name, seat.peer) for each in self.configured.values())
 
     def _take(self, known: Membership) -> None:
         if self.known is None or known[:2] > self.known[:2]:

@@ -10,7 +10,7 @@ import structlog
 from .._select import load_core
 from ..disk.datadir import DataDirError
 from ..host._relocation import relocate
-from ..host.roster import _was_added_again, recall
+from ..host.roster import _newest, _was_added_again, recall
 from ..peers.handshake import Hello, Refused
 from ..peers.seats import Membership, Seat
 from ..text import Address, InputError, parse_address
@@ -58,7 +58,7 @@ def at_start(config: CellConfig, name: str, known: Membership | None = None) -> 
         recalled = recall(directory, config.id, name)
     if recalled is None:
         return config if known is None else with_seats(config, known.present().values())
-    seats = max(filter(None, (recalled.known, known)), key=lambda each: each[:2]).present()
+    seats = (_newest(recalled.known, known) or recalled.known).present()
     if recalled.own not in seats or seats[recalled.own].name != name:
         seats = {id: seat for id, seat in seats.items() if seat.name != name}
         seats[recalled.own] = written.seat()._replace(id=recalled.own)

@@ -80,7 +80,7 @@ def _record(directory: Directory, meta: Meta, instance: int, value: bytes) -> No
         seats = tuple(map(seat_of, members_decode(value)))
         known = Membership(meta.generation, instance, seats, founders, founding_of(value))
         former = [each for each in fields.get("former", []) if all(each != seat.peer for seat in seats)]
-        _write_members(directory, meta, founders, membership_lines(known), former)
+        _write_members(directory, meta, founders, membership_lines(known), former, fields.get("configured", ""))
 
 
 def _managed_value(log: FoundLog, incarnation: int, moved: Sequence[Seat]) -> bytes:

@@ -122,7 +122,6 @@ class Peer:
     committed: int = 0  # all entries up to here are chosen, and on its disk
     learned: int = 0  # its commit index when it last asked to rejoin ...
     unlearned: int = 0  # ... and how far that was below this master's
-    first_asked: int = 0  # the master's commit index that its first such request named
     before_gap: int = 0  # it had all entries up to here when it last reported a gap
     goal: int = 0  # this replica's commit index ...
     goal_at: int = 0  # ... at this time
@@ -144,6 +143,7 @@ class Peer:
     repeat_number: int = 0  # sequence number of the promise that it repeats after a reconnect
     repeat_from: int = 0  # last entry received when the current repetition began ...
     repeat_before: int = 0  # ... and when the previous one began
+    first_asked: int = 0  # the master's commit index that its first request to rejoin named
 
 
 @dataclass(slots=True)
