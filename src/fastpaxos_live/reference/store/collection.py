@@ -318,7 +318,8 @@ class Collection:
         """For tests: corrupt the record of rank `n`, modulo the count, in a large collection. Here: its checksum."""
         if self.count:
             digest = _digest(self._trees[TREE_MAIN][n % self.count])
-            self._checks[digest ^ 1] = self._checks.pop(digest, 0)
+            old = digest if digest in self._checks else digest ^ 1  # a second flip undoes the first
+            self._checks[old ^ 1] = self._checks.pop(old, 0)
 
     def _used(self, record: Record) -> Record:
         if not self.is_packed and _digest(record) not in self._checks:
