@@ -50,11 +50,12 @@ class Load:
 
     def __init__(self, cell: Cell) -> None:
         self.cell = cell
+        self.replicas = cell.members()  # that have a client
         self.acknowledged: Counter[int] = Counter()  # by client
         self.possible: dict[str, set[int | None]] = {}  # values by key: two after an unknown outcome
         self._errors: list[BaseException] = []
         self._stopping = threading.Event()
-        self._threads = [threading.Thread(target=self._guarded, args=(self._plain, i)) for i in cell.ids]
+        self._threads = [threading.Thread(target=self._guarded, args=(self._plain, i)) for i in self.replicas]
         self._threads.append(threading.Thread(target=self._guarded, args=(self._in_session, SESSION)))
 
     def start(self) -> None:
@@ -86,7 +87,7 @@ class Load:
             self._errors.append(error)
 
     def _in_session(self, i: int) -> None:
-        addresses = [f"{HOST}:{port}" for port in self.cell.ports.values()]
+        addresses = [f"{HOST}:{self.cell.ports[replica]}" for replica in self.replicas]
         with Client(*addresses, retry_timeout=WAIT_S) as client:
             while not self._stopping.wait(PACE_S):
                 assert client.incr("counter") == self.acknowledged[i] + 1

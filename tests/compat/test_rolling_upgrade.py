@@ -1,4 +1,4 @@
-"""A real 11d03f4 and this version in one cell, under load: upgrade, roll back, upgrade again, and finish."""
+"""A real release and this version in one cell, under load: upgrade, roll back, upgrade again, and finish."""
 
 import json
 import os
@@ -26,7 +26,8 @@ from fastpaxos_live.testing import HOST, WAIT_S, Cell, wait_until
 
 pytestmark = pytest.mark.long
 
-OLD, NEW = "0.1.0", __version__
+COMMITS = {"0.1.0": "11d03f4", "0.2.0": "bb7e9002"}
+NEW = __version__
 SMALL = {"segment_bytes": 1 << 16, "snapshot_log_bytes": 1 << 18}  # so that the logs are compacted all the time
 PROGRESS = 20  # acknowledged requests that show that a client is served
 
@@ -34,18 +35,41 @@ PROGRESS = 20  # acknowledged requests that show that a client is served
 class MixedCell(Cell):
     """Three replicas, each of either version, that begin as the old one."""
 
-    def __init__(self, directory: Path, old_env: dict[str, str]) -> None:
-        self.old_env = old_env
-        self.envs = dict.fromkeys((1, 2, 3), old_env)
+    def __init__(self, directory: Path, old: str) -> None:
+        self.old, self.old_env = old, release_env(COMMITS[old])
+        self.envs = dict.fromkeys((1, 2, 3), self.old_env)
+        self.learners: set[int] = set()
         super().__init__(directory, limits=SMALL, env=self.envs)
-        self.address = ",".join(f"{HOST}:{port}" for port in self.ports.values())
         self.load = Load(self)
 
+    @contextmanager
+    def under_load(self) -> Iterator[None]:
+        """Keep a client at each member. At the end no acknowledged write may be lost, and all states are equal."""
+        self.load = Load(self)
+        self.load.start()
+        try:
+            yield
+            self.wait_served()
+        finally:
+            self.load.stop()
+        self.load.verify()
+        self.wait_equal()
+
+    def join_as(self, version: str) -> int:
+        """Start a learner with that version, and return it."""
+        self.envs[len(self.ids) + 1] = self.old_env if version == self.old else {}
+        missed = self.info(self.master())["instance_committed"]
+        (i,) = self.join()
+        self.learners.add(i)
+        self.wait_applied(i, missed)
+        assert self.info(i)["fastpaxos_version"] == version
+        return i
+
     def running_version(self, version: str) -> list[int]:
-        return [i for i in self.ids if (self.envs[i] == self.old_env) == (version == OLD)]
+        return [i for i in self.members() if (self.envs[i] == self.old_env) == (version == self.old)]
 
     def check_alive(self) -> None:
-        """Also do what a supervisor does for 11d03f4, which ends when it has got a snapshot."""
+        """Also do what a supervisor does for a replica that ends when it has got a snapshot."""
         self.load.check()
         for i in self.running():
             if (code := self._processes[i].poll()) is not None:
@@ -61,13 +85,16 @@ class MixedCell(Cell):
     def wait_served(self) -> None:
         """Wait until the clients of all running replicas have got more replies."""
         before = self.load.acknowledged.copy()
-        clients = [SESSION, *self.running()]
+        clients = [SESSION, *set(self.running()) & set(self.load.replicas)]
         self.until(lambda: all(self.load.acknowledged[i] >= before[i] + PROGRESS for i in clients), "replies")
+
+    def wait_applied(self, i: int, instance: int) -> None:
+        self.until(lambda: self.info(i)["instance_applied"] >= instance, f"r{i} to catch up")
 
     def wait_healthy(self) -> None:
         """Wait as an operator does between two steps: until `status --check` passes."""
         with closing(Asker()) as asker:
-            survey = Survey(asker, self.address)
+            survey = Survey(asker, self.addresses())
             self.until(lambda: health.check(lambda: look(survey))["health"] == health.HEALTHY, "a healthy cell")
 
     def is_ready(self, i: int) -> bool:
@@ -87,7 +114,9 @@ class MixedCell(Cell):
         yield
         missed = self.info(self.master())["instance_committed"]
         self.start(i)
-        if i in self.running_version(NEW):
+        if i in self.learners:  # which are never ready, and which the cell's health does not wait for
+            self.wait_applied(i, missed)
+        elif i in self.running_version(NEW):
             self.until(lambda: self.is_ready(i), "/readyz")
             assert self.info(i)["instance_applied"] >= missed
         self.wait_healthy()
@@ -100,7 +129,7 @@ class MixedCell(Cell):
         """Restart a replica with that version, which must take its directory as it is."""
         incarnation = self.info(i)["incarnation"]
         with self.without(i, is_clean=is_clean):
-            self.envs[i] = self.old_env if version == OLD else {}
+            self.envs[i] = self.old_env if version == self.old else {}
         info = self.info(i)
         assert (info["fastpaxos_version"], info["incarnation"]) == (version, incarnation)
         assert list(self.data(i).glob("lost.*")) == []
@@ -121,7 +150,7 @@ class MixedCell(Cell):
         assert self.info(i)["incarnation"] > incarnation
 
     def upgrade(self, step: str) -> dict[str, Any]:
-        done = run("upgrade", step, self.address, "--json")
+        done = run("upgrade", step, self.addresses(), "--json")
         assert done.returncode == 0, done
         return json.loads(done.stdout)
 
@@ -140,25 +169,18 @@ class MixedCell(Cell):
         return subprocess.run(command(*words), env=environment, capture_output=True, text=True, timeout=WAIT_S)
 
 
-@pytest.fixture
-def cell(tmp_path: Path) -> Iterator[MixedCell]:
-    """Yield a cell of 11d03f4 under load. At the end no acknowledged write may be lost, and all states are equal."""
-    with MixedCell(tmp_path / "cell", release_env("11d03f4")) as cell:
-        assert {cell.info(i)["fastpaxos_version"] for i in cell.ids} == {OLD}
-        cell.load.start()
-        try:
-            yield cell
-            cell.wait_served()
-        finally:
-            cell.load.stop()
-        cell.load.verify()
-        cell.wait_equal()
+@pytest.fixture(params=COMMITS)
+def cell(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[MixedCell]:
+    """Yield a cell of each release, under load."""
+    with MixedCell(tmp_path / "cell", request.param) as cell, cell.under_load():
+        assert {cell.info(i)["fastpaxos_version"] for i in cell.ids} == {cell.old}
+        yield cell
 
 
 def backup(cell: MixedCell, file: Path) -> int:
     """Make a backup with this version; return a value that the session's counter has at least in it."""
     counter = cell.load.acknowledged[SESSION]
-    assert (done := run("backup", cell.address, file)).returncode == 0, done
+    assert (done := run("backup", cell.addresses(), file)).returncode == 0, done
     return counter
 
 
@@ -172,13 +194,14 @@ def tolerate_failures(cell: MixedCell, version: str) -> None:
     cell.survive(next(i for i in cell.running_version(version) if i != cell.elect(version)))
     cell.wipe(odd)
     cell.survive(cell.elect(version))
-    old = cell.running_version(OLD)
-    assert_one_line(run("upgrade", "finish", cell.address), 1, *(f"r{i} runs version {OLD}" for i in old), "Nothing")
+    old = cell.running_version(cell.old)
+    refused = run("upgrade", "finish", cell.addresses())
+    assert_one_line(refused, 1, *(f"r{i} runs version {cell.old}" for i in old), "Nothing")
 
 
 def test_upgrade_roll_back_upgrade_and_finish(cell: MixedCell, tmp_path: Path) -> None:
     cell.upgrade_next()
-    tolerate_failures(cell, OLD)
+    tolerate_failures(cell, cell.old)
     cell.upgrade_next()
     tolerate_failures(cell, NEW)
     cell.upgrade_next()
@@ -188,13 +211,13 @@ def test_upgrade_roll_back_upgrade_and_finish(cell: MixedCell, tmp_path: Path) -
     epoch = cell.info(cell.master())["epoch"]
     cell.survive(cell.master())
     assert cell.info(cell.master())["epoch"] > epoch
-    counter = backup(cell, tmp_path / "level1")
+    counter = backup(cell, tmp_path / "before")
     assert cell.upgrade("status")["rollback_possible"] and cell.next_step()["action"] == "finish"
 
     for i in cell.ids:
-        cell.switch(i, OLD, is_clean=i != 2)
+        cell.switch(i, cell.old, is_clean=i != 2)
     cell.survive(cell.master())
-    assert cell.run_old("restore", tmp_path / "level1", "--data", tmp_path / "old", "--replicas", 1).returncode == 0
+    assert cell.run_old("restore", tmp_path / "before", "--data", tmp_path / "old", "--replicas", 1).returncode == 0
     dump = map(json.loads, cell.run_old("replay", tmp_path / "old/r1", "--dump").stdout.splitlines())
     assert next(int(entry["value"]) for entry in dump if entry["key"] == "counter") >= counter
 
@@ -205,6 +228,38 @@ def test_upgrade_roll_back_upgrade_and_finish(cell: MixedCell, tmp_path: Path) -
     for i in cell.ids:
         cell.survive(i)
     the_old_version_is_refused(cell, tmp_path)
+
+
+def test_a_cell_with_changed_members_is_upgraded(tmp_path: Path) -> None:
+    """Members change before the upgrade, between the two versions, and after it."""
+    with MixedCell(tmp_path / "cell", "0.2.0") as cell:
+        cell.join_as(cell.old)
+        cell.member("replace", "r3", "r4")
+        cell.wait_end(3)
+        cell.learners.clear()
+        with cell.under_load():
+            cell.switch(1, NEW)
+            cell.switch(4, NEW, is_clean=False)
+            cell.elect(NEW)
+            cell.join_as(cell.old)
+            cell.switch(2, NEW)
+            assert_one_line(run("upgrade", "finish", cell.addresses()), 1, f"r5 runs version {cell.old}", "Nothing")
+            assert cell.upgrade_next() == 5
+            assert cell.upgrade("status")["rollback_possible"] and cell.next_step()["action"] == "finish"
+
+            for i in cell.members():
+                cell.switch(i, cell.old, is_clean=i != 2)
+            cell.survive(cell.master())
+
+            assert sorted(cell.upgrade_next(is_clean=i != 2) for i in cell.members()) == [1, 2, 4, 5]
+            assert cell.upgrade("finish")["level"] == LEVEL_MAX
+            cell.join_as(NEW)
+            members = cell.member("promote", "r5", "r6")["members"]
+            cell.learners.clear()
+            assert {row["name"]: row["standing"] for row in members} == {f"r{i}": "voter" for i in (1, 2, 4, 5, 6)}
+            for i in cell.members():
+                cell.survive(i)
+                assert list(cell.data(i).glob("lost.*")) == []
 
 
 def finish_while_the_master_fails(cell: MixedCell) -> None:
@@ -222,7 +277,7 @@ def finish_while_the_master_fails(cell: MixedCell) -> None:
 
     cell.wait_healthy()
     with closing(Asker()) as asker:
-        replicas = finish(asker, Failing(asker, cell.address), WAIT_S)["replicas"]
+        replicas = finish(asker, Failing(asker, cell.addresses()), WAIT_S)["replicas"]
     assert [row["level"] for row in replicas] == [LEVEL_MAX] * 3
 
 
@@ -230,19 +285,22 @@ def the_old_version_is_refused(cell: MixedCell, tmp_path: Path) -> None:
     with cell.without(1, is_clean=True):
         before = files_of(cell.data(1))
         refused = cell.run_old("serve", "--config", cell.config, "--name", "r1")
-        assert_one_line(refused, 1, "format", str(LEVEL_MAX + 3))
+        assert_one_line(refused, 1 if cell.old == "0.1.0" else os.EX_DATAERR, "format", str(LEVEL_MAX + 3))
         assert files_of(cell.data(1)) == before
 
         shutil.rmtree(cell.data(1))
         cell.envs[1] = cell.old_env
         cell.start(1)
-        cell.until(lambda: "no rollback" in cell.log(1).read_text(), "a refusal that names the cause")
-        step = cell.next_step()
-        assert (step["action"], step["replica"]) == ("upgrade", "r1")
-        assert (cell.info(1)["master"], cell.info(1)["instance_applied"]) == ("", 0)
-        cell.kill(1)
+        if cell.old == "0.1.0":  # which does not know why its peers refuse it, and keeps trying
+            cell.until(lambda: "no rollback" in cell.log(1).read_text(), "a refusal that names the cause")
+            step = cell.next_step()
+            assert (step["action"], step["replica"]) == ("upgrade", "r1")
+            assert (cell.info(1)["master"], cell.info(1)["instance_applied"]) == ("", 0)
+            cell.kill(1)
+        else:
+            assert cell.wait_end(1) == os.EX_DATAERR and "can't be rolled back" in cell.log(1).read_text()
         cell.envs[1] = {}
 
-    backup(cell, tmp_path / "level2")
-    assert_one_line(cell.run_old("restore", tmp_path / "level2", "--data", tmp_path / "refused"), 1, "format version")
+    backup(cell, tmp_path / "after")
+    assert_one_line(cell.run_old("restore", tmp_path / "after", "--data", tmp_path / "refused"), 1, "format version")
     assert not list((tmp_path / "refused").glob("r*/*"))
