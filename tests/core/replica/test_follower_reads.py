@@ -4,13 +4,14 @@ import pytest
 from tests.kit.hand import BEAT_US, CLIENT, LEASE_MASTER_US, LEASE_US, STEP_US, Cell
 
 from fastpaxos_live.spec.formats import ACCEPT, BORROW, HEARTBEAT, LEND, STREAM_DATA
+from fastpaxos_live.spec.levels import LEVEL_MAX
 
 MASTER, HOLDER, OTHER = 1, 2, 3
 WAIT_US = LEASE_MASTER_US // 2
 OK, OLD, NEW = b"+OK\r\n", b"$3\r\nold\r\n", b"$3\r\nnew\r\n"
 
 
-def started(core: str, off: tuple[int, ...] = (), level: int = 2) -> Cell:
+def started(core: str, off: tuple[int, ...] = (), level: int = LEVEL_MAX) -> Cell:
     cell = Cell(core)
     for me in cell.ids:
         cell.own[me] = {"election_us": 1 if me == MASTER else 3_000_000, "sub_leases": me not in off}

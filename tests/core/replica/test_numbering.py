@@ -26,7 +26,7 @@ def test_the_released_numbers_stay_and_no_other_command_has_one_of_them() -> Non
 
 
 def test_from_level_2_on_a_number_has_two_bytes(core: str) -> None:
-    cell = Cell(core, redirect=2, level_stored=2).ready()
+    cell = Cell(core, redirect=2, level_stored=2, level_max=2).ready()
     cell.until(lambda: all(replica.levels().current == 2 for replica in cell.replicas.values()))
     for line in (b"MULTI", b"DELIFEQ k v", b"SET k v", b"DECRBY k 1", b"EXEC"):
         cell.ask(cell.place("follower"), line)
