@@ -40,6 +40,10 @@ class Removed(Fatal):
     expected = True
 
 
+class _Replaced(Removed):
+    """The member of this replica's name has another disk and another address."""
+
+
 class Moved(Fatal):
     """The cell has new addresses for this replica, and the next start listens there."""
 

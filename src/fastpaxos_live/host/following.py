@@ -7,7 +7,7 @@ from ..disk.removal import remove_members
 from ..peers.seats import Membership, Seat, listing, membership_lines
 from ..spec.formats import LEARNER
 from .context import Context
-from .exits import Removed, reason_of
+from .exits import Removed, _Replaced, reason_of
 from .roster import Roster
 from .runtime import Event
 
@@ -35,9 +35,9 @@ def _removal(known: Membership, data_dir: DataDir) -> Removed:
 
 
 def _replaced(seat: Seat, data_dir: DataDir) -> Removed:
-    return Removed(
+    return _Replaced(
         f"another machine, at {seat.client}, has taken the place of {seat.name} in the cell. This one's files in "
-        f"{data_dir.directory.path} are kept; it can join under another name, with an empty directory (`serve --join`)")
+        f"{data_dir.directory.path} are kept; it can join again with an empty directory (`serve --join`)")
 
 
 class Following:

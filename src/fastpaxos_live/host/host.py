@@ -32,7 +32,7 @@ from .headroom import Headroom
 from .health import Health
 from .limits import HostLimits
 from .rebuild import keep_notes, load_notes, log_if_rebuilding, watch_rebuild
-from .roster import Roster, _configured_before, _former_addresses, _newest, _was_added_again, recall
+from .roster import Roster, _configured_before, _former_addresses, _is_at, _newest, _was_added_again, recall
 from .runtime import ANY_THREAD, Runtime, join
 from .saving import Saving
 from .snapshot_files import SnapshotFiles
@@ -151,7 +151,7 @@ class Host:
         if self._kept is None or not _was_added_again(self._kept, known, meta.replica_id, meta.replica):
             return
         seat = known.seats[meta.replica_id - 1]
-        if not any((each.name, each.peer) == (seat.name, seat.peer) for each in self._configured):
+        if not _is_at(seat, self._configured, self._kept):
             raise _replaced(seat, data_dir)
         if meta.boots:
             data_dir.begin_rebuild(LostState("this replica was removed, and added again"))

@@ -113,6 +113,16 @@ def _was_added_again(before: Membership, now: Membership, own: int, name: str) -
     return is_same_log and old is not None and new is not None and (old.standing == REMOVED or old.added != new.added)
 
 
+def _is_at(seat: Seat, configured: Iterable[Seat], before: Membership | None) -> bool:
+    # Returns whether this machine has the address of the seat that its disk has lost. A move leaves the file as it is,
+    # so the last known address counts, too; but not for a member that stayed, which may have moved to another machine.
+    written = [each for each in configured if each.name == seat.name]
+    last = [each for each in before.seats if each[:2] == seat[:2]] if before is not None else []
+    if written:
+        last = [each for each in last if each.standing == REMOVED or each.added != seat.added]
+    return any(each.peer == seat.peer for each in (*written, *last))
+
+
 class Roster:
     """The members of one replica's cell."""
 
@@ -267,7 +277,7 @@ class Roster:
             return  # that peer has given way to another lineage, and is about to rebuild
         newest = max(filter(None, (self.known, theirs)), key=lambda each: each[:2])
         if (seat := newest.named(self.name)) is not None and seat.id == self._own and self._has_lost(seat, newest):
-            if seat.peer == self.configured_peer or not self._log.highest():
+            if _is_at(seat, self.configured.values(), self.known) or not self._log.highest():
                 self.give_way(newest)
                 raise Forgotten(_SEAT_LOST)
             self.successor = seat

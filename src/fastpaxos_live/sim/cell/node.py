@@ -20,7 +20,7 @@ from ...disk.startup import REFUSALS, Started, start_up
 from ...disk.storage import log_damaged
 from ...host.changes import parse_query
 from ...host.drain import Drain
-from ...host.exits import Fatal, Installed, LevelUnsupported, Moved, Removed
+from ...host.exits import Fatal, Installed, LevelUnsupported, Moved, Removed, _Replaced
 from ...host.host import Host
 from ...host.roster import recall
 from ...host.runtime import Task
@@ -337,13 +337,20 @@ class Node:
         return next((id for id in roster.calls() if address in roster.addresses(id)), 0)
 
     def _on_removed(self, error: Removed) -> None:
-        if not self.machine.was_removed:
+        if isinstance(error, _Replaced) and self.is_member() and (self.machine.was_removed or self.damage):
+            self.damage, self.sure = self.damage or "added again", False  # it has missed a move to other ports
+            self.world.at(self.world.now, self._empty_directory)
+        elif not self.machine.was_removed:
             raise Violation(f"replica {self.id} ends, though it was never removed: {error}")
         self.world.count("removed_ends")
         self.is_dismissed = True
         if self.is_member():  # it was added again
             self.machine.must_join = True
             self.world.after(self.world.plan.lease_us // 2, self.start)
+
+    def _empty_directory(self) -> None:
+        if self.replica is None:
+            self.disk.lose(self.disk.names())
 
     @property
     def lease_us(self) -> int:

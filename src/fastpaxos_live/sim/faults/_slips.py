@@ -58,6 +58,7 @@ class Operator:
         self._keys: list[bytes] = []  # that the cell has acknowledged
         self._writing: dict[object, bytes] = {}  # by host: the key that is under way
         self._numbers = count(1)
+        self._newest = 0  # generation that a restore was given
         self._answer = b""  # to the reader
         self._files: list[File] = []
         self._backups: list[_Backup] = []
@@ -288,7 +289,8 @@ class Operator:
 
     def _generation(self) -> int:
         # For --generation: later than all so far.
-        return max(self._lineage[0] >> RANDOM_BITS, self._voters()[0].wall_ms()) + 1
+        self._newest = max(self._newest, self._lineage[0] >> RANDOM_BITS, self._voters()[0].wall_ms()) + 1
+        return self._newest
 
     def _recover(self, server: Server) -> None:
         server.disk.release()
