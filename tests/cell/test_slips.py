@@ -11,7 +11,7 @@ from tests.cell.test_tools import asked
 from tests.kit.programs import assert_one_line, run
 
 from fastpaxos_live.host.exits import STAY_DOWN
-from fastpaxos_live.testing import HOST, Cell, wait_until
+from fastpaxos_live.testing import HOST, Cell, listens, wait_until
 
 pytestmark = pytest.mark.long
 
@@ -110,5 +110,5 @@ def test_a_member_that_is_added_again_rebuilds_on_its_old_volume(tmp_path):
         cell.client(cell.master()).execute_command("FPL.MEMBER", "CHANGE", "ADD", f"r{learner}", client, peer, admin)
         cell.start(learner)
         wait_until(lambda: list(cell.data(learner).glob("lost.*")), "its files to be set aside")
-        cell.wait_ready()
+        wait_until(lambda: listens(cell.ports[learner]) and cell.info(learner)["master"], "the learner")
         assert cell.client(learner).get("k") == b"kept"
