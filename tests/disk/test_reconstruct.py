@@ -47,14 +47,14 @@ class Run(NamedTuple):
     groups: list[tuple[int, bytes, int]]  # position, content, and the last instance with a record up to there
 
 
-def opened(disk, replicas=1, new=False, disk_id=7):
+def opened(disk, replicas=1, new=False, disk_id=7, me=ME):
     disk.release()
-    return open_data_dir(disk, ME, new=new, replicas=replicas, fsync="always", disk_id=disk_id, segment_bytes=SEGMENT)
+    return open_data_dir(disk, me, new=new, replicas=replicas, fsync="always", disk_id=disk_id, segment_bytes=SEGMENT)
 
 
-def start(disk, replicas=1):
-    data_dir = opened(disk, replicas, disk_id=len(disk.files) + 100)
-    settings = config(1, replicas, segment_bytes=SEGMENT)
+def start(disk, replicas=1, me=ME):
+    data_dir = opened(disk, replicas, disk_id=len(disk.files) + 100, me=me)
+    settings = config(me.replica_id, replicas, segment_bytes=SEGMENT)
 
     def make(incarnation):
         return _core.Replica(settings | {"incarnation": incarnation, "disk_id": data_dir.meta.disk_id})
@@ -214,6 +214,34 @@ def test_damage_before_a_sound_snapshot_costs_no_entry():
         replay_until(disk, _core.Replica, _core.LogMember, Moment(35))
     left = survey(disk, _core.Replica)
     assert (left.instances, left.damage, len(left.harmless)) == (last, "", 1)
+
+
+@pytest.mark.parametrize("loss", ["a flipped bit", "zeros"])
+def test_a_snapshot_after_the_lost_record_that_replaced_an_entry(loss):
+    """The rest of the log reaches the snapshot's instance, but with a value that was never chosen."""
+    cell = Cell("cython", segment_bytes=SEGMENT).ready()
+    me = cell.master()
+    cell.isolate(me)
+    cell.feed_client(me, b"SET key stale")
+    cell.until(lambda: b"stale" in cell.log(me))
+    sound, stale = len(cell.log(me)), cell.replicas[me].highest()
+    cell.master(*cell.others(me))
+    cell.cut.clear()
+    cell.settle()
+    disk, identity = Disk("r1"), ME._replace(replica_id=me)
+    data_dir = opened(disk, 3, new=True, me=identity)
+    storage = Storage(disk, data_dir.segment_header(), fresh=True)
+    data_dir.begin("always", "boot", 1, 0)
+    assert save(cell.replicas[me], disk, CELL_ID).instance == stale
+    log = bytearray(cell.log(me)[: sound if loss == "zeros" else None])
+    if loss != "zeros":
+        log[sound + 8] ^= 1
+    storage.write(0, bytes(log))
+    storage.sync()
+    assert verify(disk, _core.LogMember).damages
+    left = survey(disk, _core.Replica)
+    assert (left.instances, left.snapshot) == (stale, snapshot_name(stale))
+    assert start(disk, 3, identity)[0].lost
 
 
 @pytest.mark.parametrize("proof", ["a snapshot", "a clean stop", "a later start"])

@@ -39,6 +39,8 @@ class Reconstructs(Replays, Begins, Protocol):
 
     def highest(self) -> int: ...
 
+    def delivered(self) -> int: ...
+
     def fits_snapshot(self, instance: int, history: int) -> bool: ...
 
 
@@ -101,6 +103,7 @@ class LogReader:
     def __init__(self, member: LogMember) -> None:
         self._member = member
         self.begin_log, self.highest, self.fits_snapshot = member.begin_log, member.highest, member.fits_snapshot
+        self.delivered = member.delivered
 
     def feed_log(self, data: bytes) -> int:
         consumed = self._member.feed_log(data)
@@ -250,9 +253,11 @@ class _Search(Generic[R]):
             fits = self._load(replica, instance)
 
             def leads_to() -> bool:
+                # Beyond its commit index, a log may have a value that a lost record replaced.
+                is_short = replica.delivered() < instance
                 if fits():
                     return True
-                if replica.highest() < instance and not is_arriving(self._directory, instance):
+                if is_short and not is_arriving(self._directory, instance):
                     raise _Ahead(instance, position)
                 return False
 
