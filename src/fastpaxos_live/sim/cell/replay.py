@@ -23,6 +23,9 @@ class Replay:
         self.begins = 0  # the log begins after this instance
         self._applied = applied
         self._begins = begins
+        # The host asks for these after most turns, and `__getattr__` takes ten times as long as the call.
+        self.delivered, self.members_instance = replica.delivered, replica.members_instance
+        self.incarnation, self.needs_from = replica.incarnation, replica.needs_from
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self.made, name)

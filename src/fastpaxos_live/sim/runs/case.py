@@ -15,7 +15,7 @@ from ..checks.outcome import Outcome
 from ..faults import FORMER_KINDS
 from ..faults.permanent import PERMANENT
 from .plans import FAULTS, PLANS
-from .simulation import Simulation
+from .simulation import Simulation, seldom_collected
 
 NOTHING = "none"  # an empty list of names
 DRAWN = {"replicas", "faults", "drift_ppm", "wall_offset_ms"}  # fields of a plan that depend on each other
@@ -85,7 +85,8 @@ class Case:
 
 def run_case(case: Case) -> Outcome:
     """Run a case and return its outcome."""
-    return case.world().run()
+    with seldom_collected():  # until the world is garbage: else the collector walks it thrice, and frees it late
+        return case.world().run()
 
 
 def conditions(plan: Plan) -> dict[str, Any]:
