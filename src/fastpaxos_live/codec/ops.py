@@ -44,10 +44,10 @@ class Operation(NamedTuple):
 
 def op_encode(opcode: int, flags: int, arg: int, items: Items, database: int = 0) -> bytes:
     """Return a whole operation; each item is (key, value)."""
-    parts = [b""]
+    parts, size = [b""], OP_BYTES
     for key, value in items:
         parts += _ITEM.pack(len(key), len(value)), key, value
-    size = OP_BYTES + sum(map(len, parts))
+        size += ITEM_BYTES + len(key) + len(value)
     parts[0] = _HEADER.pack(size, len(items), arg, opcode, flags, database, 0)
     return b"".join(parts)
 

@@ -33,7 +33,10 @@ class Error(bytes):
 
 def encode(*words: bytes) -> bytes:
     """Encode a request."""
-    return b"*%d\r\n" % len(words) + b"".join([b"$%d\r\n%b\r\n" % (len(word), word) for word in words])
+    parts = [b"*%d" % len(words)]
+    for word in words:
+        parts += b"$%d" % len(word), word
+    return b"\r\n".join(parts) + b"\r\n"
 
 
 def decode(data: bytes | bytearray, at: int, resp: int = 2) -> tuple[object, int] | None:
@@ -44,7 +47,10 @@ def decode(data: bytes | bytearray, at: int, resp: int = 2) -> tuple[object, int
     end = data.find(b"\r\n", at)
     if end < 0:
         return None
-    kind, text, at = data[at], bytes(data[at + 1 : end]), end + 2
+    kind, text, at = data[at], data[at + 1 : end], end + 2
+    if kind == 0x24 and (size := int(text)) >= 0:  # $
+        end = at + size
+        return (bytes(data[at:end]), end + 2) if len(data) >= end + 2 else None
     if kind == 0x2B:  # +
         return text.decode(), at
     if kind == 0x2D:  # -
@@ -60,8 +66,6 @@ def decode(data: bytes | bytearray, at: int, resp: int = 2) -> tuple[object, int
     size = int(text)
     if size < 0:
         return None, at
-    if kind == 0x24:  # $
-        return (bytes(data[at : at + size]), at + size + 2) if len(data) >= at + size + 2 else None
     items = []
     for _ in range(2 * size if kind == 0x25 else size):  # a map, %, becomes a list
         item = decode(data, at, resp)
@@ -131,7 +135,8 @@ class Link:
     def post(self, *item: object) -> None:
         """Send an event to the replica."""
         world = self.client.world
-        self.arrival_up = max(self.arrival_up, world.now + world.network.delay())
+        if (arrival := world.now + world.network.delay()) > self.arrival_up:
+            self.arrival_up = arrival
         world.at(self.arrival_up, self._up, item)
 
     def send(self, data: bytes) -> None:
@@ -162,7 +167,8 @@ class Link:
 
     def _down(self, call: Callable, *arguments: object) -> None:
         world = self.client.world
-        self.arrival_down = max(self.arrival_down, world.now + world.network.delay())
+        if (arrival := world.now + world.network.delay()) > self.arrival_down:
+            self.arrival_down = arrival
         world.at(self.arrival_down, call, *arguments)
 
     def _push(self) -> None:

@@ -791,7 +791,10 @@ class Node:
 
     def _feed_received(self) -> None:
         for item in self.received:
-            HANDLERS[item[0]](self, *item[1:])
+            if item[0] == "feed_peer":  # most are, and a call with a fixed number of arguments is much faster
+                self._on_feed_peer(item[1], item[2], item[3])
+            else:
+                HANDLERS[item[0]](self, *item[1:])
             if self.replica is None:
                 return  # it found its log damaged
         self.received = []
@@ -842,15 +845,15 @@ class Node:
             raise Violation(f"log divergence: replicas {self.id} and {master} differ up to instance {instance}")
         world.check.worked(self.id, replica.work())
         seen = replica.glance()
-        serving = seen.serving
+        applied, _, _, _, state_sum, serving, lease_us_left = seen
         if serving and not self.serving:
             world.count_election(self.id)
         if serving or self.serving:
             self.served_at = world.now
         self.serving = serving
         self.program.look(bool(entries))
-        lease_end = self.true_us(boot + seen.lease_us_left) if serving and not world.plan.quorum_reads else 0
-        world.check.glance(self.id, seen, world.now, lease_end, self.memory.is_honest(seen.applied, seen.state_sum))
+        lease_end = self.true_us(boot + lease_us_left) if serving and not world.plan.quorum_reads else 0
+        world.check.glance(self.id, seen, world.now, lease_end, self.memory.is_honest(applied, state_sum))
 
     # --- input
     def _event(self, event: int, a: int = 0, b: int = 0, data: bytes = b"") -> None:

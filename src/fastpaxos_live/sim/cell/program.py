@@ -66,7 +66,7 @@ class Program:
         if self.level == LEVEL_MAX and not has_applied:
             return
         world, node = self._world, self._node
-        level, self.needed, *_ = node.replica.levels()
+        level, self.needed, _, _ = node.replica.levels()
         if level != self.level:
             self.level, self.level_since = level, world.now
         applied = world.check.views[node.id].applied

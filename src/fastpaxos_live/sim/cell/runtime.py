@@ -91,7 +91,8 @@ class VirtualRuntime:
         self._threads: dict[str, Queue] = {}
 
     def _true_now(self) -> int:
-        return max(self._world.now, self.busy_until)
+        now = self._world.now
+        return now if now > self.busy_until else self.busy_until
 
     def now(self) -> float:
         return (self._node.boot_us() + self._true_now() - self._world.now) / 1e6

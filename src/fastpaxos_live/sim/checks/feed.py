@@ -26,6 +26,7 @@ NAMES = {
     operations.OP_INCRBYFLOAT: "incrbyfloat", operations.OP_EXPIRE: "expire", operations.OP_GETEX: "expire",
     operations.OP_PERSIST: "persist",
 }  # fmt: skip
+_WITHOUT_EVENTS = {*operations.CONTAINERS, *operations.SESSIONS, *operations.READS}  # apart from those of their parts
 
 
 class Cursor(NamedTuple):
@@ -107,7 +108,7 @@ class Events(Model):
 
     def run(self, operation: bytes) -> tuple[object, list[bytes]]:
         opcode = ops.op_code(operation, 0)
-        if opcode in operations.CONTAINERS or opcode in operations.SESSIONS or ops.is_read(opcode):
+        if opcode in _WITHOUT_EVENTS:
             return super().run(operation)
         database = ops.op_database(operation, 0)
         if is_typed(opcode):

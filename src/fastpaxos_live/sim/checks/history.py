@@ -241,9 +241,9 @@ class HistoryCheck:
         index = floor = shown = 0
         on_connection: dict[int, tuple[int, int]] = {}
         for request, operation in zip(self.history, self.operations, strict=True):
-            while answers[index].answered < request.asked:
-                floor = max(floor, answers[index].place)
-                shown = max(shown, answers[index].shown)
+            while (answer := answers[index]).answered < request.asked:
+                floor = answer.place if answer.place > floor else floor
+                shown = answer.shown if answer.shown > shown else shown
                 index += 1
             before, told = on_connection.get(request.connection, (0, 0))
             least, self.shown = max(floor, before), max(shown, told)

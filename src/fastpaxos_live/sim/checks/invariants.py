@@ -24,6 +24,7 @@
 
 from bisect import bisect_left
 from collections.abc import Callable, Collection
+from operator import sub
 from struct import Struct
 
 from ...codec.frames import BadFrame, frame_decode, frame_length, members_decode
@@ -68,7 +69,8 @@ def voters_of(value: bytes) -> Voters:
 
 def is_majority(votes: Collection[Vote], voters: Voters) -> bool:
     """Return whether these are the votes of more than half of a configuration."""
-    return len({id for id, disk_id in votes if voters.get(id) in (0, disk_id)}) > len(voters) // 2
+    half = len(voters) // 2
+    return len(votes) > half and len({id for id, disk_id in votes if voters.get(id) in (0, disk_id)}) > half
 
 
 class Chosen:
@@ -119,7 +121,9 @@ class Chosen:
 
     def _choose(self, instance: int) -> bool:
         # The configuration of an instance is known only when all below it are chosen.
-        votes = self._votes.get(instance, {})
+        votes = self._votes.get(instance)
+        if votes is None:
+            return False
         numbers = [number for number, (_, who) in votes.items() if is_majority(who, self.voters)]
         if not numbers:
             return False
@@ -286,8 +290,7 @@ class CellCheck:
         view = self.views[replica]
         if work == view.worked:
             return
-        more = [now - before for now, before in zip(work, view.worked, strict=True)]
-        operations, added, moved, swept, removed, _ = more
+        operations, added, moved, swept, removed, _ = map(sub, work, view.worked)
         values = view.applied - view.values
         if (
             moved > MOVED_SLOTS * added
@@ -328,11 +331,11 @@ class CellCheck:
     def _serving(self, replica: int, now: int, lease_end: int) -> None:
         view = self.views[replica]
         view.serving_until = lease_end
-        for other, rival in enumerate(self.views):
-            if other != replica and rival.serving_until > now:
+        for rival in self.views:
+            if rival.serving_until > now and rival is not view:
                 raise Violation(
                     f"two masters: replica {replica} serves until {lease_end / 1e6:.6f}, "
-                    f"replica {other} until {rival.serving_until / 1e6:.6f}"
+                    f"replica {self.views.index(rival)} until {rival.serving_until / 1e6:.6f}"
                 )
 
     def sent(self, replica: int, frames: list[Fields], boot_us: int, before: int | None = None) -> None:
@@ -555,4 +558,5 @@ class CellCheck:
             view.reign = number
         else:
             self.chosen.learned(replica, instance, checksum)
-        view.accepted[view.reign] = max(view.accepted.get(view.reign, 0), instance)
+        if instance > view.accepted.get(view.reign, 0):
+            view.accepted[view.reign] = instance

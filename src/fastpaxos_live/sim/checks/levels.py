@@ -10,6 +10,7 @@
 import json
 from collections import deque
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from functools import lru_cache
 from struct import Struct
 from typing import Any, Protocol
 
@@ -52,6 +53,7 @@ _SNAPSHOT = Struct("<12xI")  # of a snapshot's header: version
 
 # Each write looks at meta.json, which seldom changes. Comparing its bytes is much cheaper than hashing them.
 _RECENT: deque[tuple[bytes, dict[str, Any]]] = deque(maxlen=32)
+_snapshot_instance = lru_cache(snapshot_instance)  # each write looks at all names, too
 
 
 class Stored(Protocol):
@@ -135,11 +137,13 @@ def stated_level(files: Mapping[str, Stored]) -> int:
 def _contents(files: Mapping[str, Stored]) -> Iterator[tuple[str, int]]:
     # Yields the parts of a directory besides the log, each with its level.
     meta = _meta(files)
-    yield from ((f"the field {name}", level) for name, level in FIELD_LEVELS.items() if name in meta)
+    for name, level in FIELD_LEVELS.items():
+        if name in meta:
+            yield f"the field {name}", level
     if members := meta.get("begins", {}).get("members"):
         yield "the members with which its log begins", level_of_value(bytes.fromhex(members))
     for name, file in files.items():
-        if snapshot_instance(name) is not None and len(file.data) >= _SNAPSHOT.size:
+        if _snapshot_instance(name) is not None and len(file.data) >= _SNAPSHOT.size:
             yield name, SNAPSHOT_LEVELS.get(_SNAPSHOT.unpack_from(file.data)[0], 0)
 
 
@@ -147,12 +151,12 @@ def check_files(
     path: str, files: Mapping[str, Stored], durable: Mapping[str, Stored], groups: Iterable[bytes] = ()
 ) -> None:
     """Check the files of a directory, and these groups of its log. `durable` has the names that are on the disk."""
-    stated = stated_level(files)
+    stated = shown = stated_level(files)
     if files.get(META) is not durable.get(META):
         stated = min(stated, stated_level(durable))
     if not 0 < stated < _HIGHEST:
         return
-    contents = [*_contents(files)] if stated_level(files) == stated else [
+    contents = [*_contents(files)] if shown == stated else [
         (name, level) for name, level in _contents(files) if name in files]  # that meta.json is replaced as a whole
     for what, level in (*contents, *(("a log entry", level_of_group(group)) for group in groups)):
         if level > stated:
@@ -198,9 +202,10 @@ class LevelCheck:
     def check_log(self, values: Iterable[bytes]) -> None:
         """Check the applied values from instance 1 on, and compare them with the levels that the replicas had."""
         levels = self._levels = [1]
+        highest = max(OPCODE_LEVELS.values())
         for instance, value in enumerate(values, 1):
             is_members, before = _VALUE.unpack_from(value)[1] == MEMBERS, levels[-1]
-            level = level_of_value(value) if is_members or before < max(OPCODE_LEVELS.values()) else before
+            level = level_of_value(value) if is_members or before < highest else before
             if level < before if is_members else level > before:
                 raise Violation(f"instance {instance} has an entry of level {level}, and the cell had level {before}")
             levels.append(max(level, before))

@@ -209,6 +209,9 @@ def _null_or_replies(request: "Request", reply: object) -> bool:
     return isinstance(reply, list) and len(reply) == len(then) and not any(map(Request.misfit, then, reply))
 
 
+# Reading a member of an enumeration takes four times as long as looking one up in a set.
+_SPECIAL = frozenset((Kind.TYPED, Kind.EXEC, Kind.SELECT, Kind.INCRBYFLOAT, Kind.IF_EPOCH))  # in their encoding
+_BY_ONE = frozenset((Kind.INCR, Kind.PTTL))
 _OF_EPOCH = Kind.EPOCH, Kind.IF_EPOCH
 _VERSION_IS = operations.TEST_VERSION | operations.TEST_EQUAL
 _VERSION_ABOVE = operations.TEST_VERSION | operations.TEST_GREATER
@@ -482,6 +485,8 @@ class Request:
     def encoded(self) -> bytes:
         """Return the request as an operation (docs/internals/formats.md)."""
         row = COMMANDS[self.kind]
+        if self.parts is None and self.kind not in _SPECIAL:
+            return self._encoded_with(row, self.keys)
         if self.kind == Kind.TYPED:
             return self.code
         if self.kind == Kind.EXEC:
@@ -494,11 +499,13 @@ class Request:
             return ops.op_encode(row.opcode, 0, 0, [(b"", b"+OK\r\n")])
         if self.kind == Kind.INCRBYFLOAT:
             return ops.op_encode(row.opcode, row.flags, 0, [(self.keys[0], b"%d" % self.number)], self.database)
-        keys = (b"",) if self.kind == Kind.IF_EPOCH else self.keys
+        return self._encoded_with(row, (b"",))  # IF_EPOCH
+
+    def _encoded_with(self, row: Command, keys: tuple[bytes, ...]) -> bytes:
         values = self.values or (b"",) * len(keys)
         # The words of an APPEND don't contain the largest size of a value: that is a setting of the replicas.
         # PTTL counts in units of 1 ms.
-        arg = self.number if row.has("n") or self.kind == Kind.APPEND else int(self.kind in (Kind.INCR, Kind.PTTL))
+        arg = self.number if "n" in row.names or row.opcode == operations.OP_APPEND else int(self.kind in _BY_ONE)
         return ops.op_encode(row.opcode, row.flags, arg, list(zip(keys, values, strict=True)), self.database)
 
     def queued(self) -> list["Request"]:

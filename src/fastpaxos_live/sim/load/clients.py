@@ -42,6 +42,10 @@ LOCAL = TO_QUEUE | {Kind.SELECT}  # never forwarded to the master
 COUNTERS = frozenset((Kind.INCR, Kind.INCRBY, Kind.INCRBYFLOAT))  # use keys that no other command writes
 ON_COUNTERS = (Kind.GET, Kind.GET, Kind.GET, Kind.PTTL, Kind.PEXPIRE, Kind.PERSIST)  # sometimes sent to these keys
 ON_ONE_COUNTER = (Kind.INCR, Kind.INCR, Kind.INCR, Kind.PTTL, *ON_COUNTERS)  # see `Plan.counters`
+_ADDING = frozenset((Kind.INCRBY, Kind.INCRBYFLOAT))
+_WITH_VALUES = frozenset(kind for kind, row in COMMANDS.items() if row.has("v", "kv"))
+_WITH_NUMBER = frozenset(kind for kind, row in COMMANDS.items() if row.has("n"))
+_ON_SEVERAL = frozenset(kind for kind, row in COMMANDS.items() if row.has("kk", "kv")) - {Kind.DEL}
 TTLS_MS = (5, 50, 300, 2000)
 OTHER_DATABASE = 0.1  # probability that a request is for another database than the one before
 SHUFFLES = 0.1  # of the requests for SHUFFLED
@@ -132,19 +136,19 @@ class Client:
         # No other request has the same values, and no other INCRBY on these keys the same increment.
         number = 0
         values: tuple[bytes, ...] = ()
-        row = COMMANDS[kind]
-        if kind == Kind.DELIFEQ and keys[0] in self.written:
-            values = (self.written.pop(keys[0]),)
-        elif row.has("v", "kv"):
-            values = tuple([self._text(key) for key in keys])
-        if kind == Kind.SET:
-            self.written[keys[0]] = values[0]
-        if kind in (Kind.INCRBY, Kind.INCRBYFLOAT):
+        if kind in _WITH_VALUES:
+            if kind == Kind.DELIFEQ and keys[0] in self.written:
+                values = (self.written.pop(keys[0]),)
+            else:
+                values = tuple([self._text(key) for key in keys])
+            if kind == Kind.SET:
+                self.written[keys[0]] = values[0]
+        if kind in _ADDING:
             self.writes += 1
             number = self.writes * self.world.plan.clients + self.id
         elif kind == Kind.SCAN:
             keys, number = (), self.cursors[self.database]
-        elif row.has("n"):
+        elif kind in _WITH_NUMBER:
             number = self.world.random.choice(TTLS_MS) + int(self.world.random.random() * 20)
         elif kind == Kind.APPEND:
             number = self.world.plan.value_bytes_max
@@ -205,7 +209,7 @@ class Client:
         if self.world.plan.counters and random.random() < self.world.plan.counters:
             return self._request(Kind.GET if reader else random.choice(ON_ONE_COUNTER), (b"c0",))
         kind = Kind.MGET if reader else KINDS[bisect(WEIGHTS, int(random.random() * WEIGHTS[-1]))]
-        if COMMANDS[kind].has("kk", "kv") and kind != Kind.DEL:
+        if kind in _ON_SEVERAL:
             return self._request(kind, tuple([b"r%d" % number for number in self._several()]))
         number = int(random.random() * keys)
         if kind in COUNTERS:
