@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, fields, replace
 from functools import cache
 from random import Random
+from time import process_time
 from types import ModuleType
 from typing import Any
 
@@ -85,8 +86,11 @@ class Case:
 
 def run_case(case: Case) -> Outcome:
     """Run a case and return its outcome."""
+    began = process_time()
     with seldom_collected():  # until the world is garbage: else the collector walks it thrice, and frees it late
-        return case.world().run()
+        outcome = case.world().run()
+    outcome.cpu_seconds = process_time() - began  # with the making of the world, and its collection
+    return outcome
 
 
 def conditions(plan: Plan) -> dict[str, Any]:
