@@ -5,9 +5,10 @@ from tests.kit.hand import CELL_ID, config
 
 from fastpaxos_live import _core
 from fastpaxos_live.codec.frames import Member, members_encode
-from fastpaxos_live.peers.handshake import LEVEL_1_TERMS, Greeter, Refused, Terms
+from fastpaxos_live.peers.handshake import LEVEL_1_TERMS, Greeter, Hello, Refused, Terms, hello_frame
 from fastpaxos_live.peers.notes import RANDOM_BITS, Forgotten, Notes, Past
 from fastpaxos_live.sim.cell.handshake import feed_whole
+from fastpaxos_live.spec.formats import FIRST_FOUNDING
 
 TERMS = Terms(CELL_ID, ("r1", "r2", "r3"), bytes(32), LEVEL_1_TERMS)
 RESTORED = 5 << RANDOM_BITS
@@ -17,7 +18,9 @@ RECOVERED = RESTORED | 1
 class Side:
     """A replica that has data of `level`, or none, and the greeter of its process. The log names its disk `named`."""
 
-    def __init__(self, id, level=0, *, program=2, stored=1, generation=1, incarnation=1, with_all=False, named=0):
+    def __init__(
+        self, id, level=0, *, program=2, stored=1, generation=1, incarnation=1, with_all=False, named=0, founding=0
+    ):
         self.id, self.outdated, self.adopted = id, [], []
         self.replica = _core.Replica(config(
             id, disk_id=id, incarnation=incarnation, level_max=program, level_stored=max(stored, level)))
@@ -25,7 +28,7 @@ class Side:
             members = [Member(each, 0, 1, named * (each == id), b"") for each in (1, 2, 3)]
             self.replica.begin_log(0, 9, 1, members_encode(CELL_ID, 0, members, level))
         self.replica.start(1, 1)
-        notes = Notes(id, Past(generation, ((1, 0),), 7), self.replica, self.adopted.append)
+        notes = Notes(id, Past(generation, ((1, 0),), 7), self.replica, self.adopted.append, founding=lambda: founding)
         self.greeter = Greeter(TERMS._replace(begins_with_all=with_all), id, incarnation, notes, self.outdated.append)
         self.calls = 0
 
@@ -70,6 +73,19 @@ def test_an_older_program_is_refused_and_stops_once_the_level_is_final(newer, ge
     there, here = meet(Side(1, **newer), older)
     assert "r2 runs a release that supports only level 1" in there and "run 0.2.0 or later" in there
     assert here.startswith("Refused: r1 has level 2") and len(older.outdated) == stops
+
+
+@pytest.mark.parametrize(("own", "theirs", "stops"), [(FIRST_FOUNDING, 9, False), (0, 9, True), (9, 9, True)])
+def test_a_cell_that_was_founded_again_stops_no_older_program(own, theirs, stops):
+    older = Side(2, 2, founding=own)
+    assert meet(Side(1, 3, program=3, founding=theirs), older)[1].startswith("Refused: r1 has level 3")
+    assert len(older.outdated) == stops
+
+
+@pytest.mark.parametrize(("founding", "is_stated"), [(FIRST_FOUNDING, True), (9, False)])
+def test_a_program_that_knows_no_foundings_finds_only_the_level_of_an_upgraded_cell(founding, is_stated):
+    hello = Hello(CELL_ID, 1, "r1", 1, {}, past=Past(1, ((1, 0),), level=3, founding=founding), level=3, level_max=3)
+    assert (b"\nlevel=3\n" in hello_frame(hello, bytes(32), b"", b"")) == is_stated
 
 
 def test_a_program_that_knows_no_levels_finds_its_terms_only_at_level_1():

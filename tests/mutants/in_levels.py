@@ -35,7 +35,7 @@ MUTANTS = (
     ),
     Mutant(
         "end as outdated before the level is chosen", "peers/handshake",
-        "if hello.level > own.supported and generation in", "if generation in",
+        "if hello.level > own.supported and is_same_log", "if is_same_log",
         "upgrade",
     ),
     Mutant(

@@ -32,7 +32,17 @@ from typing import NamedTuple, Protocol
 
 from .._api import Levels
 from ..codec.frames import BadFrame, frame_decode, frame_encode
-from ..spec.formats import CHALLENGE, FIRST_GENERATION, FRAME_MAGIC, HEADER_BYTES, HELLO, PROOF, REMOVED, VERSION
+from ..spec.formats import (
+    CHALLENGE,
+    FIRST_FOUNDING,
+    FIRST_GENERATION,
+    FRAME_MAGIC,
+    HEADER_BYTES,
+    HELLO,
+    PROOF,
+    REMOVED,
+    VERSION,
+)
 from ..spec.levels import LEVEL_MEMBERS, RELEASES
 from ._lineage import LOST, REFUSED, Dispute, is_recovered
 from .notes import Forgotten, Notes, Past, past_lines, past_of
@@ -281,7 +291,8 @@ def hello_frame(hello: Hello, key: bytes, use: bytes, nonces: bytes) -> bytes:
     if hello.is_applied:
         said[_APPLIED] = "1"
     if hello.level_max > 1:
-        said |= {"level": str(hello.level), "level_needed": str(hello.past.level), "level_max": str(hello.level_max)}
+        said[_level_key(hello.past)] = str(hello.level)
+        said |= {"level_needed": str(hello.past.level), "level_max": str(hello.level_max)}
     lines = [f"{name}={value}" for name, value in said.items()]
     text = "\n".join(lines).encode()
     assert len(text) <= TEXT_BYTES_MAX
@@ -293,6 +304,11 @@ def hello_frame(hello: Hello, key: bytes, use: bytes, nonces: bytes) -> bytes:
         )  # fmt: skip
 
     return frame(mac_of(key, use, nonces, frame(bytes(_MAC_BYTES))[8:-_MAC_BYTES]))
+
+
+def _level_key(past: Past) -> str:
+    # Release 0.2.0 knows no foundings. It would take a cell that `--new` has founded again for its own, and stop.
+    return "founded_level" if past.founding > FIRST_FOUNDING else "level"
 
 
 def _text_of(frame: bytes) -> str:
@@ -312,7 +328,8 @@ def _hello_of(data: bytes, text: str) -> Hello:
     name, is_applied = settings.pop("name", ""), settings.pop(_APPLIED, "") == "1"
     try:
         past, members = past_of(settings), membership_of(settings)
-        level, needed, level_max = (int(settings.pop(key, "1")) for key in ("level", "level_needed", "level_max"))
+        keys = _level_key(past), "level_needed", "level_max"
+        level, needed, level_max = (int(settings.pop(key, "1")) for key in keys)
     except ValueError:
         raise Refused("its HELLO is damaged") from None
     if not 1 <= level <= needed <= level_max < _LEVEL_END:
@@ -505,9 +522,9 @@ class Greeter:
         text = (
             f"{hello.name} has level {hello.past.level}, and this program supports only {own.supported}: a finished "
             "upgrade can't be rolled back; run the newer release")
-        # An entry that is not chosen yet may never be, and another generation may be an abandoned one.
-        generation = self._notes.past().generation if self._notes is not None else None
-        if hello.level > own.supported and generation in (0, hello.past.generation):
+        # An entry that is not chosen yet may never be, and another lineage may be an abandoned one.
+        is_same_log = self._notes is not None and self._notes.past().lineage.is_like(hello.past.lineage)
+        if hello.level > own.supported and is_same_log:
             self._on_outdated(text)
         raise Refused(text)
 
