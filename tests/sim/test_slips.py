@@ -2,6 +2,7 @@
 
 import pytest
 
+from fastpaxos_live.sim.faults._slips import READER, Operator
 from fastpaxos_live.sim.runs.case import Case, run_case
 
 ACTS = {
@@ -17,6 +18,14 @@ def test_no_slip_costs_a_write_on_either_core(fresh_seed):
     compiled, reference = (slips(fresh_seed, core=core, settings=(("slips", 3),)) for core in ("cython", "python"))
     assert (compiled.violation, reference.violation) == (None, None)
     assert compiled.trace_hash == reference.trace_hash
+
+
+@pytest.mark.parametrize(("answer", "problem"), [(b":-1\r\n", "writes are lost"), (b"-TRYAGAIN\r\n", "a read gets")])
+def test_a_wrong_answer_to_the_last_read_is_noticed(monkeypatch, answer, problem):
+    on_reply = Operator._on_reply
+    monkeypatch.setattr(Operator, "_on_reply", lambda self, server, client, reply: on_reply(
+        self, server, client, answer if client == READER else reply))
+    assert problem in slips(1).violation
 
 
 @pytest.mark.long

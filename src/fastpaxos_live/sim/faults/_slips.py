@@ -175,11 +175,15 @@ class Operator:
         self._touched.clear()
         self._emptied.clear()
         self._answer, keys = b"", [b"none", *self._keys]
-        while not self._answer.startswith(b":"):
-            master = self._healthy_master()
-            words = b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in (b"EXISTS", *keys))
-            master.ask(READER, b"*%d\r\n%b" % (1 + len(keys), words))
-            self._site.advance(STEP_US)
+        words = b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in (b"EXISTS", *keys))
+
+        def missing() -> str | None:
+            if self._answer.startswith(b":"):
+                return None
+            self._healthy_master().ask(READER, b"*%d\r\n%b" % (1 + len(keys), words))
+            return f"a read gets {self._answer!r}"
+
+        self._await(missing)
         if lost := len(keys) - 1 - int(self._answer[1:]):
             raise Violation(f"{lost} of {len(keys) - 1} acknowledged writes are lost")
 
