@@ -24,9 +24,10 @@ def test_the_fsync_policy_of_redis() -> None:
     assert str(load_config("cell/cell.toml").fsync) == "interval:1000"
 
 
-def test_the_directory_stands_for_its_file(capsys: Capture) -> None:
+@pytest.mark.parametrize("command", ["serve", "restore backup", "recover data"])
+def test_the_directory_stands_for_its_file(command: str, capsys: Capture) -> None:
     assert run(["init", "--out", "cell", "a=localhost"]) == 0
-    assert run(["serve", "--config", "cell", "--name", "b"]) == 2
+    assert run([*command.split(), "--config", "cell", "--name", "b"]) == 2
     assert "cell/cell.toml: no replica is called 'b'" in capsys.readouterr().err
 
 
@@ -97,6 +98,19 @@ def test_a_missing_address_or_file_is_named(served: tuple[Path, int], capsys: Ca
     ):
         assert run(line.split()) == 2
         assert cause in (said := capsys.readouterr().err) and "hunter2" not in said
+
+
+def test_a_backup_may_be_named_after_the_time(served: tuple[Path, int]) -> None:
+    for name in ("2031-01-02T03:04:05", "./nightly-03:00"):
+        assert run(["backup", "--config", str(served[0]), name]) == 0 and Path(name).exists()
+    for address in (f"{HOST}:{served[1]}", f"rediss://{HOST}:{served[1]}/0"):
+        assert run(["backup", "--config", str(served[0]), address]) == 2
+
+
+def test_options_may_begin_with_a_tilde(served: tuple[Path, int], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("HOME", str(served[0]))
+    assert run(["status", "--config=~"]) == 0
+    assert run(["status", "--config=~", "--password-file=~no such user"]) == 2
 
 
 def test_a_start_warns_of_likely_slips(served: tuple[Path, int]) -> None:

@@ -24,10 +24,11 @@ from ..text import STANDARD, InputError
 from ..text.passwords import PASSWORD, REQUIREPASS, USER, _is_quoted
 from ..text.tls import CA, CA_FILE, CERT_FILE, KEY_FILE, TLS_DIR
 from .errors import CommandFailed
-from .serve_early import _cell_file
+from .serve_early import _at_home, _cell_file
 
 _PASSWORD_FILE = f"{PASSWORD}_FILE"
 _HOST = re.compile(r"(?![0-9]+\Z)\w[\w.-]*|\[[0-9A-Fa-f:]+\]")
+_ADDRESSES = re.compile(rf".*://.*|(?:.*,)?\s*(?:{_HOST.pattern})?:[0-9]+\s*")
 _OPTIONS = {
     "config": "The cell's file, for its password, its CA, and its addresses if none is given.",
     "password_file": f"The file with the password. Default: {_PASSWORD_FILE}.",
@@ -103,7 +104,7 @@ def _with_ports(text: str) -> str:
 def _shift(name: str, given: dict[str, Any]) -> bool:
     # Gives the word in the place of an address that was left out to the next argument. Returns whether it did.
     word = given.get("address", "")
-    if name == "backup" and given["file"] is None and not re.search(r":[0-9]+\Z", word):
+    if name == "backup" and given["file"] is None and not _ADDRESSES.fullmatch(word):
         from .files import file_name  # late: few commands need its imports
 
         given["file"] = file_name(word)
@@ -135,12 +136,12 @@ def _login_of(
 
     found: dict[str, str] = {}
     passwords = (USER, PASSWORD, _PASSWORD_FILE, REQUIREPASS, f"{REQUIREPASS}_FILE")
-    if file := password_file or configured("requirepass_file", "file", *passwords):
-        if not os.path.exists(file := file.expanduser()):  # its name may be the password itself
+    if file := _at_home(password_file) or configured("requirepass_file", "file", *passwords):
+        if not os.path.exists(file):  # its name may be the password itself
             source = "--password-file" if password_file else f"{config}: [cell] requirepass_file"
             raise InputError(f"{source} names no file that this user can reach")
         found |= {PASSWORD: "", _PASSWORD_FILE: str(file)}
-    if directory := tls_dir or configured("tls_dir", "directory", CA_FILE, TLS_DIR):
+    if directory := _at_home(tls_dir) or configured("tls_dir", "directory", CA_FILE, TLS_DIR):
         if os.path.isfile(directory):
             raise InputError(f"{directory} is a file: --tls-dir names the directory that has {CA}")
         found[CA_FILE] = str(directory / CA)

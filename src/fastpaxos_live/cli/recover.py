@@ -22,6 +22,7 @@ from ..server.environment import REPLICAS, load_settings, named_replica, variabl
 from ..server.files import OsDirectory, ReadOnlyDirectory, kernel_boot_id
 from ..text import escape
 from .errors import CommandFailed
+from .serve_early import _cell_file
 from .terminal import number_text
 
 IN_USE = "current"  # the name of the log that was not set aside
@@ -44,6 +45,7 @@ def recover(
     identity = None
     if config is not None or name is not None:  # the variables alone must not tie DIR to a replica: it may be any
         config, name = named_replica(config, name)
+        config = _cell_file(config)
         if name is None or config is None and REPLICAS not in variables():
             raise typer.BadParameter("--config and --name go together")
         cell = load_settings(config, name)

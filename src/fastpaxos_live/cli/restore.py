@@ -45,6 +45,7 @@ from .files import file_name, of_redis, read, unwinding
 from .local import CONFIG, RESTORED, SECRET, cell_id_text, config_text, is_empty, lock_directory, remove_unused, write
 from .recover import identity_of, opened
 from .replay import time_text
+from .serve_early import _cell_file
 from .terminal import progress
 
 GENERATION_MAX = 1 << 46
@@ -78,6 +79,7 @@ def restore(
     one = None
     if data is None or config is not None or name is not None:
         config, name = named_replica(config, name)
+        config = _cell_file(config)
         if data is not None or name is None:
             raise typer.BadParameter("give either --data, or --config and --name")
         cell = load_settings(config, name)
