@@ -3,15 +3,17 @@
 import json
 import shutil
 import socket
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 
 import pytest
 from tests.cell.test_join import free_port
 from tests.cell.test_tools import asked
 from tests.kit.programs import assert_one_line, run
 
+from fastpaxos_live.disk.datadir import read_fields, write_fields
 from fastpaxos_live.host.exits import STAY_DOWN
-from fastpaxos_live.testing import HOST, Cell, listens, wait_until
+from fastpaxos_live.server.files import OsDirectory
+from fastpaxos_live.testing import HOST, LONG_LEASE, Cell, listens, wait_until
 
 pytestmark = pytest.mark.long
 
@@ -97,6 +99,12 @@ def test_a_copy_does_not_start_beside_its_original(tmp_path):
         (tmp_path / "copy/cell.toml").write_text(text)
         done = run("serve", "--config", tmp_path / "copy/cell.toml", "--name", "r1")
         assert_one_line(done, 1, f"r1 runs already at {HOST}:{old[1]}", "is a copy")
+        path = tmp_path / "copy/r1/members.json"  # as 0.2.0 writes it
+        with closing(OsDirectory(path.parent)) as directory:
+            write_fields(directory, path.name, read_fields(directory, path.name) | {"configured": ""})
+        assert run("recover", path.parent, "--yes").returncode == 0
+        done = run("serve", "--config", tmp_path / "copy/cell.toml", "--name", "r1")
+        assert_one_line(done, 1, "was recovered, but keeps", "0.3.0")
 
 
 def test_a_member_that_is_added_again_rebuilds_on_its_old_volume(tmp_path):
@@ -112,3 +120,32 @@ def test_a_member_that_is_added_again_rebuilds_on_its_old_volume(tmp_path):
         wait_until(lambda: list(cell.data(learner).glob("lost.*")), "its files to be set aside")
         wait_until(lambda: listens(cell.ports[learner]) and cell.info(learner)["master"], "the learner")
         assert cell.client(learner).get("k") == b"kept"
+
+
+def test_the_tools_of_a_drill_do_not_reach_the_live_cell(tmp_path):
+    drill = Cell(tmp_path / "drill")
+    drill.config.write_text(drill.config.read_text().replace('name = "r3"', 'name = "other"'))  # r3 keeps its address
+    with Cell(tmp_path / "live", lease=LONG_LEASE) as live, ExitStack() as stack:
+        changed(live)
+        live.member("transfer", "r3")
+        live.pause(1)
+        shutil.copytree(live.data(1), drill.data(1), dirs_exist_ok=True)
+        live.resume(1)
+        shutil.copy(live.directory / "secret", drill.directory)
+        assert run("recover", drill.data(1), "--yes").returncode == 0
+        stack.callback(drill.kill)
+        drill.start(1, 2)
+        wait_until(lambda: listens(drill.ports[2]) and drill.info(2)["quorum"] == 2 == drill.info(1)["quorum"], "r2")
+        drill.kill(1)
+        address = f"{HOST}:{drill.ports[2]}"
+        assert run("member", "remove", address, "r1", "--force", "--wait", "0").returncode == 1
+        assert_one_line(run("backup", address, tmp_path / "backup"), 1, "no replica serves as master")
+        assert json.loads(run("status", address, "--json").stdout)["master"] is None
+        assert len(live.member("list")["members"]) == 3
+
+
+def test_a_second_start_of_a_moved_replica_is_not_taken_for_a_copy(tmp_path):
+    with Cell(tmp_path, 1, restarts=True) as cell:
+        cell.member("move", f"r1={HOST}:{(port := free_port())}")
+        wait_until(lambda: listens(port), "the new address")
+        assert_one_line(run("serve", "--config", cell.config, "--name", "r1"), 1, "data directory in use")

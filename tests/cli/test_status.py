@@ -1,6 +1,7 @@
 """What commands make of the replicas' INFO: the report of `status`, its table, and the rates of `up`."""
 
 import re
+from contextlib import closing
 from typing import Any
 
 import pytest
@@ -9,8 +10,8 @@ from tests.kit import ROOT
 
 from fastpaxos_live.cli.doctor import CHECK_OF, CHECKS, NEED_ALL, diagnosis
 from fastpaxos_live.cli.health import confirmed
-from fastpaxos_live.cli.query import Info, Member, info_of, members_of, parse_info
-from fastpaxos_live.cli.status import cell_table, report
+from fastpaxos_live.cli.query import Asker, Info, Member, Survey, info_of, members_of, parse_info
+from fastpaxos_live.cli.status import cell_table, look, report
 from fastpaxos_live.cli.terminal import number_text
 from fastpaxos_live.cli.up import Rates
 from fastpaxos_live.text import Address
@@ -305,3 +306,35 @@ def test_each_documented_cause_belongs_to_a_check_of_the_doctor() -> None:
     table = (ROOT / "docs/health.md").read_text().partition("| severity | kind |")[2].partition("\n\n")[0]
     kinds = {kind for row in table.splitlines()[2:] for kind in re.findall("`(.*?)`", row.split("|")[2])}
     assert kinds == CHECK_OF.keys() - {"no_master", "replica", "secret"}  # which only show from outside
+
+
+class Answers(Asker):
+    """Replicas with this INFO, by their ports. Each lists MEMBERS."""
+
+    def __init__(self, infos: dict[int, Info]) -> None:
+        super().__init__()
+        listed = {f"member{i}": each._asdict() for i, each in enumerate(MEMBERS, 1)} | {"members": len(MEMBERS)}
+        self.infos = {port: listed | each for port, each in infos.items()}
+
+    def ask(self, address: Address) -> Info | None:
+        self._errors[address] = "Connection refused"
+        return self.infos.get(address.port)
+
+
+def test_a_recovered_copy_does_not_lead_to_the_master_of_its_original() -> None:
+    with closing(Answers({7002: info(2, generation=5), 7003: info(3, "master", generation=0)})) as asker:
+        survey = Survey(asker, "127.0.0.1:7002")
+        said = look(survey)
+        assert said["master"] is None and asker.ask_master(asker.infos[7002]) is None
+        assert any(each.startswith("r3 ") and "before the recovery or restore" in each for each in said["problems"])
+        assert look(Survey(asker, "127.0.0.1:7002,127.0.0.1:7003"))["master"] == "r3"
+        asker.infos[7002]["generation"] = 0  # it has given way
+        assert look(survey)["master"] == "r3"
+
+
+def test_a_cell_that_answers_only_at_other_addresses_is_not_just_down() -> None:
+    with closing(Answers({7011: info(1, "master")})) as asker:
+        survey = Survey(asker, "127.0.0.1:7011")
+        assert any("r1 answers at" in each and "member move" in each for each in look(survey)["hints"])
+        asker.infos.clear()
+        assert not any("answers at" in each for each in look(survey)["hints"])

@@ -12,7 +12,7 @@ from ..login import Login, refusal_of
 from ..text import Address, parse_address
 from .errors import CommandFailed
 from .health import Waiting
-from .query import Asker, trouble_text
+from .query import Asker, _is_older, trouble_text
 
 View = dict[str, Any]
 """The reply to FPL.MEMBER LIST."""
@@ -37,6 +37,7 @@ class Remote:
         self._given = (login or Login.of_environment()).addresses(addresses)
         self._known: list[Address] = []  # the likeliest master first
         self._cell_id = ""
+        self._named: View = {}  # the last answer from a given address
         self._answered = self._given[0]
         self._quick, self._patient = Asker(login=login), Asker(ANSWER_S, login)
         self.waiting = Waiting()
@@ -95,6 +96,10 @@ class Remote:
             raise CommandFailed(trouble_text(error)) from None
         if view["cell_id"] != self._cell_id:  # e.g. behind a tunnel
             raise CommandFailed("a replica of another cell")
+        if address in self._given:
+            self._named = view
+        elif _is_older(view, self._named):
+            raise CommandFailed("a replica with the log from before a recovery or restore")
         return view
 
     def master(self) -> View:

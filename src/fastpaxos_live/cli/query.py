@@ -152,7 +152,8 @@ class Asker:
         If that replica was reached through a tunnel, another cell may have the members' addresses here.
         """
         answers = self.ask_all(members_of(info))
-        return find_master([each for each in answers if each and each["cell_id"] == info["cell_id"]])
+        return find_master([
+            each for each in answers if each and each["cell_id"] == info["cell_id"] and not _is_older(each, info)])
 
     def begin(self, members: Sequence[Member]) -> Future[list[Info | None]]:
         """Begin to query several replicas, as `ask_all` does."""
@@ -172,6 +173,8 @@ class Survey:
         self._asker = asker
         self._address = address
         self._first: Info | None = None
+        self._named: Info = {}  # the last answer from `address`
+        self._older: set[Member] = set()  # whose answers did not count at the last query
 
     def ask(self) -> tuple[str, list[Member], list[Info | None]]:
         """Return the cell's name, its members, and INFO of each. Raises as `Asker.ask_any` does.
@@ -179,9 +182,10 @@ class Survey:
         If the address is that of a tunnel, another cell may have the members' addresses here: that is an error.
         The members are those that the master lists, or else the replica that has applied most.
         """
-        first = self._first = self._first or self._asker.ask_any(self._address)
-        members = members_of(first)
-        infos = self._asker.ask_all(members)
+        if self._first is None:
+            self._first = self._named = self._asker.ask_any(self._address)
+        members = members_of(first := self._first)
+        infos = self._ask_all(members)
         ids = {info["cell_id"] for info in infos if info and info["cell"] == first["cell"]}
         if ids and not {first["cell_id"], None} & ids:
             self._first = None
@@ -192,12 +196,40 @@ class Survey:
         if members_of(newest) != members:
             first = self._first = newest
             members = members_of(first)
-            infos = self._asker.ask_all(members)
+            infos = self._ask_all(members)
         return str(first["cell"]), members, infos
+
+    def _ask_all(self, members: Sequence[Member]) -> list[Info | None]:
+        infos, self._older = self._asker.ask_all(members), set()
+        if any(_is_older(info, self._named) for info in infos):
+            self._ask_named()  # it may have given way since
+            given = self._asker._login.addresses(self._address)
+            self._older = {
+                member for member, info in zip(members, infos, strict=True)
+                if _is_older(info, self._named) and member.client not in given}
+        return [None if member in self._older else info for member, info in zip(members, infos, strict=True)]
+
+    def _ask_named(self) -> Info | None:
+        """Ask at the given address again, and return the answer."""
+        with suppress(CommandFailed):
+            self._named = self._asker.ask_any(self._address)
+            return self._named
+        return None
 
     def _refusal(self, member: Member) -> str:
         """Return why TLS or the login has failed at the last query of a member, or ""."""
         return self._asker._refusals.get(member.client, "")
+
+
+def _is_older(answer: Info | None, named: Info) -> bool:
+    """Return whether a replica has data from before the recovery or restore of the one that the user has named.
+
+    A recovered copy may list members of the cell that it came from, and a tool must not go on to that cell.
+    """
+    if answer is None or answer["cell_id"] != named["cell_id"] or "generation" not in answer:
+        return False
+    has_data = answer.get("instance_committed") or answer.get("committed")
+    return bool(has_data and answer["generation"] < named.get("generation", 0))
 
 
 def trouble_text(error: BaseException) -> str:

@@ -89,14 +89,20 @@ def _surveyed(survey: Survey) -> dict[str, Any]:
         if row["role"] != "down":
             continue
         said = explained = silence(cell, member, info)
-        if refusal := survey._refusal(member):
+        if member in survey._older:
+            explained = f"{member.name} ({member.client}) has the log from before the recovery or restore"
+        elif refusal := survey._refusal(member):
             explained += f": {refusal}"
-            result["problems"] = [explained if problem == said else problem for problem in result["problems"]]
+        result["problems"] = [explained if problem == said else problem for problem in result["problems"]]
         if not member.is_voter:
             result["hints"].append(f"{_SHOWN_DOWN}: {explained}; it is a learner, on which the cell does not count")
         elif member.name in heard:
             result["hints"].append(
                 f"{_SHOWN_DOWN}: {result['master']} still hears {member.name}, so the tolerance counts it as up")
+    if not any(infos) and (named := survey._ask_named()):
+        result["hints"].append(
+            f"{_SHOWN_DOWN}: {named['replica']} answers at the given address, but no member at the one that it lists. "
+            "If their addresses have changed, tell the cell with `fastpaxos-live member move`")
     return result
 
 

@@ -22,7 +22,7 @@ from ..codec.frames import members_decode, members_managed
 from ..disk.datadir import DataDir, DataDirError, read_fields, read_meta
 from ..disk.files import Directory, LostState
 from ..disk.names import MEMBERS
-from ..peers._lineage import LOST, Dispute, Lineage, founding_of, is_recovered, is_restored
+from ..peers._lineage import LOST, RANDOM_BITS, Dispute, Lineage, founding_of, is_recovered, is_restored
 from ..peers.handshake import Hello
 from ..peers.notes import Forgotten
 from ..peers.refusals import Refusals
@@ -178,6 +178,11 @@ class Roster:
     def configured_peer(self) -> str:
         """This replica's peer address in the configuration."""
         return next((seat.peer for seat in self.configured.values() if seat.name == self.name), "")
+
+    @property
+    def generation(self) -> int:
+        """The time of the last recovery or restore, as `restore` prints it; 0 if there was none."""
+        return self._data_dir.meta.generation >> RANDOM_BITS
 
     def founding(self) -> int:
         """Return the founding of the cell, or 0 if this replica does not know it yet."""

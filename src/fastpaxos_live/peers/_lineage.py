@@ -96,8 +96,8 @@ _TWICE = (
 
 REFUSED = {
     Dispute.RECOVERED: (
-        "it was recovered, and counts only if this replica finds it at a member's address: stop it if it is a copy; "
-        "or else update this replica's configuration, or start it on an empty directory with --join"),
+        "it was recovered and counts only if this replica finds it at a member's address: stop it if it is a copy; "
+        "or else update this replica's configuration or start it on an empty directory with --join"),
     Dispute.ABANDONED: "the cell went on without its disk",
     Dispute.RESTORED: f"its {_ODD_ONE}",
     Dispute.NOT_RESTORED: f"this replica's {_ODD_ONE}",

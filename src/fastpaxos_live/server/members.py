@@ -8,7 +8,7 @@ from dataclasses import replace
 import structlog
 
 from .._select import load_core
-from ..disk.datadir import DataDirError
+from ..disk.datadir import DataDirError, lock
 from ..host._relocation import relocate
 from ..host.roster import _newest, _was_added_again, recall
 from ..peers.handshake import Hello, Refused
@@ -93,9 +93,17 @@ def _prepare_start(config: CellConfig, name: str, key: bytes, core: str) -> Memb
         return next((each for each in newer if _was_added_again(kept, each, recalled.own, name)), None)
     # A copy would dial the cell in the log, and take the seat of the original when that is down.
     if me.peer != config.replica(name).seat().peer and (original := ask(me)) and original.name == name:
+        with closing(OsDirectory(data)) as directory:
+            directory.enter(make=False)
+            lock(directory)  # the original may run on this very directory
+        runs = f"{name} runs already at {me.client}, its address in the log"
+        if kept.generation > original.past.generation:
+            raise DataDirError(
+                f"{runs}. {data} was recovered, but keeps that address: for a drill, copy a directory on which 0.3.0 "
+                "or later has run, and give it addresses that the cell never had")
         raise DataDirError(
-            f"{name} runs already at {me.client}, its address in the log, so {data} is a copy: `fastpaxos-live "
-            "recover` makes a cell of its own from it")
+            f"{runs}, so {data} is a copy: `fastpaxos-live recover` makes a cell of its own from one copy, whose other "
+            "replicas start on empty directories")
     return None
 
 

@@ -105,6 +105,7 @@ class View:
     tools: Tools | None = None
     waiting: Waiting = NO_WAITING
     blocked: int = 0  # clients that wait, or that CLIENT PAUSE has postponed
+    generation: int = 0
 
     @cached_property
     def assessment(self) -> Assessment:
@@ -143,6 +144,7 @@ def view_of(context: Context) -> View:
         certificate_days=context.certificates.days_left if context.certificates else None, pushes=context.hub.counts(),
         stored=catalog.counts_of(replica.get), secret_step=context.secret_step, tools=context.tools,
         waiting=replica.waiting(), blocked=_blocked_clients(context),
+        generation=context.roster.generation if context.roster else 0,
     )  # fmt: skip
 
 
@@ -569,6 +571,7 @@ cell_section = Section(
     "Cell",
     Field("cell", lambda v: v.cell.name, "The cell's name."),
     Field("cell_id", lambda v: f"{v.cell.id:#018x}", "The cell's id."),
+    Field("generation", lambda v: v.generation, "It rises with each `recover` and `restore`; 0 before the first."),
     Field("master", lambda v: v.master.name if v.master else "", "The master's name; empty while none is known."),
     Field("level", lambda v: v.levels.current, "The cell's level, at the last instance that this replica has applied.",
           metric="fastpaxos_level"),
