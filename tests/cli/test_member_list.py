@@ -1,5 +1,6 @@
 """`member list --toml` writes the members that a restore needs, also while the cell is down."""
 
+import io
 import tomllib
 from collections.abc import Iterator
 from pathlib import Path
@@ -57,3 +58,10 @@ def test_a_cell_that_is_down_and_never_changed(tmp_path: Path, capsys: Capture) 
     for source, cause in ((tmp_path, "no replica's directory"), (cell.config, "not a snapshot")):
         assert run(["member", "list", str(source)]) == 1 and cause in capsys.readouterr().err
     assert run(["member", "list", str(tmp_path / "lost")]) == 2 and "there is no file" in capsys.readouterr().err
+
+
+def test_the_file_is_utf_8_in_any_locale(cell: Cell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "cell.toml").write_text(cell.config.read_text().replace('data = "', 'data = "größe/'), "utf-8")
+    monkeypatch.setattr("sys.stdout", io.TextIOWrapper(out := io.BytesIO(), "ascii", "backslashreplace"))
+    assert run(["member", "list", str(cell.directory / "backup"), "--toml", "--config", str(tmp_path)]) == 0
+    assert tomllib.loads(out.getvalue().decode())["replica"][0]["data"].startswith("größe/")

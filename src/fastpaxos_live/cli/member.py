@@ -121,7 +121,7 @@ def _list(source: str, config: Path | None, *, as_toml: bool, as_json: bool, dry
         with closing(Remote(source)) as cell:
             view = cell.members()
     if as_toml:
-        print(_as_toml(view, config), end="")
+        sys.stdout.buffer.write(_as_toml(view, config).encode())  # TOML is UTF-8 in any locale
     else:
         _print(view, as_json=as_json, dry_run=dry_run, is_change=False)
 
