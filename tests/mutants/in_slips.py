@@ -16,10 +16,10 @@ MUTANTS = (
         "if kind not in LOST or not hello.begun:", "if kind not in LOST.keys() - {Dispute.FOUNDED_EARLIER}:"),
     _planted(
         "let a second cell count only its own voters", "host/roster",
-        "if kind not in (Dispute.FOUNDED_EARLIER, Dispute.NOT_RESTORED) or theirs is None:", "if True:"),
+        "if not (is_second or kind is Dispute.NOT_RESTORED) or ", "if True or "),
     _planted(
         "believe a caller that it was recovered", "peers/handshake",
-        "if is_found if kind is Dispute.RECOVERED else is_outvoted:", "if kind is Dispute.RECOVERED or is_outvoted:"),
+        " and is_found:\n            if roster", ":\n            if roster"),
     _planted(
         "restore with a configuration that lacks voters", "disk/tools/restore",
         "if not other_members and (voters := ", "if False and (voters := "),

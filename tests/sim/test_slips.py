@@ -2,7 +2,7 @@
 
 import pytest
 
-from fastpaxos_live.sim.faults._slips import READER, Operator
+from fastpaxos_live.sim.faults._slips import READER, STEP_US, Operator
 from fastpaxos_live.sim.runs.case import Case, run_case
 
 ACTS = {
@@ -26,6 +26,32 @@ def test_a_wrong_answer_to_the_last_read_is_noticed(monkeypatch, answer, problem
     monkeypatch.setattr(Operator, "_on_reply", lambda self, server, client, reply: on_reply(
         self, server, client, answer if client == READER else reply))
     assert problem in slips(1).violation
+
+
+@pytest.mark.sample(2)
+@pytest.mark.parametrize("others_are_down", [False, True])
+@pytest.mark.parametrize("acts", ["restore_cell resize", "restore_cell resize recover_cell"])
+def test_a_wiped_founder_gives_way_to_a_generation_that_is_ahead_of_the_clock(monkeypatch, acts, others_are_down):
+    def run(operator, count):
+        operator._begin(1)
+        founder = operator._cell["r1"]
+        operator._newest = founder.wall_ms() + 3_600_000  # a restore takes the end of the day
+        for act in acts.split():
+            operator._keep_copies()
+            getattr(operator, f"_{act}")()
+            operator._check()
+        for server in operator._cell.values() if others_are_down else ():
+            server.stop()
+        operator._empty(founder)
+        founder.start()
+        for _ in range(40):
+            operator._site.advance(STEP_US)
+            assert others_are_down or not founder.is_serving or founder.lineage() == operator._lineage
+        operator._start(operator._cell.values())
+        operator._check()
+
+    monkeypatch.setattr(Operator, "run", run)
+    assert slips(1).violation is None
 
 
 @pytest.mark.long

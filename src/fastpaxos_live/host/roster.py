@@ -209,8 +209,9 @@ class Roster:
     def is_outvoted(self, hello: Hello, kind: Dispute | None) -> bool:
         """Note the lineage of a peer; return whether this replica must give up its own for it, by a majority.
 
-        That is a majority of its own voters. But a cell that was founded or restored with too few members has not heard
-        of the others. So an earlier lineage that has a seat for this replica may also count its own.
+        That is a majority of its own voters, unless the peer was recovered: a drill may have copies of all. But a cell
+        that was founded or restored with too few members has not heard of the others. So an earlier lineage that has a
+        seat for this replica may also count its own.
         """
         # An empty disk has the lineage of whichever peer it met first, and would count that peer twice.
         now = self._now()
@@ -220,14 +221,15 @@ class Roster:
             self._witnesses[hello.name] = _Witness(hello.past.lineage, hello.disk_id, now)
         if kind not in LOST or not hello.begun:
             return False
-        if self._is_shown(hello.past.lineage, self.seats.values()):
+        if kind is not Dispute.RECOVERED and self._is_shown(hello.past.lineage, self.seats.values()):
             return True
-        theirs = hello.members
-        if kind not in (Dispute.FOUNDED_EARLIER, Dispute.NOT_RESTORED) or theirs is None:
+        theirs, founding = hello.members, self.founding()
+        is_alone = sum(each.is_voter for each in self._in_force) == 1
+        # The dispute can't tell: the time of a generation may be ahead of the clock, and so of a later founding.
+        is_second = 0 < hello.past.founding < founding if founding else is_alone
+        if not (is_second or kind is Dispute.NOT_RESTORED) or theirs is None or theirs.named(self.name) is None:
             return False
-        if theirs.named(self.name) is None:
-            return False
-        if kind is Dispute.FOUNDED_EARLIER and sum(each.is_voter for each in self._in_force) == 1:
+        if kind is Dispute.FOUNDED_EARLIER and is_alone:
             return True  # a cell of one asks nobody when it begins
         return self._is_shown(hello.past.lineage, theirs.seats, by_disk=True)
 

@@ -484,7 +484,7 @@ class Greeter:
         is_outvoted = roster is not None and roster.is_outvoted(hello, kind)
         if kind is None:
             return
-        if is_found if kind is Dispute.RECOVERED else is_outvoted:
+        if is_outvoted or kind is Dispute.RECOVERED and is_found:
             if roster is not None:
                 roster.give_way(hello.members)
             raise Forgotten(LOST[kind])

@@ -67,12 +67,8 @@ class Operator:
 
     def run(self, acts: int) -> None:
         """Begin a cell, and do that many things to it."""
-        site, random = self._site, self._random
-        file = tuple(site.new_seat(f"r{id}", id) for id in range(1, random.choice((1, 1, 3)) + 1))
-        self._cell = {seat.name: Server(site, seat, file, self._on_end, self._on_reply) for seat in file}
-        self._write()
-        self._start(self._cell.values())
-        self._check()
+        random = self._random
+        self._begin(random.choice((1, 1, 3)))
         choices = (
             self._resize, self._reuse_name, self._add_restored_learners, self._restore_minority, self._wipe_minority,
             self._drill, self._move_all, self._boot_retired, self._recover_cell, self._restore_cell)
@@ -87,6 +83,13 @@ class Operator:
                 self._check()
             except Violation as violation:
                 raise Violation(f"the operator's act {number + 1}, {name}: {violation}") from None
+
+    def _begin(self, replicas: int) -> None:
+        file = tuple(self._site.new_seat(f"r{id}", id) for id in range(1, replicas + 1))
+        self._cell = {seat.name: Server(self._site, seat, file, self._on_end, self._on_reply) for seat in file}
+        self._write()
+        self._start(self._cell.values())
+        self._check()
 
     # --- the load and the checks
     def _write(self) -> None:
