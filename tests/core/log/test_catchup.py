@@ -77,6 +77,19 @@ def test_the_wait_for_an_answer_doubles_with_each_round(behind: Behind) -> None:
     assert behind.beat() != []  # a peer that answers is not waited for
 
 
+@pytest.mark.parametrize("beats_before", [0, 400])
+def test_peers_without_a_connection_are_not_waited_for_longer(behind: Behind, beats_before: int) -> None:
+    """After a long partition, a new master may need this replica at once."""
+    for _ in range(beats_before):
+        behind.beat()
+    for peer in (1, 3, 4, 5):
+        behind.replica.close_peer(peer, 1)
+    for _ in range(400):
+        behind.beat()
+    behind.replica.open_peer(3, 1)
+    assert [peer for _ in range(8) for peer in behind.beat()] == [3]
+
+
 def test_empty_replies_do_not_lengthen_the_timeout(behind: Behind) -> None:
     """If one answer is lost after many, the question is soon repeated: this replica may need a snapshot."""
     for _ in range(40):

@@ -109,7 +109,8 @@ cdef void catchup_ask(Log *log, uint32_t peer, bint is_ahead) noexcept nogil:
         paxos_drop(log, DROP_ASKED)
         return
     if log.catchup.peer:  # the last FETCH has timed out
-        log.peers[log.catchup.peer].fetch_timeouts += 1
+        if log.peers[log.catchup.peer].links[1].up:   # a peer without a connection is not slow
+            log.peers[log.catchup.peer].fetch_timeouts += 1
         log.catchup.skip += 1
     elif log.now >= log.catchup.at + (2 * log.settings.beat_us << DOUBLINGS):
         log.catchup.backoff = 0

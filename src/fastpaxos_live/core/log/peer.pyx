@@ -100,6 +100,7 @@ cdef void log_close(Log *log, uint32_t peer, uint32_t channel) noexcept nogil:
     if channel:
         p.window.asked = p.window.next = p.window.until = 0
         p.fetch_sent = p.fetch_helped = False
+        p.fetch_timeouts = 0
     else:
         p.round_trip_us = p.resent_at = 0
     buf_trim(&link.input, 0)

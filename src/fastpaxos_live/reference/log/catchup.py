@@ -122,7 +122,8 @@ class CatchUp:
             self.dropped[DROP_ASKED] += 1
             return
         if self.peer:  # the last FETCH has timed out
-            self.peers[self.peer].fetch_timeouts += 1
+            asked = self.peers[self.peer]
+            asked.fetch_timeouts += asked.links[1].up  # a peer without a connection is not slow
             self.skip += 1
         elif now >= self.at + (2 * self.settings.beat_us << DOUBLINGS):
             self.backoff = 0

@@ -467,7 +467,7 @@ class PaxosLog:
         was_up = peer.links[channel].up
         peer.links[channel].close()
         if channel:
-            peer.window.asked = peer.window.next = peer.window.until = 0
+            peer.window.asked = peer.window.next = peer.window.until = peer.fetch_timeouts = 0
             peer.fetch_sent = peer.fetch_helped = False
         elif was_up:
             peer.round_trip_us = peer.resent_at = 0
