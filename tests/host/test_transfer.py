@@ -360,6 +360,16 @@ def test_parts_stay_while_the_log_may_need_them_and_has_room(
         assert (part in disk.files) == stay
 
 
+def test_a_replica_without_a_connection_does_not_hold_up_the_start_of_a_transfer() -> None:
+    asked: list[int] = []
+    face: Any = SimpleNamespace(
+        lacks=lambda: [1, 2], delivered=lambda: 0, send_part=lambda peer, *_: asked.append(peer) or peer == 2)
+    bed = Bed(face, opened(Disk("r3"), 3, new=True))
+    Transfers(bed.context).start()
+    bed.advance(LIMITS.answer_s)
+    assert asked == [1, 2]
+
+
 def test_a_request_pins_the_snapshot_that_answers_it(sources: dict[int, Disk]) -> None:
     face: Any = SimpleNamespace(delivered=int, needs_from=int, send_part=lambda *_: True)
     bed = Bed(face, SimpleNamespace(directory=sources[1], meta=SimpleNamespace(cell_id=CELL_ID)))

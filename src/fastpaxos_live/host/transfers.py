@@ -144,7 +144,8 @@ class Transfers:
         while True:
             await sleep(self._limits.transfer_check_s)
             self._extend_pins()
-            if self._is_installed or self._arrived or context.now() < self._asked_at + self._limits.answer_s:
+            awaits_answer = context.now() < self._asked_at + self._limits.answer_s and not self.receiver.is_futile
+            if self._is_installed or self._arrived or awaits_answer:
                 continue
             self._ask()
             if self.receiver.offset and self._is_useless():
@@ -166,7 +167,8 @@ class Transfers:
             else:
                 requests = self._window.begin(receiver.source, wanted, now)
             for request in requests:
-                self._replica.send_part(receiver.source, SNAPSHOT_FETCH, *request)
+                if not self._replica.send_part(receiver.source, SNAPSHOT_FETCH, *request):
+                    receiver.note_unreachable()
             self._context.touch()
 
     async def _receive(self) -> None:
