@@ -285,6 +285,7 @@ cdef void replica_schedule(ReplicaState *replica) noexcept nogil:
         if db_unlikely(replica.waiters.count != 0) and waiters_serve(replica):
             continue
         if db_unlikely(replica.scripts.waiting.end != 0) and not scripts_fill(replica):
+            replica.seal_at = 0   # the scripts wait for entries in flight, not for the window
             return
         if not replica_seal(replica) or not buf_size(&replica.waiting) or replica_is_busy(replica):
             return
