@@ -125,8 +125,8 @@ cdef bint db_untidy(Databases *all) noexcept nogil:
 
 
 cdef bint db_wants_turn(Databases *all) noexcept nogil:
-    # Whether background work is worth a turn of its own. What is left of small trees or of a small snapshot is not, and
-    # waits for the next one. So the reference core, which has neither to free, asks for the same turns.
+    # Whether background work is worth a turn of its own. A few deferred blocks, or what is left of small trees or of a
+    # small snapshot, wait for the next one. So the reference core, which has none of these, asks for the same turns.
     cdef uint32_t left = all.used
     cdef Store *s
     while left:
@@ -135,7 +135,7 @@ cdef bint db_wants_turn(Databases *all) noexcept nogil:
             return True
     if forest_has_garbage(&all.shared.forest) and all.shared.forest.held >= UNTRIMMED_BYTES:
         return True
-    return all.shared.garbage != NULL or all.shared.blocks.deferred != NULL or blocks_trim_much(&all.shared.blocks)
+    return all.shared.garbage != NULL or all.shared.blocks.bytes >= UNTRIMMED_BYTES or blocks_trim_much(&all.shared.blocks)
 
 
 cdef void db_tidy(Databases *all) noexcept nogil:
