@@ -11,8 +11,10 @@ from ..checks.invariants import Violation
 class Effort:
     """The work of one process of a replica."""
 
-    def __init__(self, replica: int, most: int) -> None:
+    def __init__(self, replica: int, most: int, has_scripts: bool = False) -> None:
         """Begin without any work; `most` is the setting work_max."""
+        # The feeds and the scheduled clients have that much each. So have scripts, and the writes that they held back.
+        self._budgets = 4 if has_scripts else 2
         self._replica = replica
         self._most = most
         self._total = 0
@@ -28,7 +30,8 @@ class Effort:
             return False
         work, self._total = total - self._total, total
         fed, self._fed = self._fed, 0
-        if work > fed + 2 * (self._most + heaviest + WORK_TRY):
+        if work > fed + self._budgets * (self._most + heaviest + WORK_TRY):
             raise Violation(
-                f"a turn of replica {self._replica} did {work} of work for requests, and twice {self._most} is enough")
+                f"a turn of replica {self._replica} did {work} of work for requests, and {self._budgets} times "
+                f"{self._most} is enough")
         return work >= self._most

@@ -150,7 +150,7 @@ class Node:
         self.wake_at = 0
         self.last_wake = 0
         self.spins = 0
-        self.effort = Effort(self.id, self.world.plan.work_max)
+        self.effort = Effort(self.id, self.world.plan.work_max, self.world.plan.scripts > 0)
 
     # --- clocks
     def boot_us(self) -> int:
