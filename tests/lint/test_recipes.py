@@ -32,7 +32,7 @@ TOYS = {
         ),
         """
 from tests.kit.hand import Cell
-cell = Cell("python", level_stored=2).start()
+cell = Cell("python", level_stored=3).start()
 master = cell.master()
 assert cell.ask(master, b"SET k abc") == b"+OK\\r\\n"
 assert cell.ask(master, b"STRLEN2 k") == b":5\\r\\n"
@@ -40,10 +40,10 @@ assert cell.ask(master, b"STRLEN2 k") == b":5\\r\\n"
     ),
     "A new frame": Toy(
         (
-            ("spec/formats.py", "STREAM_WINDOW = 19\n", 'STREAM_PING = 27\n"""number"""\nSTREAM_WINDOW = 19\n'),
-            ("spec/formats.py", "STREAM_RESET, STREAM_WINDOW}", "STREAM_RESET, STREAM_WINDOW, STREAM_PING}"),
+            ("spec/formats.py", "STREAM_WINDOW = 19\n", 'STREAM_PING = 63\n"""number"""\nSTREAM_WINDOW = 19\n'),
+            ("spec/formats.py", "STREAM_RESET, STREAM_WINDOW,", "STREAM_RESET, STREAM_WINDOW, STREAM_PING,"),
             ("reference/replica/forward.py", "        if frame.type == STREAM_DATA:\n",
-             "        if frame.type == 27:\n            self.pinged = frame.number\n"
+             "        if frame.type == 63:\n            self.pinged = frame.number\n"
              "        elif frame.type == STREAM_DATA:\n"),
         ),
         """
@@ -59,7 +59,7 @@ assert cell.replicas[2].forwarding.pinged == 7
         (
             ("spec/words.py", "Propose = message(number=Number)\n",
              "Propose = message(number=Number)\nGreeting = message(number=Number)\n"),
-            ("spec/formats.py", "ACK = 2\n", 'GREETING = 28\n"""number"""\nACK = 2\n'),
+            ("spec/formats.py", "ACK = 2\n", 'GREETING = 62\n"""number"""\nACK = 2\n'),
             ("spec/formats.py", '    "0": {ACCEPT,', '    "0": {GREETING, ACCEPT,'),
             ("spec/formats.py", "OF_SENDER = {", "OF_SENDER = {GREETING, "),
             ("spec/reign.py", '        when(r.epoch > 0, m.instance >= r.epoch)\n',

@@ -60,7 +60,7 @@ MUTANTS = (
     ),
     Mutant(
         "leave the level out of a snapshot", "reference/log/members",
-        "members, self.levels.current, self.managed)", "members)",
+        "members, self.levels.current, self.managed)", "members, 1, False)",
         "upgrade",
     ),
     Mutant(

@@ -66,7 +66,7 @@ def test_seconds_without_an_answer_are_not_active() -> None:
     """The last second is one: by then clients have sent all their requests."""
     outcome = Case(1, seconds=10.0).world().run()
     assert 1 < outcome.active_seconds < outcome.virtual_seconds == 10.0
-    assert Case(1, seconds=2.0, settings=(("clients", 0),)).world().run().active_seconds == 0
+    assert Case(1, plan="basic", seconds=2.0, settings=(("clients", 0),)).world().run().active_seconds == 0
 
 
 def test_former_names_of_plans_and_faults_work(capsys: pytest.CaptureFixture[str]) -> None:

@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 from tests.core.store.probes import KINDS, T, tidy
+from tests.core.store.test_block import PLAIN_ALLOCATOR
 from tests.disk.test_datadir import open_dir
 from tests.kit.hand import BEAT_US, LEASE_US, STEP_US, Cell
 
@@ -187,6 +188,7 @@ def key_of(number: int, more: int = 0) -> bytes:
     return b"a-key-that-is-long-enough-to-be-found-with-the-number-%d" % (number + 1_000_000) + b"." * more
 
 
+@PLAIN_ALLOCATOR
 @pytest.mark.sample(4)
 @pytest.mark.parametrize("use", USES_OF_A_KEY)
 @pytest.mark.parametrize("bit", [0, 77, 300])
@@ -202,6 +204,7 @@ def test_a_key_that_changed_is_found(use: str, bit: int) -> None:
     assert probe.fault() == (FAULT_KEY, 0, changed, b"value", bit)
 
 
+@PLAIN_ALLOCATOR
 @pytest.mark.parametrize("use", ["keys", "scan"])
 def test_a_long_key_that_changed_is_not_listed(use: str) -> None:
     """Its entry has its hash, which is still right."""

@@ -1,5 +1,6 @@
 """The memory that the store counts against the allocator's, and its size of a snapshot against the real one."""
 
+import gc
 from random import Random
 from typing import Any
 
@@ -53,6 +54,11 @@ def check_stored(probe: Any) -> list[Any]:
     return chunks
 
 
+def baseline() -> int:
+    gc.collect()  # or the probes of other tests might be freed during this one
+    return in_use()
+
+
 def check_memory(probe: Any, before: int) -> None:
     # The default limit leaves a third of the data to spare.
     tidy(probe)
@@ -69,7 +75,7 @@ def test_memory_and_snapshot_are_as_counted(kind: str, count: int, width: int) -
     for each in probe, again:  # the notes on created keys are allocated once
         ask(each, "SET a 1")
         ask(each, "DEL a")
-    before = in_use()
+    before = baseline()
     fill(probe, kind, keys, count, width)
     check_memory(probe, before)
     for key in keys:
@@ -79,7 +85,7 @@ def test_memory_and_snapshot_are_as_counted(kind: str, count: int, width: int) -
         assert ask(probe, f"COPY {key} copy:{key}") == b":1\r\n"
     chunks = check_stored(probe)
     assert load(again, chunks[0])
-    before = in_use() - again.weighed()[0]
+    before = baseline() - again.weighed()[0]
     assert all(load(again, chunk) for chunk in chunks[1:]) and load(again, (SECTION_END, 0, 0, b""))
     check_memory(again, before)
     assert (again.stored(), again.weighed()[0] - again.weighed()[2]) == (
@@ -90,7 +96,7 @@ def test_memory_and_snapshot_are_as_counted(kind: str, count: int, width: int) -
 def test_leaves_join_when_values_become_short() -> None:
     probe = new("compiled")
     ask(probe, "SET a 1")
-    before = in_use()
+    before = baseline()
     for width in 250, 1:
         fill(probe, "hash", ["hash"], 20_000, width)
         check_memory(probe, before)
@@ -112,7 +118,7 @@ def test_a_snapshot_keeps_no_members_that_it_has_written(kind: str) -> None:
     fill(probe, kind, ["key"], 20_000, 100)
     want, size = snapshot(probe), probe.weighed()[0]
     tidy(probe)
-    before = in_use()
+    before = baseline()
     assert probe.begin_snapshot()
     ask(probe, adding(kind, "key", range(20_000, 20_001), 100)[0])
     steps = [probe.step_snapshot() for _ in range(len(want) * 3 // 4)]

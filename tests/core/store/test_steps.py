@@ -9,6 +9,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 from tests.core.store.probes import MIB, PROBES, SEED, T, apply, pair, set_operation, tidy
+from tests.core.store.test_block import PLAIN_ALLOCATOR
 from tests.kit.allocator import mallinfo
 from xxhash import xxh64_intdigest
 
@@ -300,6 +301,7 @@ def tidied(probe: Any) -> int:
     return last
 
 
+@PLAIN_ALLOCATOR
 @pytest.mark.parametrize("size", [50_000, 100_000, 250_000])
 def test_much_memory_is_not_given_back_at_once(size: int) -> None:
     give_back()
@@ -311,6 +313,7 @@ def test_much_memory_is_not_given_back_at_once(size: int) -> None:
     assert first - tidied(probe) > total // 2
 
 
+@PLAIN_ALLOCATOR
 def test_memory_of_small_keys_is_given_back_as_well() -> None:
     give_back()
     probe, first = _probe.Probe(SEED, 1000, 2), resident()
@@ -320,6 +323,7 @@ def test_memory_of_small_keys_is_given_back_as_well() -> None:
     assert tidied(probe) - first < (full - first) // 3
 
 
+@PLAIN_ALLOCATOR
 @pytest.mark.parametrize("left", [0, 40_000])
 def test_memory_of_deleted_keys_is_given_back_when_no_key_is_left(left: int) -> None:
     """The last ones are deleted as well, or cleared."""

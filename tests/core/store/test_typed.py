@@ -46,12 +46,11 @@ def ask(probe: Any, line: str, time_ms: int = T) -> bytes:
 
 def adding(kind: str, key: str, numbers: range, width: int = 1) -> list[str]:
     """Return the requests that add members of at least that many digits."""
-    members = [f"{number:0{width}}" for number in numbers]
     if kind == "stream":
-        return [f"XADD {key} * f {member}" for member in members]
+        return [f"XADD {key} * f {number:0{width}}" for number in numbers]
     name = {"hash": "HSET", "set": "SADD", "list": "RPUSH", "zset": "ZADD"}[kind]
     first = {"hash": "f{} ", "zset": "{} "}.get(kind, "")
-    return [f"{name} {key} " + " ".join(first.format(int(member)) + member for member in members)]
+    return [f"{name} {key} " + " ".join(first.format(number) + f"{number:0{width}}" for number in numbers)]
 
 
 def fill(probe: Any, kind: str, key: str, count: int, width: int = 1) -> None:
