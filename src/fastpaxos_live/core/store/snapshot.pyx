@@ -217,7 +217,7 @@ cdef void kept_hold(Store *s, Kept *kept, uint64_t held) noexcept nogil:
     # Count so many bytes for its trees, but no more than these still have.
     cdef Collection c
     if kept.block.meta & ENTRY_TREES:
-        c.type, c.layout, c.trees = db_value(kept.block)[0], LAYOUT_LARGE, entry_trees(kept.block)
+        c.type, c.layout, c.trees, c.pack = db_value(kept.block)[0], LAYOUT_LARGE, entry_trees(kept.block), NULL
         held = u64_min(held, coll_value_memory(coll_value(&c).at))
         s.shared.kept_bytes += held - kept.held
         kept.held = held
