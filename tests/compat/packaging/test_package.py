@@ -33,7 +33,7 @@ def run(*command: str | Path) -> str:
 
 def clean() -> dict[str, str]:
     """Return the environment without variables that lead to this tree."""
-    return {name: value for name, value in os.environ.items() if not name.startswith(("PYTHON", "FPL_"))}
+    return {name: value for name, value in os.environ.items() if not name.startswith(("PYTHON", "PYTEST_", "FPL_"))}
 
 
 @pytest.fixture(scope="module")
@@ -80,7 +80,7 @@ def test_the_wheel_has_no_code_of_tests(built: Path) -> None:
     of_tests = re.compile("probe|mutant|planted|catching|^tests|^bench|_generate|/test_|conftest")
     assert [name for name in names if of_tests.search(name)] == []
     assert sorted(name for name in names if re.search(r"\.(pyx|pxd|pxi|c|h)$", name)) == C_FILES
-    assert sum(name.endswith(".so") for name in names) == 5  # core, edge, model check, and two of the benchmarks
+    assert sum(name.endswith(".so") for name in names) == 6  # core, edge, Lua, model check, and two of the benchmarks
     assert {"fastpaxos_live/py.typed", "fastpaxos_live/reference/replica/state.py"} <= set(names)
     assert {f"fastpaxos_live/server/admin/page.{suffix}" for suffix in ("html", "css", "js")} <= set(names)
 
