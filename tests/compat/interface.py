@@ -243,6 +243,7 @@ def answers(directory):
         master = cell.master()
         address = f"127.0.0.1:{cell.ports[master]}"
         with cell.client(master, decode_responses=True) as client:
+            client.execute_command("HELLO")  # INFO has its latency then, also with a redis-py that does not send it
             client.set("key", "value", ex=100_000)
             yield from (f"command {name}" for name in client.execute_command("COMMAND LIST"))
             yield from (f"config {name}" for name in client.config_get("*"))

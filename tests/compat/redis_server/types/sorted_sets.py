@@ -157,7 +157,9 @@ def requests(random: Random, large: bool) -> Iterator[list[bytes]]:
         yield encoded(make.sample())
         for _ in range(30):
             args = random.choice(kinds)()
-            yield encoded(mistaken(random, args, JUNK) if random.random() < 0.2 else args)
+            changed = mistaken(random, args, JUNK) if random.random() < 0.2 else args
+            is_undefined = LEX in args and LEX not in changed and {*changed}.isdisjoint(OTHERS)
+            yield encoded(args if is_undefined else changed)
 
 
 def leaves(reply: object) -> list:
