@@ -14,6 +14,7 @@ from collections.abc import Generator
 import pytest
 from tests.kit.sampling import draw
 
+ALL_CASES = os.environ.get("FPL_ALL_CASES", "0") not in ("", "0")
 REQUIRED = os.environ.get("FPL_REQUIRE_REDIS", "0") not in ("", "0")
 
 FRESH_SEED = int(os.environ.get("FPL_SIM_SEED") or time.time())
@@ -41,17 +42,25 @@ def pytest_collection() -> Generator[None, object, object]:
 
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark the cases of a test with `sample(n)` as long, except for n of them, which the run's seed draws."""
-    tests: defaultdict[str, dict[str, pytest.Item]] = defaultdict(dict)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Draw n cases by the run's seed: the others of `long(n)` are left out, and those of `sample(n)` become long."""
+    if not (ALL_CASES or config.option.keyword):
+        left_out = _undrawn(items, "long")
+        items[:] = [item for item in items if item not in left_out]
+        config.hook.pytest_deselected(items=[*left_out])
+    for item in _undrawn([item for item in items if not item.get_closest_marker("long")], "sample"):
+        item.add_marker(pytest.mark.long)
+
+
+def _undrawn(items: list[pytest.Item], mark: str) -> set[pytest.Item]:
+    tests: defaultdict[tuple[str, int], dict[str, pytest.Item]] = defaultdict(dict)
     for item in items:
-        if item.get_closest_marker("sample") and not item.get_closest_marker("long"):
+        if (marker := item.get_closest_marker(mark)) and marker.args:
             test, _, case = item.nodeid.partition("[")
-            tests[test][case.removesuffix("]")] = item
-    for test, cases in tests.items():
-        (count,) = next(iter(cases.values())).get_closest_marker("sample").args
-        for case in cases.keys() - draw(test, list(cases), count, FRESH_SEED):
-            cases[case].add_marker(pytest.mark.long)
+            tests[test, marker.args[0]][case.removesuffix("]")] = item
+    return {
+        cases[case] for (test, count), cases in tests.items()
+        for case in cases.keys() - draw(test, list(cases), count, FRESH_SEED)}
 
 
 @pytest.fixture(scope="session")

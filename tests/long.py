@@ -66,6 +66,13 @@ class Result:
     skipped: Counter[str] = field(default_factory=Counter)
 
 
+def _cases(report: Path) -> list[ElementTree.Element]:
+    try:
+        return [*ElementTree.parse(report).iter("testcase")]
+    except (OSError, ElementTree.ParseError):  # the part has no pytest, or that could not finish, as on a full disk
+        return []
+
+
 def run(part: Part) -> Result:
     """Run a part to its end, or until Ctrl-C."""
     if part.needs and not shutil.which(part.needs):
@@ -80,7 +87,7 @@ def run(part: Part) -> Result:
         except KeyboardInterrupt:
             return Result("interrupted", monotonic() - begun)
         result = Result("FAILED" if code else "passed", monotonic() - begun)
-        for case in ElementTree.parse(report).iter("testcase") if report.exists() else ():
+        for case in _cases(report):
             for child in case:
                 if child.tag in ("failure", "error"):
                     result.failed.append(f"{case.get('classname')}::{case.get('name')}")

@@ -1,6 +1,6 @@
 """The estimates of db_cost against the clock: no request, accepted or refused, costs the mastership.
 
-With `-s` this prints the largest request of each kind that is accepted, and its time.
+With `-s` and FPL_ALL_CASES=1 this prints the largest request of each kind that is accepted, and its time.
 """
 
 from pathlib import Path
@@ -12,11 +12,10 @@ from fastpaxos_live.server.config import Lease
 from fastpaxos_live.spec.limits import REQUEST_KEYS_MAX
 from fastpaxos_live.testing import Cell, Connection, request
 
-pytestmark = pytest.mark.long
-
 ELECTION_TIMEOUT_S = Lease().patience_ms / 1000  # of silence, after which another replica runs for election
 
 
+@pytest.mark.long(60)
 @pytest.mark.parametrize("case", list(cases()), ids=Case.name)
 def test_the_largest_accepted_request_is_shorter_than_the_election_timeout(case: Case) -> None:
     cell, repetitions, refusal = Alone(), list(case.repetitions()), 0.0
@@ -32,6 +31,7 @@ def test_the_largest_accepted_request_is_shorter_than_the_election_timeout(case:
     assert max(seconds, refusal) < ELECTION_TIMEOUT_S
 
 
+@pytest.mark.long
 def test_the_master_stays(tmp_path: Path) -> None:
     keys = [b"%d" % number for number in range(REQUEST_KEYS_MAX)]
     with Cell(tmp_path, 3) as cell:

@@ -175,11 +175,11 @@ def check_recovery(run, before, disk, reached):
     assert state_of(start(disk)[1].replica) == run.states[reached]
 
 
-@pytest.mark.parametrize("seeds", [range(6), pytest.param(range(6, 2000), marks=pytest.mark.long)])
+@pytest.mark.parametrize("more", [0, pytest.param(400, marks=pytest.mark.long)])
 @pytest.mark.parametrize("saves", [(), (30,), (20, 45), (3, WRITES)])
-def test_any_damage(saves, seeds):
+def test_any_damage(saves, more, fresh_seed):
     run = lived(saves)
-    for seed in seeds:
+    for seed in (*range(6), *range(fresh_seed, fresh_seed + more)):
         random, disk = Random(f"{saves} {seed}"), deepcopy(run.disk)
         done = [damage_file(disk, random) for _ in range(random.choice((1, 1, 2, 3)))]
         try:

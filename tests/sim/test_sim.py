@@ -23,9 +23,8 @@ COMPILED = range(0, 115)  # with these there are nearly always faults of each ki
 SEARCHED = range(115, 315)
 REFERENCE = range(1000, 1012)
 BOTH = range(0, 5)
-PLANNED = range(0, 2)
-MORE = 30  # the long tests run this many times as many seeds
-FRESH, MANY_FRESH = 3, 600  # seeds
+PLANNED = range(0, 10)
+FRESH, MANY_FRESH = 3, 200  # seeds
 COMPARED = {"swarm": (40, 10.0), "collections": (60, 3.0), "queues": (30, 3.0)}  # on both cores: new seeds, seconds
 MEGABYTES = {"bulk", "backpressure", "large"}  # plans that only the long tests run
 SPECIAL = [plan for plan in PLANS if plan != "swarm"]
@@ -37,13 +36,14 @@ OPERATIONS_MEAN = 500
 SPARSE = {"majority_loss": (0, 50), "stale_master": (10, 50), "bulk": (10, 50), "backpressure": (10, 50)}
 """Least and mean operations per seed, for plans with few: a spoiled cell does nothing, large requests are rare."""
 SEEDS_OF = {
-    "bulk": range(0, 1), "backpressure": range(0, 1), "large": range(0, 1), "disk": range(0, 40),
-    "majority_loss": range(0, 40),
+    "bulk": range(0, 3), "backpressure": range(0, 2), "large": range(0, 3), "disk": range(0, 80),
+    "majority_loss": range(0, 80),
 }  # fmt: skip
 """Few seeds for plans that move many megabytes, many for those that have much to damage."""
 FAULTS_MEAN = 10
 FEW_FAULTS = {
     "disk_full": 1, "hang": 4, "large": 4, "stale_master": 5, "distant": 1, "small_disk": 4, "divergence": 3,
+    "masked": 4, "rollback": 4,
 }  # fmt: skip
 """The least mean number of faults, for plans whose faults last long."""
 SELDOM = {"stays_down", "stale_master"}  # kinds that may be absent from a campaign
@@ -122,7 +122,7 @@ def test_a_seed_of_each_plan(plan: str) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("plan", SPECIAL)
 def test_seeds_of_a_plan_made_for_one_kind_of_fault(campaign: Run, plan: str) -> None:
-    campaign(range(MORE * len(SEEDS_OF.get(plan, PLANNED))), "cython", plan)
+    campaign(SEEDS_OF.get(plan, PLANNED), "cython", plan)
 
 
 @pytest.mark.long

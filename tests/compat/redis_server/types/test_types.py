@@ -10,7 +10,7 @@ def test_generated_requests(redis, name, resp, large):
     compare(redis, name, 0, 300, resp, large)
 
 
-@pytest.mark.long
+@pytest.mark.long(6)
 @pytest.mark.parametrize("name", NAMES)
 @pytest.mark.parametrize("resp", [2, 3])
 @pytest.mark.parametrize("large", [False, True])
