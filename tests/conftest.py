@@ -12,9 +12,8 @@ from collections import defaultdict
 from collections.abc import Generator
 
 import pytest
-from tests.kit.sampling import draw
+from tests.kit.sampling import ALL_CASES, draw
 
-ALL_CASES = os.environ.get("FPL_ALL_CASES", "0") not in ("", "0")
 REQUIRED = os.environ.get("FPL_REQUIRE_REDIS", "0") not in ("", "0")
 
 FRESH_SEED = int(os.environ.get("FPL_SIM_SEED") or time.time())

@@ -1,7 +1,10 @@
 """Which cases of a test with `sample(n)` a run has."""
 
+import os
 from collections.abc import Sequence
 from random import Random
+
+ALL_CASES = os.environ.get("FPL_ALL_CASES", "0") not in ("", "0")  # of tests with `long(n)`, and more seeds
 
 # Some cases of these tests take many times as long as others, so each run has the same ones.
 UNEVEN = {

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
+from tests.kit.sampling import ALL_CASES
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.reference.log import machines
@@ -24,7 +25,8 @@ SEARCHED = range(115, 315)
 REFERENCE = range(1000, 1012)
 BOTH = range(0, 5)
 PLANNED = range(0, 10)
-FRESH, MANY_FRESH = 3, 200  # seeds
+MORE = 10 if ALL_CASES else 1  # times as many seeds of each plan, and new ones
+FRESH, MANY_FRESH = 3, 200 * MORE  # seeds
 COMPARED = {"swarm": (40, 10.0), "collections": (60, 3.0), "queues": (30, 3.0)}  # on both cores: new seeds, seconds
 MEGABYTES = {"bulk", "backpressure", "large"}  # plans that only the long tests run
 SPECIAL = [plan for plan in PLANS if plan != "swarm"]
@@ -122,7 +124,7 @@ def test_a_seed_of_each_plan(plan: str) -> None:
 @pytest.mark.long
 @pytest.mark.parametrize("plan", SPECIAL)
 def test_seeds_of_a_plan_made_for_one_kind_of_fault(campaign: Run, plan: str) -> None:
-    campaign(SEEDS_OF.get(plan, PLANNED), "cython", plan)
+    campaign(range(MORE * len(SEEDS_OF.get(plan, PLANNED))), "cython", plan)
 
 
 @pytest.mark.long

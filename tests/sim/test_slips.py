@@ -1,7 +1,10 @@
 """The clumsy operator of the simulator; tests/mutants has the bugs that it must find."""
 
+from copy import copy
+
 import pytest
 
+from fastpaxos_live.host.member_changes import Request
 from fastpaxos_live.sim.faults._slips import READER, STEP_US, Operator
 from fastpaxos_live.sim.runs.case import Case, run_case
 
@@ -28,20 +31,34 @@ def test_a_wrong_answer_to_the_last_read_is_noticed(monkeypatch, answer, problem
     assert problem in slips(1).violation
 
 
+def act_out(monkeypatch, script):
+    monkeypatch.setattr(Operator, "run", lambda operator, count: script(operator))
+    assert slips(1).violation is None
+
+
+def begin(operator, replicas, acts):
+    operator._begin(replicas)
+    operator._newest = operator._cell["r1"].wall_ms() + 3_600_000  # a restore takes the end of the day
+    for act in acts.split():
+        operator._keep_copies()
+        getattr(operator, f"_{act}")()
+        operator._check()
+    return operator._cell["r1"]
+
+
+def stop_all(operator):
+    for server in operator._cell.values():
+        server.stop()
+
+
 @pytest.mark.sample(2)
 @pytest.mark.parametrize("others_are_down", [False, True])
 @pytest.mark.parametrize("acts", ["restore_cell resize", "restore_cell resize recover_cell"])
 def test_a_wiped_founder_gives_way_to_a_generation_that_is_ahead_of_the_clock(monkeypatch, acts, others_are_down):
-    def run(operator, count):
-        operator._begin(1)
-        founder = operator._cell["r1"]
-        operator._newest = founder.wall_ms() + 3_600_000  # a restore takes the end of the day
-        for act in acts.split():
-            operator._keep_copies()
-            getattr(operator, f"_{act}")()
-            operator._check()
-        for server in operator._cell.values() if others_are_down else ():
-            server.stop()
+    def script(operator):
+        founder = begin(operator, 1, acts)
+        if others_are_down:
+            stop_all(operator)
         operator._empty(founder)
         founder.start()
         for _ in range(40):
@@ -50,8 +67,63 @@ def test_a_wiped_founder_gives_way_to_a_generation_that_is_ahead_of_the_clock(mo
         operator._start(operator._cell.values())
         operator._check()
 
-    monkeypatch.setattr(Operator, "run", run)
-    assert slips(1).violation is None
+    act_out(monkeypatch, script)
+
+
+def test_a_restored_cell_does_not_give_way_to_a_second_founding_that_lists_its_members(monkeypatch):
+    def script(operator):
+        founder = begin(operator, 1, "restore_cell resize")
+        stop_all(operator)
+        operator._empty(founder)
+        founder.start()
+        operator._pause(20)
+        others = tuple(server.seat.text().decode() for server in operator._cell.values() if server is not founder)
+        operator._change(Request(add=others))
+        operator._start(operator._cell.values())
+        operator._check()
+
+    act_out(monkeypatch, script)
+
+
+def test_new_disks_do_not_outvote_a_restored_one(monkeypatch):
+    def script(operator):
+        begin(operator, 3, "restore_cell")
+        *wiped, intact = operator._cell.values()
+        stop_all(operator)
+        spare = copy(intact)  # all three must be there for a founding
+        for server in (*wiped, spare):
+            operator._empty(server)
+            server.start()
+        operator._pause(20)
+        assert any(server.is_serving for server in (*wiped, spare))
+        spare.stop()
+        intact.start()
+        operator._pause(20)
+        assert intact.lineage() == operator._lineage
+
+    act_out(monkeypatch, script)
+
+
+def test_a_drill_with_an_abandoned_cell_does_not_end_the_one_that_was_begun_anew(monkeypatch):
+    def script(operator):
+        operator._begin(1)
+        operator._resize()
+        live, *abandoned = operator._cell.values()
+        stop_all(operator)
+        operator._empty(live)
+        operator._cell, operator._keys, operator._lineage = {live.name: live}, [], (0, 0)
+        live.start()
+        operator._check()
+        live.stop()
+        operator._recover(abandoned[0])
+        operator._start(abandoned)
+        operator._pause(20)
+        assert any(server.is_serving for server in abandoned)
+        live.start()
+        operator._pause(20)
+        operator._check()
+
+    act_out(monkeypatch, script)
 
 
 @pytest.mark.long

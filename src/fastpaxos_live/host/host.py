@@ -130,7 +130,8 @@ class Host:
         log.info("log replayed", position=found.position, snapshot=started.snapshot, seconds=seconds)
         self._on_end = on_end
         replica = cast(ReplicaDriver, started.replica)
-        roster = self.roster = Roster(replica, data_dir, self._configured, self._known, runtime.now, self._former)
+        roster = self.roster = Roster(
+            replica, data_dir, self._configured, self._known, runtime.now, self._former, runtime.wall_ms)
         context = self.context = Context(
             runtime, self.limits, replica, data_dir, started.storage, roster.peers, touch, self.fail)
         context.roster = roster

@@ -128,7 +128,7 @@ class Roster:
 
     def __init__(
         self, log: Follows, data_dir: DataDir, configured: Iterable[Seat], known: Membership | None,
-        now: Callable[[], float], former: Iterable[str] = (),
+        now: Callable[[], float], former: Iterable[str] = (), wall_ms: Callable[[], int] = lambda: 0,
     ) -> None:
         """Begin after the replay of the log, with what an earlier process or a peer knew.
 
@@ -149,6 +149,7 @@ class Roster:
         self._has_given_way = False
         self._log = log
         self._now = now
+        self._wall_ms = wall_ms
         self._data_dir = data_dir
         self._own, self.name = data_dir.meta.replica_id, data_dir.meta.replica
         self._polled: tuple[int, int, bool, bool] | None = None
@@ -221,12 +222,15 @@ class Roster:
             self._witnesses[hello.name] = _Witness(hello.past.lineage, hello.disk_id, now)
         if kind not in LOST or not hello.begun:
             return False
+        # The time of a generation may be ahead of the clock. So the dispute can't tell whether a founding came later.
+        theirs, founding = hello.members, self.founding()
+        if kind is Dispute.NOT_RESTORED and 0 < founding < hello.past.founding:
+            return False
         if kind is not Dispute.RECOVERED and self._is_shown(hello.past.lineage, self.seats.values()):
             return True
-        theirs, founding = hello.members, self.founding()
         is_alone = sum(each.is_voter for each in self._in_force) == 1
-        # The dispute can't tell: the time of a generation may be ahead of the clock, and so of a later founding.
-        is_second = 0 < hello.past.founding < founding if founding else is_alone
+        may_be_drill = kind is Dispute.RECOVERED and hello.past.generation >> RANDOM_BITS <= self._wall_ms()
+        is_second = 0 < hello.past.founding < founding and not may_be_drill if founding else is_alone
         if not (is_second or kind is Dispute.NOT_RESTORED) or theirs is None or theirs.named(self.name) is None:
             return False
         if kind is Dispute.FOUNDED_EARLIER and is_alone:

@@ -10,7 +10,7 @@ which the later lineage began decides what a replica must see before it gives up
 | restore                | to a majority                      | to a majority           |
 | founding               | never                              | to a majority           |
 
-docs/internals/roster.md has the reasons.
+docs/internals/roster.md has the reasons, and what differs between two foundings.
 """
 
 from enum import Enum, auto
