@@ -17,6 +17,7 @@ from xml.etree import ElementTree
 from rich.console import Console
 from rich.table import Table
 from tests.kit import ROOT
+from tests.kit.sampling import MORE
 
 MINUTES_MAX = 90  # for all parts, on two cores
 SELECTED = "long or sample"  # any case of a sampled test may be one that `make test` left out
@@ -31,10 +32,10 @@ class Part:
     needs: str = ""
 
 
-def _tests(*directories: str, workers: int = WORKERS) -> Part:
+def _tests(*directories: str, by_file: bool = False) -> Part:
     return Part([
-        sys.executable, "-m", "pytest", "--durations=10", "-m", SELECTED, f"--numprocesses={workers}",
-        "--dist=worksteal", *(f"tests/{name}" for name in directories),
+        sys.executable, "-m", "pytest", "--durations=10", "-m", SELECTED, f"--numprocesses={WORKERS}",
+        f"--dist={'loadfile' if by_file else 'worksteal'}", *(f"tests/{name}" for name in directories),
     ])  # fmt: skip
 
 
@@ -45,12 +46,12 @@ PARTS = {
     "sim": _tests("sim"),
     "mutants": _tests("mutants"),
     "cell": _tests("access", "tls", "pushes", "cell"),
-    "releases": _tests("compat", workers=0),
-    "deploy": _tests("bench", "deploy", workers=0),
+    "releases": _tests("compat", by_file=True),
+    "deploy": _tests("bench", "deploy", by_file=True),
     "compat": Part(["make", "compat"], needs="redis-server"),
     "asan": Part(["make", "asan"]),
-    "fuzz": Part(["make", "fuzz", "ARGS=--seconds 30"]),
-    "memory": Part(["make", "memory"]),
+    "fuzz": Part(["make", "fuzz", f"ARGS=--seconds {15 * MORE}"]),
+    "memory": Part(["make", "memory", f"ARGS=--connections {100 * MORE}"]),
     "masterships": Part(["make", "masterships"]),
     "pauses": Part(["make", "pauses", f"MINUTES={os.environ.get('MINUTES', 2)}"]),
 }

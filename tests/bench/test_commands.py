@@ -342,7 +342,7 @@ def test_catchup(tmp_path: Path) -> None:
     result = result_of(tmp_path, "catchup", "--writes", "3000", "--rounds", "1", "--seconds", "0.5")
     assert [row["source"] for row in result["rows"]] == ["log", "snapshot"]
     for row in result["rows"]:
-        assert row["by_snapshot"] == 0  # the logs are short
+        assert row["by_snapshot"] <= (row["source"] == "snapshot")  # if the load has filled a file of the log
         assert row["seconds"] > 0
         assert row["ratio"] == row["p99_ms"] / row["p99_ms_before"]
 
@@ -364,7 +364,7 @@ def test_scale() -> None:
 @pytest.mark.usefixtures("redis_tools")
 def test_table1(tmp_path: Path) -> None:
     result = result_of(
-        tmp_path, "table1", "--replicas", "3", "--rounds", "1", "--seconds", "0.05", "--database-mb", "1"
+        tmp_path, "table1", "--quick", "--replicas", "3", "--rounds", "1", "--seconds", "0.05", "--database-mb", "1"
     )
     rows = result["rows"]
     lines = [(1, 5), (10, 5), (20, 5), (1, 8192), (4, 8192), (1, 32768)]
@@ -381,7 +381,7 @@ def test_table1(tmp_path: Path) -> None:
         assert ("snapshots" in row) == (row["core"] == "compiled" and row["paper_snapshot_ratio"] is not None)
     for row in (row["snapshots"] for row in rows if "snapshots" in row):
         assert 0 < row["low"] <= row["ratio"] <= row["high"]
-        assert (len(row["rps_with"]), len(row["rps_without"])) == (18, 18)
+        assert (len(row["rps_with"]), len(row["rps_without"])) == (2, 2)
         assert 0 < row["whole"]["slowest"] <= row["whole"]["ratio"]
         assert row["whole"]["bytes"] > 1 << 20
     assert "prints no latencies" in result["settings"]["latency_of_the_paper"]

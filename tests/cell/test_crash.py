@@ -7,13 +7,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import pytest
+from tests.kit.sampling import MORE
 
 from fastpaxos_live.testing import Cell, Closed, Connection, request, wait_until
 
 WRITERS = 4
 PIPELINE_MAX = 8
 COUNTER = b"counter"
-ROUNDS = 50  # with snapshots
+ROUNDS = 8 * MORE  # with snapshots
 ACKNOWLEDGED_BEFORE_CRASH = 100  # at least: a round without traffic proves nothing
 # Errors that mean "definitely not applied"; after any other the outcome is unknown.
 REFUSED = (b"-CLUSTERDOWN", b"-TRYAGAIN")

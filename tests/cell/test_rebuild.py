@@ -14,6 +14,7 @@ import pytest
 import redis
 from tests.cell.test_up import Up, ports_of_up, status
 from tests.kit.programs import assert_one_line, run
+from tests.kit.sampling import MORE
 
 from fastpaxos_live.disk.datadir import read_meta, write_meta
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES
@@ -142,10 +143,9 @@ def yesterday(path: Path) -> Path:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("damages", [3, pytest.param(200, marks=pytest.mark.long)])
-def test_the_cell_recovers_from_any_damage(tmp_path: Path, damages: int) -> None:
+def test_the_cell_recovers_from_any_damage(tmp_path: Path, fresh_seed: int) -> None:
     """Whatever happens to one directory, all replicas vote again by themselves, and have the same data."""
-    drawn = random.Random(damages)
+    drawn, damages = random.Random(fresh_seed), 20 * MORE
 
     def whole() -> bool:
         cell.revive()

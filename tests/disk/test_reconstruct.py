@@ -14,6 +14,7 @@ import pytest
 from tests.disk.test_recover import interrupted, recovery
 from tests.disk.test_replay import state_of
 from tests.kit.hand import CELL_ID, Cell, config
+from tests.kit.sampling import MORE
 
 from fastpaxos_live import _core
 from fastpaxos_live.disk.compaction import Beginning, beginning_after
@@ -175,7 +176,7 @@ def check_recovery(run, before, disk, reached):
     assert state_of(start(disk)[1].replica) == run.states[reached]
 
 
-@pytest.mark.parametrize("more", [0, pytest.param(400, marks=pytest.mark.long)])
+@pytest.mark.parametrize("more", [0, pytest.param(200 * MORE, marks=pytest.mark.long)])
 @pytest.mark.parametrize("saves", [(), (30,), (20, 45), (3, WRITES)])
 def test_any_damage(saves, more, fresh_seed):
     run = lived(saves)

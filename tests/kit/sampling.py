@@ -4,7 +4,8 @@ import os
 from collections.abc import Sequence
 from random import Random
 
-ALL_CASES = os.environ.get("FPL_ALL_CASES", "0") not in ("", "0")  # of tests with `long(n)`, and more seeds
+ALL_CASES = os.environ.get("FPL_ALL_CASES", "0") not in ("", "0")  # of tests with `long(n)`
+MORE = 10 if ALL_CASES else 1  # times as many seeds or rounds
 
 # Some cases of these tests take many times as long as others, so each run has the same ones.
 UNEVEN = {

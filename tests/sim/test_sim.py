@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from tests.kit.sampling import ALL_CASES
+from tests.kit.sampling import MORE
 
 from fastpaxos_live._select import load_core
 from fastpaxos_live.reference.log import machines
@@ -25,7 +25,6 @@ SEARCHED = range(115, 315)
 REFERENCE = range(1000, 1012)
 BOTH = range(0, 5)
 PLANNED = range(0, 10)
-MORE = 10 if ALL_CASES else 1  # times as many seeds of each plan, and new ones
 FRESH, MANY_FRESH = 3, 200 * MORE  # seeds
 COMPARED = {"swarm": (40, 10.0), "collections": (60, 3.0), "queues": (30, 3.0)}  # on both cores: new seeds, seconds
 MEGABYTES = {"bulk", "backpressure", "large"}  # plans that only the long tests run
