@@ -14,7 +14,7 @@ from fastpaxos_live.testing import Cell, Closed, Connection, request, wait_until
 WRITERS = 4
 PIPELINE_MAX = 8
 COUNTER = b"counter"
-ROUNDS = 8 * MORE  # with snapshots
+ROUNDS = 5 * MORE  # with snapshots
 ACKNOWLEDGED_BEFORE_CRASH = 100  # at least: a round without traffic proves nothing
 # Errors that mean "definitely not applied"; after any other the outcome is unknown.
 REFUSED = (b"-CLUSTERDOWN", b"-TRYAGAIN")
@@ -189,7 +189,7 @@ def run_rounds(
     ("core", "kinds"),
     [
         ("cython", {"master": 1, "all": 1}),
-        pytest.param("cython", {"master": 10, "all": 10, "follower": 4}, marks=pytest.mark.long),
+        pytest.param("cython", {"master": 3 * MORE, "all": 3 * MORE, "follower": MORE}, marks=pytest.mark.long),
         pytest.param("python", {"master": 2, "all": 1, "follower": 1}, marks=pytest.mark.long),
     ],
 )

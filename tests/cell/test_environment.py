@@ -237,7 +237,7 @@ def test_writes_are_refused_before_a_container_is_full(tmp_path: Path, memory: i
             replies = [connection.reply() for _ in range(batch)]
             count += batch
         assert replies[-1].startswith(b"-OOM")
-        assert connection.ask(b"SAVE") == b"+OK"
+        wait_until(lambda: connection.ask(b"SAVE") == b"+OK", "a snapshot")  # one may be under way
         status = Path(f"/proc/{cell.pid(1)}/status").read_text()
         assert int(status.partition("VmHWM:")[2].split()[0]) << 10 < memory
 

@@ -230,7 +230,7 @@ def test_a_crash_that_left_no_entry(tmp_path: Path) -> None:
         up.wait_ready()
         assert up.finish(signal.SIGTERM) == 0
         for id in (1, 2, 3):
-            edit_meta(tmp_path / f"r{id}", clean=False, boot_id="another")
+            edit_meta(tmp_path / f"r{id}", clean=False, end=0, boot_id="another")
             for file in (tmp_path / f"r{id}").glob("log.*"):
                 size = file.stat().st_size
                 os.truncate(file, SEGMENT_HEADER_BYTES)
@@ -300,10 +300,9 @@ class Writer(threading.Thread):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("rounds", [1, pytest.param(30, marks=pytest.mark.long)])
-def test_no_acknowledged_write_is_lost_whatever_happens_to_one_disk(tmp_path: Path, rounds: int) -> None:
+def test_no_acknowledged_write_is_lost_whatever_happens_to_one_disk(tmp_path: Path, fresh_seed: int) -> None:
     """In each round a directory is damaged, emptied or put back, and later each of the other replicas is killed."""
-    drawn = random.Random(rounds)
+    drawn, rounds = random.Random(fresh_seed), 4 * MORE
 
     def whole() -> bool:
         cell.revive()

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from tests.kit import quick_and_long
+from tests.kit import quick_and_long, sampling
 
 from fastpaxos_live.client import AsyncClient, Client
 from fastpaxos_live.testing import HOST, Cell, wait_until
@@ -77,7 +77,7 @@ def kill_all(cell: Cell) -> Callable[[], None]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("rounds", [2, pytest.param(20, marks=pytest.mark.long)])
+@pytest.mark.parametrize("rounds", [3 * sampling.MORE])
 def test_counters_that_are_incremented_through_all_faults(tmp_path: Path, rounds: int) -> None:
     stop = threading.Event()
     counters = [Counter(f"n{number}", stop) for number in range(6)]
