@@ -27,7 +27,7 @@ PLAN_OF = {
     "entries of two promises make one": "targeted",
     "proposes below a reported commit index": "targeted",
     "acknowledgements of an older number count": "targeted",
-    "the lease is moved by a resend": "targeted",
+    "the lease is moved by a resend": "late_nack",
     "the master's lease is as long as the grants": "drift",
     "promises in the silence after a restart": "restart",
     "the epoch instance counts when it is proposed": "lossy",

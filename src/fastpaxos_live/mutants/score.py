@@ -14,6 +14,7 @@ from . import bugs
 from .core_mutant import Mutant
 
 SEEDS = range(0, 60)  # of the mutant's plan; the first one that finds the bug ends the search
+_RAISED_MAX = 3  # runs that end with an undeclared exception; a true bug may cause one before a check finds it
 SECONDS = 6.0  # length of each run
 SEEDS_FILE = Path(bugs.__file__).with_name("seeds.json")  # by name, the seed that found a bug last, unless that is 0
 
@@ -66,14 +67,17 @@ def catch(mutant: Mutant, seeds: Iterable[int] | None = None) -> Catch:
         core = mutant.load()
     except Exception as error:  # the text to replace has changed, or the result is not valid code
         return result(error=f"{type(error).__name__}: {error}".splitlines()[0])
+    errors: list[str] = []
     for seed in seeds_for(mutant) if seeds is None else seeds:
         outcome = Simulation(seed, core, SECONDS, draw=PLANS[mutant.plan]).run()
         if outcome.violation:
             what = outcome.violation.splitlines()[0]
-            if is_planting_error(mutant, outcome):
-                return result(error=f"seed {seed} of plan {mutant.plan}: {what}")
-            return result(seed, what)
-    return result()
+            if not is_planting_error(mutant, outcome):
+                return result(seed, what)
+            errors.append(f"seed {seed} of plan {mutant.plan}: {what}")
+            if len(errors) == _RAISED_MAX:
+                break
+    return result(error=errors[0] if errors else None)
 
 
 def catch_all(mutants: Iterable[Mutant], jobs: int) -> Iterator[Catch]:

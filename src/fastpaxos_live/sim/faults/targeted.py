@@ -9,6 +9,7 @@ from ...spec.formats import (
     FETCH,
     HEARTBEAT,
     LEARN,
+    NACK,
     PREVOTE,
     PREVOTE_REPLY,
     PROMISE,
@@ -116,6 +117,27 @@ def late_ack(ctx: FaultContext) -> str | None:
     master.disk_slow_until = world.now + 2 * time
     world.after(time, part)
     return f"of {follower.id} to {master.id}"
+
+
+def late_nack(ctx: FaultContext) -> str | None:
+    """Cut off the master, and repeat a follower's last request for a lost entry at each of its heartbeats."""
+    cell = _cell_of_three(ctx)
+    if cell is None:
+        return None
+    master, follower, other = cell
+    nacks: list[bytes] = []
+
+    def trap(sender: int, receiver: int, fields: Fields, frame: bytes) -> bool:
+        if not nacks and (sender, receiver, fields[0]) == (follower.id, master.id, NACK):
+            nacks.append(frame)
+        if nacks and (sender, receiver, fields[0]) == (master.id, follower.id, HEARTBEAT):
+            ctx.world.network.repeat(follower.id, master.id, nacks[0])
+        ends = sender, receiver
+        return master.id in ends and (bool(nacks) or other.id in ends or fields[0] == ACCEPT)
+
+    time = ctx.leases(4, 5)
+    _set(ctx, trap, time)
+    return f"of {follower.id} to {master.id}, for {time} us"
 
 
 def master_returns(ctx: FaultContext) -> str | None:
@@ -287,4 +309,5 @@ def power_in_takeover(ctx: FaultContext) -> str | None:
     return f"from {master.id} to {successors[0].id}"
 
 
-KINDS: tuple[Fault, ...] = (withhold_entry, late_ack, master_returns, stale_master, learn_late, power_in_takeover)
+KINDS: tuple[Fault, ...] = (
+    withhold_entry, late_ack, late_nack, master_returns, stale_master, learn_late, power_in_takeover)

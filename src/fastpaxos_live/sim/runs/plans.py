@@ -32,7 +32,7 @@ NOT_IN_SWARM = frozenset((
     "malformed", "all_full", "isolate_master", "vm_pause", "disk_rollback", "rollback_election", "rot_end",
     "rot_snapshot", "power_in_takeover", "flip", "flip_sum", "outage", "sigterm", "recover", "backup",
     "zero_end", "upgrade", "downgrade", "finish", "first_start", "wipe_majority", "change_members", "disturb_change",
-    "oversleep", "removed_returns", "cut_followers", "hang_follower", "stall_holder", "hidden_rollback",
+    "oversleep", "removed_returns", "cut_followers", "hang_follower", "stall_holder", "hidden_rollback", "late_nack",
 ))  # fmt: skip
 NOT_IN_BASIC = frozenset(("disk_hang", "wall_wrong"))
 DRAWN = tuple(kind for kind in FAULTS if kind not in NOT_IN_SWARM)
@@ -386,6 +386,11 @@ def targeted_plan(random: Random) -> Plan:
         failover_plan(random), lossy=True, window=16, disk_us=(200, 2000), delay_us=(500, 3000),
         faults={"withhold_entry": 300_000, "late_ack": 300_000, "master_returns": 300_000, "learn_late": 150_000},
     )  # fmt: skip
+
+
+def late_nack_plan(random: Random) -> Plan:
+    """Draw a plan like `targeted`, in which old requests for an entry are all that a master hears."""
+    return replace(targeted_plan(random), faults={"late_nack": 600_000})
 
 
 def disk_plan(random: Random) -> Plan:
@@ -851,5 +856,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     torn_tail_plan, snapshots_plan, compaction_plan, memory_plan, divergence_plan, memory_full_plan, sessions_plan,
     watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, heavy_plan, bootstrap_plan,
     members_plan, changes_plan, sub_leases_plan, masked_plan, lost_snapshot_plan, outdated_plan, scripts_plan,
-    pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan,
+    pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan,
 ))  # fmt: skip
