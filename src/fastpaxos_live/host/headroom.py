@@ -82,11 +82,12 @@ class Headroom:
         need = max(0, self.snapshot_bytes() - self._written())
         self.surplus, self._spare = free - need, need // GROWTH_SHARE + SPARE_FILES * storage.segment_bytes
         half = need + self.surplus // 2  # until the next measurement, the data may grow as much as the log does
+        with_spare_files = min(half, free - SPARE_FILES * storage.segment_bytes)
         if self.surplus < 0:
             self._keep_free(0)
         elif not self._spans_files(storage.first * storage.segment_bytes):  # a snapshot would remove no file yet
-            self._keep_free(max(0, min(half, free - SPARE_FILES * storage.segment_bytes)))
+            self._keep_free(max(0, with_spare_files))
         elif replica.keeps(replica.delivered()):
             self._keep_free(max(half, need + self._spare - storage.segment_bytes))  # less the file that it prepares
         else:  # a snapshot needs all of its entries in the log, and the last ones may be waiting for that spare file
-            self._keep_free(need)
+            self._keep_free(max(need, with_spare_files))
