@@ -53,7 +53,7 @@ PARTS = {
     "fuzz": Part(["make", "fuzz", f"ARGS=--seconds {15 * MORE}"]),
     "memory": Part(["make", "memory", f"ARGS=--connections {100 * MORE}"]),
     "masterships": Part(["make", "masterships"]),
-    "pauses": Part(["make", "pauses", f"MINUTES={os.environ.get('MINUTES', 2)}"]),
+    "pauses": Part(["make", "pauses", f"MINUTES={os.environ.get('MINUTES', MORE)}"]),
 }
 
 

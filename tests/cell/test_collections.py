@@ -64,7 +64,8 @@ def test_they_outlast_a_transfer_restarts_and_a_restore(tmp_path: Path, capsys: 
         for i in cell.ids:
             assert cell.stop(i) == 0
     assert json.loads(asked(capsys, "inspect", "snapshot", backup, "--json"))["keys"] == len(KEYS)
-    assert json.loads(asked(capsys, "replay", cell.data(master), "--json"))["keys"] == len(KEYS)
+    replayed = json.loads(asked(capsys, "replay", cell.data(master), "--json"))
+    assert 0 <= replayed["keys"] - len(KEYS) <= bool(replayed["undecided"])  # the DEL of the key of `wait_ready`
     asked(capsys, "verify", cell.data(master))
     first = free_ports(3, (0, 1000, 2000))[0]
     asked(capsys, "restore", backup, "--data", tmp_path / "new", "--port", first)

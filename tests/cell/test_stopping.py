@@ -160,8 +160,11 @@ def test_a_slow_reader_that_never_stops_sending_gets_all_its_replies(tmp_path: P
         try:
             assert connection.reply() == value
             with pytest.raises(Closed):
+                while (reply := connection.reply()) == value:  # it stops listening a moment before it refuses requests
+                    pass
                 while True:
-                    assert connection.reply() == STOPPING
+                    assert reply == STOPPING
+                    reply = connection.reply()
         finally:
             with suppress(OSError):
                 connection.socket.shutdown(socket.SHUT_WR)
