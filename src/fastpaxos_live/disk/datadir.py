@@ -92,7 +92,7 @@ class Meta(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     replica_id: Annotated[int, msgspec.Meta(ge=1, le=REPLICAS_MAX)]
     replica: str
     disk_id: U64  # random; distinguishes this disk from a replaced one
-    incarnation: Annotated[int, msgspec.Meta(ge=0, lt=1 << 16)]  # 0: its replica had another disk before
+    incarnation: Annotated[int, msgspec.Meta(ge=0, le=1)]  # 0: its replica had another disk before
     segment_bytes: Annotated[int, msgspec.Meta(ge=GROUP_ALIGN, le=(1 << 63) - 1)]
     fsync: str  # the policy of the last start
     boots: Annotated[int, msgspec.Meta(ge=0, lt=1 << 31)]  # starts so far; 0: formatted, and the log has no file yet

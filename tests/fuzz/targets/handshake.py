@@ -10,6 +10,7 @@ from fastpaxos_live.peers.handshake import (
     CALLED_HELLO,
     CALLER_HELLO,
     CALLER_PROOF,
+    TEXT_BYTES_MAX,
     Greeter,
     Hello,
     Refused,
@@ -79,7 +80,7 @@ class Handshakes(Target):
                 part = data[at : at + min(size, side.wanted)]
                 side.feed(part)
                 at += len(part)
-                assert side.wanted <= 4096
+                assert side.wanted <= 2 * HEADER_BYTES + TEXT_BYTES_MAX
             if side.peer is not None:
                 greeter.accept(side.peer, CALLED if calls else None)
                 assert side.peer.replica != (CALLER if calls else CALLED)
