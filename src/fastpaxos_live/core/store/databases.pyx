@@ -135,7 +135,9 @@ cdef bint db_wants_turn(Databases *all) noexcept nogil:
             return True
     if forest_has_garbage(&all.shared.forest) and all.shared.forest.held >= UNTRIMMED_BYTES:
         return True
-    return all.shared.garbage != NULL or all.shared.blocks.bytes >= UNTRIMMED_BYTES or blocks_trim_much(&all.shared.blocks)
+    if all.shared.blocks.bytes >= UNTRIMMED_BYTES:
+        return True
+    return all.shared.garbage != NULL or blocks_trim_much(&all.shared.blocks)
 
 
 cdef void db_tidy(Databases *all) noexcept nogil:
