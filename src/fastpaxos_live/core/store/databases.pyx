@@ -135,7 +135,7 @@ cdef bint db_wants_turn(Databases *all) noexcept nogil:
             return True
     if forest_has_garbage(&all.shared.forest) and all.shared.forest.held >= UNTRIMMED_BYTES:
         return True
-    if all.shared.blocks.bytes >= UNTRIMMED_BYTES:
+    if all.shared.blocks.bytes >= LARGE_BYTES:
         return True
     return all.shared.garbage != NULL or blocks_trim_much(&all.shared.blocks)
 
