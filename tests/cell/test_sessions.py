@@ -77,9 +77,8 @@ def kill_all(cell: Cell) -> Callable[[], None]:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("rounds", [3 * sampling.MORE])
-def test_counters_that_are_incremented_through_all_faults(tmp_path: Path, rounds: int) -> None:
-    stop = threading.Event()
+def test_counters_that_are_incremented_through_all_faults(tmp_path: Path) -> None:
+    rounds, stop = 3 * sampling.MORE, threading.Event()
     counters = [Counter(f"n{number}", stop) for number in range(6)]
     with Cell(tmp_path) as cell, Client(*addresses(cell), retry_timeout=RETRY_S) as client:
         threads = [threading.Thread(target=counter.run, args=[client]) for counter in counters[:3]]
