@@ -148,6 +148,8 @@ def test_no_job_is_lost_if_the_master_dies_under_busy_workers(application):
         application.kill_master()
         acknowledged = first + producer.stdout.read().split()
     assert len(acknowledged) > JOBS - 15
+    if application.name == "dramatiq":
+        application.stop()  # a job whose reply was lost stays with its worker until that has gone
     application.wait_done(acknowledged)
 
 
