@@ -28,5 +28,5 @@ MUTANTS = (
         "for each in (seat, *self.configured.values()) if", "for each in (seat,) if"),
     _planted(
         "let a former machine take the seat of its name", "host/roster",
-        "            self.successor = seat\n", "            self._take(theirs)\n"),
+        "            self._successor = seat\n", "            self._take(theirs)\n"),
 )

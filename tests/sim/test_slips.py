@@ -70,6 +70,27 @@ def test_a_wiped_founder_gives_way_to_a_generation_that_is_ahead_of_the_clock(mo
     act_out(monkeypatch, script)
 
 
+def test_a_wiped_founder_with_its_old_file_gives_way_to_a_cell_that_has_its_members_from_a_file(monkeypatch):
+    def script(operator):
+        founder = begin(operator, 1, "")
+        old = founder.file
+        for act in (operator._resize, operator._keep_copies, operator._restore_cell, operator._check):
+            act()
+        assert len(founder.file) > 2 and not operator._is_managed()
+        new, founder.file = founder.file, old
+        operator._empty(founder)
+        founder.start()
+        for _ in range(40):
+            operator._site.advance(STEP_US)
+            assert not founder.is_serving
+        assert "lost state" in str(founder.verdict)
+        founder.file, founder.has_joined = new, False
+        operator._start(operator._cell.values())
+        operator._check()
+
+    act_out(monkeypatch, script)
+
+
 def test_a_restored_cell_does_not_give_way_to_a_second_founding_that_lists_its_members(monkeypatch):
     def script(operator):
         founder = begin(operator, 1, "restore_cell resize")

@@ -48,7 +48,7 @@ NEW_DISK = (
 )  # fmt: skip
 PROPOSED = (("request", 1, 0), ("deliver", 2, "Enlist"), ("deliver", 1, "Enlisted"), ("tick", 1, 0))
 # The same where a crash may follow, so that a sync is a step of its own.
-PROPOSED_DURABLY = (*PROPOSED[:2], ("sync", 2, 0), *PROPOSED[2:], ("sync", 1, 0))
+_PROPOSED_DURABLY = (*PROPOSED[:2], ("sync", 2, 0), *PROPOSED[2:], ("sync", 1, 0))
 # Replica 3 is elected with the promise of replica 1, which shows it the change.
 TAKEN_OVER = (
     *PROPOSED, ("stand", 3, 0), ("deliver", 1, "Propose"), ("deliver", 3, "Entry"), ("deliver", 3, "Promise"),
@@ -73,7 +73,7 @@ FIVE_TO_THREE = {
 LENT = (("tick", 1, 0), ("deliver", 3, "Heartbeat"), ("deliver", 1, "Borrow"))
 HOLDING = (*LENT, ("deliver", 3, "Lend"))
 RESTARTED = (*HOLDING, ("submit", 1, 0), ("deliver", 3, "Accept"), ("crash", 3, 0))
-TWO_TICKS = tuple(("pass", replica, 0) for replica in (1, 2, 3)) * 2  # the first grants end with the next one
+_TWO_TICKS = tuple(("pass", replica, 0) for replica in (1, 2, 3)) * 2  # the first grants end with the next one
 
 
 def five_ticks(replicas: int) -> tuple[tuple[str, int, int], ...]:
@@ -254,7 +254,7 @@ SCOPES = (
     Scope(
         "a replacement, wide", "a replacement is proposed; two elections, a write and a crash",
         {**REPLACE, "coordinators": 3, "stands": 2, "rounds": 4, "crashes": 1, "ordered": 1, "window": 2,
-         "opening": PROPOSED_DURABLY, "steps": 11}, bounded=True,
+         "opening": _PROPOSED_DURABLY, "steps": 11}, bounded=True,
     ),
     Scope(
         "lease and a removal", "two of five are removed and still answer; a lease, an election",
@@ -293,7 +293,7 @@ SCOPES = (
     Scope(
         "held reads, wide", "the grants are about to end; four more ticks, held reads, an election, a restart",
         {"instances": 2, "rounds": 2, "coordinators": 2, "stands": 1, "crashes": 1, "beats": 9, "ticks": 6,
-         "reads": 1, **TIME, "opening": TWO_TICKS, "steps": 13}, bounded=True,
+         "reads": 1, **TIME, "opening": _TWO_TICKS, "steps": 13}, bounded=True,
     ),
     ONE_CONNECTION,
 )  # fmt: skip

@@ -85,8 +85,8 @@ class Following:
             await self._record()
             if context.stopping.is_set:
                 return
-            if roster.successor is not None:
-                context.fail(_replaced(roster.successor, context.data_dir))
+            if roster._successor is not None:
+                context.fail(_replaced(roster._successor, context.data_dir))
                 return
             if roster.is_dismissed and (known := roster.known) is not None:
                 await self._record()  # that may have come up during the last write
@@ -100,7 +100,7 @@ class Following:
         """Make the members durable, if they have changed. Raises OSError."""
         if (known := self._unrecorded()) is not None:
             peer = self._roster.configured_peer
-            self._context.data_dir.keep_members(self._founders, membership_lines(known), self._roster.former, peer)
+            self._context.data_dir.keep_members(self._founders, membership_lines(known), self._roster._former, peer)
             self._kept, self._kept_peer = known, peer
         elif self._is_abandoned():
             remove_members(self._context.data_dir.directory)

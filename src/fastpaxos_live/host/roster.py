@@ -86,6 +86,13 @@ def _has_majority(seats: Iterable[Seat], agrees: Callable[[Seat], bool]) -> bool
     return 2 * sum(map(agrees, voters)) > len(voters)
 
 
+def _seats_of(hello: Hello) -> list[Seat]:
+    # Returns the members of a peer's cell, which are those of its configuration unless it is managed.
+    if hello.members is not None:
+        return [*hello.members.present().values()]
+    return [Seat(id, name) for id, name in enumerate(hello.settings.get("members", "").split(","), 1)]
+
+
 def _former_addresses(directory: Directory) -> list[str]:
     # Returns the peer addresses that members have left, as far as the directory has seen that.
     former = (read_fields(directory, MEMBERS) or {}).get("former")
@@ -141,8 +148,8 @@ class Roster:
         self.peers: list[int] = []  # the ids of the others among them; always the same list
         self.is_applied = True  # the own log has come as far as the roster
         self.is_dismissed = False  # this replica was removed, and nobody needs it any more
-        self.successor: Seat | None = None  # the seat of this replica's name, if another machine has it now
-        self.former = list(former)  # the latest last
+        self._successor: Seat | None = None  # the seat of this replica's name, if another machine has it now
+        self._former = list(former)  # the latest last
         self.refusals = Refusals(now)
         self._founding = 0  # by the own log
         self._witnesses: dict[str, _Witness] = {}  # by name, since a configuration may have other ids than the log
@@ -205,9 +212,9 @@ class Roster:
 
     def is_member_at(self, id: int, name: str, address: str) -> bool:
         """Return whether a process that answers at this address, and under this name, is that member."""
-        return id in self.seats and self.seats[id].name == name and address not in self.former
+        return id in self.seats and self.seats[id].name == name and address not in self._former
 
-    def is_outvoted(self, hello: Hello, kind: Dispute | None) -> bool:
+    def _is_outvoted(self, hello: Hello, kind: Dispute | None) -> bool:
         """Note the lineage of a peer; return whether this replica must give up its own for it, by a majority.
 
         That is a majority of its own voters, unless the peer was recovered: a drill may have copies of all. But a cell
@@ -223,7 +230,7 @@ class Roster:
         if kind not in LOST or not hello.begun:
             return False
         # The time of a generation may be ahead of the clock. So the dispute can't tell whether a founding came later.
-        theirs, founding = hello.members, self.founding()
+        theirs, founding = _seats_of(hello), self.founding()
         if kind is Dispute.NOT_RESTORED and 0 < founding < hello.past.founding:
             return False
         if kind is not Dispute.RECOVERED and self._is_shown(hello.past.lineage, self.seats.values()):
@@ -231,11 +238,11 @@ class Roster:
         is_alone = sum(each.is_voter for each in self._in_force) == 1
         may_be_drill = kind is Dispute.RECOVERED and hello.past.generation >> RANDOM_BITS <= self._wall_ms()
         is_second = 0 < hello.past.founding < founding and not may_be_drill if founding else is_alone
-        if not (is_second or kind is Dispute.NOT_RESTORED) or theirs is None or theirs.named(self.name) is None:
+        if not (is_second or kind is Dispute.NOT_RESTORED) or all(seat.name != self.name for seat in theirs):
             return False
         if kind is Dispute.FOUNDED_EARLIER and is_alone:
             return True  # a cell of one asks nobody when it begins
-        return self._is_shown(hello.past.lineage, theirs.seats, by_disk=True)
+        return self._is_shown(hello.past.lineage, theirs, by_disk=True)
 
     def _is_shown(self, lineage: Lineage, seats: Iterable[Seat], *, by_disk: bool = False) -> bool:
         def shows(seat: Seat) -> bool:
@@ -245,11 +252,12 @@ class Roster:
 
         return _has_majority(seats, shows)
 
-    def give_way(self, theirs: Membership | None) -> None:
+    def _give_way(self, theirs: Membership | None) -> None:
         """Take the members of the lineage for which this replica gives up its log, for its next process."""
         self.known = theirs if theirs is not None and theirs.named(self.name) else None
         self._has_given_way = True
         self._publish()
+        self._data_dir.alone = False  # or a cell of one would not record it, and serve again at its next start
 
     def keeps(self, id: int, name: str) -> bool:
         """Return whether an open connection with that replica may stay."""
@@ -289,9 +297,9 @@ class Roster:
         newest = max(filter(None, (self.known, theirs)), key=lambda each: each[:2])
         if (seat := newest.named(self.name)) is not None and seat.id == self._own and self._has_lost(seat, newest):
             if _is_at(seat, self.configured.values(), self.known) or not self._log.highest():
-                self.give_way(newest)
+                self._give_way(newest)
                 raise Forgotten(_SEAT_LOST)
-            self.successor = seat
+            self._successor = seat
         else:
             self._take(theirs)
         if is_applied and self.known is not None and theirs.seats == self.known.seats:
@@ -346,10 +354,11 @@ class Roster:
             is_listed = self._own in self.reachable and self.reachable[self._own].name == self.name
             is_known = _has_majority(self.seats.values(), lambda seat: seat.id in self._told_by)
             self.is_dismissed = self.me is None and (is_known or not is_listed)
-        self.is_dismissed |= self.successor is not None
+        self.is_dismissed |= self._successor is not None
         if self._log.highest():  # an empty disk had only its configuration
             taken = {seat.peer for seat in self.seats.values()}
-            self.former = [*dict.fromkeys(each for each in (*self.former, *before) if each not in taken)][-_FORMER_MAX:]
+            left = (each for each in (*self._former, *before) if each not in taken)
+            self._former = [*dict.fromkeys(left)][-_FORMER_MAX:]
         self.peers[:] = [id for id in self.reachable if id != self._own]
         self._data_dir.alone = not self.peers
         if self._published != (state := (self.reachable, self.known, self.is_dismissed)):

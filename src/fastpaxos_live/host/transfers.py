@@ -144,7 +144,7 @@ class Transfers:
         while True:
             await sleep(self._limits.transfer_check_s)
             self._extend_pins()
-            awaits_answer = context.now() < self._asked_at + self._limits.answer_s and not self.receiver.is_futile
+            awaits_answer = context.now() < self._asked_at + self._limits.answer_s and not self.receiver._is_futile
             if self._is_installed or self._arrived or awaits_answer:
                 continue
             self._ask()
@@ -168,7 +168,7 @@ class Transfers:
                 requests = self._window.begin(receiver.source, wanted, now)
             for request in requests:
                 if not self._replica.send_part(receiver.source, SNAPSHOT_FETCH, *request):
-                    receiver.note_unreachable()
+                    receiver._note_unreachable()
             self._context.touch()
 
     async def _receive(self) -> None:

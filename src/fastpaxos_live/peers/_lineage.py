@@ -16,7 +16,7 @@ docs/internals/roster.md has the reasons, and what differs between two foundings
 from enum import Enum, auto
 from typing import NamedTuple
 
-from ..codec.frames import members_decode, members_founding, value_level
+from ..codec.frames import _members_founding, members_decode, value_level
 from ..spec.formats import FIRST_FOUNDING, FIRST_GENERATION
 from ..spec.levels import LEVEL_GENERATIONS
 
@@ -68,7 +68,7 @@ def new_founding(wall_ms: int, random_bits: int) -> int:
 def founding_of(members: bytes) -> int:
     """Return the founding of the cell with this members entry; 0 if the log has had no such entry yet."""
     was_chosen = value_level(members) > 1 or any(member.disk_id for member in members_decode(members))
-    return members_founding(members) or (FIRST_FOUNDING if was_chosen else 0)
+    return _members_founding(members) or (FIRST_FOUNDING if was_chosen else 0)
 
 
 def dispute(own: Lineage, theirs: Lineage) -> Dispute:

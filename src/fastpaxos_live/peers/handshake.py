@@ -96,8 +96,8 @@ class Seating(Protocol):
     def poll(self) -> None: ...
     def hear(self, peer: int, theirs: Membership, is_applied: bool) -> None: ...
     def is_member_at(self, id: int, name: str, address: str) -> bool: ...
-    def is_outvoted(self, hello: "Hello", kind: Dispute | None) -> bool: ...
-    def give_way(self, theirs: Membership | None) -> None: ...
+    def _is_outvoted(self, hello: "Hello", kind: Dispute | None) -> bool: ...
+    def _give_way(self, theirs: Membership | None) -> None: ...
 
 
 def handshake_key(cell_id: int, secret: bytes | None) -> bytes:
@@ -466,12 +466,16 @@ class Greeter:
         # Raises Forgotten if this replica must give up its log for the peer's, and Refused if each keeps its own.
         roster, past, known = self._roster, hello.past, self._known()
         kind = notes.dispute(past)
+        is_founding_alone = len(self._terms.names) == 1 and not notes.begun()
+        if kind is None and is_founding_alone and hello.begun and not self._lists_same_members(hello):
+            kind = Dispute.FOUNDED_EARLIER  # it could not join that peer, and would begin a second cell
         # An empty disk that took a recovery from a caller would hand it on to the members that dial it.
         is_news = notes.may_adopt(past) and (known is None or known.generation != past.generation)
         must_adopt = kind is None and is_news and is_recovered(past.generation)
         if kind is not None or must_adopt:
             self._check_level(hello)
-            self._check_settings(hello)
+            # An old file with other members is how a second lineage comes about, so it must not hide one.
+            self._check_settings(hello, with_members=must_adopt)
         is_found = dialled is not None and (roster is None or roster.is_member_at(dialled, hello.name, address))
         if is_found:
             self._doubted.discard(hello.replica)
@@ -481,13 +485,15 @@ class Greeter:
             kind = Dispute.RECOVERED
         if roster is None:
             notes.check_majority(hello.replica, hello.incarnation > 0 and hello.begun, past, len(self._terms.names))
-        is_outvoted = roster is not None and roster.is_outvoted(hello, kind)
+        is_outvoted = roster is not None and roster._is_outvoted(hello, kind)
         if kind is None:
             return
+        advice = "" if self._lists_same_members(hello) else f"; the file must list {hello.settings.get('members')}"
         if is_outvoted or kind is Dispute.RECOVERED and is_found:
             if roster is not None:
-                roster.give_way(hello.members)
-            raise Forgotten(LOST[kind])
+                roster._give_way(hello.members)
+            raise Forgotten(LOST[kind] + advice)
+        self._check_settings(hello)
         if kind is Dispute.RECOVERED and hello.replica in self._seats():
             self._doubted.add(hello.replica)
         if not hello.begun and past.generation == FIRST_GENERATION and not past.founding:
@@ -547,13 +553,17 @@ class Greeter:
                 f"this replica has no data, and waits for {awaited}: a new cell begins when all its replicas were "
                 "started with --new")
 
-    def _check_settings(self, hello: Hello) -> None:
+    def _lists_same_members(self, hello: Hello) -> bool:
+        # If a log has them, no configuration counts.
+        return bool(hello.members or self._known()) or hello.settings.get("members") == self._terms.said()["members"]
+
+    def _check_settings(self, hello: Hello, *, with_members: bool = True) -> None:
         # Further settings that the peer states belong to a later version.
         for key, want in self._terms.said().items():
             if key == _RULES and hello.level_max > 1:
                 continue
-            if key == "members" and (hello.members or self._known()):
-                continue  # the log has them, whatever a configuration says
+            if key == "members" and (not with_members or self._lists_same_members(hello)):
+                continue
             got = hello.settings.get(key)
             if got is None:
                 raise Refused(f"{hello.name} does not state its {key} (here it is {want})")

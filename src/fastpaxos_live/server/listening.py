@@ -22,14 +22,14 @@ EVERYWHERE = f'[cell] listen = "{ANY}"'
 ANY_PORT = 1  # for the look-up of a route
 _RETRY_S = 0.5  # between two looks for a way to the peers
 
-T = TypeVar("T")
+_T = TypeVar("_T")
 
 
 class _NoWayYet(OSError):
     """Where to listen depends on peers whose names or routes this machine does not have yet."""
 
 
-def _when_routed(attempt: Callable[[], T], on_step: Callable[[], None]) -> T:
+def _when_routed(attempt: Callable[[], _T], on_step: Callable[[], None]) -> _T:
     """Repeat an attempt to find the bindings while it lacks a way to the peers. `on_step` may raise to end the wait."""
     notifier, said = Notifier(), ""
     while True:

@@ -71,6 +71,9 @@ TICK_S = 0.05  # between two polls for signals and for changes in the cell
 _FILES_POLL_S = 1.0  # between two looks at the certificates
 CLIENTS_FULL = b"-ERR max number of clients reached\r\n"
 NAMES: list[object] = list(range(1, REPLICAS_MAX + 1))  # for the log, by id - 1
+_LOST_ADVICE = (
+    "; if the cell has other replicas, list them in the file, and this one rebuilds; "
+    "if not, `fastpaxos-live recover` shows how much is left")
 
 
 class ServeError(Exception):
@@ -104,7 +107,7 @@ def run(
     except (ServeError, *REFUSALS) as error:
         if isinstance(error, NoSpaceToStart) and restart is not None:
             return go_on(restart, stop, error)
-        advice = "; `fastpaxos-live recover` shows how much is left" if isinstance(error, LostState) else ""
+        advice = _LOST_ADVICE if isinstance(error, LostState) else ""
         print(f"fastpaxos-live: {escape(str(error))}{advice}", file=sys.stderr)
         return AGAIN if isinstance(error, NoSpaceToStart) else STAY_DOWN if isinstance(error, LevelTooHigh) else 1
     finally:

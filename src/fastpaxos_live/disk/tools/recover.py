@@ -12,7 +12,7 @@ from contextlib import closing
 
 import msgspec
 
-from ...codec.frames import members_decode, members_encode, members_founding, members_managed
+from ...codec.frames import _members_founding, members_decode, members_encode, members_managed
 from ...peers._lineage import RANDOM_BITS, founding_of
 from ...peers.seats import Membership, Seat, membership_lines, seat_of
 from ...spec.formats import RETURNING, VOTER
@@ -62,7 +62,7 @@ def salvage(directory: Directory, log: FoundLog, generation: int, boot_id: str, 
     if not (value := _managed_value(log, incarnation, moved)):
         remove_members(directory)
         disks = {meta.replica_id: meta.disk_id}
-        founding = members_founding(log.members)
+        founding = _members_founding(log.members)
         value = members_value(meta.cell_id, log.epoch + EPOCHS, incarnation, disks, meta.level, founding)
     storage.write(log.position, learned_group(
         meta, incarnation, log.position, log.promised, [(log.instances + 1, value)]))
@@ -97,7 +97,7 @@ def _managed_value(log: FoundLog, incarnation: int, moved: Sequence[Seat]) -> by
             members[at] = members[at]._replace(out=VOTER, incarnation=incarnation, disk_id=meta.disk_id)
         elif member.out == VOTER:
             members[at] = members[at]._replace(out=RETURNING, disk_id=0)
-    return members_encode(meta.cell_id, log.epoch + EPOCHS, members, meta.level, True, members_founding(log.members))
+    return members_encode(meta.cell_id, log.epoch + EPOCHS, members, meta.level, True, _members_founding(log.members))
 
 
 def _put_in_use(directory: Directory, log: FoundLog, meta: Meta) -> None:

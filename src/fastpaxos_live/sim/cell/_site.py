@@ -16,6 +16,7 @@ from typing import Any, cast
 
 from ..._api import Config, Replica
 from ...disk.datadir import DataDirError, Identity
+from ...disk.files import LostState
 from ...disk.snapshots import load_snapshot
 from ...host._relocation import relocate
 from ...host.exits import AGAIN, Fatal
@@ -159,6 +160,9 @@ class Server:
                 on_end=lambda verdict: site.at(site.now, self._end, host, verdict))
         except Fatal as verdict:
             self._end(host, verdict)
+            return
+        except LostState as error:  # it has no peers to rebuild from
+            self._end(host, Fatal(str(error)))
             return
         self.replica, self._storage, self.saving = started.replica, started.storage, Saving()
         self.links: dict[tuple[int, int], _Link] = {}

@@ -11,7 +11,7 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from ...spec.commands import COMMANDS as ROWS
-from ..checks.requests import TYPED_DATABASE, Kind, Parts, Request, altered, typed
+from ..checks.requests import TYPED_DATABASE, Kind, Parts, Request, _altered, typed
 from .clients import Client
 from .selection import Selection
 from .sessions import Sessions
@@ -118,7 +118,7 @@ class TypedClient(Client, ABC):
         form = self.random.random()
         is_exec = test is None and form > (1 + SCRIPT_SHARE) / 2
         parts = Parts(() if test is None else (test,), tuple(then))
-        request = altered(self._request(Kind.EXEC if is_exec else Kind.MULTIOP, ()), parts=parts)
+        request = _altered(self._request(Kind.EXEC if is_exec else Kind.MULTIOP, ()), parts=parts)
         if form < SCRIPT_SHARE and self.world.plan.scripts and len(request.encoded()) <= SCRIPT_BYTES_MAX:
             request.script = b"EVAL" if all(map(_may_be_in_script, then)) else b""
         return request

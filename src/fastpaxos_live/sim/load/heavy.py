@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING
 
 from ...spec.limits import REPLIES_BYTES_MAX
 from ...spec.operations import HANDLED_BYTES_MAX, HANDLED_SHARE
-from ..checks.requests import SHUFFLED, Kind, Parts, Request, altered
+from ..checks.requests import SHUFFLED, Kind, Parts, Request, _altered
 from .clients import Client
 
 if TYPE_CHECKING:
@@ -32,6 +32,6 @@ class HeavyClient(Client):
         size, self.database = self.world.plan.value_bytes_max, SHUFFLED[0]
         changes = HANDLED_BYTES_MAX * HANDLED_SHARE // (2 * size) + 1
         text = b"x" * (REPLIES_BYTES_MAX // changes + 1 if self.world.random.random() < LONG_SHARE else 1)
-        change = altered(self._request(Kind.SETRANGE, (KEY,)), values=(text,), number=0)
-        then = (altered(change, number=size - len(text)), *[change] * changes, self._request(Kind.DEL, (KEY,)))
-        return [altered(self._request(Kind.MULTIOP, ()), parts=Parts((), then))]
+        change = _altered(self._request(Kind.SETRANGE, (KEY,)), values=(text,), number=0)
+        then = (_altered(change, number=size - len(text)), *[change] * changes, self._request(Kind.DEL, (KEY,)))
+        return [_altered(self._request(Kind.MULTIOP, ()), parts=Parts((), then))]
