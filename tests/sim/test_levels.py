@@ -117,3 +117,12 @@ def test_a_plan_reaches_its_situations(plan: str, seeds: int, wanted: set[str]) 
         assert outcome.violation is None, seed
         reached += outcome.faults
     assert wanted <= reached.keys()
+
+
+def test_only_a_blank_or_stale_disk_may_take_the_level_of_an_abandoned_log_for_that_of_the_cell() -> None:
+    check = LevelCheck(3, stale={2, 4})
+    check.applied(1, 9, 2)
+    assert not check._may_seem_in_force(3, 3, True)
+    check.applied(2, 20, 3)
+    assert check._may_seem_in_force(3, 3, True) and check._may_seem_in_force(3, 4, False)
+    assert not check._may_seem_in_force(3, 3, False)

@@ -172,11 +172,16 @@ class LevelCheck:
         self.is_born_latest = False  # it was new, and all its programs had the highest level
         self._stale = stale
         self._seen: dict[int, tuple[int, int]] = {}  # level -> the first and the last instance at which it was in force
+        self._abandoned = 1  # the highest level that a stale replica has in force
         self._levels = [1]  # by instance, after `check_log`
 
     def is_in_force(self, level: int) -> bool:
         """Return whether some replica has applied the entry that brings this level."""
         return max(self._seen, default=1) >= level
+
+    def _may_seem_in_force(self, level: int, replica: int, is_blank: bool) -> bool:
+        # A blank disk can't tell an abandoned log from that of the cell.
+        return self.is_in_force(level) or (is_blank or replica in self._stale) and self._abandoned >= level
 
     def needs(self, replica: int, level: int, program: int) -> None:
         """Check the level that a replica needs, whose program supports those up to `program`."""
@@ -188,6 +193,7 @@ class LevelCheck:
     def applied(self, replica: int, instance: int, level: int) -> None:
         """Check the level that is in force at a replica after that instance."""
         if replica in self._stale:
+            self._abandoned = max(self._abandoned, level)
             return
         first, last = self._seen.get(level, (instance, instance))
         if level in self._seen and first <= instance <= last:
