@@ -324,3 +324,17 @@ def test_entries_of_an_earlier_version_are_read(core: str) -> None:
     assert probe.state()[:2] == (2, 1)
     assert [probe.version(key) for key in (b"a", b"b", b"c")] == [1, 1, 0]
     assert [*entries_of(chunk, 2, version=1)] == [(b"a", b"vw", 0, 0, 0), (b"b", b"vw", T, 0, 0)]
+
+
+@pytest.mark.parametrize("core", KINDS)
+@pytest.mark.parametrize("is_completed", [True, False])
+def test_a_table_that_is_cleared_meanwhile_is_freed_afterwards(core, is_completed):
+    probe = new(core)
+    for number in range(3000):
+        probe.run(op_encode(OP_SET, 0, 0, [(b"key %d" % number, b"")]), T)
+    tidy(probe)
+    assert probe.begin_snapshot()
+    probe.run(op_encode(OP_FLUSH, FLUSH_ALL, 0, []), T)
+    assert not probe.tidy()
+    rest(probe) if is_completed else probe.end_snapshot()
+    assert probe.tidy()

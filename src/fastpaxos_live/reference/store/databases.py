@@ -208,6 +208,7 @@ class Databases:
         """See `Snapshot.step`. A snapshot that meets memory corruption is abandoned."""
         assert self.shared.snapshot is not None
         step = self.shared.snapshot.step()
+        self.shared.garbage += self.shared.snapshot._release_slots(is_over=False)
         return Step(SNAPSHOT_GIVEN_UP) if self.shared.fault else step
 
     def kept_percent(self) -> int:
@@ -216,6 +217,8 @@ class Databases:
 
     def end_snapshot(self) -> None:
         """End the snapshot, complete or not."""
+        if self.shared.snapshot is not None:
+            self.shared.garbage += self.shared.snapshot._release_slots(is_over=True)
         self.shared.snapshot = None
 
     def load(self, section: int, version: int, database: int, count: int, chunk: bytes) -> bool:

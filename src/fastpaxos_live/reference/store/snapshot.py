@@ -101,6 +101,7 @@ class Snapshot:
         self._borrowed: set[Place] = set()  # large entries whose values have not, unlike their deadlines
         self._kept: dict[Place, int] = {}  # bytes that count for entries that have changed and are still to be written
         self._kept_bytes = 0  # their sum, and the memory of cleared stores
+        self._slots: dict[Part, int] = {}  # of cleared tables that it still reads
         self._kept_max = max(SNAPSHOT_KEPT_BYTES_MAX, memory // SNAPSHOT_KEPT_PART)
 
     def touch(self, place: Place, size: int, *, value_stays: bool = False) -> None:
@@ -120,6 +121,17 @@ class Snapshot:
         """Note that a store is cleared. Its memory stays until all of its entries are written."""
         if part.left:
             self._kept_bytes += memory
+
+    def _is_unfinished(self, part: Part) -> bool:
+        return part.left > 0 or bool(self._rest) and self._rest[0].part is part
+
+    def _holds_slots(self, part: Part, slots: int) -> bool:
+        if self._is_unfinished(part):
+            self._slots[part] = slots
+        return part in self._slots
+
+    def _release_slots(self, *, is_over: bool) -> int:
+        return sum(self._slots.pop(part) for part in [*self._slots] if is_over or not self._is_unfinished(part))
 
     @property
     def kept_bytes(self) -> int:

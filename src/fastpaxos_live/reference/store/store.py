@@ -433,8 +433,8 @@ class Store(Tables):
             self._shared.changes += len(self._entries)
             if self._shared.snapshot is not None and self._part is not None:
                 self._shared.snapshot.hold(self._part, self.memory)
+            self._clear_tables(self._part)
             self._part = None
-            self._clear_tables()
             self._begin()
 
     def step(self) -> None:

@@ -22,7 +22,7 @@ from .created import Created
 from .entry import Fault
 from .feed import Feed
 from .pieces import Loading
-from .snapshot import Snapshot
+from .snapshot import Part, Snapshot
 
 _EMPTY_BYTES = SLOT_BYTES * SLOTS_OF_STORE_MIN  # of a store without keys
 
@@ -157,8 +157,10 @@ class Tables:
             self._account(SLOT_BYTES * self.slots)
             self.slots *= 2
 
-    def _clear_tables(self) -> None:
-        # They are freed in steps. They do not count any more, since that is soon done.
-        self._shared.garbage += self.slots + self.old_slots
+    def _clear_tables(self, part: Part | None) -> None:
+        # They are freed in steps, once a snapshot is done with that part. They do not count any more: it is soon done.
+        snapshot, slots = self._shared.snapshot, self.slots + self.old_slots
+        if snapshot is None or part is None or not snapshot._holds_slots(part, slots):
+            self._shared.garbage += slots
         self._account(_EMPTY_BYTES - self.memory)
         self._begin_tables()
