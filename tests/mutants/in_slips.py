@@ -19,7 +19,7 @@ MUTANTS = (
         "if not (is_second or kind is Dispute.NOT_RESTORED) or ", "if True or "),
     _planted(
         "believe a caller that it was recovered", "peers/handshake",
-        " and is_found:\n            if roster", ":\n            if roster"),
+        " and is_found and has_same_members:", " and has_same_members:"),
     _planted(
         "restore with a configuration that lacks voters", "disk/tools/restore",
         "if not other_members and (voters := ", "if False and (voters := "),

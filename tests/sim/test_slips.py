@@ -91,6 +91,47 @@ def test_a_wiped_founder_with_its_old_file_gives_way_to_a_cell_that_has_its_memb
     act_out(monkeypatch, script)
 
 
+def test_a_recovery_of_a_wiped_founder_with_its_old_file_does_not_end_the_cell(monkeypatch):
+    def script(operator):
+        founder = begin(operator, 1, "")
+        old, operator._newest = founder.file, 0
+        for act in (operator._resize, operator._keep_copies, operator._restore_cell, operator._check):
+            act()
+        others = [server for server in operator._cell.values() if server is not founder]
+        stop_all(operator)
+        founder.file = old
+        operator._empty(founder)
+        founder.start()
+        operator._pause(20)
+        founder.stop()
+        operator._recover(founder)
+        operator._start(operator._cell.values())
+        operator._pause(20)
+        assert {server.lineage() for server in others} == {operator._lineage}
+
+    act_out(monkeypatch, script)
+
+
+def test_a_replica_of_a_cell_that_was_restored_with_other_members_does_not_give_way_to_the_former_ones(monkeypatch):
+    def script(operator):
+        kept = begin(operator, 3, "")
+        operator._keep_copies()
+        former = [server for server in operator._cell.values() if server is not kept]
+        stop_all(operator)
+        servers, generation = [kept, operator._newcomer(), operator._newcomer()], operator._generation()
+        file = operator._file(servers)
+        for server in servers:
+            operator._restore(server, file, operator._backups[-1], generation, is_sure=True)
+        operator._cell, operator._keys, operator._lineage = {server.name: server for server in servers}, [], (0, 0)
+        operator._start(servers)
+        operator._check()
+        operator._start(former)
+        operator._pause(20)
+        operator._check()
+
+    act_out(monkeypatch, script)
+
+
 def test_a_restored_cell_does_not_give_way_to_a_second_founding_that_lists_its_members(monkeypatch):
     def script(operator):
         founder = begin(operator, 1, "restore_cell resize")

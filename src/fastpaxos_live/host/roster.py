@@ -240,6 +240,10 @@ class Roster:
         is_second = 0 < hello.past.founding < founding and not may_be_drill if founding else is_alone
         if not (is_second or kind is Dispute.NOT_RESTORED) or all(seat.name != self.name for seat in theirs):
             return False
+        names = {seat.name for seat in theirs}
+        if kind is Dispute.NOT_RESTORED and hello.members is None and _has_majority(
+                self.seats.values(), lambda seat: seat.name not in names):
+            return False  # those never give way, so it would rebuild from them, again and again
         if kind is Dispute.FOUNDED_EARLIER and is_alone:
             return True  # a cell of one asks nobody when it begins
         return self._is_shown(hello.past.lineage, theirs, by_disk=True)

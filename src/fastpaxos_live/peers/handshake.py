@@ -488,8 +488,10 @@ class Greeter:
         is_outvoted = roster is not None and roster._is_outvoted(hello, kind)
         if kind is None:
             return
-        advice = "" if self._lists_same_members(hello) else f"; the file must list {hello.settings.get('members')}"
-        if is_outvoted or kind is Dispute.RECOVERED and is_found:
+        has_same_members = self._lists_same_members(hello)
+        advice = "" if has_same_members else f"; the file must list {hello.settings.get('members')}"
+        # One member is enough for a recovery, so it must not be that of a second cell with an old file.
+        if is_outvoted or kind is Dispute.RECOVERED and is_found and has_same_members:
             if roster is not None:
                 roster._give_way(hello.members)
             raise Forgotten(LOST[kind] + advice)
