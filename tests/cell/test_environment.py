@@ -104,15 +104,16 @@ def test_a_replica_survives_a_request_to_reload(trio: Cell, number: signal.Signa
 
 
 def test_status_of_a_master_at_its_client_limit(trio: Cell, capsys: pytest.CaptureFixture[str]) -> None:
+    trio.wait_counting()
     master = trio.wait_ready()
     other = next(i for i in trio.ids if i != master)
     with ExitStack() as stack:
         held: list[Connection] = []
 
         def is_full() -> bool:
-            held.append(stack.enter_context(Connection(trio.ports[master])))
-            if held[-1].ask(b"PING") != b"+PONG":
-                held.pop()
+            connection = stack.enter_context(Connection(trio.ports[master]))
+            if connection.ask(b"PING") == b"+PONG":  # a refusal may also be a reset
+                held.append(connection)
             return len(held) == CLIENTS_MAX
 
         wait_until(is_full, "the client limit")
