@@ -42,6 +42,7 @@ MOVED = {
     "log.storage": "disk.storage",
     "mutants.host_mutant": "mutants.core_mutant",
     "mutants.noticed": "mutants.model_check",
+    "reference.commands.bounds": "reference.commands.cost",
     "reference.crc64": "codec.crc64",
     "reference.db_apply": "reference.commands.apply codec.reply reference.commands.call codec.slots codec.ops "
     "reference.commands.multiop reference.commands.sessions",
@@ -332,6 +333,7 @@ RENAMED: dict[str, dict[str, object]] = {
         "ERR_CALL": "_former:ERR_CALL", "NAME_BYTES_MAX": "spec.sound:NAME_BYTES_MAX",
         "SHOWN_BYTES_MAX": "codec.reply:SHOWN_BYTES_MAX", "Command(shape)": "encode", "Command.shape": "encode",
         "ERR_DECREMENT": "_former:ERR_DECREMENT", "ERR_NX": "_former:ERR_NX", "ERR_GT": "_former:ERR_GT",
+        "DEPART": 11,
     },
     "reference.resp_multiop": {
         "multiop": "_former:multiop", "ERR_INSIDE": "_former:ERR_INSIDE", "ERR_PARTS": "_former:ERR_PARTS",
@@ -400,6 +402,11 @@ RENAMED: dict[str, dict[str, object]] = {
     "server.rebuild": {
         "Rebuild": "watch_rebuild", "tell_if_lost": "_former:tell_if_lost", "CHECK_S": "_former:LIMITS.vote_check_s",
         "PROGRESS_S": "_former:LIMITS.progress_s",
+    },
+    "reference.commands.request": {"DEPART": 11, "NEWER": 12},
+    "reference.replica.client": {
+        "Client.is_script": "needs", "Client(is_script)": "needs", "Client.is_postponed": "waits",
+        "Client(is_postponed)": "waits",
     },
     "server.removals": {
         "retire": "_former:retire", "free": "_former:free", "STEP_BYTES": "_former:LIMITS.free_step_bytes",

@@ -75,7 +75,7 @@ MUTANTS = (
     ),
     Mutant(
         "admit a command above the cell's level", "reference/replica/requests",
-        "is_script = level <= self.log.level(),", "is_script = level <= self.log.level_supported(),",
+        "if level <= self.log.level():", "if level <= self.log.level_supported():",
         "upgrade",
     ),
     Mutant(

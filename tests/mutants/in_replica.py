@@ -201,10 +201,9 @@ MUTANTS = (
     ),
     Mutant(
         "choose a database before earlier requests have left", "reference/replica/requests",
-        "            if not self.replies.reply(client, OK):\n                return False  # earlier requests "
-        "must reach another replica with their own database\n            client.database = client.data[0]\n"
-        "            return True\n",
-        "            client.database = client.data[0]\n            return self.replies.reply(client, OK)\n",
+        "        if not self.replies.reply(client, OK if",
+        "        client.database = client.data[0] if client.kind == SELECT else client.database\n"
+        "        if not self.replies.reply(client, OK if",
         "open_loop",
     ),
     Mutant(

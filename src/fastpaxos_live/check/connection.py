@@ -26,6 +26,8 @@ ALWAYS = REQUESTS + 1  # more replies than there are
 CHOICES = {"unmute": 0, "skip": 2, "mute": ALWAYS}
 LATER = ("lost", "settled", "turn", "close")  # events after the client's end: batches and lists still refer to it
 BUSY, FULL, NO_ROOM = "other clients run first", "its replies are unread", "the batch is full"  # reasons to stop
+# For whatever reason: CLIENT PAUSE, scripts, a key. The model wakes it at any time, so it covers them all.
+_PARKED = "its request is parked"
 
 FIELDS = (
     "connection", "sending", "receiving", "transaction", "input", "hand", "asked", "answered", "silent", "open",
@@ -62,7 +64,7 @@ class World:
         self.omitted = False  # replies to be discarded, which are still in the buffer
         self.unwanted = 0  # the number of next replies that the client does not want
         self.queued = False
-        self.listed = False  # in the list of clients that wait for admission or for a master
+        self.listed = False  # its request is parked, and will be woken
         self.meant = False  # the client began a transaction: the next requests belong to it
         self.spoiled = False  # ... and one of them is refused
         self.departing = ""  # a transaction of DEPARTING that has no reply yet
@@ -238,6 +240,10 @@ class World:
         return True
 
     def execute(self, stop: str) -> bool:
+        is_under_way = self.hand in DEPARTING and self.transaction != self.m["TRANSACTION_OUTSIDE"]
+        if stop == _PARKED and not is_under_way:
+            self.listed = True
+            return False
         if self.hand in DEPARTING:
             return self.depart(stop)
         number = self.asked - 1
@@ -425,7 +431,7 @@ def steps(w: World) -> Iterator[tuple[str, Step]]:
                 yield f"{kind} arrives", partial(World.arrive, kind=kind)
         yield "the client sends no more", World.stop
     if w.queued:
-        for stop in ("", BUSY, FULL, NO_ROOM):
+        for stop in ("", BUSY, FULL, NO_ROOM, _PARKED):
             yield f"it has a turn{stop and ': ' + stop}", partial(World.turn, stop=stop)
     if w.listed:
         yield "waiting clients are retried", World.retry

@@ -9,6 +9,7 @@ include "dispatch.pyx"
 include "changes.pyx"
 include "weights.pyx"
 include "bounds.pyx"
+include "cost.pyx"
 include "apply.pyx"
 include "scratch.pyx"
 

@@ -16,9 +16,7 @@ cdef enum:
     RESP_DISCARD = 8
     RESP_UNWATCH = 9
     RESP_WATCH = 10
-    RESP_DEPART = 11   # a transaction that ends in another database than it began in
-    # A read or a write above the level that the cell is known to have, or one with a script. From an encoder: perhaps.
-    RESP_NEWER = 12
+    RESP_NEWER = 12    # only from an encoder: a read or write that may need more stages than a SET
 
     SHOWN_BYTES_MAX = 128
 

@@ -121,7 +121,7 @@ cdef void access_check_again(ReplicaState *replica, Client *c) noexcept nogil:
     c.is_unchecked = False
     if not c.is_guarded or c.transaction != TRANSACTION_OUTSIDE:
         return
-    if c.kind > RESP_WRITE and c.kind != RESP_WATCH and c.kind != RESP_DEPART and c.kind != RESP_NEWER:
+    if c.kind > RESP_WRITE and c.kind != RESP_WATCH:
         return
     if not client_is_exec(c):
         access_check_request(replica, c)

@@ -101,8 +101,7 @@ cdef bint replica_route(ReplicaState *replica, Client *c) noexcept nogil:
 cdef bint replica_wait_for_master(ReplicaState *replica, Client *c) noexcept nogil:
     if replica.masterless and replica.now - replica.masterless > replica.settings.wait_master_us:
         return replica_refuse(replica, c, <const char *>replica.outage if replica.outage[0] else ERR_NO_MASTER)
-    client_push(&replica.waiting, c)
-    return False
+    return request_park(replica, c, WAITS_TURN)
 
 
 cdef uint32_t replica_remote_master(ReplicaState *replica, const Client *c) noexcept nogil:
@@ -138,8 +137,10 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
         return replica_refuse(replica, c, ERR_DISK_FULL)
     if replica_lacks_memory(replica, c):
         return replica_refuse_memory(replica, c)
-    if db_unlikely(c.is_script | (replica.scripts.waiting.end != 0)) and scripts_concern(replica, c):
-        return scripts_admit(replica, c) if c.is_script or c.awaits_trial else scripts_hold_back(replica, c)
+    if db_unlikely(c.needs & NEEDS_SCRIPT | (replica.scripts.waiting.end != 0)) and scripts_concern(replica, c):
+        if c.needs & NEEDS_SCRIPT or c.awaits_trial:
+            return scripts_admit(replica, c)
+        return scripts_hold_back(replica, c)
     full = buf_size(&b.body) - VALUE_BYTES >= replica.settings.batch_bytes
     full = full or log_is_late(&replica.log) or replica_may_exceed_memory(replica)
     if c.reply_bound and (full or batch_lacks_space(b, c.reply_bound, c.waiting_since)):
@@ -330,8 +331,7 @@ cdef bint replica_wait(ReplicaState *replica, Client *c) noexcept nogil:
     # Retry the request in the next turn, or refuse it after write_timeout, whatever the disk or a majority does.
     if replica_is_overdue(replica, c):
         return replica_refuse(replica, c, ERR_NOT_DONE[TIMED_OUT])
-    client_push(&replica.waiting, c)
-    return False
+    return request_park(replica, c, WAITS_TURN)
 
 
 cdef bint replica_is_overdue(ReplicaState *replica, Client *c) noexcept nogil:

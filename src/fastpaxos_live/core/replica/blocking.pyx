@@ -24,6 +24,8 @@ cdef bint blocking_execute(ReplicaState *replica, Client *c) noexcept nogil:
     debug_expect(not c.peer or c.waiter == NULL, b"a client waits only at the replica that has its connection")
     if c.peer:
         done = blocking_send(replica, c)
+        if done:
+            c.needs &= ~NEEDS_TRIES
         if done and c.attempt != TRY_FIRST:
             c.kind = RESP_NOTHING   # the tap has seen the first one
         return done
@@ -65,7 +67,7 @@ cdef bint blocking_step(ReplicaState *replica, Client *c, Waiter *w) noexcept no
         return False
     if c.is_unchecked:
         access_check_again(replica, c)
-        if c.kind != RESP_NEWER:
+        if not c.needs & NEEDS_TRIES:
             buf_add(&c.data, &end, 1)
             return replica_refuse(replica, c, c.data.data)
     if w.ending == UNBLOCK_ERROR or (w.ending and db_op_code(c.data.data) != OP_SESSION):
@@ -80,10 +82,12 @@ cdef bint blocking_step(ReplicaState *replica, Client *c, Waiter *w) noexcept no
         waiters_wake(replica, w)   # the session must keep the null, or a late copy of the request could still pop
     if w.state == WAITER_PARKED:
         waiters_rest(&replica.waiters, w)
-        return False
+        return request_park(replica, c, WAITS_KEY)
     if replica.postponing.mode and postpone_takes(replica, c):
         return False
-    return blocking_try(replica, c, w) and w.state != WAITER_PARKED and connection_quiet(c)
+    if not blocking_try(replica, c, w):
+        return False
+    return request_park(replica, c, WAITS_KEY) if w.state == WAITER_PARKED else connection_quiet(c)
 
 
 cdef bint blocking_try(ReplicaState *replica, Client *c, Waiter *w) noexcept nogil:
@@ -99,7 +103,6 @@ cdef bint blocking_try(ReplicaState *replica, Client *c, Waiter *w) noexcept nog
     w.state, w.tried_at = WAITER_TRYING, replica.waiters.tick
     is_sent = blocking_send(replica, c)
     expect(c.waiter == w, b"a try must not end its connection at once")
-    c.kind = RESP_NEWER
     if not is_sent:
         w.state = WAITER_DUE
         return False
@@ -115,10 +118,7 @@ cdef bint blocking_send(ReplicaState *replica, Client *c) noexcept nogil:
     cdef int64_t arg = -1 - <int64_t>c.attempt
     debug_expect(c.attempt <= TRY_LAST, b"a try must be of a known kind")
     memcpy(blocking_pop(c.data.data) + OPERATION_ARG_AT, &arg, sizeof(arg))
-    if replica_execute_newer(replica, c):
-        return True
-    c.kind = RESP_NEWER
-    return False
+    return request_submit(replica, c)
 
 
 cdef void blocking_replace_arguments(Client *c, Waiter *w) noexcept nogil:
@@ -198,7 +198,7 @@ cdef void blocking_drop(ReplicaState *replica, Client *c) noexcept nogil:
     buf_free(&w.request)
     free(w.places)
     free(w)
-    c.waiter, c.waiter_bytes, c.attempt, c.is_postponed = NULL, 0, TRY_FIRST, False
+    c.waiter, c.waiter_bytes, c.attempt, c.waits = NULL, 0, TRY_FIRST, WAITS_REPLIES
 
 
 cdef bint blocking_unblock(ReplicaState *replica, Client *c, int how) noexcept nogil:

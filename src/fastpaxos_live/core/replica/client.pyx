@@ -14,6 +14,19 @@ cdef enum Listed:   # bits of Client.lists
     IN_BLOCKED = 4
     IN_CALLS = 8
 
+cdef enum Needs:        # bits of Client.needs: the stages that a read or write must pass beyond those of a SET or GET
+    NEEDS_SCRIPT = 1    # it has a script
+    NEEDS_LEVEL = 2     # it is above the level that the cell was last known to have
+    NEEDS_TRIES = 4     # it may block
+    NEEDS_OUTCOME = 8   # it is a transaction that ends in another database, so the next request depends on its outcome
+
+cdef enum Waits:   # what lets a request go on
+    WAITS_REPLIES  # the replies to earlier requests, if it waits at all
+    WAITS_UNPAUSE  # the end of CLIENT PAUSE
+    WAITS_TURN     # the next turn, in which it looks again for a master, for room in a batch, or for an instance
+    WAITS_SCRIPTS  # the next batch of scripts
+    WAITS_KEY      # a change of a key, or its timeout
+
 cdef struct Batch:        # the operations of one log entry, and the clients that wait for it
     Buf body              # a log entry whose header is still empty
     uint32_t count        # operations
@@ -121,20 +134,20 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     size_t consume          # bytes of the parsed request at the head of `input`
     uint16_t command        # as numbered by resp_encode
     int kind                # from resp_encode, until the request is executed
+    uint8_t needs           # bits of Needs
+    uint8_t waits           # why its last try did not end it: a value of Waits
     Buf data                # its reply or its operation; after a transaction come the numbers of its commands
     uint64_t waiting_since  # since when it waits for admission; 0: it does not
     uint64_t reply_bound    # the size of its reply for which the batch had no space; 0: there was no such refusal
     uint64_t timed_out_at   # when a request had waited too long; 0 if one was admitted since
     uint64_t stuck_at       # when it first had to wait for anything, or a pause ended; outdated unless it has waited
-    bint is_postponed       # it waits for the end of CLIENT PAUSE
     bint is_tapped          # the driver is shown all requests of the connection
     # Its blocking request (blocking.pyx).
     Waiter *waiter          # from its first try until it ends; only at the replica that has the connection
     uint64_t waiter_bytes   # that this takes
     uint8_t attempt         # which try is executed: TRY_FIRST and so on
     # Its scripts (scripts.pyx).
-    uint8_t is_script       # the request that is being executed has one, ...
-    uint8_t has_read        # ... and it may have read keys, which CLIENT TRACKING must note
+    uint8_t has_read        # its script may have read keys, which CLIENT TRACKING must note
     uint8_t awaits_script   # it is in Scripts.waiting, ...
     uint8_t awaits_trial    # ... perhaps with a write that has no script, ...
     uint8_t is_held_back    # ... or in Scripts.held_back
@@ -209,7 +222,7 @@ cdef bint client_is_malformed(const Client *c) noexcept nogil:
 
 cdef void client_answer(Client *c, int kind, const char *text) noexcept nogil:
     # Replace the request by its reply. With the kind RESP_UNWATCH, nothing is watched afterwards.
-    c.kind = kind
+    c.kind, c.needs = kind, 0
     buf_clear(&c.data)
     buf_add(&c.data, text, strlen(text))
 
@@ -450,11 +463,26 @@ cdef void replica_queue(ReplicaState *replica, Client *c) noexcept nogil:
         client_push(&replica.ready, c)
 
 
+cdef inline bint request_park(ReplicaState *replica, Client *c, uint8_t reason) noexcept nogil:
+    # Let the client's request wait until request_wake, or the next turn. Return False, as a stage does for that.
+    debug_expect(reason != WAITS_REPLIES, b"a request that waits for replies is woken by them, and is not parked")
+    c.waits = reason
+    if reason == WAITS_TURN:
+        client_push(&replica.waiting, c)
+    return False
+
+
+cdef inline void request_wake(ReplicaState *replica, Client *c) noexcept nogil:
+    # Let a parked request pass its stages again.
+    c.waits = WAITS_REPLIES
+    replica_queue(replica, c)
+
+
 cdef void replica_retry_waiting(ReplicaState *replica) noexcept nogil:
     cdef Client *c = client_pop(&replica.waiting)
     debug_expect(not replica.ahead, b"waiting clients must not overtake ready ones")
     while c != NULL:
-        replica_queue(replica, c)
+        replica_queue(replica, c)   # it may wait for something else by now
         client_unref(c)
         c = client_pop(&replica.waiting)
     replica.ahead = buf_size(&replica.ready) // sizeof(Client *)

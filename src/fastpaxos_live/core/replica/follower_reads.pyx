@@ -21,8 +21,7 @@ cdef bint follower_read(ReplicaState *replica, Client *c) noexcept nogil:
         is_late = replica.now >= c.indexed_at + replica.settings.log.beat_us   # the master may be quicker
         if is_late or c.read_index > log_highest(log) or replica.masterless:
             return replica_route(replica, c)
-        client_push(&replica.waiting, c)
-        return False
+        return request_park(replica, c, WAITS_TURN)
     replica_answer_read(replica, c, c.command, c.data.data, buf_size(&c.data), replica.time_ms, False)
     client_touch(replica, c)
     replica.follower_reads += 1

@@ -61,11 +61,17 @@ cdef uint64_t check_clients(Clients *clients, uint32_t peer) noexcept nogil:
     return sum
 
 
+cdef bint check_is_parked(const Client *c) noexcept nogil:
+    # Whether that for which the request waits will wake it.
+    if c.waits == WAITS_KEY:
+        return c.waiter != NULL and c.waiter.state == WAITER_PARKED
+    return c.waits == WAITS_UNPAUSE or (c.waits != WAITS_REPLIES and c.listed & IN_WAITING != 0)
+
+
 cdef void check_client(Client *c) noexcept nogil:
     cdef uint32_t at = c.connection
     cdef bint closing = at == CONNECTION_CLOSING
     cdef bint calling = at == CONNECTION_CALLING
-    cdef bint is_resting = c.is_postponed or (c.waiter != NULL and c.waiter.state == WAITER_PARKED)
     # Requests that were lost with a mastership never get replies, so their connections end.
     expect(c.pending >= c.hooked, b"each hook must be a pending reply")
     expect(c.pending == c.hooked or closing, b"each pending reply must have a hook")
@@ -78,9 +84,9 @@ cdef void check_client(Client *c) noexcept nogil:
     expect(c.sending != SENDING_HELD or c.listed & IN_HELD, b"a client with held replies must be in `held`")
     expect(at != CONNECTION_DELAYED or c.lists & IN_READY, b"a delayed client must be in `ready`")
     expect(not c.stream.unsent or c.lists & IN_BLOCKED or closing, b"unsent requests must be in `blocked`")
-    expect(c.waiter == NULL or (connection_hears(c) and c.kind == RESP_NEWER), b"a waiter must have its request")
-    expect(at != CONNECTION_WAITING or c.listed & (IN_READY | IN_WAITING) or is_resting or not connection_quiet(c),
-           b"a waiting client must be queued, or have outstanding requests")
+    expect(c.waiter == NULL or (connection_hears(c) and c.needs & NEEDS_TRIES), b"a waiter must have its request")
+    expect(at != CONNECTION_WAITING or c.listed & IN_READY or not connection_quiet(c) or check_is_parked(c),
+           b"a waiting client must be queued, have outstanding requests, or be parked")
     expect(at != CONNECTION_FULL or c.lists & IN_READY or client_unread_bytes(c) > 0,
            b"a full connection must have unread replies")
     expect(at != CONNECTION_PUSHING or not connection_quiet(c), b"pushes must wait only for outstanding requests")

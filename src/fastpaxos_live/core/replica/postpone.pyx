@@ -17,19 +17,20 @@ cdef void postpone_pause(ReplicaState *replica, uint8_t mode) noexcept nogil:
 
 cdef bint postpone_takes(ReplicaState *replica, Client *c) noexcept nogil:
     # Whether the client's request has to wait for the end of the pause.
+    cdef bint is_taken
     debug_expect(c.kind != RESP_NOTHING, b"only a parsed request can be postponed")
-    c.is_postponed = False
     if (not postpone_takes_forwarded(replica)) if c.peer else c.packs:
         return False
-    if c.kind == RESP_DEPART and c.transaction != TRANSACTION_OUTSIDE:
+    if c.needs & NEEDS_OUTCOME and c.transaction != TRANSACTION_OUTSIDE:
         return False   # it is under way
     if replica.postponing.mode == PAUSE_ALL:
-        c.is_postponed = not client_is_malformed(c)
+        is_taken = not client_is_malformed(c)
     else:
-        c.is_postponed = c.kind in (RESP_READ, RESP_WRITE, RESP_DEPART, RESP_NEWER) and postpone_may_write(c.data.data)
-    if c.is_postponed and c.peer:
-        replica.postponing.has_forwarded = True
-    return c.is_postponed
+        is_taken = c.kind <= RESP_WRITE and postpone_may_write(c.data.data)
+    if is_taken:
+        replica.postponing.has_forwarded |= c.peer > 0
+        request_park(replica, c, WAITS_UNPAUSE)
+    return is_taken
 
 
 cdef bint postpone_may_write(const char *op) noexcept nogil:
@@ -95,7 +96,7 @@ cdef inline bint postpone_takes_forwarded(ReplicaState *replica) noexcept nogil:
 
 
 cdef inline bint client_is_postponed(Client *c) noexcept nogil:
-    return c != NULL and c.is_postponed and connection_hears(c)
+    return c != NULL and c.waits == WAITS_UNPAUSE and connection_hears(c)
 
 
 cdef void postpone_resume_forwarded(ReplicaState *replica) noexcept nogil:
@@ -112,7 +113,6 @@ cdef void postpone_resume(ReplicaState *replica, Clients *clients) noexcept nogi
         c = clients.items[id]
         if client_is_postponed(c):
             debug_expect(c.kind != RESP_NOTHING, b"a postponed client must have its request")
-            c.is_postponed = False
             c.stuck_at = replica.now
             c.waiting_since = 0
-            replica_queue(replica, c)
+            request_wake(replica, c)

@@ -93,14 +93,12 @@ cdef void pushes_divert(Client *c) noexcept nogil:
 
 cdef void pushes_follow_caching(Client *c) noexcept nogil:
     # Relate the request that was just taken to CLIENT CACHING. A transaction counts as one.
-    cdef bint is_operation
     debug_expect(not c.caching or c.marks & MARK_TRACKED, b"only a tracked connection sends CLIENT CACHING")
     if c.transaction != TRANSACTION_OUTSIDE:
         return
     if c.caching == CACHING_NEXT:
         if not c.command or not resp_is(&resp_commands[c.command - 1].name, b"CLIENT"):
-            is_operation = c.kind <= RESP_WRITE or c.kind == RESP_DEPART or c.kind == RESP_NEWER
-            c.caching = CACHING_THIS if is_operation else CACHING_NONE
+            c.caching = CACHING_THIS if c.kind <= RESP_WRITE else CACHING_NONE
     elif c.caching:
         c.caching = CACHING_NONE if connection_quiet(c) else CACHING_PERHAPS
 

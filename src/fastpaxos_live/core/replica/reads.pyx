@@ -14,8 +14,7 @@ cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
     cdef int what
     if c.sending == SENDING_HELD and c.held_since:
         # Replies of earlier reads wait for a heartbeat. This one would need a later heartbeat, and delay them, too.
-        client_push(&replica.waiting, c)
-        return False
+        return request_park(replica, c, WAITS_TURN)
     what = connection_read(c)
     if not what:
         return False

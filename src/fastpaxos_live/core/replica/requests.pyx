@@ -1,5 +1,10 @@
-# Parses and dispatches requests, one after the other on each connection. A request is answered at once only if no
-# earlier one is outstanding. Otherwise its reply is a hook in the batch of the outstanding ones.
+# Parses requests, and passes them through their stages, one after the other on each connection.
+#
+# The stages are, in order: rights, CLIENT PAUSE, blocking try, level, stop or hand-over, and then route, read, script
+# or write. Each one goes on, ends the request, or parks it with a reason. A parked request begins again at the first.
+#
+# A request is answered at once only if no earlier one is outstanding. Otherwise its reply is a hook in the batch of the
+# outstanding ones.
 
 cdef const char *ERR_NOT_HERE = b"-ERR this command is not forwarded\r\n"
 
@@ -9,7 +14,7 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
     cdef DbPrefetch ahead
     cdef size_t replied
     cdef uint64_t work
-    cdef bint fresh, is_postponed
+    cdef bint fresh
     ahead.next = NULL
     ahead.slots = ahead.entries = 0
     if not connection_hears(c):
@@ -30,12 +35,11 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
         fresh = c.kind == RESP_NOTHING
         if fresh and not replica_parse(replica, c):
             break
-        is_postponed = db_unlikely(c.is_unchecked | replica.postponing.mode) and replica_look_again(replica, c)
         replied = buf_size(&c.output)
-        if is_postponed or not replica_execute(replica, c):
+        if not request_execute(replica, c):
             if fresh:
                 c.stuck_at = replica.now
-            if fresh or c.kind == RESP_READ or c.kind == RESP_DEPART:   # it was parsed, or its keys were looked up
+            if fresh or request_looks_up(c):   # parsing it, or looking up its keys, was work, too
                 replica_charge_request(replica, c, 0)
             connection_stuck(c)
             break
@@ -56,25 +60,22 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
     client_account(replica, c)
 
 
-cdef bint replica_look_again(ReplicaState *replica, Client *c) noexcept nogil:
-    # Check the request against new users, and against a pause. Return whether it has to wait.
-    if c.waiter != NULL:
-        return False   # it does that before each try
-    if c.is_unchecked:
-        access_check_again(replica, c)
-    return replica.postponing.mode and postpone_takes(replica, c)
+cdef inline bint request_looks_up(const Client *c) noexcept nogil:
+    # Whether a try of the request may have looked up its keys.
+    return c.needs & NEEDS_OUTCOME != 0 if db_unlikely(c.needs) else c.kind == RESP_READ
 
 
 cdef inline uint64_t replica_scanned_bytes(ReplicaState *replica, Client *c) noexcept nogil:
     # Return the work for values that a read did not reply with.
-    if (c.kind != RESP_READ and c.kind != RESP_DEPART) or not db_takes_long(c.data.data):
+    if not request_looks_up(c) or not db_takes_long(c.data.data):
         return 0
     return db_reply_bound(&replica.dbs, c.data.data, &NO_GROWTHS)
 
 
 cdef inline uint64_t replica_charge_request(ReplicaState *replica, Client *c, size_t replied) noexcept nogil:
     cdef uint64_t work = WORK_REQUEST + <uint64_t>WORK_ARGUMENT * c.parser.argc + replied
-    work += u64_max(c.consume, buf_size(&c.data) if c.kind == RESP_WRITE else 0)   # RESTORE may unpack more than came
+    cdef bint is_copied = c.kind == RESP_WRITE and not c.needs
+    work += u64_max(c.consume, buf_size(&c.data) if is_copied else 0)   # RESTORE may unpack more than came
     debug_expect(c.consume <= buf_size(&c.input), b"a charged request must be within the input")
     replica_charge(replica, work)
     replica.heaviest = u64_max(replica.heaviest, work)
@@ -109,13 +110,13 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
         if c.connection == CONNECTION_ENDING:
             replica_end_input(replica, c)
         return False
-    c.consume = c.parser.consumed
+    c.consume, c.needs = c.parser.consumed, 0
     buf_clear(&c.data)
     if status == RESP_TOO_LARGE:
         c.command = 0
         admit_request(c, True)
     elif c.packs and transaction_unpack(replica, c, data):
-        replica_mark_newer(replica, c)
+        request_note_needs(replica, c)
     else:
         c.kind = resp_dispatch(&c.parser, data, c.resp, c.database, &c.data, &c.data, &c.command)
         if c.kind < RESP_ALIEN and c.transaction == TRANSACTION_OUTSIDE and not (c.is_guarded | c.marks):
@@ -151,19 +152,21 @@ cdef bint replica_take_other(ReplicaState *replica, Client *c) noexcept nogil:
         if c.kind == RESP_WRITE:   # its operation may be much longer than the request
             replica_charge(replica, buf_size(&c.data))
         taken = transaction_take(replica, c)
-    replica_mark_newer(replica, c)
+    request_note_needs(replica, c)
     return taken
 
 
-cdef inline void replica_mark_newer(ReplicaState *replica, Client *c) noexcept nogil:
+cdef inline void request_note_needs(ReplicaState *replica, Client *c) noexcept nogil:
     cdef uint32_t level = log_level(&replica.log)
-    debug_expect(c.kind != RESP_NOTHING, b"only a parsed request is marked")
-    if level < LEVEL_MAX and c.kind <= RESP_WRITE and db_op_level(c.data.data) > level:
-        c.kind = RESP_NEWER
-    elif c.kind == RESP_WRITE and db_op_has(c.data.data, SCRIPTS):
-        c.kind = RESP_NEWER
-    elif c.kind <= RESP_WRITE and blocking_may_block(c.data.data):
-        c.kind = RESP_NEWER
+    debug_expect(c.kind != RESP_NOTHING, b"only a parsed request has needs")
+    if c.kind > RESP_WRITE:
+        return
+    if level < LEVEL_MAX and db_op_level(c.data.data) > level:
+        c.needs |= NEEDS_LEVEL
+    if c.kind == RESP_WRITE and db_op_has(c.data.data, SCRIPTS):
+        c.needs |= NEEDS_SCRIPT
+    if blocking_may_block(c.data.data):
+        c.needs |= NEEDS_TRIES
 
 
 cdef inline bint client_is_invalid(const Client *c) noexcept nogil:
@@ -171,93 +174,84 @@ cdef inline bint client_is_invalid(const Client *c) noexcept nogil:
     return (c.kind == RESP_REPLY or c.kind == RESP_UNWATCH) and c.data.data[c.data.start] == c'-'
 
 
-cdef bint replica_execute(ReplicaState *replica, Client *c) noexcept nogil:
-    # Execute the parsed request. Return False if it has to wait and be tried again.
+# The stages. Each returns False if the request has to wait.
+cdef inline bint request_execute(ReplicaState *replica, Client *c) noexcept nogil:
     debug_expect(c.kind != RESP_NOTHING, b"a request must be parsed before it is executed")
-    if c.kind > RESP_WRITE or c.queue.watch_stream:
-        return replica_execute_other(replica, c)
-    return replica_execute_data(replica, c)
-
-
-cdef inline bint replica_execute_data(ReplicaState *replica, Client *c) noexcept nogil:
-    if replica.stopping:
-        return replica_refuse_stopping(replica, c)
-    if log_is_paused(&replica.log) and not c.peer:
-        return replica_wait_for_successor(replica, c)
-    if replica_serving(replica):
-        return replica_read(replica, c) if c.kind == RESP_READ else admit_write(replica, c)
-    if c.kind == RESP_READ and log_holds_sub_lease(&replica.log):
-        return follower_read(replica, c)
-    return replica_route(replica, c)
-
-
-cdef bint replica_execute_other(ReplicaState *replica, Client *c) noexcept nogil:
-    # The same for requests that are not only about data, and of clients that watch keys at another replica.
-    debug_expect(buf_size(&c.data) > 0 or c.kind == RESP_CALL, b"a request must have an operation or a reply")
-    if c.kind == RESP_DEPART:
+    c.waits = WAITS_REPLIES
+    if db_unlikely(c.is_unchecked | replica.postponing.mode) and c.waiter == NULL:   # a waiter does it before each try
+        if c.is_unchecked:
+            access_check_again(replica, c)
+        if replica.postponing.mode and postpone_takes(replica, c):
+            return False
+    if c.kind <= RESP_WRITE and not c.needs:
+        return request_dispatch(replica, c)   # the short way of SET and GET
+    if c.kind > RESP_WRITE and c.kind != RESP_WATCH:
+        return request_execute_without_data(replica, c)
+    if c.needs & NEEDS_TRIES:
+        return blocking_execute(replica, c)   # each try is submitted
+    if c.needs & NEEDS_OUTCOME:
         return transaction_exec_with_select(replica, c)
-    if c.kind == RESP_NEWER:
-        return blocking_execute(replica, c) if blocking_may_block(c.data.data) else replica_execute_newer(replica, c)
-    if c.kind == RESP_REPLY:
-        return replica_reply(replica, c, c.data.data, buf_size(&c.data))
+    return request_submit(replica, c)
+
+
+cdef bint request_execute_without_data(ReplicaState *replica, Client *c) noexcept nogil:
+    debug_expect(buf_size(&c.data) > 0 or c.kind == RESP_CALL, b"a request must have an operation or a reply")
+    if c.kind == RESP_CALL:
+        return request_call(replica, c)
     if c.kind == RESP_SELECT:
         if not replica_reply(replica, c, REPLY_OK, strlen(REPLY_OK)):
             return False   # earlier requests must reach another replica with their own database
         c.database = <uint8_t>c.data.data[c.data.start]
         return True
+    if not replica_reply(replica, c, c.data.data, buf_size(&c.data)):
+        return False
     if c.kind == RESP_UNWATCH:
-        if not replica_reply(replica, c, c.data.data, buf_size(&c.data)):
-            return False
         transaction_unwatch(replica, c)
-        return True
-    if c.kind == RESP_CALL:
-        if c.peer:
-            return replica_reply(replica, c, ERR_NOT_HERE, strlen(ERR_NOT_HERE))
-        if not connection_call(c):
-            return False
-        if client_is_reset(c):
-            transaction_unwatch(replica, c)
-        c.lists |= IN_CALLS
-        client_push(&replica.calls, c)
-        return True
+    return True
+
+
+cdef bint request_submit(ReplicaState *replica, Client *c) noexcept nogil:
+    # Each try checks the level again, since the master may change meanwhile.
+    cdef LevelVerdict verdict = LEVEL_PASSED_ON
+    cdef bint done
+    debug_expect(c.kind <= RESP_WRITE or c.kind == RESP_WATCH, b"only a request about data is submitted")
+    if c.needs & NEEDS_LEVEL:
+        if db_op_level(c.data.data) <= log_level(&replica.log):
+            c.needs &= ~NEEDS_LEVEL   # a level that is reached stays
+        else:
+            verdict = admit_level(replica, c, db_op_level(c.data.data))
+    if verdict != LEVEL_PASSED_ON:
+        return replica_wait(replica, c) if verdict == LEVEL_AWAITED else request_refuse_level(replica, c)
+    done = request_dispatch(replica, c)
+    if done and c.needs & NEEDS_SCRIPT and c.marks and c.has_read and replica_serving(replica):
+        pushes_note_operation(replica, c, c.data.data, False)   # its writes come later
+    return done
+
+
+cdef bint request_refuse_level(ReplicaState *replica, Client *c) noexcept nogil:
+    cdef bint done
+    if db_op_code(c.data.data) == OP_SCRIPT and db_op_flags(c.data.data) & SCRIPT_FORMER:
+        return workspace_reply_former(replica, c)
+    done = replica_refuse(replica, c, REPLY_ERR_EXEC_LEVEL if client_is_exec(c) else REPLY_ERR_LEVEL)
+    if done and client_is_exec(c):
+        transaction_unwatch(replica, c)
+    return done
+
+
+cdef inline bint request_dispatch(ReplicaState *replica, Client *c) noexcept nogil:
     if replica.stopping:
         return replica_refuse_stopping(replica, c)
     if log_is_paused(&replica.log) and not c.peer:
         return replica_wait_for_successor(replica, c)
-    if c.kind == RESP_WATCH:
+    if db_unlikely(c.kind == RESP_WATCH):
         return transaction_watch(replica, c) if replica_serving(replica) else replica_route(replica, c)
-    if client_is_exec(c) and not transaction_add_recalled(c):
+    if db_unlikely(c.queue.watch_stream != 0) and client_is_exec(c) and not transaction_add_recalled(c):
         return transaction_exec_remote(replica, c)
-    return replica_execute_data(replica, c)
-
-
-cdef bint replica_execute_newer(ReplicaState *replica, Client *c) noexcept nogil:
-    # Each try decides again, since the master may change meanwhile. A level that is reached stays.
-    cdef uint32_t level = db_op_level(c.data.data)
-    cdef int plain = resp_plain_kind(db_op_code(c.data.data))
-    cdef LevelVerdict verdict = LEVEL_PASSED_ON
-    cdef bint done, is_script = db_op_has(c.data.data, SCRIPTS)
-    debug_expect(level > 1, b"only an operation of a later level is newer")
-    if level > log_level(&replica.log):
-        verdict = admit_level(replica, c, level)
-    elif not is_script:
-        c.kind = plain
-        return replica_execute(replica, c)
-    if verdict == LEVEL_AWAITED:
-        return replica_wait(replica, c)
-    if verdict == LEVEL_LACKING and db_op_code(c.data.data) == OP_SCRIPT and db_op_flags(c.data.data) & SCRIPT_FORMER:
-        return workspace_reply_former(replica, c)
-    if verdict == LEVEL_LACKING:
-        done = replica_refuse(replica, c, REPLY_ERR_EXEC_LEVEL if client_is_exec(c) else REPLY_ERR_LEVEL)
-        if done and client_is_exec(c):
-            transaction_unwatch(replica, c)
-        return done
-    c.kind, c.is_script = plain, is_script
-    done = replica_execute(replica, c)
-    c.kind, c.is_script = RESP_NEWER, False
-    if done and is_script and c.marks and c.has_read and replica_serving(replica):   # its writes come later
-        pushes_note_operation(replica, c, c.data.data, False)
-    return done
+    if replica_serving(replica):
+        return replica_read(replica, c) if c.kind == RESP_READ else admit_write(replica, c)
+    if c.kind == RESP_READ and log_holds_sub_lease(&replica.log):
+        return follower_read(replica, c)
+    return replica_route(replica, c)
 
 
 cdef bint transaction_exec_with_select(ReplicaState *replica, Client *c) noexcept nogil:
@@ -267,15 +261,26 @@ cdef bint transaction_exec_with_select(ReplicaState *replica, Client *c) noexcep
     cdef int what
     debug_expect(c.queue.next != c.database, b"this transaction must end in another database")
     if connection_depart(c):
-        c.kind = resp_plain_kind(db_op_code(c.data.data))
-        replica_mark_newer(replica, c)
-        sent = replica_execute(replica, c)
-        c.kind = RESP_DEPART
+        sent = request_submit(replica, c)
         replica_charge(replica, buf_size(&c.data) if sent else 0)
     what = connection_follow(c)
     if what & DO_SELECT:
         c.database = c.queue.next
     return sent and what != 0
+
+
+# Requests that the driver answers.
+cdef bint request_call(ReplicaState *replica, Client *c) noexcept nogil:
+    debug_expect(c.kind == RESP_CALL, b"the host answers only calls")
+    if c.peer:
+        return replica_reply(replica, c, ERR_NOT_HERE, strlen(ERR_NOT_HERE))
+    if not connection_call(c):
+        return False
+    if client_is_reset(c):
+        transaction_unwatch(replica, c)
+    c.lists |= IN_CALLS
+    client_push(&replica.calls, c)
+    return True
 
 
 cdef void replica_answer_call(

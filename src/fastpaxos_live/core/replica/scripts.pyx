@@ -30,7 +30,7 @@ cdef void scripts_free(Scripts *scripts) noexcept nogil:
 cdef inline bint scripts_concern(const ReplicaState *replica, const Client *c) noexcept nogil:
     # Whether a write has a script, or would delay some. It may join other writes: those delay the scripts anyway.
     cdef int phase = replica.scripts.phase
-    return c.is_script or not (phase >= JOINING or (phase == GATHERING and replica.open.count))
+    return c.needs & NEEDS_SCRIPT or not (phase >= JOINING or (phase == GATHERING and replica.open.count))
 
 
 cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
@@ -44,7 +44,7 @@ cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
     if scripts.phase == RUNNING and scripts.ran:
         if scripts_fill_batch(replica) or (replica.open.count and client_watches(c)):
             scripts.phase = ENDED
-    if scripts.phase == RUNNING and not c.is_script:
+    if scripts.phase == RUNNING and not c.needs & NEEDS_SCRIPT:
         if not replica.open.count:
             return scripts_try(replica, c)
         scripts.phase = ENDED
@@ -56,7 +56,7 @@ cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
     if not c.awaits_script:
         c.awaits_script = True
         client_push(&scripts.waiting, c)
-    return False
+    return request_park(replica, c, WAITS_SCRIPTS)
 
 
 cdef bint scripts_try(ReplicaState *replica, Client *c) noexcept nogil:
@@ -83,7 +83,7 @@ cdef bint scripts_hold_back(ReplicaState *replica, Client *c) noexcept nogil:
     if not c.is_held_back:
         c.is_held_back = True
         client_push(&replica.scripts.held_back, c)
-    return False
+    return request_park(replica, c, WAITS_SCRIPTS)
 
 
 cdef inline bint client_watches(const Client *c) noexcept nogil:
@@ -215,5 +215,5 @@ cdef void scripts_release(ReplicaState *replica) noexcept nogil:
     while buf_size(&scripts.waiting) or buf_size(&scripts.held_back):
         c = client_pop(&scripts.waiting if buf_size(&scripts.waiting) else &scripts.held_back)
         c.awaits_script = c.awaits_trial = c.is_held_back = False
-        replica_queue(replica, c)
+        replica_queue(replica, c)   # it may wait for something else by now
         client_unref(c)

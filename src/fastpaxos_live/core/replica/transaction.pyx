@@ -159,7 +159,7 @@ cdef void transaction_exec(Client *c) noexcept nogil:
         c.database = c.queue.home
         if next != c.database:
             c.queue.next = next
-            c.kind = RESP_DEPART
+            c.needs = NEEDS_OUTCOME
         return
     transaction_leave(c)
     if c.parser.argc > 1:   # Redis reports this even without MULTI

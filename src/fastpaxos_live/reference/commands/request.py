@@ -30,8 +30,6 @@ SELECT = 3  # the connection's next requests are for another database
 CALL = 4
 ALIEN = 5  # HTTP: no Redis client sends this
 MULTI, EXEC, DISCARD, UNWATCH, WATCH = range(6, 11)  # their effect depends on earlier requests of the connection
-DEPART = 11  # a transaction that ends in another database than it began in
-NEWER = 12  # a read or a write above the level that the cell is known to have, or one with a script
 NOTHING = -1  # there is no request
 
 TTL_MS_MAX = INTEGER_MAX - (1 << 45)  # so that adding the log time can't overflow

@@ -28,7 +28,7 @@ from ...spec.operations import FLAG_GET, OP_LITERAL, OP_SCRIPT, OP_SESSION_OPEN,
 from ...spec.types.sort import ERR_SORT_BY_DENIED, ERR_SORT_GET_DENIED
 from ..commands.dispatch import operation_of
 from ..commands.parse import BROKEN, REQUEST, TOO_LARGE
-from ..commands.request import CALL, DEPART, EXEC, NEWER, READ, REPLY, UNWATCH, WATCH, WRITE
+from ..commands.request import CALL, EXEC, READ, REPLY, UNWATCH, WATCH, WRITE
 from ..commands.users import stored_users
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -39,7 +39,7 @@ from .clock import Clock
 from .counts import NAMES
 from .replies import ERR_NOT_DONE, MASTER_CHANGED
 
-ABOUT_DATA = (READ, WRITE, WATCH, DEPART, NEWER)
+ABOUT_DATA = (READ, WRITE, WATCH)
 _IN_SCRIPTS = {ERR_KEY_DENIED: ERR_SCRIPT_KEY, ERR_CHANNEL_DENIED: ERR_SCRIPT_CHANNEL, ERR_COST: ERR_COST}
 _IN_SCRIPTS |= {ERR_SORT_BY_DENIED: ERR_SCRIPT_KEY, ERR_SORT_GET_DENIED: ERR_SCRIPT_KEY}
 

@@ -42,14 +42,15 @@ from ...spec.operations import (
     OP_BITFIELD,
 )
 from ...spec.pushes import MARK_LISTENS
-from ..commands.bounds import Growth, change_bound, cost, is_cheap, made_bytes, reply_bound, takes_long
+from ..commands.bounds import Growth, change_bound, made_bytes, reply_bound, takes_long
+from ..commands.cost import cost, is_cheap
 from ..commands.request import CALL, DISCARD, EXEC, READ, WRITE
 from ..commands.sessions import is_settled
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
 from .batch import Batches
-from .client import WRITE_HOOK, Batch, Client, Clients, Scheduler, is_exec, is_malformed, is_reset
+from .client import _WAITS_TURN, WRITE_HOOK, Batch, Client, Clients, Scheduler, is_exec, is_malformed, is_reset
 from .clock import Clock
 from .forward import Forwarding
 from .replies import CUT_OFF, ERR_DISK_FULL, ERR_NOT_DONE, MASTER_CHANGED, NOT_READ, TIMED_OUT, Replies
@@ -141,8 +142,7 @@ class Admission:
     def _wait_for_master(self, client: Client) -> bool:
         if self.masterless and self.clock.now - self.masterless > self.config["wait_master_us"]:
             return self.refuse(client, self.outage or ERR_NO_MASTER)
-        self.scheduler.waiting.append(client)
-        return False
+        return self.scheduler.park(client, _WAITS_TURN)
 
     def _remote_master(self, client: Client) -> int:
         return 0 if client.peer or self.log.serving() or self.log.opening() else self.log.master()
@@ -300,8 +300,7 @@ class Admission:
         """Retry the request in the next turn, or refuse it after write_timeout, whatever a disk or a majority does."""
         if self.is_overdue(client):
             return self.refuse(client, ERR_NOT_DONE[TIMED_OUT])
-        self.scheduler.waiting.append(client)
-        return False
+        return self.scheduler.park(client, _WAITS_TURN)
 
     def is_overdue(self, client: Client) -> bool:
         """Note that a request waits; return whether it has done so for too long.

@@ -21,11 +21,11 @@ from ...spec.types.blocking import (
     UNBLOCK_ERROR,
 )
 from ..commands.dispatch import encode
-from ..commands.request import NEWER, NOTHING, READ, WRITE
+from ..commands.request import NOTHING, READ, WRITE
 from . import connection as machine
 from .access import Access
 from .admission import Admission
-from .client import ANSWERED, DUE, PARKED, TRYING, Client, Waiter
+from .client import _NEEDS_TRIES, _WAITS_KEY, _WAITS_REPLIES, ANSWERED, DUE, PARKED, TRYING, Client, Waiter
 from .postpone import Postponing
 from .tap import Tap
 from .waiters import Waiters
@@ -59,6 +59,8 @@ class Blocking:
         """Take the next step of a request that `may_block`; return whether it has its reply."""
         if client.peer:
             done = self._send(client)
+            if done:
+                client.needs &= ~_NEEDS_TRIES
             if done and client.attempt != TRY_FIRST:
                 client.kind = NOTHING  # the tap has seen the first one
             return done
@@ -91,7 +93,7 @@ class Blocking:
             return False
         if client.is_unchecked:
             self.access.check_again(client)
-            if client.kind != NEWER:
+            if not client.needs & _NEEDS_TRIES:
                 return self.admission.refuse(client, client.data)
         if waiter.ending == UNBLOCK_ERROR or waiter.ending and op_code(client.data, 0) != OP_SESSION:
             reply = ERR_UNBLOCKED if waiter.ending == UNBLOCK_ERROR else null_array(client.resp)
@@ -102,10 +104,12 @@ class Blocking:
             self.waiters.wake(waiter)  # the session must keep the null, or a late copy of the request could still pop
         if waiter.state == PARKED:
             self.waiters.rest(waiter)
-            return False
+            return self.scheduler.park(client, _WAITS_KEY)
         if self.postponing.mode and self.postponing.takes(client):
             return False
-        return self._try(client, waiter) and waiter.state != PARKED and machine.connection_quiet(client)
+        if not self._try(client, waiter):
+            return False
+        return self.scheduler.park(client, _WAITS_KEY) if waiter.state == PARKED else machine.connection_quiet(client)
 
     def _try(self, client: Client, waiter: Waiter) -> bool:
         # Returns False if it has to wait for admission.
@@ -115,9 +119,7 @@ class Blocking:
         client.caching = waiter.caching
         waiter.state, waiter.tried_at = TRYING, self.waiters.tick
         replied = len(client.output)
-        is_sent = self._send(client)
-        client.kind = NEWER
-        if not is_sent:
+        if not self._send(client):
             waiter.state = DUE
             return False
         client.waiting_since = client.reply_bound = 0
@@ -130,10 +132,7 @@ class Blocking:
     def _send(self, client: Client) -> bool:
         at, arg = _pop_at(client.data) + 8, (-1 - client.attempt).to_bytes(8, "little", signed=True)
         client.data = client.data[:at] + arg + client.data[at + 8 :]
-        done = self.execute_once(client)
-        if not done:
-            client.kind = NEWER
-        return done
+        return self.execute_once(client)
 
     def _replace_arguments(self, client: Client, waiter: Waiter) -> None:
         # The words of a fruitless reply replace the last arguments: so XREAD resolves `$` only once.
@@ -172,7 +171,7 @@ class Blocking:
         if client.waiter is not None:
             self.waiters.leave(client.waiter)
             client.waiter, client.waiter_bytes = None, 0
-            client.attempt, client.is_postponed = TRY_FIRST, False
+            client.attempt, client.waits = TRY_FIRST, _WAITS_REPLIES
 
     def unblock(self, client: Client, how: int) -> bool:
         """See `_api.ReplicaTools.unblock_client`."""

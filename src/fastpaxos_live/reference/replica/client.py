@@ -32,6 +32,19 @@ SCRIPT_HOOK = 4  # its data has the length of the script's writes, in four bytes
 
 IN_READY, IN_TOUCHED, IN_BLOCKED = 1, 2, 4  # bits of `Client.lists`: the lists that contain the client
 
+# Bits of `Client.needs`: the stages that a read or write must pass beyond those of a SET or GET.
+_NEEDS_SCRIPT = 1  # it has a script
+_NEEDS_LEVEL = 2  # it is above the level that the cell was last known to have
+_NEEDS_TRIES = 4  # it may block
+_NEEDS_OUTCOME = 8  # it is a transaction that ends in another database, so the next request depends on its outcome
+
+# Values of `Client.waits`: what lets a request go on.
+_WAITS_REPLIES = 0  # the replies to earlier requests, if it waits at all
+_WAITS_UNPAUSE = 1  # the end of CLIENT PAUSE
+_WAITS_TURN = 2  # the next turn, in which it looks again for a master, for room in a batch, or for an instance
+_WAITS_SCRIPTS = 3  # the next batch of scripts
+_WAITS_KEY = 4  # a change of a key, or its timeout
+
 RECALLED = 1  # as `Queue.watch_stream`, which no stream has: all tests have come back from the master
 
 # The states of a waiter.
@@ -205,15 +218,15 @@ class Client:
     reply_bound: int = 0  # the size of its reply for which the batch had no space; 0: there was no such refusal
     timed_out_at: int = 0  # when a request had waited too long; 0 if one was admitted since
     stuck_at: int = 0  # when it first had to wait for anything, or a pause ended; outdated unless it has waited
-    is_postponed: bool = False  # it waits for the end of CLIENT PAUSE
+    waits: int = _WAITS_REPLIES  # why its last try did not end it
     is_tapped: bool = False  # the driver is shown all requests of the connection
     # Its blocking request (blocking.py).
     waiter: Waiter | None = None  # from its first try until it ends; only at the replica that has the connection
     waiter_bytes: int = 0  # that this takes
     attempt: int = 0  # which try is executed: TRY_FIRST and so on
-    # Its scripts (scripts.py).
-    is_script: bool = False  # the request that is being executed has one, ...
-    has_read: bool = False  # ... and it may have read keys, which CLIENT TRACKING must note
+    # The stages of its request (requests.py), and its scripts (scripts.py).
+    needs: int = 0  # bits: _NEEDS_SCRIPT and so on
+    has_read: bool = False  # its script may have read keys, which CLIENT TRACKING must note
     awaits_script: bool = False  # it is in `Scripts.waiting`, ...
     is_held_back: bool = False  # ... or in `Scripts.held_back`
     # Its reads at a follower (follower_reads.py).
@@ -248,7 +261,7 @@ class Client:
     # --- the current request
     def answer(self, reply: bytes, kind: int = REPLY) -> None:
         """Replace the request by its reply. With the kind UNWATCH, nothing is watched afterwards."""
-        self.kind, self.data = kind, reply
+        self.kind, self.needs, self.data = kind, 0, reply
 
     def abort_transaction(self) -> None:
         """Make the next EXEC fail, if a transaction is open."""
@@ -407,6 +420,18 @@ class Scheduler:
             client.lists |= IN_READY
             self.ready.append(client)
 
+    def park(self, client: Client, reason: int) -> bool:
+        """Let the client's request wait until `wake`, or the next turn; return False, as a stage does for that."""
+        client.waits = reason
+        if reason == _WAITS_TURN:
+            self.waiting.append(client)
+        return False
+
+    def wake(self, client: Client) -> None:
+        """Let a parked request pass its stages again."""
+        client.waits = _WAITS_REPLIES
+        self.queue(client)
+
     def pop(self) -> Client:
         client = self.ready.popleft()
         client.lists &= ~IN_READY
@@ -416,7 +441,7 @@ class Scheduler:
     def retry_waiting(self) -> None:
         waiting, self.waiting = self.waiting, []
         for client in waiting:
-            self.queue(client)
+            self.queue(client)  # it may wait for something else by now
         self.ahead = len(self.ready)
 
 

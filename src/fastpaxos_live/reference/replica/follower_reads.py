@@ -11,7 +11,7 @@ from ..commands.apply import reads_expired, shows_time_left
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from .admission import Admission
-from .client import Client, Scheduler
+from .client import _WAITS_TURN, Client, Scheduler
 from .clock import Clock
 from .replies import Replies
 
@@ -41,8 +41,7 @@ class FollowerReads:
             is_late = self.clock.now >= client.indexed_at + self.wait_us
             if is_late or client.read_index > log.highest() or self.admission.masterless:
                 return self.admission.route(client)
-            self.scheduler.waiting.append(client)
-            return False
+            return self.scheduler.park(client, _WAITS_TURN)
         self.replies.read(client, client.command, client.data, self.clock.time_ms, hold=False)
         self.replies.clients.touch(client)
         self.answered += 1

@@ -7,10 +7,10 @@ go when it hands over, since the hand-over waits for them, and the next master w
 from ...codec.ops import op_decode, op_parts
 from ...spec.limits import PAUSE_ALL, PAUSE_NONE, SHEBANG_BYTES_MAX
 from ...spec.operations import OP_SCRIPT, OP_USERS, PUBLISHES, SCRIPT_CHANGES, SCRIPT_READS, WRITES
-from ..commands.request import DEPART, NEWER, READ, WRITE
+from ..commands.request import READ, WRITE
 from ..log.paxos import PaxosLog
 from . import connection as machine
-from .client import Client, Clients, Scheduler, is_malformed
+from .client import _NEEDS_OUTCOME, _WAITS_UNPAUSE, Client, Clients, Scheduler, is_malformed
 from .clock import Clock
 from .forward import Forwarding
 
@@ -33,18 +33,18 @@ class Postponing:
 
     def takes(self, client: Client) -> bool:
         """Return whether the client's request has to wait for the end of the pause."""
-        client.is_postponed = False
         if not self._takes_forwarded() if client.peer else client.packs:
             return False
-        if client.kind == DEPART and client.transaction != machine.TRANSACTION_OUTSIDE:
+        if client.needs & _NEEDS_OUTCOME and client.transaction != machine.TRANSACTION_OUTSIDE:
             return False  # it is under way
         if self.mode == PAUSE_ALL:
-            client.is_postponed = not is_malformed(client)
+            is_taken = not is_malformed(client)
         else:
-            client.is_postponed = client.kind in (READ, WRITE, DEPART, NEWER) and any(
-                map(_may_write, op_parts(client.data)))
-        self.has_forwarded |= client.is_postponed and client.peer > 0
-        return client.is_postponed
+            is_taken = client.kind in (READ, WRITE) and any(map(_may_write, op_parts(client.data)))
+        if is_taken:
+            self.has_forwarded |= client.peer > 0
+            self.scheduler.park(client, _WAITS_UNPAUSE)
+        return is_taken
 
     def turn(self) -> None:
         if not self.has_forwarded:
@@ -62,10 +62,9 @@ class Postponing:
     def _resume(self, tables: list[dict[int, Client]]) -> None:
         self.has_forwarded = False
         for client in _postponed(tables):
-            client.is_postponed = False
             client.stuck_at = self.clock.now
             client.waiting_since = 0
-            self.scheduler.queue(client)
+            self.scheduler.wake(client)
 
     def postponed(self) -> list[int]:
         return [client.id for client in _postponed([self.clients.local])]
@@ -87,4 +86,4 @@ def _may_write(part: bytes) -> bool:
 
 def _postponed(tables: list[dict[int, Client]]) -> list[Client]:
     every = (table[id] for table in tables for id in sorted(table))
-    return [client for client in every if client.is_postponed and machine.connection_hears(client)]
+    return [client for client in every if client.waits == _WAITS_UNPAUSE and machine.connection_hears(client)]

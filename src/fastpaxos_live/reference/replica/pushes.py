@@ -16,7 +16,7 @@ from ...spec.errors import ERR_CALL
 from ...spec.formats import PUBLISHED
 from ...spec.limits import REPLICAS_MAX
 from ...spec.operations import OP_PUBLISH, PUBLISHES
-from ..commands.request import CALL, DEPART, NEWER, READ, REPLY, WRITE, may_call
+from ..commands.request import CALL, READ, REPLY, WRITE, may_call
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
@@ -89,8 +89,7 @@ class Pushes:
             return
         if client.caching == spec.CACHING_NEXT:
             if client.command != "client":
-                is_operation = client.kind in (READ, WRITE, DEPART, NEWER)
-                client.caching = spec.CACHING_THIS if is_operation else spec.CACHING_NONE
+                client.caching = spec.CACHING_THIS if client.kind in (READ, WRITE) else spec.CACHING_NONE
         elif client.caching:
             client.caching = spec.CACHING_NONE if machine.connection_quiet(client) else spec.CACHING_PERHAPS
 

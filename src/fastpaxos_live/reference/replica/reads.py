@@ -11,7 +11,7 @@ from ..store.databases import Databases
 from . import connection as machine
 from .admission import Admission
 from .batch import Batches
-from .client import LATE_READ_HOOK, READ_HOOK, Client, Clients, Listing, Scheduler, is_exec
+from .client import _WAITS_TURN, LATE_READ_HOOK, READ_HOOK, Client, Clients, Listing, Scheduler, is_exec
 from .clock import Clock
 from .forward import Forwarding
 from .replies import ERR_DISK_FULL, MASTER_CHANGED, Replies
@@ -39,8 +39,7 @@ class Reads:
         """Execute a read, or defer it behind the client's writes; return False if it has to wait."""
         if client.sending == machine.SENDING_HELD and client.held_since:
             # Replies of earlier reads wait for a heartbeat. This one would need a later one, and delay them, too.
-            self.scheduler.waiting.append(client)
-            return False
+            return self.scheduler.park(client, _WAITS_TURN)
         what = machine.connection_read(client)
         if not what:
             return False

@@ -1,4 +1,7 @@
-"""Parse and dispatch requests, one after the other on each connection.
+"""Parse requests, and pass them through their stages, one after the other on each connection.
+
+The stages are, in order: rights, CLIENT PAUSE, blocking try, level, stop or hand-over, and then route, read, script or
+write. Each one goes on, ends the request, or parks it with a reason. A parked request begins again at the first one.
 
 A request is answered at once only if no earlier one is outstanding. Otherwise its reply is a hook in the batch of the
 outstanding ones, which runs when that batch is applied.
@@ -7,7 +10,7 @@ outstanding ones, which runs when that batch is applied.
 from collections import deque
 
 from ..._api import HTTP, TAPPED, TLS, Call
-from ...codec.ops import op_code, op_has, op_level
+from ...codec.ops import op_has, op_level
 from ...codec.reply import OK
 from ...spec.errors import ERR_EXEC_LEVEL, ERR_LEVEL
 from ...spec.limits import OUTPUT_BYTES_MAX, WORK_ARGUMENT, WORK_CALL, WORK_REQUEST, WORK_TRY
@@ -15,27 +18,26 @@ from ...spec.operations import SCRIPTS
 from ..commands.bounds import reply_bound, takes_long
 from ..commands.dispatch import COMMANDS, encode
 from ..commands.parse import BROKEN, MORE, TOO_LARGE
-from ..commands.request import (
-    ALIEN,
-    CALL,
-    DEPART,
-    NEWER,
-    NOTHING,
-    READ,
-    REPLY,
-    SELECT,
-    UNWATCH,
-    WATCH,
-    WRITE,
-    plain_kind,
-)
+from ..commands.request import ALIEN, CALL, NOTHING, READ, REPLY, SELECT, UNWATCH, WATCH, WRITE
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
 from .access import Access
-from .admission import LEVEL_AWAITED, LEVEL_LACKING, LEVEL_PASSED_ON, Admission
+from .admission import LEVEL_AWAITED, LEVEL_PASSED_ON, Admission
 from .blocking import Blocking, may_block
-from .client import Client, Clients, Scheduler, has_arity, is_exec, is_reset
+from .client import (
+    _NEEDS_LEVEL,
+    _NEEDS_OUTCOME,
+    _NEEDS_SCRIPT,
+    _NEEDS_TRIES,
+    _WAITS_REPLIES,
+    Client,
+    Clients,
+    Scheduler,
+    has_arity,
+    is_exec,
+    is_reset,
+)
 from .follower_reads import FollowerReads
 from .forward import Forwarding
 from .postpone import Postponing
@@ -47,6 +49,11 @@ from .transaction import Transactions
 from .workspace import former_reply
 
 ERR_NOT_HERE = b"-ERR this command is not forwarded\r\n"
+
+
+def _looks_up(client: Client) -> bool:
+    # Whether a try of the request may have looked up its keys.
+    return bool(client.needs & _NEEDS_OUTCOME) or client.kind == READ and not client.needs
 
 
 class Requests:
@@ -61,7 +68,7 @@ class Requests:
         self.forwarding, self.admission, self.reads, self.transactions = forwarding, admission, reads, transactions
         self.follower_reads, self.access = follower_reads, access
         self.tap, self.postponing, self.blocking = tap, postponing, blocking
-        blocking.execute_once = self._execute_newer
+        blocking.execute_once = self._submit
         self.calls: deque[Client] = deque()  # the driver answers their requests
         self.call_work = 0  # for these requests, since the last turn
         self.is_stopping = False  # requests about data are refused
@@ -85,16 +92,15 @@ class Requests:
             fresh = client.kind == NOTHING
             if fresh and not self._parse(client):
                 break
-            is_postponed = client.waiter is None and self._look_again(client)
             replied = len(client.output)
-            if is_postponed or not self._execute(client):
+            if not self._execute(client):
                 if fresh:
                     client.stuck_at = self.tap.clock.now
-                if fresh or client.kind in (READ, DEPART):  # parsing it, or looking up its keys, was work, too
+                if fresh or _looks_up(client):  # parsing it, or looking up its keys, was work, too
                     self._charge(client, 0)
                 machine.connection_stuck(client)
                 break
-            scans = client.kind in (READ, DEPART) and takes_long(client.data)  # values that are not in its reply
+            scans = _looks_up(client) and takes_long(client.data)  # values that are not in its reply
             handled = len(client.output) - replied + (reply_bound(self.dbs, client.data) if scans else 0)
             self.tap.take(client, self._charge(client, handled), replied, fresh)
             client.kind = NOTHING
@@ -105,14 +111,9 @@ class Requests:
         self.forwarding.flush(client)
         self.clients.account(client)
 
-    def _look_again(self, client: Client) -> bool:
-        # Checks the request against new users, and against a pause. Returns whether it has to wait.
-        if client.is_unchecked:
-            self.access.check_again(client)
-        return bool(self.postponing.mode) and self.postponing.takes(client)
-
     def _charge(self, client: Client, replied: int) -> int:
-        size = max(client.consumed, len(client.data) if client.kind == WRITE else 0)  # RESTORE may unpack to more
+        is_copied = client.kind == WRITE and not client.needs
+        size = max(client.consumed, len(client.data) if is_copied else 0)  # RESTORE may unpack to more
         work = WORK_REQUEST + WORK_ARGUMENT * len(client.parser.args) + size + replied
         self.scheduler.charge(work)
         self.scheduler.heaviest = max(self.scheduler.heaviest, work)
@@ -135,7 +136,7 @@ class Requests:
             if client.connection == machine.CONNECTION_ENDING:
                 self._end_input(client, b"")
             return False
-        client.consumed, client.listing = parser.consumed, None
+        client.consumed, client.listing, client.needs = parser.consumed, None, 0
         rejected = False
         if status == TOO_LARGE:
             client.command = ""
@@ -162,15 +163,15 @@ class Requests:
             if client.marks:
                 self.replies.pushes.follow_caching(client)
         if client.kind in (READ, WRITE):
-            client.kind = self._kind_of(client.data)
+            client.needs |= self._needs_of(client.data)
         if not client.peer:
             error = client.kind in (REPLY, UNWATCH) and client.data.startswith(b"-")
             client.counts.request(client.command, error, rejected or error and not has_arity(client))
         return True
 
-    def _kind_of(self, operation: bytes) -> int:
-        is_plain = op_level(operation) <= self.log.level() and not op_has(operation, SCRIPTS)
-        return plain_kind(op_code(operation, 0)) if is_plain and not may_block(operation) else NEWER
+    def _needs_of(self, operation: bytes) -> int:
+        needs = _NEEDS_LEVEL * (op_level(operation) > self.log.level())
+        return needs | _NEEDS_SCRIPT * op_has(operation, SCRIPTS) | _NEEDS_TRIES * may_block(operation)
 
     def _end_input(self, client: Client, last_reply: bytes) -> None:
         # Reads no more requests: the connection ends when all earlier ones are answered.
@@ -179,26 +180,60 @@ class Requests:
         client.last_reply = last_reply
         self.replies.resume(client)
 
+    # --- the stages. Each returns False if the request has to wait
     def _execute(self, client: Client) -> bool:
-        # Returns False if the request has to wait and be retried.
-        if client.kind == DEPART:
-            return self._exec_with_select(client)
-        if client.kind == NEWER:
-            return self.blocking.execute(client) if may_block(client.data) else self._execute_newer(client)
-        if client.kind == REPLY:
-            return self.replies.reply(client, client.data)
-        if client.kind == SELECT:
-            if not self.replies.reply(client, OK):
-                return False  # earlier requests must reach another replica with their own database
-            client.database = client.data[0]
-            return True
-        if client.kind == UNWATCH:
-            if not self.replies.reply(client, client.data):
+        client.waits = _WAITS_REPLIES
+        if client.waiter is None:  # a waiter passes these two before each try
+            if client.is_unchecked:
+                self.access.check_again(client)
+            if self.postponing.mode and self.postponing.takes(client):
                 return False
-            self.transactions.unwatch(client)
-            return True
+        if client.kind not in (READ, WRITE, WATCH):
+            return self._execute_without_data(client)
+        if client.needs & _NEEDS_TRIES:
+            return self.blocking.execute(client)  # each try is submitted
+        if client.needs & _NEEDS_OUTCOME:
+            return self._exec_with_select(client)
+        return self._submit(client)
+
+    def _execute_without_data(self, client: Client) -> bool:
         if client.kind == CALL:
             return self._call(client)
+        if not self.replies.reply(client, OK if client.kind == SELECT else client.data):
+            return False  # so earlier requests reach another replica with their own database
+        if client.kind == SELECT:
+            client.database = client.data[0]
+        elif client.kind == UNWATCH:
+            self.transactions.unwatch(client)
+        return True
+
+    def _submit(self, client: Client) -> bool:
+        if client.needs & _NEEDS_LEVEL and (done := self._check_level(client)) is not None:
+            return done
+        done = self._dispatch(client)
+        if done and client.needs & _NEEDS_SCRIPT and client.marks and client.has_read and self.log.serving():
+            self.replies.pushes.note_operation(client, client.data, is_executed=False)  # its writes come later
+        return done
+
+    def _check_level(self, client: Client) -> bool | None:
+        # Returns None if the request goes on. Each try decides again, since the master may change meanwhile.
+        level = op_level(client.data)
+        if level <= self.log.level():
+            client.needs &= ~_NEEDS_LEVEL  # a level that is reached stays
+            return None
+        verdict = self.admission.admit_level(client, level)
+        if verdict == LEVEL_PASSED_ON:
+            return None
+        if verdict == LEVEL_AWAITED:
+            return self.admission.wait(client)
+        if reply := former_reply(client.data):
+            return self.replies.reply(client, reply)
+        done = self.admission.refuse(client, ERR_EXEC_LEVEL if is_exec(client) else ERR_LEVEL)
+        if done and is_exec(client):
+            self.transactions.unwatch(client)
+        return done
+
+    def _dispatch(self, client: Client) -> bool:
         if self.is_stopping:
             return self.admission.refuse(client, stopping_error(client))
         if self.log.is_paused() and not client.peer:
@@ -214,37 +249,11 @@ class Requests:
             return self.follower_reads.read(client)
         return self.admission.route(client)
 
-    def _execute_newer(self, client: Client) -> bool:
-        # Each try decides again, since the master may change meanwhile. A level that is reached stays.
-        level, plain = op_level(client.data), plain_kind(op_code(client.data, 0))
-        is_known, is_script = level <= self.log.level(), op_has(client.data, SCRIPTS)
-        if is_known and not is_script:
-            client.kind = plain
-            return self._execute(client)
-        verdict = LEVEL_PASSED_ON if is_known else self.admission.admit_level(client, level)
-        if verdict == LEVEL_AWAITED:
-            return self.admission.wait(client)
-        if verdict == LEVEL_LACKING and (reply := former_reply(client.data)):
-            return self.replies.reply(client, reply)
-        if verdict == LEVEL_LACKING:
-            done = self.admission.refuse(client, ERR_EXEC_LEVEL if is_exec(client) else ERR_LEVEL)
-            if done and is_exec(client):
-                self.transactions.unwatch(client)
-            return done
-        client.kind, client.is_script = plain, is_script
-        done = self._execute(client)
-        client.kind, client.is_script = NEWER, False
-        if done and is_script and client.marks and client.has_read and self.log.serving():  # its writes come later
-            self.replies.pushes.note_operation(client, client.data, is_executed=False)
-        return done
-
     def _exec_with_select(self, client: Client) -> bool:
         # A transaction that ends in another database waits for its outcome: the next request's database depends on it.
         sent = True
         if machine.connection_depart(client):
-            client.kind = self._kind_of(client.data)
-            sent = self._execute(client)
-            client.kind = DEPART
+            sent = self._submit(client)
             self.scheduler.charge(len(client.data) if sent else 0)
         what = machine.connection_follow(client)
         if what & machine.DO_SELECT:

@@ -14,7 +14,7 @@ from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from .admission import _ERR_OVERSHOOT, Admission
 from .batch import Batches
-from .client import SCRIPT_HOOK, Client, Scheduler, is_exec
+from .client import _NEEDS_SCRIPT, _WAITS_SCRIPTS, SCRIPT_HOOK, Client, Scheduler, is_exec
 from .clock import Clock
 from .replies import ERR_NOT_DONE, TIMED_OUT
 from .watch import renew
@@ -43,7 +43,7 @@ class Scripts:
     # --- requests
     def take(self, client: Client) -> bool | None:
         """Take a write that has a script, or would delay some. Return False if it waits; None for any other write."""
-        if client.is_script:
+        if client.needs & _NEEDS_SCRIPT:
             return self._admit(client)
         # It may join other writes: those delay the scripts anyway.
         may_enter = self.phase >= JOINING or self.phase == GATHERING and self.batches.open.count
@@ -80,7 +80,7 @@ class Scripts:
             return False  # applying a batch can't pause for a client that does not read
         if self.phase == RUNNING and self.ran and (self._is_batch_full() or batch.count and _watches(client)):
             self.phase = ENDED
-        if self.phase == RUNNING and not client.is_script:
+        if self.phase == RUNNING and not client.needs & _NEEDS_SCRIPT:
             if not batch.count:
                 return self._try(client)
             self.phase = ENDED
@@ -92,7 +92,7 @@ class Scripts:
         if not client.awaits_script:
             client.awaits_script = True
             self.waiting.append(client)
-        return False
+        return self.scheduler.park(client, _WAITS_SCRIPTS)
 
     def _hold_back(self, client: Client) -> bool:
         if not self.ran and not self._is_drained() and self.admission.is_overdue(client):
@@ -100,7 +100,7 @@ class Scripts:
         if not client.is_held_back:
             client.is_held_back = True
             self.held_back.append(client)
-        return False
+        return self.scheduler.park(client, _WAITS_SCRIPTS)
 
     def _is_drained(self) -> bool:
         return self.log.may_propose() and self.log.applied() == self.log.proposed() and not self.log.is_late()
@@ -190,7 +190,7 @@ class Scripts:
             while clients:
                 client = clients.popleft()
                 client.awaits_script = client.awaits_trial = client.is_held_back = False
-                self.scheduler.queue(client)
+                self.scheduler.queue(client)  # it may wait for something else by now
 
 
 def _watches(client: Client) -> bool:

@@ -32,13 +32,13 @@ from ...spec.operations import MULTIOP_PLAIN, OP_LITERAL, OP_MULTIOP, PARTS, PAR
 from ..commands.apply import multiop_size, reads_expired
 from ..commands.dispatch import COMMANDS
 from ..commands.multiop import watch
-from ..commands.request import CALL, DEPART, DISCARD, EXEC, MULTI, READ, REPLY, SELECT, UNWATCH, WATCH, WRITE
+from ..commands.request import CALL, DISCARD, EXEC, MULTI, READ, REPLY, SELECT, UNWATCH, WATCH, WRITE
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
 from .admission import ERR_MANY_KEYS, Admission
 from .batch import Batches
-from .client import RECALLED, Client, Scheduler, is_malformed, is_reset
+from .client import _NEEDS_OUTCOME, RECALLED, Client, Scheduler, is_malformed, is_reset
 from .clock import Clock
 from .forward import FORWARDED_EXEC, Forwarding
 from .replies import Replies
@@ -180,7 +180,7 @@ class Transactions:
         else:
             self._seal(client, bytes(parts), commands)
             if next != client.database:
-                client.queue.next, client.kind = next, DEPART
+                client.queue.next, client.needs = next, _NEEDS_OUTCOME
 
     def _seal(self, client: Client, parts: bytes, commands: bytes) -> None:
         # The queue becomes the client's request.

@@ -25,7 +25,8 @@ from ...spec.commands import COMMANDS as ROWS
 from ...spec.formats import FAULT_SUM
 from ...spec.limits import SCRIPTED
 from ..commands.apply import run
-from ..commands.bounds import cost, handled_bytes
+from ..commands.bounds import handled_bytes
+from ..commands.cost import cost
 from ..commands.dispatch import COMMANDS, encode
 from ..commands.request import CALL, READ, REPLY, SELECT, WRITE, Encoded
 from ..commands.scratch import Scratch
