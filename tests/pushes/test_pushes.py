@@ -300,6 +300,35 @@ def test_a_delivery_pauses_within_a_message(cell: Talking, monkeypatch: pytest.M
     assert cell.heard("master") == b"" and not cell.hub(cell.serving).channels.under_way
 
 
+@pytest.mark.parametrize("command", ["SUBSCRIBE", "PSUBSCRIBE"])
+def test_a_delivery_pauses_between_receivers(cell, monkeypatch, command):
+    names, text = [f"subscriber {number}" for number in range(24)], "m" * (256 << 10)
+    for name in names:
+        cell.open(name, cell.serving)
+        cell.ask(name, f"{command} c")
+    monkeypatch.setattr(hub, "STEP_WORK", 1)
+    one = cell.hub(cell.serving)
+    one.channels.deliver(b"c", text.encode())
+    before = one.outlets.work
+    one.poll()
+    assert 0 < one.outlets.work - before < 8 * len(text)
+    cell.close(names.pop())
+    cell.idle(30)
+    assert [cell.heard(name).count(text.encode()) for name in names] == [1] * len(names)
+
+
+def test_connections_that_go_at_once_lose_their_subscriptions_in_steps(cell, monkeypatch):
+    for number in range(5):
+        cell.open(f"subscriber {number}", cell.serving)
+        cell.ask(f"subscriber {number}", f"SUBSCRIBE c{number}")
+    monkeypatch.setattr(hub, "STEP_WORK", 1)
+    for number in range(5):
+        cell.close(f"subscriber {number}")
+    assert cell.hub(cell.serving).channels.has_subscribers()
+    cell.idle(30)
+    assert cell.ask("master", "PUBSUB CHANNELS") == b"*0\r\n"
+
+
 def test_a_message_meets_only_patterns_with_its_beginning_and_end() -> None:
     patterns = Patterns()
     for form, number in product((b"user.%d.*", b"user.*.%d", b"user.[0-9]*x.%d"), range(1000)):

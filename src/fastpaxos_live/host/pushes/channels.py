@@ -1,18 +1,20 @@
 """The subscriptions of this replica's connections, and the delivery of messages to them."""
 
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
 
 from ...codec.reply import bulk, integer, null
 from ...spec.pushes import MARK_SUBSCRIBED
 from .audience import CHANNEL, KINDS, PATTERN, SHARD, Audience, name_bytes_max
-from .outlets import Listener, Outlets, head
+from .outlets import PUSH_WORK, Listener, Outlets, head
 from .patterns import LOOKUP_WORK
 
 NAMES_MAX = 64 << 10  # subscriptions of one connection: they end in one step
 BYTES_MAX = 128 << 20  # of the subscriptions at one replica, each counted ...
 SUBSCRIPTION_BYTES = 512  # ... with this besides its name
+
+_SHARE_WORK = 1 << 20  # of a delivery, after which it may pause
 
 _PREFIXES = {CHANNEL: b"", PATTERN: b"p", SHARD: b"s"}  # of the words in Redis's pushes
 _MESSAGE = {kind: bulk(prefix + b"message") for kind, prefix in _PREFIXES.items()}
@@ -110,33 +112,41 @@ class Channels:
 
     def deliver(self, channel: bytes, message: bytes, kind: int = CHANNEL) -> None:
         """Push a message to the subscribers of a channel or a shard channel, now or through `under_way`."""
-        if self.under_way or kind == CHANNEL and self.receivers[PATTERN]:
+        receivers = self.receivers[kind].get(channel, ())
+        is_long = len(receivers) * (PUSH_WORK + len(message)) > _SHARE_WORK
+        if self.under_way or is_long or kind == CHANNEL and self.receivers[PATTERN]:
             self.under_way.append(self._in_steps(channel, message, kind))
-        else:
-            self._to_channel(channel, message, kind)
+        elif receivers:
+            self._push(receivers, 3, _MESSAGE[kind] + bulk(channel) + bulk(message))
 
     def proceed(self) -> None:
-        """Take the oldest delivery one pattern further."""
+        """Take the oldest delivery one pattern, or some receivers, further."""
         if not next(self.under_way[0], False):
             self.under_way.popleft()
 
-    def _to_channel(self, channel: bytes, message: bytes, kind: int) -> None:
-        if receivers := self.receivers[kind].get(channel):
-            self._push(receivers, 3, _MESSAGE[kind] + bulk(channel) + bulk(message))
-
     def _in_steps(self, channel: bytes, message: bytes, kind: int) -> Iterator[bool]:
-        self._to_channel(channel, message, kind)
+        if channel in self.receivers[kind]:
+            yield from self._to_all(kind, channel, 3, _MESSAGE[kind] + bulk(channel) + bulk(message))
         if kind != CHANNEL:
             return
         patterns = self._audience.patterns
         for pattern in [*chain.from_iterable(patterns.candidates(channel))]:  # subscriptions change between steps
-            if not (receivers := self.receivers[PATTERN].get(pattern.text)):
+            if pattern.text not in self.receivers[PATTERN]:
                 patterns.work += LOOKUP_WORK
             elif patterns.test(pattern, channel):
-                self._push(receivers, 4, _MESSAGE[PATTERN] + bulk(pattern.text) + bulk(channel) + bulk(message))
+                values = _MESSAGE[PATTERN] + bulk(pattern.text) + bulk(channel) + bulk(message)
+                yield from self._to_all(PATTERN, pattern.text, 4, values)
             yield True
 
-    def _push(self, receivers: dict[Listener, None], count: int, values: bytes) -> None:
+    def _to_all(self, kind: int, name: bytes, count: int, values: bytes) -> Iterator[bool]:
+        listeners, share = [*self.receivers[kind][name]], _SHARE_WORK // (PUSH_WORK + len(values)) + 1
+        for at in range(0, len(listeners), share):
+            if at:
+                yield True
+            receivers = self.receivers[kind].get(name, ())
+            self._push((one for one in listeners[at : at + share] if one in receivers), count, values)
+
+    def _push(self, receivers: Iterable[Listener], count: int, values: bytes) -> None:
         pushes: dict[int, bytes] = {}  # by version of RESP
         for listener in receivers:
             if (push := pushes.get(listener.resp)) is None:

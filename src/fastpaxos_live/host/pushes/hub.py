@@ -16,6 +16,7 @@ from .outlets import Listener, Outlets
 from .tracking import Mode, Tracking
 
 STEP_WORK = 8 << 20  # of one `poll`: about ten milliseconds
+_END_WORK = 4096  # for ending a connection's pushes, and again for each of its subscriptions
 
 
 class PushCounts(NamedTuple):
@@ -48,6 +49,7 @@ class Hub:
         self.on_users: Callable[[], None] = lambda: None  # their table has changed: subscribers may have lost rights
         self._notices: deque[Notice] = deque()  # taken from the core, and left for the next step
         self._is_continued = self._is_watching = False  # calls are scheduled
+        self._ended = 0  # the work for connections that have ended since the last step
 
     def _tell_core(self) -> None:
         replica, audience, is_here = self._replica, self.audience, self.channels.has_subscribers()
@@ -91,6 +93,7 @@ class Hub:
             self._end(listener)
 
     def _end(self, listener: Listener) -> None:
+        self._ended += _END_WORK * (1 + sum(map(len, listener.names)))
         self.channels.clear(listener)
         self.track(listener, None)
 
@@ -98,8 +101,17 @@ class Hub:
         """Forget a connection that is gone."""
         if (listener := self.outlets.listeners.get(conn)) is not None:
             listener.is_gone = True
-            self._end(listener)
             del self.outlets.listeners[conn]
+            self.outlets.were_cut.append(listener)
+            self._end_gone()
+
+    def _end_gone(self) -> None:
+        # Thousands may go at one moment, as when their proxy ends.
+        gone = self.outlets.were_cut
+        while gone and self._ended < STEP_WORK:
+            self._end(gone.pop())
+        if gone:
+            self._continue_soon()
 
     # --- settings
     def choose_events(self, letters: str) -> None:
@@ -127,14 +139,17 @@ class Hub:
         self.tracking.evict()
         self.tracking.broadcast()
         outlets.flush()
-        while outlets.were_cut:
-            self._end(outlets.were_cut.pop())
-        if (under_way or notices or self.tracking.is_too_large()) and not self._is_continued:
+        self._end_gone()
+        if under_way or notices or self.tracking.is_too_large():
+            self._continue_soon()
+
+    def _continue_soon(self) -> None:
+        if not self._is_continued:
             self._is_continued = True
             self._driver.call_later(0, self._continue)
 
     def _continue(self) -> None:
-        self._is_continued = False
+        self._is_continued, self._ended = False, 0
         self.poll()
         self._driver.touch()
 

@@ -84,6 +84,9 @@ class Outlets:
         """Push at the next `flush`, or earlier."""
         self.work += PUSH_WORK + len(data)
         if not listener.gathered:
+            if len(data) > GATHERED_BYTES_MAX:
+                self._send(listener, data, True)
+                return
             self._gathering.append(listener)
         listener.gathered += data
         if len(listener.gathered) > GATHERED_BYTES_MAX:

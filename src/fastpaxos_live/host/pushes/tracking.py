@@ -51,6 +51,10 @@ def _size_of(prefixes: Iterable[bytes]) -> int:
     return sum(PREFIX_BYTES + len(prefix) for prefix in prefixes if prefix)
 
 
+def _encoded(keys: Iterable[bytes]) -> bytes:
+    return array([*map(bulk, keys)])
+
+
 def _is_too_long(operation: bytes) -> bool:
     sizes = accumulate(max(op_count(part), 1) for part in op_parts(operation))
     return any(size > READ_KEYS_MAX for size in sizes)
@@ -170,7 +174,8 @@ class Tracking:
         self._invalidate(key, conn)
         self._outlets.work += LENGTH_WORK * len(self._lengths)
         for length in self._lengths:
-            if length <= len(key) and key[:length] in self.prefixes:
+            if length <= len(key) and (listeners := self.prefixes.get(key[:length])):
+                self._outlets.work += len(listeners) * len(key)  # so that the step ends before `broadcast` has too much
                 self._broadcast.setdefault(key[:length], {})[key] = conn
 
     # --- invalidations
@@ -183,7 +188,7 @@ class Tracking:
             self.readers -= 1
             mode = self.modes.get(listener)
             if mode is not None and not mode.is_broadcast and not (mode.is_noloop and listener.conn == conn):
-                self._send(listener, [key])
+                self._send(listener, _encoded([key]))
         if not readers:
             del self.table[key]
             self._key_bytes -= len(key)
@@ -214,13 +219,15 @@ class Tracking:
         """Send the keys that have changed since the last call, in one push for each prefix."""
         changes, self._broadcast = self._broadcast, {}
         for prefix, changed in sorted(changes.items()):
-            keys = sorted(changed)
+            keys, changers = sorted(changed), set(changed.values())
+            whole = _encoded(keys)
             for listener in self.prefixes.get(prefix, ()):
-                is_noloop = self.modes[listener].is_noloop
-                if chosen := [key for key in keys if changed[key] != listener.conn] if is_noloop else keys:
-                    self._send(listener, chosen)
+                if not self.modes[listener].is_noloop or listener.conn not in changers:
+                    self._send(listener, whole)
+                elif others := [key for key in keys if changed[key] != listener.conn]:
+                    self._send(listener, _encoded(others))
 
-    def _send(self, listener: Listener, keys: Iterable[bytes] | None) -> None:
+    def _send(self, listener: Listener, keys: bytes | None) -> None:
         # None stands for all keys.
         mode = self.modes[listener]
         target = mode.redirect or listener
@@ -229,7 +236,7 @@ class Tracking:
             if listener.resp == 3:
                 self._outlets.gather(listener, head(3, 2) + bulk(b"tracking-redir-broken") + integer(mode.redirect_id))
             return
-        value = null(target.resp) if keys is None else array([*map(bulk, keys)])
+        value = null(target.resp) if keys is None else keys
         if target.resp == 3:
             self._outlets.gather(target, head(3, 2) + bulk(b"invalidate") + value)
         elif mode.redirect is not None and target.is_subscriber():
