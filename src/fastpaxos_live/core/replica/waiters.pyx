@@ -28,6 +28,7 @@ cdef struct AwaitedKey:  # a key that has waiters; its name follows
     uint64_t joined_by   # the serial of its newest waiter
 
 cdef struct Line:        # the waiters that compete for the same elements of a key; the name of their group follows
+    Line *chained        # the next one of its bucket
     AwaitedKey *key      # that they wait for
     int awaits           # AWAITS_LIST and so on
     uint32_t group_size  # bytes
@@ -67,6 +68,7 @@ cdef struct Waiters:
     Ring keys               # of AwaitedKey, ...
     uint64_t keys_count     # ... their number, ...
     AwaitedKey **buckets    # ... and the same by hash; NULL until the first waiter comes
+    Line **lines            # by hash, those whose waiters compete; NULL likewise
     uint64_t places         # in all lines
     uint64_t blocked        # waiters with `is_blocked`
     uint64_t tick           # counts changes of awaited keys
@@ -115,6 +117,7 @@ cdef void waiters_free(ReplicaState *replica) noexcept nogil:
             blocking_drop(replica, replica.clients.items[i])
     expect(not replica.waiters.keys_count, b"an awaited key must have a waiter")
     free(replica.waiters.buckets)
+    free(replica.waiters.lines)
     buf_free(&replica.waiters.deadlines)
 
 
@@ -159,6 +162,7 @@ cdef Waiter *waiters_join(ReplicaState *replica, Client *c, const char *pop) noe
     w.places = <LinePlace *>memory_zeroed(keys * sizeof(LinePlace))
     if all.buckets == NULL:
         all.buckets = <AwaitedKey **>memory_zeroed(AWAITED_BUCKETS * sizeof(AwaitedKey *))
+        all.lines = <Line **>memory_zeroed(AWAITED_BUCKETS * sizeof(Line *))
     if not all.count:
         feed_await(&replica.dbs.shared.feed, waiters_on_change, replica)
     ring_append(&all.all, &w.listed, w)
@@ -191,14 +195,23 @@ cdef AwaitedKey *waiters_key(ReplicaState *replica, uint32_t database, Text name
     return key
 
 
+cdef Line **waiters_find_line(ReplicaState *replica, const AwaitedKey *key, int awaits, Text group) noexcept nogil:
+    # Return the pointer to a line whose waiters compete, or the NULL at the end of its bucket.
+    cdef Line **at = &replica.waiters.lines[xxh64(group.at, group.size, key.hash) % AWAITED_BUCKETS]
+    while at[0] != NULL and not (at[0].key == key and at[0].awaits == awaits and text_equals(line_group(at[0]), group)):
+        at = &at[0].chained
+    return at
+
+
 cdef Line *waiters_line(ReplicaState *replica, AwaitedKey *key, int awaits, Text group) noexcept nogil:
-    cdef Line *line = <Line *>key.lines.next.owner
-    while awaits != AWAITS_ENTRIES and line != NULL:   # readers don't compete, so each has a line of its own
-        replica_charge(replica, 1)
-        if line.awaits == awaits and text_equals(line_group(line), group):
-            return line
-        line = <Line *>line.listed.next.owner
+    # Readers don't compete, so each has a line of its own.
+    cdef Line **at = NULL if awaits == AWAITS_ENTRIES else waiters_find_line(replica, key, awaits, group)
+    cdef Line *line
+    if at != NULL and at[0] != NULL:
+        return at[0]
     line = <Line *>memory_zeroed(sizeof(Line) + group.size)
+    if at != NULL:
+        at[0] = line
     line.key, line.awaits, line.group_size = key, awaits, <uint32_t>group.size
     bytes_copy(<char *>(line + 1), group.at, group.size)
     ring_init(&line.waiters)
@@ -238,6 +251,8 @@ cdef void waiters_drop_line(ReplicaState *replica, Line *line) noexcept nogil:
     cdef uint64_t hash
     expect(not line.woken, b"an empty line must have no woken waiter")
     ring_remove(&line.listed)
+    if line.awaits != AWAITS_ENTRIES:
+        waiters_find_line(replica, key, line.awaits, line_group(line))[0] = line.chained
     free(line)
     if ring_is_empty(&key.lines):
         waiters_find(replica, key.database, awaited_name(key), &hash)[0] = key.chained
@@ -338,7 +353,7 @@ cdef void waiters_on_change(
     debug_expect(replica.waiters.count > 0, b"the feed must report only while there are waiters")
     if event >= EVENT_FLUSHDB:
         replica.waiters.due_databases |= 0xFFFFFFFFU if event >= EVENT_FLUSHALL else <uint32_t>1 << database
-    elif event != EVENT_XACK and event != EVENT_XCLAIM and event != EVENT_XREADGROUP:   # these serve nobody
+    elif event not in (EVENT_XACK, EVENT_XCLAIM, EVENT_XREADGROUP, EVENT_XGROUP_CREATECONSUMER):   # these serve nobody
         key = waiters_find(replica, database, text_of(name, size), &hash)[0]
         if key != NULL:
             waiters_note_change(&replica.waiters, key)

@@ -25,7 +25,7 @@ from .batch import Batches
 from .client import ANSWERED, DUE, IN_READY, PARKED, AwaitedKey, Client, Line, Scheduler, Waiter
 from .clock import Clock
 
-_SERVES_NOBODY = (events.EVENT_XACK, events.EVENT_XCLAIM, events.EVENT_XREADGROUP)
+_SERVES_NOBODY = (events.EVENT_XACK, events.EVENT_XCLAIM, events.EVENT_XREADGROUP, events.EVENT_XGROUP_CREATECONSUMER)
 
 
 class Waiters:
@@ -35,6 +35,7 @@ class Waiters:
         self.clock, self.log, self.dbs, self.scheduler, self.batches = clock, log, dbs, scheduler, batches
         self.all: dict[Waiter, None] = {}  # that are in lines, the oldest first
         self.keys: dict[tuple[int, bytes], AwaitedKey] = {}
+        self._lines: dict[tuple[AwaitedKey, int, bytes], Line] = {}  # those whose waiters compete
         self.places = 0  # in all lines
         self.blocked = 0  # waiters with `is_blocked`
         self.tick = 0  # counts changes of awaited keys
@@ -68,12 +69,9 @@ class Waiters:
         return waiter
 
     def _line(self, key: AwaitedKey, awaits: int, group: bytes) -> Line:
-        if awaits != AWAITS_ENTRIES:  # readers don't compete, so each has a line of its own
-            for line in key.lines:
-                self.scheduler.charge(1)
-                if line.awaits == awaits and line.group == group:
-                    return line
         line = Line(key, awaits, group)
+        if awaits != AWAITS_ENTRIES:  # readers don't compete, so each has a line of its own
+            line = self._lines.setdefault((key, awaits, group), line)
         key.lines[line] = None
         return line
 
@@ -91,6 +89,7 @@ class Waiters:
                 self._review(line)
                 continue
             del key.lines[line]
+            self._lines.pop((key, line.awaits, line.group), None)
             if not key.lines:
                 del self.keys[key.database, key.name]
                 self.due.pop(key, None)
