@@ -54,6 +54,8 @@ class Config(TypedDict, total=False):
     memory_bytes_max: int  # memory for the store (absent or 0: no limit)
     feed_bytes: int  # memory for the latest changes of keys (absent: FEED_BYTES)
     work_max: int  # work for clients' requests in the feeds of a turn, and again in `turn` (absent: WORK_MAX)
+    step_cost_max: int  # of a script in a step that is not announced, in about ns (absent: SCRIPT_COST_MAX)
+    busy_us_max: int  # how long a request may run in a step that is announced (absent or 0: there are none)
     apply_work_max: int  # `apply_work` in a turn after which peers' entries wait (absent: APPLY_WORK_MAX)
     replay_work_max: int  # `apply_work` after which `feed_log` returns, though more groups follow (absent or 0: never)
     fetch_bytes: int  # of the log in one read for catch-up (absent: FETCH_BYTES)
@@ -120,6 +122,7 @@ class Status(TypedDict):
     time_ms: int  # log time
     promised: int
     elections: int  # how often this replica became serving master
+    long_steps: int  # how often it has run a request in an announced step
     clock_refused_ms: int  # how far ahead a clock was that this replica did not trust when it last became master
     disk_stalled_ms: int  # how long the disk has not answered, if that is too long; else 0
     disk_sync_us: int  # how long a write takes until it is durable, smoothed

@@ -387,12 +387,12 @@ def test_no_function_of_compiled_code_is_dead() -> None:
 
 
 def part_of(path: Path) -> str:
-    return f"{path.parent.name}/{path.stem}"
+    return f"{path.parent.name}/{path.stem.lstrip('_')}"
 
 
 def test_core_and_reference_mirror_each_other() -> None:
     core = {part_of(path) for path in CORE_FILES if path.parent.name != "base"}
-    python = {part_of(path) for path in [*REFERENCE.glob("*/[!_]*.py"), *PACKAGE.glob("codec/[!_]*.py")]}
+    python = {part_of(path) for path in [*REFERENCE.glob("*/*[!_].py"), *PACKAGE.glob("codec/[!_]*.py")]}
     assert (core - python, python - core) == (C_ONLY, PYTHON_ONLY)
 
 
@@ -419,7 +419,8 @@ def test_constants_are_the_same_in_both_cores() -> None:
     for path in CORE_FILES:
         if path.parent.name != "base" and part_of(path) not in C_ONLY:
             package = "fastpaxos_live" if path.parent.name == "codec" else "fastpaxos_live.reference"
-            compiled, named = enums(path), constants(import_module(f"{package}.{path.parent.name}.{path.stem}"))
+            inner = "_" * (REFERENCE / path.parent.name / f"_{path.stem}.py").exists()
+            compiled, named = enums(path), constants(import_module(f"{package}.{path.parent.name}.{inner}{path.stem}"))
             assert [name for name in compiled.keys() & named.keys() if compiled[name] != named[name]] == [], path
 
 
@@ -485,7 +486,7 @@ def reaches_of_the_reference(code: str) -> list[str]:
         node.attr
         for node in ast.walk(ast.parse(code))
         if isinstance(node, ast.Attribute) and node.attr not in public(PaxosLog)
-        and getattr(node.value, "attr", getattr(node.value, "id", "")) == "log"
+        and getattr(node.value, "attr", getattr(node.value, "id", "")) in ("log", "_log")
     ]  # fmt: skip
 
 

@@ -27,4 +27,14 @@ MUTANTS = (
         "copy a key again that a script has deleted", "reference/commands/scratch",
         "if key in self.seen[database]:\n            return 0",
         "if self.copies.of(database).peek(key):\n            return 0"),
+    _in(
+        "read a key in the store that a script has written", "reference/commands/scratch",
+        "return not any(key in self.seen[database] for key, _ in items)", "return True"),
+    *(Mutant(*bug, "long_steps") for bug in (
+        ("keep the error of a run that is repeated in a long step", "scripts/runner",
+         "if is_new and reply == _NEEDS_LONG_STEP:", "if False:"),
+        ("resign after one's own long step", "spec/reign", "r.since, own.election.announced)", "r.since)"),
+        ("end a long step before its entry is applied", "reference/replica/_long_steps",
+         "if is_applied or", "if True or"),
+    )),
 )

@@ -308,6 +308,7 @@ STATUS: Status = {
     "time_ms": WALL_MS,
     "promised": 7,
     "elections": 1,
+    "long_steps": 0,
     "clock_refused_ms": 0,
     "disk_stalled_ms": 0,
     "disk_sync_us": 900,

@@ -26,7 +26,8 @@ REFERENCE = range(1000, 1012)
 BOTH = range(0, 5)
 PLANNED = range(0, 10)
 FRESH, MANY_FRESH = 3, 200 * MORE  # seeds
-COMPARED = {"swarm": (40, 10.0), "collections": (60, 3.0), "queues": (30, 3.0)}  # on both cores: new seeds, seconds
+# On both cores: new seeds, and their seconds.
+COMPARED = {"swarm": (40, 10.0), "collections": (60, 3.0), "queues": (30, 3.0), "troubled_long_steps": (20, 4.0)}
 MEGABYTES = {"bulk", "backpressure", "large"}  # plans that only the long tests run
 SPECIAL = [plan for plan in PLANS if plan != "swarm"]
 JOBS = 2

@@ -1,6 +1,6 @@
 """What an interpreter gets from the master, and what it gives back. Neither side does I/O or reads a clock."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import NamedTuple, Protocol
 
 
@@ -60,6 +60,9 @@ class View(Protocol):
         """Replace all libraries, which have that many functions. Return an error reply if there is no room."""
 
 
+_NO_EXCESS, _EXCESS_OF_TIME, _EXCESS_OF_WRITES, _EXCESS_OF_MEMORY = range(4)  # values of `Workspace.excess`
+
+
 class Outcome(NamedTuple):
     """The end of a request."""
 
@@ -70,6 +73,9 @@ class Outcome(NamedTuple):
 
 class Engine(Protocol):
     """An interpreter. It may cache what it has compiled, but only the view says which scripts and libraries exist."""
+
+    cost_max: int  # of the next request in the interpreter; the runner sets it, ...
+    is_late: Callable[[], bool] | None  # ... and this, which says whether its time is up
 
     def run(self, args: list[bytes], view: View) -> Outcome:
         """Execute a request, whose name comes first, as the client wrote it. Only its arity was checked.
@@ -87,6 +93,11 @@ class Workspace(Protocol):
     database: int  # in which the next script begins
     is_memory_full: bool
     is_exceeded: bool
+    excess: int  # which limit that is
+    cost_max: int  # the request's budget, ...
+    time_us_max: int  # ... and its time
+    is_long: bool  # it runs in a long step, ...
+    may_be_long: bool  # ... or can get one
 
     def begin(self, read_only: bool, may_exceed_memory: bool) -> None:
         """See `View`."""

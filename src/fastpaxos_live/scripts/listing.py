@@ -1,13 +1,17 @@
 """DBSIZE, KEYS, SCAN and RANDOMKEY in a script: merge the real database with the keys that the batch has named."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from itertools import islice
 
 from ..codec.ops import op_database, op_decode, op_encode, op_place
 from ..codec.reply import TYPE_NAMES, array, bulk, integer, null
 from ..spec import operations as spec
+from ..spec.errors import ERR_KEYS, ERR_REPLY
+from ..spec.limits import SCAN_KEYS_MAX
 from .interface import Workspace
 
 RANDOM_TRIES = 8  # before RANDOMKEY lists all keys, since the batch has deleted those that it met
+_CHARGED_KEYS = 1024  # at once, so that the meter sees the clock while they are merged
 
 
 class _Failed(Exception):
@@ -17,15 +21,33 @@ class _Failed(Exception):
 def list_keys(workspace: Workspace, read: bytes, resp: int) -> bytes | None:
     """Return the reply to one of these reads, or None if the budget is exceeded."""
     database = op_database(read, 0)
-    if workspace.origin(database) < 0:
-        return workspace.on_copies(read, resp)
-    if not workspace.seen(database):
-        return workspace.on_store(op_place(read, workspace.origin(database)), resp)
     try:
+        if workspace.origin(database) < 0:
+            return _read(workspace.on_copies, read, resp)
+        if not workspace.seen(database):
+            return _read(workspace.on_store, op_place(read, workspace.origin(database)), resp)
         return _Merge(workspace, database).reply(read, resp)
     except _Failed as failed:
         error: bytes | None = failed.args[0]
         return error
+
+
+def _read(run: Callable[[bytes, int], bytes | None], read: bytes, resp: int) -> bytes | None:
+    # A table that is too large for KEYS in one go is listed by SCAN, whose pages the meter counts one by one.
+    reply = run(read, resp)
+    if reply != ERR_KEYS:
+        return reply
+    cursor = count = size = 0
+    pages: list[bytes] = []
+    while cursor or not pages:
+        arg = cursor << spec.SCAN_COUNT_BITS | SCAN_KEYS_MAX
+        scan = op_encode(spec.OP_SCAN, 0, arg - (arg >> 63 << 64), op_decode(read, 0).items, op_database(read, 0))
+        _, _, text, head, page = _checked(run(scan, 2)).split(b"\r\n", 4)
+        cursor, count, size = int(text), count + int(head[1:]), size + len(page)
+        if size > spec.REPLY_BYTES_MAX:
+            return ERR_REPLY
+        pages.append(page)
+    return b"*%d\r\n" % count + b"".join(pages)
 
 
 def _checked(reply: bytes | None) -> bytes:
@@ -34,17 +56,16 @@ def _checked(reply: bytes | None) -> bytes:
     return reply
 
 
-def _strings(reply: bytes) -> list[bytes]:
-    """Return the bulk strings in a reply of RESP2, which may have arrays of them."""
-    found, at = [], 0
+def _strings(reply: bytes) -> Iterator[bytes]:
+    """Yield the bulk strings in a reply of RESP2, which may have arrays of them."""
+    at = 0
     while at < len(reply):
         end = reply.index(b"\r\n", at)
         size = int(reply[at + 1 : end]) if reply[at : at + 1] == b"$" else -1
         at = end + 2
         if size >= 0:
-            found.append(reply[at : at + size])
+            yield reply[at : at + size]
             at += size + 2
-    return found
 
 
 class _Merge:
@@ -76,15 +97,17 @@ class _Merge:
         return kind > 0 and (not flags or kind == flags >> spec.SCAN_TYPE_AT)
 
     def _real(self, read: bytes) -> bytes:
-        return _checked(self._workspace.on_store(op_place(read, self._workspace.origin(self._database)), 2))
+        return _checked(_read(self._workspace.on_store, op_place(read, self._workspace.origin(self._database)), 2))
 
     def _copied(self, read: bytes) -> bytes:
-        return _checked(self._workspace.on_copies(read, 2))
+        return _checked(_read(self._workspace.on_copies, read, 2))
 
-    def _listed(self, reply: bytes) -> list[bytes]:
-        keys = _strings(reply)
-        self._workspace.charge(spec.COST_CALL * len(keys) // 2)
-        return keys
+    def _listed(self, reply: bytes) -> Iterator[bytes]:
+        strings = _strings(reply)
+        while keys := [*islice(strings, _CHARGED_KEYS)]:
+            if not self._workspace.charge(spec.COST_CALL * len(keys) // 2):
+                raise _Failed(None)
+            yield from keys
 
     def _count_real(self, *keys: bytes) -> int:
         self._workspace.charge(spec.COST_CALL + spec.COST_WRITTEN_KEY * len(keys))
@@ -93,13 +116,13 @@ class _Merge:
     def _all(self, pattern: bytes) -> bytes:
         return op_encode(spec.OP_KEYS, 0, 0, [(pattern, b"")], self._database)
 
-    def _keys(self, pattern: bytes) -> list[bytes]:
-        others = [key for key in self._listed(self._real(self._all(pattern))) if key not in self._seen]
-        return others + self._listed(self._copied(self._all(pattern)))
+    def _keys(self, pattern: bytes) -> Iterator[bytes]:
+        yield from (key for key in self._listed(self._real(self._all(pattern))) if key not in self._seen)
+        yield from self._listed(self._copied(self._all(pattern)))
 
     def _random(self, read: bytes) -> list[bytes]:
         for _ in range(RANDOM_TRIES):
-            found = [key for key in _strings(self._real(read)) if key not in self._seen] or _strings(self._copied(read))
-            if found:
+            found = [key for key in _strings(self._real(read)) if key not in self._seen]
+            if found := found or [*_strings(self._copied(read))]:
                 return found
-        return self._keys(b"*")
+        return [*islice(self._keys(b"*"), 1)]

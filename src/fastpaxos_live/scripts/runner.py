@@ -1,4 +1,4 @@
-"""Run one request with scripts at the master: a script alone, a transaction with some, or the request of a session.
+"""Run one request on the master's copies: a script, a transaction, a costly command, or the request of a session.
 
 Both cores use this. A request either stands with all its writes, or has done nothing.
 """
@@ -9,14 +9,20 @@ from typing import Any
 from ..codec.ops import op_code, op_counts, op_database, op_decode, op_encode, op_parts
 from ..codec.reply import array, integer, null_array
 from ..spec import operations as spec
-from ..spec.errors import ERR_NOT_KEPT, ERR_SCRIPT_BUDGET
+from ..spec.errors import ERR_NOT_KEPT, ERR_OVERSHOOT, ERR_SCRIPT_REPLY, ERR_SCRIPT_WRITES
 from ..spec.formats import SessionRecord, packing
 from ..spec.limits import SESSION_REPLY_BYTES_MAX, SESSIONS_AT
 from .catalog import Catalog
-from .interface import Engine, Workspace
+from .interface import _EXCESS_OF_MEMORY, _EXCESS_OF_WRITES, Engine, Workspace
 from .listing import list_keys
 
 ERR_BESIDE = b"-ERR nothing was done: FPL.CURSOR and FPL.STOPCHANGES can't share a transaction with a script\r\n"
+_ERR_LONG = b"-ERR nothing was done: the request exceeded its budget of %d ms, which [limits] busy_ms_max sets\r\n"
+_ERR_SHORT = (
+    b"-ERR nothing was done: the request exceeded its budget of about %d ms. From level 3 on, [limits] busy_ms_max "
+    b"allows more\r\n"
+)
+_NEEDS_LONG_STEP = b""  # in place of a reply
 
 _RECORD = packing(SessionRecord)
 
@@ -59,21 +65,52 @@ class Runner:
     """The requests of one workspace."""
 
     def __init__(self, workspace: Workspace, options: Mapping[str, Any]) -> None:
-        """`options` are those of the interpreter."""
-        self._workspace, self._view, self._options = workspace, ScriptView(workspace), options
+        """`options` are those of the interpreter, and perhaps `wall`: the clock of long steps, for which peers wait."""
+        self._workspace, self._view, self._options = workspace, ScriptView(workspace), dict(options)
         self._engine: Engine | None = None
+        self._clock: Callable[[], float] | None = options.get("clock")
+        self._wall: Callable[[], float] | None = self._options.pop("wall", self._clock)
+        self._deadline = 0.0  # of the request; 0 until it has looked at the clock
 
     def run_words(self, words: list[bytes]) -> bytes:
-        """Run a request that is no part of another one, and return its reply. Raises nothing."""
+        """Run a request that is no part of another one, and return its reply. Raises nothing.
+
+        An empty reply means that it has done nothing, and needs a long step.
+        """
+        self._start_clock()
         return self._atomically(self._script, words)
 
     def run_compound(self, operation: bytes) -> bytes:
-        """Do the same for a MultiOp, or the request of a session."""
+        """Do the same for an operation: a command, a MultiOp, or the request of a session."""
+        self._start_clock()
         return self._atomically(self._session if op_code(operation, 0) == spec.OP_SESSION else self._part, operation)
 
     def list_keys(self, read: bytes, resp: int) -> bytes | None:
         """Execute a read of all keys of a database."""
         return list_keys(self._workspace, read, resp)
+
+    def _start_clock(self) -> None:
+        self._deadline = 0.0
+        if self._workspace.is_long:  # a short request rarely needs the clock
+            self._is_late()
+
+    def _is_late(self) -> bool:
+        clock = self._wall if self._workspace.is_long else self._clock
+        if clock is None:
+            return False
+        now = clock()
+        self._deadline = self._deadline or now + self._workspace.time_us_max / 1e6
+        return now > self._deadline
+
+    def _exceeded(self) -> Undone:
+        workspace = self._workspace
+        if workspace.excess == _EXCESS_OF_WRITES:
+            return Undone(ERR_SCRIPT_WRITES)
+        if workspace.excess == _EXCESS_OF_MEMORY:
+            return Undone(ERR_OVERSHOOT)
+        if workspace.is_long:
+            return Undone(_ERR_LONG % (workspace.time_us_max // 1000))
+        return Undone(_NEEDS_LONG_STEP if workspace.may_be_long else _ERR_SHORT % (workspace.cost_max // 1_000_000))
 
     def _atomically(self, run: Callable[[Any], bytes], request: object) -> bytes:
         try:
@@ -90,32 +127,38 @@ class Runner:
     def _script(self, words: list[bytes]) -> bytes:
         if self._engine is None:
             self._engine = new_engine(**self._options)
+            self._engine.is_late = self._is_late if self._clock else None
         workspace = self._workspace
+        self._engine.cost_max = workspace.cost_max
         reply, stands, cost = self._engine.run(words, self._view)
         is_exceeded = workspace.is_exceeded
         # This may exceed the budget, but it is spent by now. So only what follows in a transaction fails.
         workspace.charge(cost + spec.COST_SCRIPT + (spec.COST_COPIED_KIB * len(reply) >> 10))
-        if is_exceeded or len(reply) > spec.REPLY_BYTES_MAX:
-            raise Undone(ERR_SCRIPT_BUDGET)
+        if is_exceeded or not stands and workspace.is_exceeded and words[0].upper() != b"FUNCTION":
+            raise self._exceeded()
         if not stands:
             raise Undone(reply)
+        if len(reply) > spec.REPLY_BYTES_MAX:
+            raise Undone(ERR_SCRIPT_REPLY)
         return reply
 
     def _part(self, operation: bytes) -> bytes:
         opcode, workspace = op_code(operation, 0), self._workspace
         if workspace.is_exceeded:
-            raise Undone(ERR_SCRIPT_BUDGET)
+            raise self._exceeded()
         if opcode == spec.OP_SCRIPT:
             workspace.database = op_database(operation, 0)
             return self._script([word for word, _ in op_decode(operation, 0).items])
         if opcode in spec.MULTIOPS:
             return self._multiop(operation)
-        if opcode in (spec.OP_CURSOR, spec.OP_STOPCHANGES):  # the copies know nothing of the history of changes
+        if opcode in spec.ON_HISTORY:
             raise Undone(ERR_BESIDE)
+        if workspace.may_be_long:  # else it would refuse what earlier releases took. The number of parts bounds this
+            workspace.charge(spec.COST_CALL)
         is_watch = opcode == spec.OP_TEST and operation[17] & spec.TEST_UNCHANGED
         reply = (workspace.on_store if is_watch else workspace.execute)(operation, workspace.resp)
         if reply is None:
-            raise Undone(ERR_SCRIPT_BUDGET)
+            raise self._exceeded()
         return reply
 
     def _multiop(self, operation: bytes) -> bytes:
@@ -125,7 +168,12 @@ class Runner:
         passed = all(result == integer(1) for result in results)
         if flags & spec.MULTIOP_PLAIN and not passed:
             return null_array(self._workspace.resp)
-        replies = [self._part(part) for part in (parts[tests : tests + count] if passed else parts[tests + count :])]
+        replies, size = [], 0
+        for part in parts[tests : tests + count] if passed else parts[tests + count :]:
+            replies.append(self._part(part))
+            size += len(replies[-1])
+            if size > spec.REPLY_BYTES_MAX:
+                raise Undone(ERR_SCRIPT_REPLY)
         return array(replies) if flags & spec.MULTIOP_PLAIN else array([array(results), array(replies)])
 
     def _session(self, operation: bytes) -> bytes:
@@ -135,6 +183,8 @@ class Runner:
         last = workspace.stored(SESSIONS_AT, id)
         is_new = last is not None and number > _RECORD.unpack_from(last)[0]
         reply = self._atomically(self._part, inner) if is_new else b""
+        if is_new and reply == _NEEDS_LONG_STEP:
+            return reply  # a session that kept an error now would answer the long step with it
         kept = reply if len(reply) <= SESSION_REPLY_BYTES_MAX else ERR_NOT_KEPT
         record = op_encode(spec.OP_SESSION, flags, number, [(id, op_encode(spec.OP_REPLY, 0, 0, [(b"", kept)]))])
         answer = workspace.record(record)

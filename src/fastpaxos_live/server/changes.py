@@ -25,6 +25,7 @@ class Changes:
         self._releases_before = 0  # that master's reign
         self._level = replica.levels().current
         self._learner = LearnerLog()
+        self._long_steps = 0
         self.summary = "starting"  # one line, for a service manager
 
     def poll(self) -> None:
@@ -41,6 +42,9 @@ class Changes:
         self._linked = linked
         self._met |= linked
         self._poll_master(status)
+        if status["long_steps"] > self._long_steps:
+            self._long_steps = status["long_steps"]
+            log.info("a large request held up the cell", so_far=self._long_steps)
         if (level := self._replica.levels().current) != self._level:
             log.info("level raised", before=self._level, now=level)
             self._level = level

@@ -20,6 +20,7 @@ from ..peers.seats import Seat
 from ..peers.secret import Secret
 from ..spec.formats import VOTER
 from ..spec.limits import MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX, REQUEST_SLACK, SLOTS
+from ..spec.operations import SCRIPT_COST_MAX
 from ..text import Address, InputError, did_you_mean, parse_address, parse_duration, read_text
 from ..text.hosts import ANY, is_loopback, is_unspecified, parse_endpoint, split_list
 from ..text.toml import CONFIDENTIAL, check_keys, convert, explain, read_toml
@@ -514,6 +515,8 @@ def replica_config(
         feed_bytes=cell.limits.feed_bytes,
         wait_master_us=cell.limits.wait_master_ms * 1000,
         write_timeout_us=cell.limits.write_timeout_ms * 1000,
+        step_cost_max=max(SCRIPT_COST_MAX, cell.lease.patience_ms * 1_000_000 // 6),
+        busy_us_max=min(cell.limits.busy_ms_max, cell.limits.write_timeout_ms // 4) * 1000,
         redirect=REDIRECTS[cell.redirect],
         login=configured_login(cell.password),
         quorum_reads=READS[cell.reads],

@@ -72,6 +72,7 @@ class Links:
         meet: Callable[[int, int, bool], None], adopt: Callable[..., None],
         forgotten: Callable[[str], None], *, listen: Binding | None = None, roster: Roster | None = None,
         drop: Callable[[int, int], None] = lambda peer, channel: None, certificates: Certificates | None = None,
+        busy_ms: int = 0,
     ) -> None:
         """Bind `listen`, or else the peer address. Raises OSError.
 
@@ -79,9 +80,10 @@ class Links:
         `adopt` of channel 0, with the arguments of the replica's `meet_peer`. `forgotten` is called if a peer knows
         that this replica's disk has lost something, and says what. With a roster, its addresses replace the given ones,
         and `drop` closes a connection that the edge owns. `adopt` gets the socket, the peer, the channel, and with TLS
-        the session.
+        the session. `busy_ms`: how long a peer may read nothing, during a long step.
         """
         self._loop = loop
+        self._timeout_ms = max(USER_TIMEOUT_MS, busy_ms * 3 // 2)
         self._tls = PeerHandshakes(certificates) if certificates else None
         self._greeter = greeter
         self._own = own
@@ -284,7 +286,7 @@ class Links:
         sock = socket.socket(family, socket.SOCK_STREAM)
         stream = Stream(self._loop, sock)
         try:
-            _tune_peer(sock)
+            _tune_peer(sock, self._timeout_ms)
             await self._loop.sock_connect(sock, address)
             if tls is not None:
                 await tls.call(stream)
@@ -326,7 +328,7 @@ class Links:
         stream = Stream(self._loop, sock)
         try:
             async with asyncio.timeout(HANDSHAKE_S):
-                _tune_peer(sock)
+                _tune_peer(sock, self._timeout_ms)
                 if self._tls is not None:
                     await self._tls.answer(stream)
                 hello = await self._handshake(stream, greeting.handshake, greeting.host)
@@ -398,6 +400,6 @@ def _reason(error: Exception) -> str:
     return error_text(error) if isinstance(error, OSError) else str(error)
 
 
-def _tune_peer(sock: socket.socket) -> None:
+def _tune_peer(sock: socket.socket, timeout_ms: int) -> None:
     tune(sock, KEEPALIVE_S)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, USER_TIMEOUT_MS)
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, timeout_ms)

@@ -67,6 +67,9 @@ class Limits(Struct, frozen=True):
     feed_bytes: Annotated[int, _within(
         1 << 16, 1 << 40, "Memory for the latest [changes](watch.md), once a client has asked for them. A change takes "
         "32 bytes and its key.")] = FEED_BYTES
+    busy_ms_max: Annotated[int, _within(
+        0, 60_000, "How long a [large script or transaction](limits.md#time) may hold up the cell; at most a quarter "
+        "of `write_timeout_ms` is used. 0: about 0.1 s. Give all replicas the same value.")] = 2000
 
 
 class Lease(Struct, frozen=True):

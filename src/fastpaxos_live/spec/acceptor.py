@@ -23,7 +23,9 @@ class Acceptor:
     def rival(a, m): return own.election.deadline if a.outranked(m) else 0
     def grant(a, m): return a.until if a.master != m.sender else a.bound
     def other(a, m): return own.election.grace_until if owner(a.promised) != m.sender else 0
-    def busy(a, m): return max(a.grant(m), a.silent_until, a.rival(m), own.coordinator.receiving_until, a.other(m))
+    def excused(a): return own.election.announced if own.election.announcer == a.master else 0
+    def bars(a, m): return max(a.grant(m), a.silent_until, a.excused())
+    def busy(a, m): return max(a.bars(m), a.rival(m), own.coordinator.receiving_until, a.other(m))
 
     def note_commit(a, m):
         a.chosen = max(a.chosen, min(m.commit, a.last) if m.number == a.reign else 0)

@@ -17,7 +17,7 @@ class Boost:
         b.at, b.refusers = m.now + BOOST_PERIOD, NOBODY
 
     def due(b: "idle", m: Tick):  # a hand-over would have to begin again at the new number
-        when(b.may(), m.now >= b.at, not low_on_space(), own.handover.state != "leaving")
+        when(b.may(), m.now >= max(b.at, own.election.announced), not low_on_space(), own.handover.state != "leaving")
         become("draining")
 
     def challenged(b: "idle", m: Reject):  # a minority promised a higher number

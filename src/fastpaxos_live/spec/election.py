@@ -14,11 +14,16 @@ class Election:
     pause: Time                            # no attempt before this time
     grace_until: Time                      # another candidate was promised: until then it has time to win
     suspected: Time                        # end of the last grant whose master is suspected to be down
+    announcer: Replica                     # the master that last announced a long step ...
+    announced: Time                        # ... and until when that may last
 
+    def excused(e): return e.announced if e.announcer == own.acceptor.master else 0  # silence until then means nothing
     def busy(e): return own.coordinator.state != "idle" or own.reign.state != "idle"
     def granted(e): return own.acceptor.until if own.acceptor.master != me else 0
     def patience(e): return PATIENCE + jitter() if e.granted() != e.suspected else 0
-    def due(e): return max(e.pause, e.grace_until, own.acceptor.silent_until, e.granted() + e.patience())
+    def silent(e): return max(e.granted(), e.excused())
+    def unsuspected(e, m): return e.suspected != own.acceptor.until or m.now < e.excused()
+    def due(e): return max(e.pause, e.grace_until, own.acceptor.silent_until, e.silent() + e.patience())
     def enough(e, m): return quorum(e.votes | {m.sender}, of=own.membership.members)
     def best(e, m): return max(e.target, m.commit)
     def later(e, m): return m.now + min(m.wait, LEASE_GRANT)
@@ -36,6 +41,7 @@ class Election:
 
     def suspect_master(e, m, peer: Replica):  # ask for votes as soon as the grant is over
         e.suspected, e.pause = own.acceptor.until, max(e.pause, max(own.acceptor.until, m.now) + stagger(peer))
+        e.announced = 0
 
     def begin(e, m: Start):
         e.pause = own.acceptor.silent_until + jitter()
@@ -49,12 +55,16 @@ class Election:
         send(ALL, Prevote(e.number))
 
     def disconnected(e, m: Disconnected):
-        when(m.source == own.acceptor.master, e.suspected != own.acceptor.until)
+        when(m.source == own.acceptor.master, e.unsuspected(m))
         e.suspect_master(m, m.source)
 
     def resigned(e, m: Prevote):  # a master does not ask for votes
-        when(m.sender == own.acceptor.master, m.sender != me, e.suspected != own.acceptor.until)
+        when(m.sender == own.acceptor.master, m.sender != me, e.unsuspected(m))
         e.suspect_master(m, m.sender)
+
+    def excuse(e, m: Busy):  # only timers heed it: no grant, promise or sub-lease does
+        when(m.sender == own.acceptor.master, m.number >= own.acceptor.promised)
+        e.announcer, e.announced = m.sender, m.now + m.wait
 
     def answered(e: "asking", m: PrevoteReply):
         when(m.number == e.number, m.yes, not e.enough(m))
@@ -94,7 +104,7 @@ class Election:
 
     def released(e, m: Release):  # give the successor time to win
         when(m.number >= own.acceptor.promised)
-        e.pause = m.now + grace_period() + jitter()
+        e.pause, e.announced = m.now + grace_period() + jitter(), 0
         become("idle")
 
     def timed_out(e: "asking", m: Tick):
@@ -108,6 +118,7 @@ class Election:
         become("idle")
 
     def lost(e, m: Lost):
+        e.announced = 0
         e.back_off(m)
 
-    ignore(Tick, Followed, Logged, Disconnected, Prevote, Release)
+    ignore(Tick, Followed, Logged, Disconnected, Prevote, Release, Busy)

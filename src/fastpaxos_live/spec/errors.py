@@ -84,6 +84,9 @@ ERR_SCRIPT_BUDGET = (
     b"-ERR nothing was done: the commands of the script exceed its budget of about %d ms, divide it into smaller "
     b"requests\r\n" % (SCRIPT_COST_MAX // 1_000_000)
 )
+ERR_OVERSHOOT = b"-OOM nothing was done: this would take the used memory far beyond 'maxmemory'\r\n"
+ERR_SCRIPT_WRITES = b"-ERR nothing was done: the writes of a request may have %d bytes in all\r\n" % PARTS_BYTES_MAX
+ERR_SCRIPT_REPLY = b"-ERR nothing was done: the reply to a request may have %d bytes\r\n" % REPLY_BYTES_MAX
 ERR_SCRIPT_UNKNOWN = b"-ERR Unknown Redis command called from script\r\n"
 ERR_SCRIPT_ARITY = b"-ERR Wrong number of args calling Redis command from script\r\n"
 ERR_SCRIPT_BARRED = b"-ERR This Redis command is not allowed from script\r\n"

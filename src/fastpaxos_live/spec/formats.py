@@ -45,6 +45,9 @@ REJECT = 11
 """number (refused), extra = promised"""
 RELEASE = 27
 """number of a reign that is over, commit, extra = the successor, which passes the frame on. From level 2 on"""
+BUSY = 42
+"""number, sent = how long (us) the master or its followers may be silent for a long step, 0: it has ended. From level 3
+on"""
 REJOIN = 22
 """from a non-voting replica: number, commit, instance = the commit index of the heartbeat that it answers"""
 BORROW = 29
@@ -124,7 +127,7 @@ FRAMES = {type: name for name, type in [*globals().items()] if name.isupper()}
 
 CHANNELS = {
     "0": {ACCEPT, ACK, HEARTBEAT, HEARTBEAT_ACK, NACK, PREVOTE, PREVOTE_REPLY, PROPOSE, ENTRY, PROMISE, REJECT, RELEASE,
-          REJOIN, ENLIST, ENLISTED, BORROW, LEND},
+          REJOIN, ENLIST, ENLISTED, BORROW, LEND, BUSY},
     "1": {FETCH, LEARN, FETCHED, SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, COMPARE, STREAM_DATA, STREAM_REPLIES,
           STREAM_RESET, STREAM_WINDOW, STREAM_WATCHES, PUBLISHED, AUDIENCE, PAUSE, FACTS},
     "both": {HELLO, CHALLENGE, PROOF},
@@ -138,7 +141,7 @@ OF_DRIVER = {SNAPSHOT_FETCH, SNAPSHOT_PART, SNAPSHOT_TURN, AUDIENCE, FACTS}
 cell's health."""
 
 # --- rules for a frame that a replica of the cell has sent
-OF_SENDER = {PREVOTE, PROPOSE, ACCEPT, HEARTBEAT, ENLIST, LEND}
+OF_SENDER = {PREVOTE, PROPOSE, ACCEPT, HEARTBEAT, ENLIST, LEND, BUSY}
 """Types whose number belongs to the sender ..."""
 OF_RECEIVER = {PREVOTE_REPLY, PROMISE, ENTRY, REJECT, ACK, HEARTBEAT_ACK, NACK, REJOIN, ENLISTED, BORROW}
 """... or to the replica that the frame answers."""

@@ -46,3 +46,9 @@ LEVEL_FOUNDING = 3
 """a members entry ends with the founding of its cell"""
 LEVEL_ADDED = 3
 """the text of an added member says when it was added"""
+LEVEL_COPIES = 2
+"""a transaction or the request of a session may run on the master's copies, and only its writes are logged"""
+LEVEL_LONG_STEPS = 3
+"""a master announces a request that takes longer than a step, by BUSY"""
+LEVEL_BACKLOGS = 3
+"""XREADGROUP without COUNT delivers as much as a command may, and ZREMRANGEBY... removes up to VISITED_MAX members"""

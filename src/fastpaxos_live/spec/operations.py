@@ -126,6 +126,9 @@ GAINS = (ON_MEMBERS & (NEEDS_MEMORY | MOVES)) | REGROUPS | {OP_COPY, OP_RENAME, 
 GIVES_VALUE |= VISITS
 TAKES_LONG |= {opcode for opcode in ON_MEMBERS & VISITS & READS if FUNCTIONS["visits"][opcode] not in ("one", "words")}
 GROWS = LENGTHENS | GAINS
+REPLACES = {OP_DEL, OP_SET, OP_MSET}  # without FLAG_NX and FLAG_GET, nothing is left of the values of its keys
+MAY_OUTGROW = CONTAINERS | {sorted_sets.OP_ZREMRANGE}  # its own limits don't keep it within HANDLED_BYTES_MAX
+ON_HISTORY = {OP_CURSOR, OP_STOPCHANGES}  # the copies know nothing of the history of changes
 MULTIPLIES = NEEDS_MEMORY & (LENGTHENS - APPENDS - MOVES)  # may need far more memory than the request has bytes
 
 # The `arg` of OP_GET, OP_BITCOUNT and OP_BITPOS: a deferred error in the request, which is reported only if the key
@@ -238,9 +241,10 @@ CHANGE_STEP = 8 << 10  # ... or BITFIELD, and again for each step, ...
 CHANGED_BYTES_MAX = 64 << 20  # ... while all such values have at most this length together
 
 # The cost of a request: about the nanoseconds for which it holds up each replica, on the machine of
-# docs/performance.md. Only the master computes it, at admission, so replicas need not agree on these numbers.
+# docs/performance.md. Only the master computes it, so replicas need not agree on these numbers. Before a request runs,
+# an upper bound chooses its way. On the copies, a meter counts what it has done, and only that refuses it.
 # tests/cell/test_costs.py compares them with the clock.
-COST_MAX = 200_000_000  # a third of the time after which other replicas run for election
+COST_MAX = 200_000_000  # of a request that enters the log as it is: a third of the default election timeout
 COST_BYTE = 3  # for each byte of the operation: it is copied into the batch, the log and the frames
 COST_PART = 100  # for each part, ...
 COST_READ_KEY = 200  # ... each key that it reads, in a store that fits no cache, ...
@@ -250,7 +254,10 @@ COST_SWAPPED_KEY = 300  # ... and after SWAPDB for each key in each database tha
 COST_READ_KIB = 140  # for each KiB of a value that is read or changed in place, ...
 COST_COPIED_KIB = 2000  # ... that is returned or copied, ...
 COST_KEPT_KIB = 1000  # ... that a snapshot copies before its first change: any replica may be taking one, ...
+COST_FREED_KIB = 100  # ... that is removed or replaced on the copies, ...
 COST_FILLED_KIB = 400  # ... or that SETRANGE or BITFIELD fills with zeros
+COST_VISIT = 60  # for each member that a command has visited, ...
+COST_CHANGE = 400  # ... and for each one of SLOW_VISITS
 COST_REAL = 1000  # for INCRBYFLOAT, ...
 COST_DIGIT = 10  # ... and for each digit of its numbers
 COST_STEP = 100  # for each step of BITFIELD
@@ -262,7 +269,9 @@ COST_PATTERN_BYTE = 64  # for each byte of a pattern
 COST_SCRIPT = 10_000  # for each script, at the master, ...
 COST_CALL = 2000  # ... each of its commands, ...
 COST_PUBLISH = 5000  # ... and each message, whose receivers the driver counts
-SCRIPT_COST_MAX = 100_000_000  # of the commands of a request with scripts; by COST_BYTE they fit PARTS_BYTES_MAX
+COST_LOOK = 1_000_000  # between two looks at the clock and the memory, during a request on the copies
+COST_LONG_TIMES = 4  # a long step may count this many times its time: the costs are of worst cases, so a clock decides
+SCRIPT_COST_MAX = 100_000_000  # of the commands of a request with scripts, in a step that is not announced
 SCRIPTS_COST_MAX = 10_000_000  # above this a batch takes no more scripts
 COST_FREE_KEYS = 32 << 10  # no cost is computed for a command with at most that many keys, ...
 COST_FREE_BYTES = 256  # ... or for a MultiOp of at most that many bytes: the other limits keep it low

@@ -21,7 +21,8 @@ class Reign:
     def confirmed(r, since: Time, now: Time): return since <= r.base(now)  # no other replica was master at that time
     def waits(r): return r.proposed > r.commit() and is_members_entry(r.proposed)  # later ones need the new members
     def contested(r): return r.state == "opening" and own.boost.refusers != NOBODY
-    def silent(r, now: Time): return now >= max(r.base(now), r.since) + (LEASE_GRANT if r.contested() else GIVE_UP)
+    def last(r, now: Time): return max(r.base(now), r.since, own.election.announced)
+    def silent(r, now: Time): return now >= r.last(now) + (LEASE_GRANT if r.contested() else GIVE_UP)
     def enlists(r): return own.membership.state == "enlisting"
     def held_up(r): return r.state == "opening" and (r.contested() or r.waits() or r.enlists())  # others may know more
     def stuck(r, now: Time): return r.held_up() and now >= r.since + LEASE_GRANT + PATIENCE
@@ -117,6 +118,9 @@ class Reign:
         send(ALL, Heartbeat(r.number, r.proposed, r.commit(), m.now, LEASE_GRANT))
         r.beat = m.now + HEARTBEAT_PERIOD
 
+    def announce(r: "serving", m: Announce):  # also to itself, so that it does not resign afterwards
+        send(ALL, Busy(r.number, m.wait))
+
     def boosted(r: "serving", m: Boosted):
         r.number, r.acked = m.number, {}
 
@@ -124,7 +128,7 @@ class Reign:
         become("idle")
 
     ignore(Elected, Tick, Ack, Commit, HeartbeatAck, Nack, Followed, Stalled, Applied, Submit, Boosted, Change)
-    ignore(Admitted, Reconfigured, Unblocked)
+    ignore(Admitted, Reconfigured, Unblocked, Announce)
 
 # Only here, since machines take an event in the order in which they are read.
 from .handover import Handover  # noqa: F401

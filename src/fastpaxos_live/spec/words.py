@@ -23,6 +23,7 @@ Nack = message(number=Number, instance=Instance)  # the next instance that the s
 Learn = message(number=Number, instance=Instance, value=Span)  # a chosen entry from a peer's log
 # The reign of this number is over, so nobody relies on the grants for it. to: the replica that is to succeed.
 Release = message(number=Number, commit=Instance, to=Replica)
+Busy = message(number=Number, wait=Time)  # from the master: the cell may fall silent for that long; 0: no longer
 Enlist = message(number=Number)  # before a change of the voters: take part in no lower number, whether you vote or not
 Enlisted = message(number=Number)
 # From a follower. instance: the last one that it has seen. yes: it asks for a sub-lease, and `sent` is its clock;
@@ -53,6 +54,7 @@ Go = event()  # the commit index has grown
 Elected = event(number=Number, high=Instance)
 Boosted = event(number=Number)
 Lost = event()  # the attempt or the mastership is over
+Announce = event(wait=Time)  # a long step begins, goes on, or has ended
 Leave = event()  # prepare to hand the mastership over ...
 Resign = event(source=Replica)  # ... do it: no request is under way, and this replica is ready to succeed ...
 Stay = event()  # ... or don't

@@ -8,13 +8,12 @@ from tests.core.replica.test_transactions import pipeline
 from tests.core.store.probes import T, pair
 from tests.kit.hand import Cell
 
-from fastpaxos_live.reference.replica.admission import ERR_COST
 from fastpaxos_live.spec.errors import ERR_HANDLED
 from fastpaxos_live.testing import request
 
 
-def single(core: str, level: int) -> Cell:
-    cell = Cell(core, 1, level_stored=level, level_max=level).start()
+def single(core: str, level: int, **more: int) -> Cell:
+    cell = Cell(core, 1, level_stored=level, level_max=level, **more).start()
     cell.until(lambda: cell.serving() and cell.replicas[1].levels().current == level)
     return cell
 
@@ -36,7 +35,6 @@ def test_they_fit_into_one_transaction(text: str) -> None:
 
 
 @pytest.mark.parametrize("text", [
-    f"{LONG} | 33000 SETBIT k 5 1",
     f"| 100 DEL k, SETBIT k {FAR} 1",
     f"| 100 SET k v, SETBIT k {FAR} 1",
     f"| 100 FLUSHALL, SETBIT k {FAR} 1",
@@ -44,7 +42,7 @@ def test_they_fit_into_one_transaction(text: str) -> None:
     "9 SETRANGE {n} 8388607 x | 12 " + ", ".join(f"SETBIT {key} 5 1" for key in range(9)),  # each is hashed each time
 ], ids=lambda text: text[:50])  # fmt: skip
 def test_changes_that_do_take_long_are_refused(text: str) -> None:
-    assert executed(single("cython", 2), text) in (ERR_COST, ERR_HANDLED)
+    assert executed(single("cython", 2), text).startswith(b"-ERR nothing was done: the request exceeded its budget")
 
 
 def test_a_replay_uses_the_rules_of_each_instance() -> None:

@@ -158,22 +158,29 @@ def test_a_bound_covers_what_an_earlier_write_does_to_a_group(before, line):
 
 def test_a_reply_that_is_too_long_changes_nothing():
     ask = Both(f"XADD s 1 f {'v' * MIB}", "XGROUP CREATE s g 0")
-    before = ask.probes[0].state()
-    for line in f"XCLAIM s g c 0 {'1 ' * 600} FORCE", f"XREADGROUP GROUP g c STREAMS {'s ' * 600} {'> ' * 600}":
+    before, many = ask.probes[0].state(), "s " * 600 + "> " * 600
+    for line in f"XCLAIM s g c 0 {'1 ' * 600} FORCE", f"XREADGROUP GROUP g c COUNT 1 STREAMS {many}":
         assert ask(line) == ERR_REPLY.decode().strip()
     assert ask.probes[0].state() == before
 
 
+def test_a_history_that_does_not_fit_is_not_reported_as_finished():
+    ask = Both(*(f"XGROUP CREATE {key} g 0 MKSTREAM" for key in "stu"), "XADD t 1 f v")
+    ask(f"XADD s 1 f {'v' * (20 * MIB)}")
+    ask("XREADGROUP GROUP g c STREAMS s t > >")
+    served = ask("XREADGROUP GROUP g c STREAMS s s s s t u 0 0 0 0 0 0")
+    assert [(key, len(entries)) for key, entries in served] == [*[("s", 1)] * 3, ("u", 0)]
+
+
 @pytest.mark.long
-def test_a_backlog_beyond_the_limit_is_read_with_a_count():
+def test_a_backlog_beyond_the_limit_is_read_in_parts():
     ask = Both("XGROUP CREATE s g 0 MKSTREAM")
     del ask.probes[0]
     ask.agreed = lambda action: action(ask.probes[0])
     ask.probes[0].feed(request(b"XADD", b"s", b"*", b"f", b"v") * (CHANGED_MAX + 1), T)
-    assert ask("XREADGROUP GROUP g c STREAMS s >") == ERR_CHANGED.decode().strip()
     assert ask(f"XREADGROUP GROUP g c COUNT {CHANGED_MAX // 2 + 1} STREAMS s >") == ERR_CHANGED.decode().strip()
-    for _ in range(2):
-        assert len(ask(f"XREADGROUP GROUP g c COUNT {CHANGED_MAX // 2} STREAMS s >")[0][1]) == CHANGED_MAX // 2
+    for count in f"COUNT {CHANGED_MAX // 2}", "":
+        assert len(ask(f"XREADGROUP GROUP g c {count} STREAMS s >")[0][1]) == CHANGED_MAX // 2
     assert len(ask("XREADGROUP GROUP g c STREAMS s >")[0][1]) == 1
     assert ask("XGROUP DELCONSUMER s g c") == ERR_CHANGED.decode().strip()
     cursor, claimed, _ = ask("XAUTOCLAIM s g other 0 - COUNT 999999 JUSTID")

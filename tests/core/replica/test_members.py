@@ -65,10 +65,10 @@ def test_patterns_need_the_right_to_read_all_keys(core: str) -> None:
     assert say(client, "EXEC") == ["-EXECABORT"]
 
 
-def test_a_transaction_counts_what_patterns_may_find(core: str) -> None:
+def test_a_transaction_is_not_refused_for_what_patterns_may_find(core: str) -> None:
     cell = Guarded(core, redirect=2)
     client = cell.connect(cell.serving)
     say(client, "RPUSH l 1")
     assert say(client, "MULTI", *["SORT l GET w*"] * 3, "EXEC")[-1] == "[[-] [-] [-]]"
     assert say(client, "MULTI", "SORT l GET w* STORE m", "LRANGE m 0 -1", "EXEC")[-1] == "[1 []]"
-    assert say(client, "MULTI", "SORT l GET w* STORE m", *["LRANGE m 0 -1"] * 3, "EXEC")[-1] == "-ERR"
+    assert say(client, "MULTI", "SORT l GET w* STORE m", *["LRANGE m 0 -1"] * 3, "EXEC")[-1] == "[1 [] [] []]"

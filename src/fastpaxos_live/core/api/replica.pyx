@@ -16,6 +16,8 @@ cdef class Replica(LogInterface):
         s.wait_master_us = config["wait_master_us"]
         s.write_timeout_us = config["write_timeout_us"]
         s.work_max = config.get("work_max", WORK_MAX)
+        s.step_cost_max = config.get("step_cost_max", SCRIPT_COST_MAX)
+        s.busy_us_max = config.get("busy_us_max", 0)
         s.request_bytes_max = config.get("request_bytes_max", s.value_bytes_max + REQUEST_SLACK)
         s.client_bytes_max = config.get("client_bytes_max", CLIENT_BYTES_MAX)
         s.clients_bytes_max = config.get("clients_bytes_max", <uint64_t>INSTANCE_MAX)
@@ -424,6 +426,7 @@ cdef class Replica(LogInterface):
             "time_ms": replica.time_ms,
             "promised": seen.promised,
             "elections": replica.elections,
+            "long_steps": replica.long_steps.count,
             "clock_refused_ms": replica.clock.refused_ms,
             "disk_stalled_ms": seen.disk_stalled_us // 1000,
             "disk_sync_us": seen.disk_sync_us,

@@ -12,6 +12,7 @@ cdef struct Costing:
     bint emptied     # a part may have removed any other value
     Hashes changed   # by hash plus database: 1 if a part has changed that long value in place
     Changes changes  # for the bytes that such a change hashes
+    bint is_metered  # the part is about to run, and its members are counted afterwards
 
 
 cdef inline bint db_is_cheap(const char *op) noexcept nogil:
@@ -39,6 +40,42 @@ cdef uint64_t db_cost(Databases *all, const char *op) noexcept nogil:
     return u64_max(then, cost_of_list(all, &parts, db_op_counted(arg, 2), fixed))
 
 
+cdef uint64_t db_cost_ahead(Databases *all, const char *part, Changes *changes) noexcept nogil:
+    # Return what the meter counts before an operation without parts runs: all but its members. `changes` has the long
+    # values that the earlier ones have changed in place.
+    cdef uint64_t total = <uint64_t>COST_BYTE * db_op_size(part)
+    cdef Costing costing
+    cost_begin(&costing)
+    costing.is_metered, costing.fills, costing.changes = True, FILLS[db_op_code(part)], changes[0]
+    total += COST_PART + cost_of_keys(all, part, &costing)
+    if total <= COST_MAX:
+        total += cost_of_part(all, part, &costing)
+        db_changes_forget(&costing.changes, part)
+    changes[0] = costing.changes
+    hashes_free(&costing.least)
+    return total
+
+
+cdef inline uint64_t db_cost_behind(uint8_t opcode, uint64_t members, uint64_t replied) noexcept nogil:
+    # Return what it counts afterwards, for the members that the operation has afforded, and for its reply.
+    if not VISITS[opcode] and not members:
+        return 0
+    return db_cost_of_member(opcode) * members + (COST_COPIED_KIB * replied >> 10)
+
+
+cdef inline uint64_t db_cost_of_member(uint8_t opcode) noexcept nogil:
+    return COST_CHANGE if SLOW_VISITS[opcode] else COST_VISIT
+
+
+cdef inline void cost_begin(Costing *costing) noexcept nogil:
+    memset(&costing.growth, 0, sizeof(Growth))
+    memset(&costing.least, 0, sizeof(Hashes))
+    memset(&costing.changed, 0, sizeof(Hashes))
+    memset(&costing.changes, 0, sizeof(Changes))
+    costing.before.count = costing.fills = costing.emptied = costing.is_metered = 0
+    db_growths_add(&costing.before, &costing.growth)
+
+
 cdef uint64_t cost_of_list(Databases *all, Parts *parts, uint32_t count, uint64_t total) noexcept nogil:
     # Take the next parts, and return `total` plus their cost.
     cdef Parts mine = parts[0]
@@ -48,12 +85,7 @@ cdef uint64_t cost_of_list(Databases *all, Parts *parts, uint32_t count, uint64_
     cdef uint32_t _
     if not count:
         return total
-    memset(&costing.growth, 0, sizeof(Growth))
-    memset(&costing.least, 0, sizeof(Hashes))
-    memset(&costing.changed, 0, sizeof(Hashes))
-    memset(&costing.changes, 0, sizeof(Changes))
-    costing.before.count = costing.fills = costing.emptied = 0
-    db_growths_add(&costing.before, &costing.growth)
+    cost_begin(&costing)
     for _ in range(count):
         costing.fills |= FILLS[db_op_code(db_next_part(parts))]
     mine.end = parts.next
@@ -95,7 +127,8 @@ cdef uint64_t cost_of_part(Databases *all, const char *part, Costing *costing) n
     cost = cost_of_filling(all, part, costing) if costing.fills and not READS[opcode] else 0
     if not db_part_keys(part):
         return cost
-    cost += COST_COPIED_KIB * u64_min(db_members_handled(all, part, &costing.before), REPLY_BYTES_MAX) >> 10
+    if not costing.is_metered:
+        cost += COST_COPIED_KIB * u64_min(db_members_handled(all, part, &costing.before), REPLY_BYTES_MAX) >> 10
     if opcode == OP_XCLAIM:
         return cost + <uint64_t>COST_CLAIM * db_op_words(part)
     if ON_MEMBERS[opcode]:
@@ -116,6 +149,8 @@ cdef uint64_t cost_of_values(Databases *all, const char *part, const Lengths *le
     if IN_PLACE[opcode]:
         read = u64_min(read, db_changes_note(all, &costing.changes, part, u64_max(size, db_made_bytes(part))))
     cost = COST_READ_KIB * read >> 10
+    if costing.is_metered:   # only the first change in place hashes all of a long value
+        return cost + (COST_KEPT_KIB * size >> 10 if IN_PLACE[opcode] and size > CHANGE_BYTES and read == size else 0)
     if LENGTHENS[opcode] and size > CHECKED_BYTES and cost_changes_first(db_of(all, part), &lengths.item, costing):
         cost += COST_KEPT_KIB * size >> 10
     return cost

@@ -1,8 +1,9 @@
 # Scratch databases: the real ones as they will be after some writes that are not in the log yet.
 #
-# A key is copied in when an operation first names it. From then on only the copy counts, also after it is deleted. The
+# A key is copied in when a write first names it. From then on only the copy counts, also after it is deleted. The
 # operations run as they will when they are applied, at the same time and with the same versions. The copy of a large
-# collection shares its trees. Only scripts use this, so it has the GIL.
+# collection shares its trees, and that of a long string which is about to be replaced has no value. Only the workspace
+# uses this, so it has the GIL.
 
 cdef class Scratch:
     """The copies, and where the other keys are."""
@@ -12,8 +13,11 @@ cdef class Scratch:
     cdef int origins[STORES_MAX]   # by database: the real one with its other keys; -1: it was flushed
     cdef uint64_t replaced[STORES_MAX]   # by real database: its bytes that were copied or flushed
     cdef uint64_t others           # what `memory` adds to that of the copies, modulo 2^64
+    cdef uint64_t copied           # bytes of values that are in both
+    cdef Changes changes           # for the meter
 
     def __dealloc__(self):
+        db_changes_clear(&self.changes)
         if self.copies != NULL:
             db_free(self.copies)
             free(self.copies)
@@ -37,6 +41,8 @@ cdef class Scratch:
         shared.time_ms, shared.epoch, shared.least_ms = time_ms, real.epoch, real.least_ms
         shared.stamp, shared.uncounted = real.stamp, real.uncounted
         self.copies.level, self.others = self.real.level, real.memory - shared.memory
+        self.copied = 0
+        db_changes_clear(&self.changes)
 
     cdef uint64_t memory(self) noexcept:
         # Return about the memory that the real databases need after the writes so far.
@@ -52,40 +58,67 @@ cdef class Scratch:
         # log time of the real databases must be that of `begin`.
         cdef const char *at = op + OP_BYTES
         cdef uint64_t cost = 0
+        cdef bint replaces = REPLACES[db_op_code(op)] and not db_op_flags(op) & (FLAG_NX | FLAG_GET)
         cdef Item item
         cdef uint32_t _
         if db_op_code(op) == OP_SESSION:
             db_item(at, &item)
-            return self.copy(SESSIONS_AT, &item)
+            return self.copy(SESSIONS_AT, &item, False)
         for _ in range(db_part_keys(op)):
             at = db_item(at, &item)
-            cost += self.copy(db_op_database(op), &item)
+            cost += self.copy(db_op_database(op), &item, replaces)
             if TO_DATABASE[db_op_code(op)]:
-                cost += self.copy(<uint32_t>db_op_arg(op), &item)
+                cost += self.copy(<uint32_t>db_op_arg(op), &item, False)
             if cost > room:
                 break
         return cost
 
-    cdef uint64_t copy(self, uint32_t database, const Item *item):
+    cdef bint is_untouched(self, const char *read):
+        # Whether a read without parts finds the same in the real databases.
+        cdef uint32_t database = db_op_database(read), _
+        cdef set seen = <set>self.seen[database]
+        cdef const char *at = read + OP_BYTES
+        cdef Item item
+        if KEYLESS[db_op_code(read)] or ON_OTHER_KEYS[db_op_code(read)] or self.origins[database] != <int>database:
+            return False
+        if db_op_code(read) == OP_SORT:   # as in Redis, it gives a script a set in order, even with BY nosort
+            return False
+        for _ in range(db_op_count(read) if seen else 0):
+            at = db_item(at, &item)
+            if item.key[:item.key_size] in seen:
+                return False
+        return True
+
+    cdef uint64_t copy(self, uint32_t database, const Item *item, bint replaces):
         cdef set seen = <set>self.seen[database]
         cdef bytes key = item.key[:item.key_size]
         cdef uint64_t stamp = self.copies.shared.stamp, memory = self.copies.shared.memory
         cdef const Entry *entry
+        cdef uint64_t omitted = 0
         if key in seen:
             return 0
         seen.add(key)
-        entry = self.original(database, key)
+        entry = self.original(database, key, not replaces)
         if entry == NULL:
             return COST_READ_KEY
         self.copies.used |= <uint32_t>1 << database
         self.copies.shared.stamp = entry_changed(entry)
-        db_put_copy(self.copies.of[database], text_of(item.key, item.key_size), entry)
+        if replaces and entry.value_size > CHECKED_BYTES and not db_is_collection(entry):
+            omitted = entry.value_size
+            db_put(self.copies.of[database], item.key, item.key_size, b"", 0, db_deadline_of(entry), FORM_SET)
+        else:
+            db_put_copy(self.copies.of[database], text_of(item.key, item.key_size), entry)
+            self.copied += entry.value_size
         self.copies.shared.stamp = stamp
-        self.replace(database, self.copies.shared.memory - memory)
-        return COST_WRITTEN_KEY + (<uint64_t>COST_KEPT_KIB * entry.value_size >> 10)
+        self.replace(database, self.copies.shared.memory - memory + omitted)
+        return COST_WRITTEN_KEY + (<uint64_t>(COST_FREED_KIB if omitted else COST_KEPT_KIB) * entry.value_size >> 10)
 
-    cdef const Entry *original(self, uint32_t database, bytes key) noexcept:
-        return NULL if self.origins[database] < 0 else db_whole(self.real.of[self.origins[database]], key, len(key))
+    cdef const Entry *original(self, uint32_t database, bytes key, bint is_checked) noexcept:
+        cdef Store *s = NULL if self.origins[database] < 0 else self.real.of[self.origins[database]]
+        cdef Entry *entry = NULL if s == NULL else db_entry(s, key, len(key))
+        if entry != NULL and (is_checked or db_is_collection(entry)):
+            db_verify_long(s, entry)
+        return entry
 
     cdef Store *store_with(self, uint32_t database, bytes key) noexcept:
         # Return the store in which to read a key that may have no copy; NULL: it was flushed.

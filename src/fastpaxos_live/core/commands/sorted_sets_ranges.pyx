@@ -193,7 +193,12 @@ cdef void db_run_zrangestore(DbCall *call) noexcept nogil:
 cdef void db_run_zremrange(DbCall *call) noexcept nogil:
     cdef uint8_t by_value = EVENT_ZREMRANGEBYSCORE if call.flags & ZSET_BY_SCORE else EVENT_ZREMRANGEBYLEX
     cdef Zrange r
-    if not zrange_options(call, &r) or not zrange_find(call, &r) or not db_affords(call, 0, r.end - r.first, 0):
+    cdef uint64_t count, changed
+    if not zrange_options(call, &r) or not zrange_find(call, &r):
+        return
+    count = r.end - r.first
+    changed = count if call.all.level < LEVEL_BACKLOGS else u64_min(count, CHANGED_MAX)
+    if not db_affords(call, count if changed < count else 0, changed, 0):
         return
     if r.first < r.end:
         coll_remove(r.c, r.first, r.end)

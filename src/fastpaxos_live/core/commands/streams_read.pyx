@@ -13,6 +13,7 @@ cdef struct StreamPart:  # what a read takes from one stream
     StreamId after     # the ID of the request, with `$` resolved; the highest for `>`
     StreamSpan span    # of entries, or of the consumer's pending ones
     bint is_history    # the latter
+    bint is_cut        # this or an earlier part has left some for the next request
 
 
 cdef int resp_xread(const RespRequest *q, const RespCommand *row) noexcept nogil:
@@ -119,17 +120,42 @@ cdef bint stream_part(DbCall *call, uint32_t i, const StreamReading *how, Stream
     return True
 
 
-cdef void stream_weigh_part(const StreamPart *part, uint64_t *taken, uint64_t *size) noexcept nogil:
+cdef void stream_weigh_part(
+    const DbCall *call, const StreamReading *how, StreamPart *part, uint64_t *taken, uint64_t *size
+) noexcept nogil:
     # Add its entries and their bytes. Pending entries are not looked up if they are too many anyway.
-    cdef uint64_t rank
-    cdef Text fields
+    if how.is_group and how.count <= 0 and call.all.level >= LEVEL_BACKLOGS:
+        # Nothing follows a cut, so that no more entries are looked up than twice the limit.
+        size[0] += stream_fit_part(part, 0 if part.is_cut else CHANGED_MAX // 2 - taken[0], REPLY_BYTES_MAX - size[0])
+    elif not part.is_history or taken[0] + stream_count(part.span) <= CHANGED_MAX:
+        size[0] += stream_part_bytes(part)
     taken[0] += stream_count(part.span)
+
+
+cdef uint64_t stream_fit_part(StreamPart *part, uint64_t most, uint64_t room) noexcept nogil:
+    # Without COUNT, a backlog comes in several replies: a refusal would leave it there for ever. Return the bytes.
+    cdef uint64_t size, count = stream_count(part.span)
+    if count > most:
+        part.span.end = part.span.first + most
+    size = stream_part_bytes(part)
+    while size > room:
+        part.span.end = part.span.first + stream_count(part.span) // 2
+        size = stream_part_bytes(part)
+    if stream_count(part.span) < count:
+        part.is_cut = True
+        part.is_history = part.is_history and stream_count(part.span) > 0   # an empty history is finished
+    return size
+
+
+cdef uint64_t stream_part_bytes(const StreamPart *part) noexcept nogil:
+    cdef uint64_t rank, size = 0
+    cdef Text fields
     if not part.is_history:
-        size[0] += stream_bytes(part.c, TREE_MAIN, part.span)
-    elif taken[0] <= CHANGED_MAX:
-        for rank in range(part.span.first, part.span.end):
-            stream_entry(part.c, stream_id_at(part.c, TREE_EXTRA, rank), &fields)
-            size[0] += fields.size
+        return stream_bytes(part.c, TREE_MAIN, part.span)
+    for rank in range(part.span.first, part.span.end):
+        stream_entry(part.c, stream_id_at(part.c, TREE_EXTRA, rank), &fields)
+        size += fields.size
+    return size
 
 
 cdef uint64_t db_visits_xread(DbCall *call) noexcept nogil:
@@ -237,17 +263,18 @@ cdef void db_run_xread(DbCall *call) noexcept nogil:
         return
     if how.is_group and not db_affords(call, 0, 0, call.count * (how.group.size + how.consumer.size)):
         return
+    part.is_cut = False
     for i in range(call.count):
         if not stream_part(call, i, &how, &part):
             return
-        stream_weigh_part(&part, &taken, &size)
+        stream_weigh_part(call, &how, &part, &taken, &size)
     if not db_affords(call, taken, 2 * taken if how.is_group else 0, size):   # pending for the group and the consumer
         return
-    taken = size = 0
+    taken = size = part.is_cut = 0
     for i in range(call.count):
         if call.count > 1:
             stream_part(call, i, &how, &part)
-            stream_weigh_part(&part, &taken, &size)
+            stream_weigh_part(call, &how, &part, &taken, &size)
         if how.is_group and (2 * taken > CHANGED_MAX or size > REPLY_BYTES_MAX):   # a key named again has changed
             break
         served += stream_serve(call, i, &part, &how)

@@ -199,6 +199,9 @@ cdef inline bint db_affords(DbCall *call, uint64_t visited, uint64_t changed, ui
     if members > u64_max(call.afforded, AFFORDED_LEAST):
         call.all.afforded[READS[db_call_opcode(call)]] += members - call.afforded
         call.afforded = members
+        if 0 < call.all.afforded_max < members:
+            reply_text(call.out, REPLY_ERR_VISITED)   # nobody sees it: the request has exceeded its budget
+            return False
     if visited <= VISITED_MAX and changed <= CHANGED_MAX and bytes <= REPLY_BYTES_MAX:
         if not READS[db_call_opcode(call)]:
             call.all.handled += HANDLED_VISIT * visited + HANDLED_CHANGE * changed + bytes

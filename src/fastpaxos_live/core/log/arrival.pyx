@@ -86,7 +86,7 @@ cdef bint arrival_is_valid(Log *log, uint32_t peer, const Head *h, const char *d
         return False
     if WITH_NUMBER[type] and not arrival_is_near(log, h.extra):
         return False
-    if WITH_LEASE[type] and h.extra > <uint64_t>SPAN_US_MAX:
+    if (WITH_LEASE[type] and h.extra > <uint64_t>SPAN_US_MAX) or (type == BUSY and h.sent > <uint64_t>SPAN_US_MAX):
         return False
     if type == RELEASE and h.extra > REPLICAS_MAX:
         return False

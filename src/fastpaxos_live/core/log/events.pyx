@@ -309,7 +309,7 @@ cdef inline Head paxos_head(Log *log, const Message *m) noexcept nogil:
         h.instance = log.machines.acceptor.chosen if disk_frontier(&log.disk) <= log.disk.durable_group else 0
     elif m.type == M_PROMISE:
         h.instance, h.sent, h.extra = m.high, disk_free_bytes(&log.disk), log.wall
-    elif m.type == M_PREVOTE_REPLY:
+    elif m.type == M_PREVOTE_REPLY or m.type == M_BUSY:
         h.sent = m.wait
     elif m.type == M_RELEASE:
         h.extra = m.to

@@ -223,9 +223,31 @@ cdef inline uint32_t log_leader(Log *log) noexcept nogil:
 
 cdef uint32_t log_master(Log *log) noexcept nogil:
     cdef Acceptor *a = &log.machines.acceptor
+    cdef uint64_t until
     if log_serving(log):
         return log.me
-    return a.master if a.master and a.master != log.me and log.now < a.until and log.peers[a.master].links[1].up else 0
+    until = u64_max(a.until, election_excused(&log.machines))
+    return a.master if a.master and a.master != log.me and log.now < until and log.peers[a.master].links[1].up else 0
+
+
+cdef bint log_is_applied_by_majority(Log *log, uint64_t instance, uint64_t applied_at) noexcept nogil:
+    # Whether a majority has applied an entry that this master applied at that time. A follower that has the entry
+    # answers a later heartbeat only when it has applied it.
+    cdef uint32_t id, done = 0
+    for id in range(1, log.replicas + 1):
+        if log_is_voter(log, id):
+            done += id == log.me or (log.machines.reign.heard[id] >= applied_at and peer_has(log, id) >= instance)
+    return done >= log_quorum(log)
+
+
+cdef void log_announce(Log *log, uint64_t wait_us) noexcept nogil:
+    # Tell all replicas that the cell may be silent for that long, because of a long step; 0: it has ended.
+    cdef Message m = paxos_event(log, M_ANNOUNCE)
+    debug_expect(wait_us <= SPAN_US_MAX, b"an announcement must be one that the peers take")
+    m.wait = wait_us
+    if log.disk.writing:
+        log.disk.writing_since = log.now   # the step may have kept this replica from seeing the write end
+    paxos_step(log, &m, NULL)
 
 
 cdef void log_pretend_deposed(Log *log) noexcept nogil:
@@ -356,7 +378,8 @@ cdef void log_status(Log *log, LogStatus *status) noexcept nogil:
     status.granted_us = a.until
     status.disk_stalled_us = log.now - log.disk.writing_since if disk_is_stalled(&log.disk, log.now) else 0
     status.disk_sync_us = log.disk.sync_us
-    status.caught_up = serving or lag_is_caught_up(log)
+    status.caught_up = serving or lag_is_caught_up(log) or (
+        log.now < election_excused(&log.machines) and not lag_behind(log))
     status.behind = lag_behind(log)
     status.sub_lease_us_left = u64_max(log.machines.holder.until, log.now) - log.now
     status.holders = log.machines.lessor.holders

@@ -23,15 +23,15 @@ cdef uint64_t timers_wakeup(Log *log) noexcept nogil:
     # Return when the next timer of a machine expires.
     cdef Machines *s = &log.machines
     cdef bint is_stalled = disk_is_stalled(&log.disk, log.now)
-    cdef uint64_t at
+    cdef uint64_t at, boost_at = u64_max(s.boost.at, s.election.announced)
     if s.coordinator.state != COORDINATOR_IDLE:
         at = u64_min(s.coordinator.deadline, s.coordinator.resend)
     elif s.reign.state != REIGN_IDLE:
         at = s.reign.beat
-        if s.boost.at < at and log_may_propose(log) and members_are_stable(log) and not (
+        if boost_at < at and log_may_propose(log) and members_are_stable(log) and not (
             is_stalled or space_is_low(log) or s.handover.state == HANDOVER_LEAVING
         ):
-            at = s.boost.at
+            at = boost_at
     elif s.election.state == ELECTION_ASKING:
         at = s.election.deadline
     elif s.acceptor.state == ACCEPTOR_NONVOTING:

@@ -5,9 +5,11 @@
 #  3. admit_level, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
 #     Then replica_route, at a replica that is not the master: redirect it, forward it, or wait for a master.
 #  4. admit_write, at the master: the disk is full; the memory is full; it has a script, or scripts wait
-#     (scripts.pyx); it is too costly; the batch or the replies of the batch are full, so it waits, up to write_timeout;
-#     it may multiply memory beyond the limit, so it is tried on scratch databases when scripts run.
-#  5. admit_read, admit_deferred_read: it is too costly; the replies of the batch are full.
+#     (scripts.pyx); the batch or the replies of the batch are full, so it waits, up to write_timeout.
+#  5. admit_read, admit_deferred_read: the replies of the batch are full.
+#
+# The bounds of a request refuse nothing, since they are often far too high. If they exceed a limit on time, bytes or
+# memory, it runs on the copies as a script does, where a meter counts what it really does.
 #
 # Unless noted, a function returns False if the request has to wait and be retried.
 #
@@ -34,7 +36,6 @@ cdef const char *ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
 cdef const char *ERR_MEMORY = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
 cdef const char *ERR_EXEC_MEMORY = (
     b"-EXECABORT Transaction discarded because of: OOM command not allowed when used memory > 'maxmemory'.\r\n")
-cdef const char *ERR_OVERSHOOT = b"-OOM nothing was done: this would take the used memory far beyond 'maxmemory'\r\n"
 cdef const char *ERR_COST = (
     b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n")
 
@@ -137,16 +138,16 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
         return replica_refuse(replica, c, ERR_DISK_FULL)
     if replica_lacks_memory(replica, c):
         return replica_refuse_memory(replica, c)
-    if db_unlikely(c.needs & NEEDS_SCRIPT | (replica.scripts.waiting.end != 0)) and scripts_concern(replica, c):
-        if c.needs & NEEDS_SCRIPT or c.awaits_trial:
-            return scripts_admit(replica, c)
+    if db_unlikely(c.needs & (NEEDS_SCRIPT | NEEDS_COPIES)):
+        return scripts_admit(replica, c)
+    if db_unlikely(replica.scripts.waiting.end != 0) and scripts_are_delayed(replica):
         return scripts_hold_back(replica, c)
     full = buf_size(&b.body) - VALUE_BYTES >= replica.settings.batch_bytes
     full = full or log_is_late(&replica.log) or replica_may_exceed_memory(replica)
     if c.reply_bound and (full or batch_lacks_space(b, c.reply_bound, c.waiting_since)):
         return replica_wait(replica, c)   # to compute the bound again may take long
     if replica_is_too_costly(replica, c):
-        return not c.pending and replica_refuse(replica, c, ERR_COST)   # its own writes may make values shorter
+        return not c.pending and admit_costly(replica, c)   # its own writes may make values shorter
     if db_gives_value(c.data.data):
         bound = given = replica_reply_bound(replica, c)
     elif db_takes_long(c.data.data) or db_op_count(c.data.data) > COST_FREE_KEYS:
@@ -156,10 +157,9 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     if given and c.pending and c.hooked_bytes + given > HOOKED_BYTES_MAX:
         batch_leave_out(b, c)
         return False   # applying a batch can't pause for a client that does not read
-    if bound and not full and replica.scripts.phase != TRIED and replica_may_overshoot(replica, c):
+    if bound and not full and replica_may_be_too_large(replica, c, bound) and replica_may_use_copies(replica, c):
         batch_leave_out(b, c)
-        c.awaits_trial = True
-        return scripts_admit(replica, c)
+        return admit_costly(replica, c)
     if full or not batch_reserve(b, bound, c.waiting_since):
         batch_leave_out(b, c)
         c.reply_bound = bound
@@ -175,6 +175,42 @@ cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     replica_note_growth(replica, c)
     batch_hook(b, WRITE_HOOK, c, c.command, c.data.data + size, buf_size(&c.data) - size)
     return True
+
+
+cdef bint admit_costly(ReplicaState *replica, Client *c) noexcept nogil:
+    # Let a read or write whose bounds are too high run on the copies.
+    debug_expect(not c.needs & (NEEDS_SCRIPT | NEEDS_COPIES), b"a request on the copies has no bounds")
+    if not replica_may_use_copies(replica, c):
+        return replica_refuse(replica, c, ERR_COST)
+    c.needs |= NEEDS_COPIES
+    return admit_write(replica, c)
+
+
+cdef inline bint replica_may_use_copies(const ReplicaState *replica, const Client *c) noexcept nogil:
+    # The try of a blocking request is one command, whose own limits keep it short.
+    if c.needs & NEEDS_TRIES or db_op_has(c.data.data, ON_HISTORY):
+        return False
+    return not CONTAINERS[db_op_code(c.data.data)] or replica.dbs.level >= LEVEL_COPIES
+
+
+cdef inline bint replica_may_be_too_large(ReplicaState *replica, const Client *c, uint64_t bound) noexcept nogil:
+    return replica_may_overshoot(replica, c) or (bound > HANDLED_BYTES_MAX and replica_may_outgrow(replica, c))
+
+
+cdef bint replica_may_outgrow(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Whether the request may handle so many bytes that, as a MultiOp in the log, it would do nothing.
+    cdef const char *op = c.data.data
+    cdef Growths growths
+    cdef Parts parts, counted
+    cdef uint32_t count = 0
+    if not MAY_OUTGROW[db_op_code(op)] or db_is_settled(&replica.dbs, op):
+        return False
+    db_parts(op, &parts)
+    counted = parts
+    while db_next_part(&counted) != NULL:
+        count += 1
+    replica_growths(replica, &growths)
+    return db_handled_bytes(&replica.dbs, parts, count, &growths) > HANDLED_BYTES_MAX
 
 
 cdef inline bint replica_is_over_memory(const ReplicaState *replica) noexcept nogil:
@@ -213,12 +249,16 @@ cdef inline bint replica_may_exceed_memory(const ReplicaState *replica) noexcept
 
 cdef inline bint replica_overshoots(const ReplicaState *replica, uint64_t before, uint64_t after) noexcept nogil:
     # Whether a request that changes the memory of the store like this takes it too far beyond the limit.
+    return after > replica_memory_allowed(replica, before)
+
+
+cdef inline uint64_t replica_memory_allowed(const ReplicaState *replica, uint64_t before) noexcept nogil:
     cdef uint64_t most = replica.settings.memory_bytes_max
-    return after > u64_max(before, most) + most // GROWN_SHARE + GROWN_LEEWAY
+    return u64_max(before, most) + most // GROWN_SHARE + GROWN_LEEWAY
 
 
 cdef bint replica_may_overshoot(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Whether a write needs a trial. This bound is often far too high, so it refuses nothing.
+    # Whether a write may do so, by a bound that is often far too high.
     cdef uint64_t memory = replica.dbs.shared.memory, more
     cdef const char *op = c.data.data
     cdef Growths growths
@@ -237,7 +277,7 @@ cdef bint replica_may_overshoot(ReplicaState *replica, const Client *c) noexcept
 
 
 cdef inline bint replica_is_too_costly(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Whether the request would block the cell for too long. A retry in a session gets its first reply.
+    # Whether the request may block the cell for too long. A retry in a session gets its first reply.
     return not db_is_cheap(c.data.data) and db_cost(&replica.dbs, c.data.data) > COST_MAX and not (
         db_is_settled(&replica.dbs, c.data.data))
 
@@ -289,9 +329,12 @@ cdef inline bint batch_reserve(Batch *b, uint64_t bytes, uint64_t since) noexcep
 
 
 # 5. Reads at the master.
-cdef inline const char *admit_read(ReplicaState *replica, const Client *c) noexcept nogil:
-    # Return the error for a read that could run at once, or NULL.
-    return ERR_COST if replica_is_too_costly(replica, c) else NULL
+cdef inline bint admit_read(ReplicaState *replica, const Client *c) noexcept nogil:
+    # Whether a read can run at once. Otherwise it needs the copies.
+    if db_unlikely(CONTAINERS[db_op_code(c.data.data)]) and replica_may_use_copies(replica, c):
+        if replica_may_outgrow(replica, c):
+            return False
+    return not replica_is_too_costly(replica, c)
 
 
 cdef bint admit_deferred_read(ReplicaState *replica, Client *c, Batch *b, int kind) noexcept nogil:

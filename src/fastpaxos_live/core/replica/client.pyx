@@ -19,6 +19,8 @@ cdef enum Needs:        # bits of Client.needs: the stages that a read or write 
     NEEDS_LEVEL = 2     # it is above the level that the cell was last known to have
     NEEDS_TRIES = 4     # it may block
     NEEDS_OUTCOME = 8   # it is a transaction that ends in another database, so the next request depends on its outcome
+    NEEDS_COPIES = 16   # its bounds are too high for the log to take it as it is, so it runs as a script does
+    NEEDS_LONG_STEP = 32  # it has exceeded the budget of an ordinary step there
 
 cdef enum Waits:   # what lets a request go on
     WAITS_REPLIES  # the replies to earlier requests, if it waits at all
@@ -149,7 +151,6 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     # Its scripts (scripts.pyx).
     uint8_t has_read        # its script may have read keys, which CLIENT TRACKING must note
     uint8_t awaits_script   # it is in Scripts.waiting, ...
-    uint8_t awaits_trial    # ... perhaps with a write that has no script, ...
     uint8_t is_held_back    # ... or in Scripts.held_back
     # Its reads at a follower (follower_reads.pyx).
     uint64_t read_index     # they wait until this instance is applied

@@ -36,7 +36,7 @@ cdef inline bint follower_needs_master(ReplicaState *replica, Client *c) noexcep
         db_op_code(read) == OP_KEYS
         or db_op_has(read, PUBLISHES)
         or replica_moved(replica, c, moved)
-        or admit_read(replica, c) != NULL
+        or not admit_read(replica, c)
         or db_shows_time_left(&replica.dbs, read)
         or db_reads_expired(&replica.dbs, read, log_horizon_ms(&replica.log))
     )

@@ -10,7 +10,6 @@ cdef struct Listing:
 
 
 cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
-    cdef const char *error
     cdef int what
     if c.sending == SENDING_HELD and c.held_since:
         # Replies of earlier reads wait for a heartbeat. This one would need a later heartbeat, and delay them, too.
@@ -26,9 +25,8 @@ cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
         if db_asks_time(c.data.data) or db_publishes_after_tests(c.data.data):
             return replica_read_through_log(replica, c)
         return admit_deferred_read(replica, c, c.batch, LATE_READ_HOOK)
-    error = admit_read(replica, c)
-    if error != NULL:
-        return replica_refuse(replica, c, error)
+    if not admit_read(replica, c):
+        return admit_costly(replica, c)
     if (
         db_reads_expired(&replica.dbs, c.data.data, replica_master_ms(replica))
         or replica_is_ahead(replica, c.data.data)

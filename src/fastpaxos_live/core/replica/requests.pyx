@@ -48,7 +48,6 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
             tap_take(replica, c, work, replied, fresh)
         c.kind = RESP_NOTHING
         c.waiting_since = c.reply_bound = 0
-        c.awaits_trial = False
         if c.connection != CONNECTION_CALLING:
             expect(c.consume <= buf_size(&c.input), b"a parsed request must be within the input")
             buf_take(&c.input, c.consume)
@@ -77,6 +76,8 @@ cdef inline uint64_t replica_charge_request(ReplicaState *replica, Client *c, si
     cdef bint is_copied = c.kind == RESP_WRITE and not c.needs
     work += u64_max(c.consume, buf_size(&c.data) if is_copied else 0)   # RESTORE may unpack more than came
     debug_expect(c.consume <= buf_size(&c.input), b"a charged request must be within the input")
+    if db_unlikely(c.needs & NEEDS_LONG_STEP):
+        work += WORK_HEAVY   # so that it is timed
     replica_charge(replica, work)
     replica.heaviest = u64_max(replica.heaviest, work)
     return work
@@ -131,11 +132,24 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
             refused = not replica_take_other(replica, c)
             if c.marks:
                 pushes_follow_caching(c)
+    if db_unlikely(c.kind == RESP_REPLY):
+        request_charge_refused(replica, c)
     if not c.peer:
         count_request(
             &replica.counts, c.command, client_is_invalid(c),
             refused or (client_is_invalid(c) and not client_has_arity(c)))
     return True
+
+
+cdef void request_charge_refused(ReplicaState *replica, const Client *c) noexcept nogil:
+    cdef const RespName *name
+    if not c.command or not client_is_invalid(c):
+        return
+    name = &resp_commands[c.command - 1].name
+    if resp_is_long(name, b"FPL.MULTIOP") or resp_is_long(name, b"FPL.SESSION"):
+        debug_expect(c.kind == RESP_REPLY, b"a refused request must have its error as its reply")
+        replica_charge(replica, WORK_REFUSED)
+        replica.heaviest = u64_max(replica.heaviest, WORK_REFUSED)
 
 
 cdef bint replica_take_other(ReplicaState *replica, Client *c) noexcept nogil:
@@ -213,7 +227,6 @@ cdef bint request_execute_without_data(ReplicaState *replica, Client *c) noexcep
 cdef bint request_submit(ReplicaState *replica, Client *c) noexcept nogil:
     # Each try checks the level again, since the master may change meanwhile.
     cdef LevelVerdict verdict = LEVEL_PASSED_ON
-    cdef bint done
     debug_expect(c.kind <= RESP_WRITE or c.kind == RESP_WATCH, b"only a request about data is submitted")
     if c.needs & NEEDS_LEVEL:
         if db_op_level(c.data.data) <= log_level(&replica.log):
@@ -222,10 +235,7 @@ cdef bint request_submit(ReplicaState *replica, Client *c) noexcept nogil:
             verdict = admit_level(replica, c, db_op_level(c.data.data))
     if verdict != LEVEL_PASSED_ON:
         return replica_wait(replica, c) if verdict == LEVEL_AWAITED else request_refuse_level(replica, c)
-    done = request_dispatch(replica, c)
-    if done and c.needs & NEEDS_SCRIPT and c.marks and c.has_read and replica_serving(replica):
-        pushes_note_operation(replica, c, c.data.data, False)   # its writes come later
-    return done
+    return request_dispatch(replica, c)
 
 
 cdef bint request_refuse_level(ReplicaState *replica, Client *c) noexcept nogil:
@@ -248,7 +258,9 @@ cdef inline bint request_dispatch(ReplicaState *replica, Client *c) noexcept nog
     if db_unlikely(c.queue.watch_stream != 0) and client_is_exec(c) and not transaction_add_recalled(c):
         return transaction_exec_remote(replica, c)
     if replica_serving(replica):
-        return replica_read(replica, c) if c.kind == RESP_READ else admit_write(replica, c)
+        if c.kind == RESP_READ and not c.needs & NEEDS_COPIES:
+            return replica_read(replica, c)
+        return admit_write(replica, c)
     if c.kind == RESP_READ and log_holds_sub_lease(&replica.log):
         return follower_read(replica, c)
     return replica_route(replica, c)

@@ -8,10 +8,9 @@ cdef enum Phase:  # only the first one lasts beyond a turn
     RUNNING
     ENDED
     JOINING
-    TRIED  # a write has passed its trial, and is being admitted
 
 cdef struct Scripts:
-    Buf waiting      # clients with a script ...
+    Buf waiting      # clients with a script, or a request that needs the copies, ...
     Buf held_back    # ... and with a write that must not delay these
     int phase        # a value of Phase
     uint32_t ran     # requests in the open batch
@@ -27,30 +26,33 @@ cdef void scripts_free(Scripts *scripts) noexcept nogil:
 
 
 # Requests.
-cdef inline bint scripts_concern(const ReplicaState *replica, const Client *c) noexcept nogil:
-    # Whether a write has a script, or would delay some. It may join other writes: those delay the scripts anyway.
+cdef inline bint scripts_are_delayed(const ReplicaState *replica) noexcept nogil:
+    # Whether a write would delay the waiting scripts. It may join other writes: those delay them anyway.
     cdef int phase = replica.scripts.phase
-    return c.needs & NEEDS_SCRIPT or not (phase >= JOINING or (phase == GATHERING and replica.open.count))
+    return not (phase == JOINING or (phase == GATHERING and replica.open.count))
 
 
 cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
-    # Run a request with a script, refuse it, or let it wait. Return False in the last case.
+    # Run a request on the copies, refuse it, or let it wait. Return False in the last case.
     cdef Scripts *scripts = &replica.scripts
+    cdef bint is_long = c.needs & NEEDS_LONG_STEP != 0
     debug_expect(replica_serving(replica), b"only the master runs scripts")
     if replica_is_over_memory(replica) and not replica_is_memory_full(replica):
         return replica_wait_for_expiry(replica, c)
     if c.pending and c.hooked_bytes > HOOKED_BYTES_MAX:
         return False   # applying a batch can't pause for a client that does not read
+    if is_long and long_step_must_wait(replica):
+        return replica_wait(replica, c)
     if scripts.phase == RUNNING and scripts.ran:
-        if scripts_fill_batch(replica) or (replica.open.count and client_watches(c)):
+        if is_long or scripts_fill_batch(replica) or (replica.open.count and client_watches(c)):
             scripts.phase = ENDED
-    if scripts.phase == RUNNING and not c.needs & NEEDS_SCRIPT:
-        if not replica.open.count:
-            return scripts_try(replica, c)
-        scripts.phase = ENDED
+    if scripts.phase == RUNNING and is_long and replica.long_steps.phase != LONG_READY:
+        scripts_announce(replica)
     if scripts.phase == RUNNING:
-        scripts_run(replica, c)
-        return True
+        if scripts_run(replica, c):
+            return True
+        if long_step_must_wait(replica):   # behind those that need one, too
+            return replica_wait(replica, c)
     if (scripts.ran or not scripts_may_run(replica)) and replica_is_overdue(replica, c):
         return replica_refuse(replica, c, ERR_NOT_DONE[TIMED_OUT])
     if not c.awaits_script:
@@ -59,20 +61,18 @@ cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
     return request_park(replica, c, WAITS_SCRIPTS)
 
 
-cdef bint scripts_try(ReplicaState *replica, Client *c) noexcept nogil:
-    # Refuse a write that takes the memory far beyond the limit. Otherwise it enters the batch, and no script follows.
-    cdef bint done
-    debug_expect(scripts_may_run(replica), b"a trial must see all earlier writes")
-    c.awaits_trial = False
-    # The bound may be lower by now, and its session may have executed another copy of it.
-    if replica_may_overshoot(replica, c) and workspace_overshoots(replica, c.data.data):
-        done = replica_refuse(replica, c, ERR_OVERSHOOT)
-        replica.refused_memory += done
-    else:
-        replica.scripts.phase = TRIED
-        done = admit_write(replica, c)
+cdef void scripts_announce(ReplicaState *replica) noexcept nogil:
+    cdef uint32_t peer, id
+    cdef Client *c
+    debug_expect(not replica.scripts.ran, b"a long step must begin its batch")
+    long_step_announce(replica)
     replica.scripts.phase = ENDED
-    return done
+    # Their origins would time out those that wait for a long step, and could not say that they have done nothing.
+    for peer in range(1, REPLICAS_MAX + 1):
+        for id in range(replica.forwarded[peer].capacity):
+            c = replica.forwarded[peer].items[id]
+            if c != NULL and c.kind != RESP_NOTHING and c.needs & NEEDS_LONG_STEP and connection_hears(c):
+                stream_keep_alive(replica, c)
 
 
 cdef bint scripts_hold_back(ReplicaState *replica, Client *c) noexcept nogil:
@@ -98,7 +98,7 @@ cdef inline bint scripts_may_run(ReplicaState *replica) noexcept nogil:
 
 cdef bint scripts_fill_batch(ReplicaState *replica) noexcept nogil:
     # Whether the open batch takes no more scripts.
-    return workspace_cost(replica.scripts.workspace) > SCRIPTS_COST_MAX or scripts_leave_no_room(replica)
+    return workspace_is_spent(replica.scripts.workspace) or scripts_leave_no_room(replica)
 
 
 cdef bint scripts_leave_no_room(const ReplicaState *replica) noexcept nogil:
@@ -108,7 +108,8 @@ cdef bint scripts_leave_no_room(const ReplicaState *replica) noexcept nogil:
     return buf_size(&b.body) - VALUE_BYTES >= replica.settings.batch_bytes or replica_may_exceed_memory(replica)
 
 
-cdef void scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
+cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
+    # Return False if it has done nothing, and needs a long step.
     cdef Batch *b = replica.open
     cdef size_t at = buf_size(&b.body), before = buf_size(&b.extra)
     cdef uint32_t written = 0
@@ -116,11 +117,19 @@ cdef void scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
     expect(scripts_may_run(replica) and (replica.scripts.ran or not b.count), b"scripts must see all earlier writes")
     if client_is_exec(c):
         watch_renew(replica, c.data.data, at, True)
+    if not workspace_run(replica, c):
+        c.needs |= NEEDS_LONG_STEP
+        replica.scripts.phase = ENDED
+        return False
+    replica.scripts.ran += 1
+    if c.needs & NEEDS_LONG_STEP:
+        long_step_note_run(replica)
+    if c.marks and c.has_read:
+        pushes_note_operation(replica, c, c.data.data, False)   # its writes come later
     if not buf_size(&b.hooks):
         b.opened_us = replica.now
     batch_hook(b, SCRIPT_HOOK, c, c.command, <const char *>&written, sizeof(written))
-    workspace_run(replica, c, &b.extra)
-    replica.scripts.ran += 1
+    workspace_move_reply(replica, &b.extra)
     written = <uint32_t>(buf_size(&b.body) - at)
     memcpy(b.extra.data + before, &written, sizeof(written))
     batch_hooks(b)[batch_hook_count(b) - 1].size = buf_size(&b.extra) - before
@@ -132,6 +141,7 @@ cdef void scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
     b.reply_bytes += buf_size(&b.extra) - before - sizeof(written)
     c.hooked_bytes += buf_size(&b.extra) - before - sizeof(written)
     replica.admitted_at = replica.now
+    return True
 
 
 cdef size_t scripts_apply(
@@ -170,6 +180,10 @@ cdef bint scripts_fill(ReplicaState *replica) noexcept nogil:
         with gil:   # once for all of them
             scripts_run_waiting(replica)
     scripts.yields = scripts.ran and scripts_leave_no_room(replica)
+    if replica.long_steps.phase == LONG_ANNOUNCED:   # nothing may come before its run
+        scripts.phase = GATHERING
+        replica.work += work
+        return False
     scripts.phase, replica.work = JOINING, 0
     while buf_size(&scripts.held_back) and not replica_is_busy(replica):
         c = client_pop(&scripts.held_back)
@@ -187,18 +201,16 @@ cdef void scripts_run_waiting(ReplicaState *replica) noexcept:
     # A client that the batch has no room for stays the first, unless it has had its share.
     cdef Scripts *scripts = &replica.scripts
     cdef uint32_t ran
-    cdef bint is_tried
     cdef Client *c
     scripts.phase = RUNNING
     while buf_size(&scripts.waiting) and scripts.phase == RUNNING and not replica_is_busy(replica):
         memcpy(&c, scripts.waiting.data + scripts.waiting.start, sizeof(Client *))
         expect(c.awaits_script, b"a client that waits for scripts must be marked")
-        ran, is_tried = scripts.ran, c.awaits_trial
+        ran = scripts.ran
         replica_run(replica, c)
-        is_tried = is_tried and not c.awaits_trial
-        if scripts.phase == RUNNING or (is_tried and c.is_held_back):   # its next write comes after the others
-            c.awaits_script = c.awaits_trial = False
-        elif is_tried or scripts.ran > ran:
+        if scripts.phase == RUNNING or c.waits == WAITS_TURN:
+            c.awaits_script = False
+        elif scripts.ran > ran:
             client_push(&scripts.waiting, c)
         else:
             break
@@ -214,6 +226,6 @@ cdef void scripts_release(ReplicaState *replica) noexcept nogil:
     debug_expect(scripts.phase != RUNNING, b"clients must stay listed while their scripts run")
     while buf_size(&scripts.waiting) or buf_size(&scripts.held_back):
         c = client_pop(&scripts.waiting if buf_size(&scripts.waiting) else &scripts.held_back)
-        c.awaits_script = c.awaits_trial = c.is_held_back = False
+        c.awaits_script = c.is_held_back = False
         replica_queue(replica, c)   # it may wait for something else by now
         client_unref(c)

@@ -21,6 +21,8 @@ cdef struct Settings:           # see _api.Config
     uint64_t wait_master_us     # how long a request waits while there is no master
     uint64_t write_timeout_us   # after this time the outcome of a write is unknown
     uint64_t work_max           # work units for clients in one turn
+    uint64_t step_cost_max      # of a script in a step that is not announced
+    uint64_t busy_us_max        # of the run in one that is
     uint64_t request_bytes_max  # the largest request, as received
     uint64_t client_bytes_max   # buffered for one client
     uint64_t clients_bytes_max  # buffered for all clients
@@ -84,6 +86,7 @@ cdef struct ReplicaState:
     Watchers watchers                      # calls of FPL.CHANGES
     Waiters waiters                        # blocking requests
     Scripts scripts                        # the clients that wait for a batch of scripts
+    LongSteps long_steps                   # for those that exceed an ordinary step
     Pushes pushes                          # notices for the driver, and messages for the peers
     # Forwarding.
     Buf blocked                            # clients whose requests or reports found the channel full
@@ -166,6 +169,8 @@ cdef void replica_free(ReplicaState *replica) noexcept nogil:
 cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms) noexcept nogil:
     # The order matters: reads are executed before the clock for their lease check is sampled.
     replica_clock(replica, boot_us, wall_ms)
+    if db_unlikely(replica.long_steps.phase != LONG_NONE):
+        long_steps_turn(replica)
     log_tick(&replica.log, False)
     replica_follow(replica)
     replica_force_expiry(replica)
@@ -200,6 +205,7 @@ cdef uint64_t replica_wakeup(ReplicaState *replica) noexcept nogil:
     if buf_size(&replica.ready) or tap_is_due(replica):
         return replica.now
     at = u64_min(u64_min(log_wakeup(&replica.log), replica.timeouts_at), watchers_wakeup(replica))
+    at = u64_min(at, long_steps_wakeup(replica))
     if buf_size(&replica.forwarded_touched) or buf_size(&replica.blocked) or db_wants_turn(&replica.dbs):
         at = u64_min(at, replica.now + RETRY_US)
     if replica.waiters.count:

@@ -1,6 +1,12 @@
 # The workspace of scripts: it runs their commands on scratch databases, and adds the writes to the open batch.
 # `scripts/interface.py` documents the methods that the runner uses. The runner is imported with the first script.
 
+cdef enum Excess:  # as in scripts/interface.py
+    NO_EXCESS
+    EXCESS_OF_TIME
+    EXCESS_OF_WRITES
+    EXCESS_OF_MEMORY
+
 cdef extern from *:
     void Py_INCREF(object)
     void Py_DECREF(object)
@@ -14,17 +20,23 @@ cdef void workspace_init(ReplicaState *replica, object options) noexcept:
     replica.scripts.workspace = <void *>workspace
 
 
-cdef void workspace_run(ReplicaState *replica, Client *c, Buf *out) noexcept with gil:
-    # Run the client's request, which is or contains OP_SCRIPT, and add its reply to `out`.
+cdef bint workspace_run(ReplicaState *replica, Client *c) noexcept with gil:
+    # Run the client's request. Return False if it has done nothing, and needs a long step.
     cdef Workspace workspace = <Workspace>replica.scripts.workspace
-    cdef bytes reply
     if workspace.scratch is None:
         workspace.scratch = Scratch()
         workspace.scratch.attach(&replica.dbs)
     if not replica.scripts.ran:
         workspace.open(replica_master_ms(replica))
-    reply = workspace.run(c)
-    buf_add(out, <const char *>reply, len(reply))
+    workspace.answer = workspace.run(c)
+    return len(workspace.answer) > 0
+
+
+cdef void workspace_move_reply(ReplicaState *replica, Buf *out) noexcept with gil:
+    # Add the reply to that request to `out`.
+    cdef Workspace workspace = <Workspace>replica.scripts.workspace
+    buf_add(out, <const char *>workspace.answer, len(workspace.answer))
+    workspace.answer = None
 
 
 cdef bint workspace_reply_former(ReplicaState *replica, Client *c) noexcept with gil:
@@ -38,56 +50,9 @@ cdef bint workspace_reply_former(ReplicaState *replica, Client *c) noexcept with
     return replica_reply(replica, c, reply, len(reply))
 
 
-cdef bint workspace_overshoots(ReplicaState *replica, const char *write) noexcept with gil:
-    # Try a write without a script on scratch databases, and return whether it needs too much memory.
-    cdef Shared *shared = &replica.dbs.shared
-    cdef uint64_t log_time = shared.time_ms, spent = 0, after
-    cdef Scratch scratch = Scratch()
-    cdef const char *part
-    cdef Parts parts
-    cdef uint32_t _
-    shared.time_ms = replica_master_ms(replica)
-    scratch.attach(&replica.dbs)
-    scratch.begin(shared.time_ms)
-    for _ in range(workspace_choose_parts(&replica.dbs, write, &parts)):
-        part = db_next_part(&parts)
-        if READS[db_op_code(part)] or (VISITS[db_op_code(part)] and scratch.copies.afforded[0] > AFFORDED_MAX):
-            continue
-        spent += scratch.prepare(part, COST_MAX - spent)
-        if spent > COST_MAX:
-            break
-        scratch.run(part, 2, NULL)
-    if scratch.copies.shared.fault != NULL:
-        db_blame(shared, FAULT_SUM, NULL, NULL, -1)
-    shared.time_ms = log_time
-    after = scratch.memory() if spent <= COST_MAX else <uint64_t>1 << 63   # its values are too long to copy
-    return replica_overshoots(replica, shared.memory, after)
-
-
-cdef uint32_t workspace_choose_parts(Databases *all, const char *write, Parts *parts) noexcept nogil:
-    # Go to the parts that run, if watched keys are unchanged, and return their number.
-    cdef const char *inner = db_inner(write) if db_op_code(write) == OP_SESSION else write
-    cdef uint32_t tests = db_op_counted(db_op_arg(inner), 0), count = db_op_counted(db_op_arg(inner), 1), _
-    cdef const char *test
-    cdef bint passed = True
-    db_parts(write, parts)
-    if not MULTIOPS[db_op_code(inner)]:
-        return 1
-    if db_handled_bytes(all, parts[0], tests, &NO_GROWTHS) > HANDLED_BYTES_MAX:
-        return 0
-    for _ in range(tests):
-        test = db_next_part(parts)
-        if not db_op_flags(test) & TEST_UNCHANGED and not db_passes(all, test):
-            passed = False
-    if not passed:
-        for _ in range(count):
-            db_next_part(parts)
-        count = db_op_counted(db_op_arg(inner), 2)
-    return count if db_handled_bytes(all, parts[0], count, &NO_GROWTHS) <= HANDLED_BYTES_MAX else 0
-
-
-cdef uint64_t workspace_cost(void *workspace) noexcept with gil:
-    return (<Workspace>workspace).cost
+cdef bint workspace_is_spent(void *workspace) noexcept with gil:
+    # Whether the requests of the batch have taken enough time.
+    return (<Workspace>workspace).is_long or (<Workspace>workspace).cost > SCRIPTS_COST_MAX
 
 
 cdef void workspace_free(void *workspace) noexcept with gil:
@@ -107,7 +72,12 @@ cdef class Workspace:
     cdef Client *client
     cdef readonly int resp
     cdef public uint32_t database
-    cdef readonly bint is_memory_full, is_exceeded
+    cdef readonly bint is_memory_full, is_exceeded, is_long, may_be_long
+    cdef readonly int excess                # a value of Excess
+    cdef readonly uint64_t cost_max, time_us_max
+    cdef uint64_t memory_max                # of the store after it
+    cdef uint64_t look_at                   # the cost at which the clock and the memory are checked next
+    cdef bytes answer                       # its reply
     cdef uint64_t spent                     # its cost
     cdef size_t first                       # where its writes begin in the batch, ...
     cdef uint32_t count                     # ... after that many
@@ -150,6 +120,17 @@ cdef class Workspace:
         self.scratch.begin(0)
         self.rest(IDLE_BYTES)
 
+    cdef void allow(self, const Client *c, uint64_t memory) noexcept:
+        # Give the request its budget. One without a script may cost as much as if it entered the log as it is.
+        cdef const Settings *s = &self.replica.settings
+        self.is_long, self.may_be_long = c.needs & NEEDS_LONG_STEP != 0, long_steps_are_possible(self.replica)
+        if self.is_long:
+            self.cost_max, self.time_us_max = COST_LONG_TIMES * 1000 * s.busy_us_max, s.busy_us_max
+        else:
+            self.cost_max = s.step_cost_max if c.needs & NEEDS_SCRIPT else u64_max(s.step_cost_max, COST_MAX)
+            self.time_us_max = 2 * self.cost_max // 1000
+        self.memory_max, self.look_at = replica_memory_allowed(self.replica, memory), COST_LOOK
+
     cdef bytes run(self, Client *c):
         cdef Shared *shared = &self.replica.dbs.shared
         cdef uint64_t log_time = shared.time_ms, before = self.scratch.memory()
@@ -158,6 +139,7 @@ cdef class Workspace:
         self.client, self.resp, self.is_memory_full = c, c.resp, replica_is_over_memory(self.replica)
         self.first, self.count = buf_size(&self.replica.open.body), self.replica.open.count
         self.database, c.has_read = db_op_database(op), db_op_code(op) != OP_SCRIPT
+        self.allow(c, before)
         shared.time_ms = self.time_ms   # hides what will have expired
         try:
             if self.runner is None:
@@ -171,8 +153,8 @@ cdef class Workspace:
             reply = b"-ERR nothing was done: the interpreter could not be started\r\n"
         if replica_overshoots(self.replica, before, self.scratch.memory()):
             self.rewind()
-            self.replica.refused_memory += 1
-            reply = <bytes>ERR_OVERSHOOT
+            reply = <bytes>REPLY_ERR_OVERSHOOT
+        self.replica.refused_memory += reply.startswith(b"-OOM") and reply == <bytes>REPLY_ERR_OVERSHOOT
         if self.scratch.copies.shared.fault != NULL:
             db_blame(shared, FAULT_SUM, NULL, NULL, -1)
         if shared.fault != NULL:   # the writes may stem from corrupt memory. The reply never leaves
@@ -184,8 +166,18 @@ cdef class Workspace:
     # For the runner.
     cpdef bint charge(self, uint64_t cost) noexcept:
         self.spent += cost
-        self.is_exceeded = self.spent > SCRIPT_COST_MAX
+        if self.spent > self.cost_max:
+            self.exceed(EXCESS_OF_TIME)
+        elif self.spent >= self.look_at:
+            self.look_at = self.spent + COST_LOOK
+            if self.scratch.memory() + self.scratch.copied > self.memory_max + GROWN_MEANWHILE:
+                self.exceed(EXCESS_OF_MEMORY)
+            elif self.runner._is_late():
+                self.exceed(EXCESS_OF_TIME)
         return not self.is_exceeded
+
+    cdef void exceed(self, int excess) noexcept:
+        self.is_exceeded, self.excess = True, self.excess or excess
 
     def rewind(self):
         cdef const Buf *body = &self.replica.open.body
@@ -204,7 +196,7 @@ cdef class Workspace:
 
     cdef void settle(self) noexcept:
         self.cost += self.spent
-        self.spent, self.is_exceeded = 0, False
+        self.spent, self.is_exceeded, self.excess, self.look_at = 0, False, NO_EXCESS, COST_LOOK
 
     def execute(self, bytes operation, int resp):
         return self.execute_at(operation, resp)
@@ -213,9 +205,14 @@ cdef class Workspace:
         cdef bytes reply
         if ON_ALL_KEYS[db_op_code(op)]:
             return self.runner.list_keys(op[:db_op_size(op)], resp)
-        if self.is_exceeded or not self.charge(self.scratch.prepare(op, SCRIPT_COST_MAX - self.spent)):
+        if not self.is_exceeded and READS[db_op_code(op)] and self.scratch.is_untouched(op):
+            return self.metered(&self.replica.dbs, op, resp)
+        if not READS[db_op_code(op)] or PUBLISHES[db_op_code(op)]:
+            if buf_size(&self.replica.open.body) - self.first + db_op_size(op) > PARTS_BYTES_MAX:
+                self.exceed(EXCESS_OF_WRITES)
+        if self.is_exceeded or not self.charge(self.scratch.prepare(op, self.cost_max - self.spent)):
             return None
-        reply = self.on_copies_at(op, resp)
+        reply = self.metered(self.scratch.copies, op, resp)
         if reply is not None and PUBLISHES[db_op_code(op)]:
             return self.publish(op)
         if reply is not None and not READS[db_op_code(op)]:
@@ -241,7 +238,7 @@ cdef class Workspace:
         self.replica.open.count += 1
 
     cdef bytes replay(self, const char *write):
-        self.scratch.prepare(write, COST_MAX)
+        self.scratch.prepare(write, INSTANCE_MAX)
         self.scratch.run(write, self.resp, &self.reply)
         return self.take_reply()
 
@@ -251,22 +248,31 @@ cdef class Workspace:
         return self.reply.data[:size] if size else b""
 
     def on_copies(self, bytes operation, int resp):
-        return self.on_copies_at(operation, resp)
-
-    cdef bytes on_copies_at(self, const char *op, int resp):
-        if not self.charge(db_cost(self.scratch.copies, op)):
-            return None
-        self.scratch.run(op, resp, &self.reply)
-        return self.take_reply()
+        return self.metered(self.scratch.copies, operation, resp)
 
     def on_store(self, bytes read, int resp):
         cdef Databases *all = &self.replica.dbs
         cdef uint64_t hits = all.shared.hits, misses = all.shared.misses
-        if not self.charge(db_cost(all, read)):
-            return None
-        db_run(all, read, self.time_ms, resp, &self.reply)
+        reply = self.metered(all, read, resp)
         all.shared.hits, all.shared.misses = hits, misses
-        return self.take_reply()
+        return reply
+
+    cdef bytes metered(self, Databases *all, const char *op, int resp):
+        cdef bytes reply
+        if not self.charge(db_cost_ahead(all, op, &self.scratch.changes)):
+            return None
+        # A command on many members says so before it begins. If the budget is too small for them, it is exceeded now.
+        all.afforded[0] = all.afforded[1] = 0
+        all.afforded_max = (self.cost_max - self.spent) // db_cost_of_member(db_op_code(op)) + 1
+        if all == self.scratch.copies:
+            self.scratch.run(op, resp, &self.reply)
+        else:
+            db_run(all, op, self.time_ms, resp, &self.reply)
+        all.afforded_max = 0
+        reply = self.take_reply()
+        if not self.charge(db_cost_behind(db_op_code(op), all.afforded[0] + all.afforded[1], len(reply))):
+            return None
+        return reply
 
     def origin(self, uint32_t database):
         return self.scratch.origins[database % STORES_MAX]

@@ -364,6 +364,7 @@ def status(replica: ReplicaState) -> dict[str, Any]:
         "time_ms": replica.times.time_ms,
         "promised": seen.promised,
         "elections": replica.elections,
+        "long_steps": replica.scripts._long_steps.count,
         "clock_refused_ms": replica.times.refused_ms,
         "disk_stalled_ms": seen.disk_stalled_us // 1000,
         "disk_sync_us": seen.disk_sync_us,

@@ -149,6 +149,8 @@ class Call:
         if members > max(self._afforded, AFFORDED_LEAST):
             self.all.afforded[self.opcode in READS] += members - self._afforded
             self._afforded = members
+            if 0 < self.all._afforded_max < members:
+                raise Refused(ERR_VISITED)  # nobody sees it: the request has exceeded its budget
         if changed > CHANGED_MAX:
             raise Refused(ERR_CHANGED)
         if visited > VISITED_MAX or size > REPLY_BYTES_MAX:

@@ -55,10 +55,30 @@ def cost(all: Databases, operation: bytes) -> int:
     return max(_Costing(all, chosen).total(fixed) for chosen in (parts[tests : tests + then], parts[tests + then :]))
 
 
+def _cost_ahead(all: Databases, part: bytes, changes: Changes) -> int:
+    """Return what the meter counts before an operation without parts runs: all but its members.
+
+    `changes` has the long values that the earlier ones have changed in place.
+    """
+    return _Costing(all, [part], changes).total(spec.COST_BYTE * op_size(part, 0))
+
+
+def _cost_behind(opcode: int, members: int, replied: int) -> int:
+    """Return what it counts afterwards, for the members that the operation has afforded, and for its reply."""
+    if opcode not in spec.VISITS and not members:
+        return 0
+    return _cost_of_member(opcode) * members + (spec.COST_COPIED_KIB * replied >> 10)
+
+
+def _cost_of_member(opcode: int) -> int:
+    return spec.COST_CHANGE if opcode in spec.SLOW_VISITS else spec.COST_VISIT
+
+
 class _Costing:
     """The estimate for a list of parts."""
 
-    def __init__(self, all: Databases, parts: list[bytes]) -> None:
+    def __init__(self, all: Databases, parts: list[bytes], metered: Changes | None = None) -> None:
+        self._is_metered = metered is not None
         self._all = all
         self._parts = parts
         self._growth = Growth()  # how long the parts so far may have made values
@@ -66,7 +86,7 @@ class _Costing:
         self._least: dict[tuple[int, bytes], int] = {}  # the length that a value has at least, if a part has written it
         self._emptied = False  # a part may have removed any other value
         self._changed: set[tuple[int, bytes]] = set()  # long values that a part has changed in place
-        self._changes = Changes()
+        self._changes = metered or Changes()
 
     def total(self, total: int) -> int:
         """Return `total` plus the cost of the parts."""
@@ -76,7 +96,8 @@ class _Costing:
             if total > spec.COST_MAX:
                 break
             total += self._of_part(part)
-            self._growth.note(self._all, part, [self._growth])
+            if not self._is_metered:
+                self._growth.note(self._all, part, [self._growth])
             self._changes.forget(part)
         return total
 
@@ -96,7 +117,7 @@ class _Costing:
         cost = self._of_filling(part) if self._fills and not is_read(op.opcode) else 0
         if not part_keys(part):
             return cost
-        if op.opcode in spec.VISITS:
+        if not self._is_metered:
             members = members_handled(self._all, part, [self._growth])
             cost += spec.COST_COPIED_KIB * min(members, spec.REPLY_BYTES_MAX) >> 10
         if op.opcode == OP_XCLAIM:
@@ -118,6 +139,9 @@ class _Costing:
         if op.opcode in spec.IN_PLACE:
             read = min(read, self._changes.note(part, max(size, made_bytes(part))))
         cost = spec.COST_READ_KIB * read >> 10
+        if self._is_metered:  # only the first change in place hashes all of a long value
+            is_first = op.opcode in spec.IN_PLACE and size > spec.CHANGE_BYTES and read == size
+            return cost + (spec.COST_KEPT_KIB * size >> 10 if is_first else 0)
         in_place = op.opcode in spec.LENGTHENS and size > CHECKED_BYTES
         if in_place and self._changes_first(op_database(part, 0), op.items[0][0]):
             cost += spec.COST_KEPT_KIB * size >> 10

@@ -1,17 +1,20 @@
 """Scratch databases: the real ones as they will be after some writes that are not in the log yet.
 
-A key is copied in when an operation first names it. From then on only the copy counts, also after it is deleted. The
+A key is copied in when a write first names it. From then on only the copy counts, also after it is deleted. The
 operations run as they will when they are applied, at the same time and with the same versions. The copy of a large
-collection shares its trees.
+collection shares its trees, and that of a long string which is about to be replaced has no value.
 """
 
 from ...codec.ops import op_code, op_database, op_decode, part_keys
 from ...spec import operations as spec
-from ...spec.limits import DATABASES_MAX, SCRIPTS_AT, SESSIONS_AT, STORES_MAX
+from ...spec.collections import TYPE_STRING
+from ...spec.limits import CHECKED_BYTES, DATABASES_MAX, SCRIPTS_AT, SESSIONS_AT, STORES_MAX
+from ...spec.types.sort import OP_SORT
 from ..store.databases import Databases
-from ..store.entry import Entry
+from ..store.entry import Entry, type_of
 from ..store.store import Store
 from .apply import run
+from .changes import Changes
 
 
 class Scratch:
@@ -34,6 +37,8 @@ class Scratch:
         self.origins = list(range(STORES_MAX))  # by database: the real one with its other keys; -1: it was flushed
         self._replaced = [0] * STORES_MAX  # by real database: its bytes that were copied or flushed
         self._others = real.memory - shared.memory  # what `memory` adds to that of the copies
+        self._copied = 0  # bytes of values that are in both
+        self._changes = Changes()  # for the meter
 
     def memory(self) -> int:
         """Return about the memory that the real databases need after the writes so far."""
@@ -49,31 +54,50 @@ class Scratch:
 
         The log time of the real databases must be that of `begin`.
         """
-        opcode, _, arg, items = op_decode(operation, 0)
+        opcode, flags, arg, items = op_decode(operation, 0)
         if opcode == spec.OP_SESSION:
             return self._copy(SESSIONS_AT, items[0][0])
-        cost = 0
+        cost, replaces = 0, opcode in spec.REPLACES and not flags & (spec.FLAG_NX | spec.FLAG_GET)
         for key, _ in items if part_keys(operation) else ():
-            cost += self._copy(op_database(operation, 0), key)
+            cost += self._copy(op_database(operation, 0), key, replaces)
             cost += self._copy(arg, key) if opcode in spec.TO_DATABASE else 0
             if cost > room:
                 break
         return cost
 
-    def _copy(self, database: int, key: bytes) -> int:
+    def _is_untouched(self, read: bytes) -> bool:
+        """Return whether a read without parts finds the same in the real databases."""
+        opcode, _, _, items = op_decode(read, 0)
+        database = op_database(read, 0)
+        if opcode in spec.KEYLESS or opcode in spec.ON_OTHER_KEYS or self.origins[database] != database:
+            return False
+        if opcode == OP_SORT:  # as in Redis, it gives a script the members of a set in order, even with BY nosort
+            return False
+        return not any(key in self.seen[database] for key, _ in items)
+
+    def _copy(self, database: int, key: bytes, replaces: bool = False) -> int:
         if key in self.seen[database]:
             return 0
         self.seen[database].add(key)
-        entry = self._original(database, key)
+        entry = self._original(database, key, is_checked=not replaces)
         if entry is None:
             return spec.COST_READ_KEY
         memory = self.copies.shared.memory
+        if replaces and len(entry.value) > CHECKED_BYTES and type_of(entry) == TYPE_STRING:
+            self.copies.of(database).put(key, b"", entry.deadline, version=entry.version)
+            self._replace(database, self.copies.shared.memory - memory + len(entry.value))
+            return spec.COST_WRITTEN_KEY + (spec.COST_FREED_KIB * len(entry.value) >> 10)
         self.copies.of(database).put_copy(key, entry, entry.version)
+        self._copied += len(entry.value)
         self._replace(database, self.copies.shared.memory - memory)
         return spec.COST_WRITTEN_KEY + (spec.COST_KEPT_KIB * len(entry.value) >> 10)
 
-    def _original(self, database: int, key: bytes) -> Entry | None:
-        return None if self.origins[database] < 0 else self.real.of(self.origins[database]).checked(key)
+    def _original(self, database: int, key: bytes, is_checked: bool) -> Entry | None:
+        if self.origins[database] < 0:
+            return None
+        store = self.real.of(self.origins[database])
+        entry = store.find(key)
+        return entry if not is_checked and type_of(entry) == TYPE_STRING else store.checked(key)
 
     def store_with(self, database: int, key: bytes) -> Store | None:
         """Return the store in which to read a key that may have no copy; None: it was flushed."""

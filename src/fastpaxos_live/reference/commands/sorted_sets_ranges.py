@@ -9,6 +9,8 @@ from ...codec.score import parse_bound
 from ...spec.collections import TYPE_ZSET
 from ...spec.errors import ERR_SYNTAX
 from ...spec.events import EVENT_ZRANGESTORE, EVENT_ZREMRANGEBYLEX, EVENT_ZREMRANGEBYRANK, EVENT_ZREMRANGEBYSCORE
+from ...spec.levels import LEVEL_BACKLOGS
+from ...spec.operations import CHANGED_MAX
 from ...spec.types.sorted_sets import (
     ERR_ZRANGE_LEX,
     ERR_ZRANGE_LIMIT,
@@ -154,7 +156,8 @@ def run_zrangestore(call: Call) -> bytes:
 def run_zremrange(call: Call) -> bytes:
     members, first, end = _find(call, _options(call))
     if first < end:
-        call.afford(0, end - first, 0)
+        changed = end - first if call.all.level < LEVEL_BACKLOGS else min(end - first, CHANGED_MAX)
+        call.afford(end - first if changed < end - first else 0, changed, 0)
         members.remove(first, end)
         by_value = EVENT_ZREMRANGEBYSCORE if call.flags & ZSET_BY_SCORE else EVENT_ZREMRANGEBYLEX
         commit(call, members, by_value if call.flags & _BY_VALUE else EVENT_ZREMRANGEBYRANK)

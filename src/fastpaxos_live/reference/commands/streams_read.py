@@ -7,6 +7,7 @@ from ...codec.reply import array, bulk, null_array, pairs
 from ...spec.collections import TYPE_STREAM
 from ...spec.errors import ERR_SYNTAX
 from ...spec.events import EVENT_XGROUP_CREATECONSUMER, EVENT_XREADGROUP
+from ...spec.levels import LEVEL_BACKLOGS
 from ...spec.operations import CHANGED_MAX, FLAG_BLOCKS, REPLY_BYTES_MAX
 from ...spec.types import streams as spec
 from ...spec.types.blocking import TRY_FIRST
@@ -35,6 +36,7 @@ class _Part(NamedTuple):
     ranks: range = range(0)  # of entries, or of the consumer's pending ones
     size: int = 0  # their bytes
     is_history: bool = False  # the latter
+    is_cut: bool = False  # this or an earlier part has left some for the next request
 
 
 def encode_xread(request: Request) -> Encoded:
@@ -133,13 +135,31 @@ def _part(call: Call, at: int, options: _Options) -> _Part:
     return _Part(limited(ranks, options.most), 0, True)
 
 
-def _weighed(call: Call, at: int, options: _Options, taken: int) -> _Part:
+def _weighed(call: Call, at: int, options: _Options, taken: int, size: int, is_cut: bool) -> _Part:
     # With the bytes of pending entries, too, unless these and `taken` others are too many anyway.
     part = _part(call, at, options)
+    if call.opcode == spec.OP_XREADGROUP and options.most <= 0 and call.all.level >= LEVEL_BACKLOGS:
+        # Nothing follows a cut, so that no more entries are looked up than twice the limit.
+        part = _fitted(_stream(call, at), part, 0 if is_cut else CHANGED_MAX // 2 - taken, REPLY_BYTES_MAX - size)
+        return part._replace(is_cut=is_cut or part.is_cut)
     if not part.is_history or taken + len(part.ranks) > CHANGED_MAX:
         return part
-    c = _stream(call, at)
-    return part._replace(size=sum(len(records.entry(c, records.pending_id(c, rank)) or b"") for rank in part.ranks))
+    return part._replace(size=_bytes_of(_stream(call, at), part.ranks, True))
+
+
+def _fitted(c: Collection, part: _Part, most: int, room: int) -> _Part:
+    # Without COUNT, a backlog comes in several replies: a refusal would leave it there for ever.
+    ranks = part.ranks[:most]
+    while (size := _bytes_of(c, ranks, part.is_history)) > room:
+        ranks = ranks[: len(ranks) // 2]
+    is_cut = len(ranks) < len(part.ranks)
+    return _Part(ranks, size, part.is_history and (bool(ranks) or not is_cut), is_cut)  # an empty history is finished
+
+
+def _bytes_of(c: Collection, ranks: range, is_history: bool) -> int:
+    if is_history:
+        return sum(len(records.entry(c, records.pending_id(c, rank)) or b"") for rank in ranks)
+    return entry_bytes(c, ranks)
 
 
 def visits_xread(call: Call) -> int:
@@ -200,14 +220,14 @@ def run_xread(call: Call) -> bytes:
     options, is_group = _options(call), call.opcode == spec.OP_XREADGROUP
     if is_group:
         call.afford(0, 0, len(call.keys) * (len(options.group) + len(options.consumer)))
-    taken = size = 0
+    part, taken, size = _Part(), 0, 0
     for at in range(len(call.keys)):
-        part = _weighed(call, at, options, taken)
+        part = _weighed(call, at, options, taken, size, part.is_cut)
         taken, size = taken + len(part.ranks), size + part.size
     call.afford(taken, 2 * taken if is_group else 0, size)  # pending for the group and the consumer
-    served, taken, size = [], 0, 0
+    served, part, taken, size = [], _Part(), 0, 0
     for at, key in enumerate(call.keys):
-        part = _weighed(call, at, options, taken)
+        part = _weighed(call, at, options, taken, size, part.is_cut)
         taken, size = taken + len(part.ranks), size + part.size
         if is_group and (2 * taken > CHANGED_MAX or size > REPLY_BYTES_MAX):  # a key named again has changed
             break

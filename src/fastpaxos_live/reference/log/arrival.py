@@ -105,7 +105,7 @@ class Arrival:
             return False
         if not self._is_near(frame.number) or type in F.WITH_NUMBER and not self._is_near(frame.extra):
             return False
-        if type in F.WITH_LEASE and frame.extra > SPAN_US_MAX:
+        if type in F.WITH_LEASE and frame.extra > SPAN_US_MAX or type == F.BUSY and frame.sent > SPAN_US_MAX:
             return False
         if type == F.RELEASE and frame.extra > REPLICAS_MAX:
             return False

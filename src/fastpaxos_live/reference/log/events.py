@@ -285,7 +285,7 @@ class Events:
             instance = self.machines.acceptor.chosen if disk.frontier() <= disk.durable_group else 0
         elif type == M.M_PROMISE:
             instance, sent, extra = m.high, disk.free_bytes(), self.clock.wall
-        elif type == M.M_PREVOTE_REPLY:
+        elif type == M.M_PREVOTE_REPLY or type == M.M_BUSY:
             sent = m.wait
         elif type == M.M_RELEASE:
             extra = m.to

@@ -193,7 +193,22 @@ class PaxosLog:
         a, me = self.acceptor, self.settings.replica
         if self.serving():
             return me
-        return a.master if a.master != me and self.time.now < a.until and self.peers[a.master].links[1].up else 0
+        until = max(a.until, M.election_excused(self.machines))
+        return a.master if a.master != me and self.time.now < until and self.peers[a.master].links[1].up else 0
+
+    def announce(self, wait_us: int) -> None:
+        """Tell all replicas that the cell may be silent for that long, because of a long step; 0: it has ended."""
+        if self.disk.writing:
+            self.disk.writing_since = self.time.now  # the step may have kept this replica from seeing the write end
+        self.events.raise_event(M.M_ANNOUNCE, wait=wait_us)
+
+    def is_applied_by_majority(self, instance: int, applied_at: int) -> bool:
+        """Return whether a majority has applied an entry that this master applied at that time."""
+        # A follower that has the entry answers a later heartbeat only when it has applied it.
+        members, heard = self.members, self.machines.reign.heard
+        voters = (id for id in members.ids if members.voters >> id & 1)
+        done = sum(id == members.me or heard[id] >= applied_at and self.progress.has(id) >= instance for id in voters)
+        return done >= members.quorum
 
     def pretend_deposed(self) -> None:
         """Step down for no reason."""
@@ -596,6 +611,7 @@ class PaxosLog:
         named = [id for id in ids if self.members.records[id].out != REMOVED]
         voters = filter(self.is_voter, ids) if self.serving() else ()
         heard = [id for id in voters if id == me or now < r.heard[id] + self.settings.lease_us]
+        is_level = not self.lag.behind()
         return LogStatus(
             number=r.number if r.state != M.REIGN_IDLE else a.promised,
             promised=a.promised,
@@ -608,7 +624,7 @@ class PaxosLog:
             voting=a.state == M.ACCEPTOR_VOTING,
             incarnation=self.members.incarnation,
             quorum=self.members.quorum,
-            caught_up=self.serving() or self.lag.is_caught_up(),
+            caught_up=self.serving() or self.lag.is_caught_up() or now < M.election_excused(self.machines) and is_level,
             behind=self.lag.behind(),
             sub_lease_us_left=max(0, self.machines.holder.until - now),
             holders=[id for id in ids if self.machines.lessor.holders >> id & 1],

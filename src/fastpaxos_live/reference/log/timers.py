@@ -45,10 +45,11 @@ class Timers:
             at = min(m.coordinator.deadline, m.coordinator.resend)
         elif m.reign.state != M.REIGN_IDLE:
             at = m.reign.beat
-            is_due = m.boost.at < at and self.events.may_propose() and m.membership.state == M.MEMBERSHIP_STABLE
+            boost_at = max(m.boost.at, m.election.announced)
+            is_due = boost_at < at and self.events.may_propose() and m.membership.state == M.MEMBERSHIP_STABLE
             is_due &= m.handover.state != M.HANDOVER_LEAVING
             if is_due and not (self.disk.is_stalled(now) or self.space.is_low()):
-                at = m.boost.at
+                at = boost_at
         elif m.election.state == M.ELECTION_ASKING:
             at = m.election.deadline
         elif m.acceptor.state == M.ACCEPTOR_NONVOTING:

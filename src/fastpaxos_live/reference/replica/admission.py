@@ -5,9 +5,11 @@
 3. `admit_level`, if it is above the level that the cell is known to have: refuse it, wait, or let the master decide.
    Then `route`, at a replica that is not the master: redirect it, forward it, or wait for a master.
 4. `admit_write`, at the master: the disk is full; the memory is full; it has a script, or scripts wait
-   (`scripts.py`); it is too costly; the batch or the replies of the batch are full, so it waits, up to write_timeout;
-   it may multiply memory beyond the limit, so it is tried on scratch databases when scripts run.
-5. `admit_read`, `admit_deferred_read`: it is too costly; the replies of the batch are full.
+   (`scripts.py`); the batch or the replies of the batch are full, so it waits, up to write_timeout.
+5. `admit_read`, `admit_deferred_read`: the replies of the batch are full.
+
+The bounds of a request refuse nothing, since they are often far too high. If they exceed a limit on time, bytes or
+memory, it runs on the copies as a script does, where a meter counts what it really does.
 
 Only the master checks the memory limit, before a write gets into the log: a log entry has its effect on every replica,
 whatever that replica's limit is. The log and the clients' buffers do not count, as deleting keys would not shrink them.
@@ -17,10 +19,10 @@ whatever that replica's limit is. The log and the clients' buffers do not count,
 from collections.abc import Callable
 
 from ..._api import CROWDED, UNTAKEN
-from ...codec.ops import gives_value, op_code, op_count, op_has, op_keys, op_places, op_size
+from ...codec.ops import gives_value, op_code, op_count, op_has, op_keys, op_parts, op_places, op_size
 from ...codec.slots import slot
 from ...spec.formats import HEADER_BYTES, ITEM_BYTES
-from ...spec.levels import LEVEL_CHANGES
+from ...spec.levels import LEVEL_CHANGES, LEVEL_COPIES
 from ...spec.limits import (
     CLIENT_BYTES_MAX,
     EVICTIONS_MAX,
@@ -32,17 +34,21 @@ from ...spec.limits import (
     REQUEST_KEYS_MAX,
 )
 from ...spec.operations import (
+    CONTAINERS,
     COST_FREE_KEYS,
     COST_MAX,
     FIELD_ALONE,
     FILLS,
+    HANDLED_BYTES_MAX,
     IN_PLACE,
+    MAY_OUTGROW,
     MULTIPLIES,
     NEEDS_MEMORY,
+    ON_HISTORY,
     OP_BITFIELD,
 )
 from ...spec.pushes import MARK_LISTENS
-from ..commands.bounds import Growth, change_bound, made_bytes, reply_bound, takes_long
+from ..commands.bounds import Growth, change_bound, handled_bytes, made_bytes, reply_bound, takes_long
 from ..commands.cost import cost, is_cheap
 from ..commands.request import CALL, DISCARD, EXEC, READ, WRITE
 from ..commands.sessions import is_settled
@@ -50,7 +56,19 @@ from ..log.paxos import PaxosLog
 from ..store.databases import Databases
 from . import connection as machine
 from .batch import Batches
-from .client import _WAITS_TURN, WRITE_HOOK, Batch, Client, Clients, Scheduler, is_exec, is_malformed, is_reset
+from .client import (
+    _NEEDS_COPIES,
+    _NEEDS_TRIES,
+    _WAITS_TURN,
+    WRITE_HOOK,
+    Batch,
+    Client,
+    Clients,
+    Scheduler,
+    is_exec,
+    is_malformed,
+    is_reset,
+)
 from .clock import Clock
 from .forward import Forwarding
 from .replies import CUT_OFF, ERR_DISK_FULL, ERR_NOT_DONE, MASTER_CHANGED, NOT_READ, TIMED_OUT, Replies
@@ -65,7 +83,6 @@ ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most %d\
 ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
 ERR_MEMORY = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
 ERR_EXEC_MEMORY = b"-EXECABORT Transaction discarded because of: " + ERR_MEMORY[1:]
-_ERR_OVERSHOOT = b"-OOM nothing was done: this would take the used memory far beyond 'maxmemory'\r\n"
 ERR_COST = b"-ERR nothing was done: this would hold up the cell for too long, divide it into smaller requests\r\n"
 
 
@@ -84,8 +101,7 @@ class Admission:
         self.masterless = 0  # since when no master is known; 0: one is known
         self.outage = b""  # the driver's error in place of ERR_NO_MASTER
         self.admitted_at = 0  # when a request last got into the open batch
-        self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it, ...
-        self.with_trial: Callable[[Client], bool | None]  # ... and this
+        self.with_scripts: Callable[[Client], bool | None]  # `Scripts` sets it
 
     # --- 1. after parsing
     def admit_request(self, client: Client, oversized: bool = False) -> bool:
@@ -171,7 +187,7 @@ class Admission:
         if client.reply_bound and (full or batch.lacks_space(client.reply_bound, client.waiting_since)):
             return self.wait(client)  # to compute the bound again may take long
         if self._is_too_costly(operation):
-            return not client.pending and self.refuse(client, ERR_COST)  # its own writes may make values shorter
+            return not client.pending and self._take_costly(client)  # its own writes may make values shorter
         bound = replied = 0  # bytes that it may process, and of its reply
         if gives_value(operation):
             bound = replied = self._reply_bound(operation)
@@ -182,9 +198,9 @@ class Admission:
         if replied and client.pending and client.hooked_bytes + replied > HOOKED_BYTES_MAX:
             self._leave_out(operation)
             return False  # applying a batch can't pause for a client that does not read
-        if bound and not full and (done := self.with_trial(client)) is not None:
+        if bound and not full and self._may_be_too_large(operation, bound) and self._may_use_copies(client):
             self._leave_out(operation)
-            return done
+            return self._take_costly(client)
         if full or not batch.reserve(bound, client.waiting_since):
             self._leave_out(operation)
             client.reply_bound = bound
@@ -196,6 +212,28 @@ class Admission:
         batch.growth.note(self.dbs, operation, self.batches.growths())
         batch.hook(WRITE_HOOK, client, client.command, operation[size:])
         return True
+
+    def _take_costly(self, client: Client) -> bool:
+        """Let a read or write whose bounds are too high run on the copies."""
+        if not self._may_use_copies(client):
+            return self.refuse(client, ERR_COST)
+        client.needs |= _NEEDS_COPIES
+        return self.admit_write(client)
+
+    def _may_use_copies(self, client: Client) -> bool:
+        # The try of a blocking request is one command, whose own limits keep it short.
+        if client.needs & _NEEDS_TRIES or op_has(client.data, ON_HISTORY):
+            return False
+        return op_code(client.data, 0) not in CONTAINERS or self.dbs.level >= LEVEL_COPIES
+
+    def _may_be_too_large(self, operation: bytes, bound: int) -> bool:
+        return self.may_overshoot(operation) or bound > HANDLED_BYTES_MAX and self._may_outgrow(operation)
+
+    def _may_outgrow(self, operation: bytes) -> bool:
+        # Whether it may handle so many bytes that, as a MultiOp in the log, it would do nothing.
+        if op_code(operation, 0) not in MAY_OUTGROW or is_settled(self.dbs, operation):
+            return False
+        return handled_bytes(self.dbs, op_parts(operation), self.batches.growths()) > HANDLED_BYTES_MAX
 
     def is_over_memory(self) -> bool:
         return self.dbs.shared.memory > self.memory_max
@@ -224,10 +262,13 @@ class Admission:
 
     def overshoots(self, before: int, after: int) -> bool:
         """Return whether a request that changes the memory of the store like this takes it too far beyond the limit."""
-        return after > max(before, self.memory_max) + self.memory_max // GROWN_SHARE + GROWN_LEEWAY
+        return after > self._memory_allowed(before)
+
+    def _memory_allowed(self, before: int) -> int:
+        return max(before, self.memory_max) + self.memory_max // GROWN_SHARE + GROWN_LEEWAY
 
     def may_overshoot(self, operation: bytes) -> bool:
-        """Return whether a write needs a trial. This bound is often far too high, so it refuses nothing."""
+        """Return whether a write may do so, by a bound that is often far too high."""
         memory, growth = self.dbs.shared.memory, Growth()
         if not op_has(operation, MULTIPLIES):
             return False
@@ -237,7 +278,7 @@ class Admission:
         return self.overshoots(memory, memory + growth.memory) and not is_settled(self.dbs, operation)
 
     def _is_too_costly(self, operation: bytes) -> bool:
-        # Whether it would block the cell for too long. A retry in a session gets its first reply.
+        # Whether it may block the cell for too long. A retry in a session gets its first reply.
         return not is_cheap(operation) and cost(self.dbs, operation) > COST_MAX and not is_settled(self.dbs, operation)
 
     def _reply_bound(self, operation: bytes) -> int:
@@ -269,8 +310,10 @@ class Admission:
 
     # --- 5. reads at the master
     def admit_read(self, client: Client) -> bytes:
-        """Return the error for a read that could run at once, or nothing."""
-        return ERR_COST if self._is_too_costly(client.data) else b""
+        """Return nothing if a read can run at once. Otherwise it needs the copies, or gets this error."""
+        read = client.data
+        may_outgrow = op_code(read, 0) in CONTAINERS and self._may_use_copies(client) and self._may_outgrow(read)
+        return ERR_COST if may_outgrow or self._is_too_costly(read) else b""
 
     def admit_deferred_read(self, client: Client, batch: Batch, kind: int) -> bool:
         """Defer a read until a batch is applied, if the limits of both the client and the batch allow for its reply."""

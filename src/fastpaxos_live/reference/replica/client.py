@@ -37,6 +37,8 @@ _NEEDS_SCRIPT = 1  # it has a script
 _NEEDS_LEVEL = 2  # it is above the level that the cell was last known to have
 _NEEDS_TRIES = 4  # it may block
 _NEEDS_OUTCOME = 8  # it is a transaction that ends in another database, so the next request depends on its outcome
+_NEEDS_COPIES = 16  # its bounds are too high for the log to take it as it is, so it runs as a script does
+_NEEDS_LONG_STEP = 32  # it has exceeded the budget of an ordinary step there
 
 # Values of `Client.waits`: what lets a request go on.
 _WAITS_REPLIES = 0  # the replies to earlier requests, if it waits at all
@@ -246,7 +248,6 @@ class Client:
     batch: "Batch | None" = None  # the batch with its last hook; None without hooks
     held_since: int = 0  # when the lease check of a held reply first failed; 0: it has not
     last_reply: bytes = b""  # a protocol error, to be sent after the replies to all earlier requests
-    awaits_trial: bool = False  # it is in `Scripts.waiting` with a write that has no script
 
     # --- questions of the machines
     def owed(self) -> bool:

@@ -52,8 +52,8 @@ class Reads:
             if asks_time(client.data, 0) or _publishes_after_tests(client.data):
                 return self._read_through_log(client)
             return self.admission.admit_deferred_read(client, client.batch, LATE_READ_HOOK)
-        if error := self.admission.admit_read(client):
-            return self.admission.refuse(client, error)
+        if self.admission.admit_read(client):
+            return self.admission._take_costly(client)
         if reads_expired(self.dbs, client.data, 0, self.clock.master_ms()) or self._is_ahead(client.data):
             return self._read_through_log(client)
         if _publishes_after_tests(client.data):

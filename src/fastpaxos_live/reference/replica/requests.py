@@ -13,7 +13,7 @@ from ..._api import HTTP, TAPPED, TLS, Call
 from ...codec.ops import op_has, op_level
 from ...codec.reply import OK
 from ...spec.errors import ERR_EXEC_LEVEL, ERR_LEVEL
-from ...spec.limits import OUTPUT_BYTES_MAX, WORK_ARGUMENT, WORK_CALL, WORK_REQUEST, WORK_TRY
+from ...spec.limits import OUTPUT_BYTES_MAX, WORK_ARGUMENT, WORK_CALL, WORK_HEAVY, WORK_REFUSED, WORK_REQUEST, WORK_TRY
 from ...spec.operations import SCRIPTS
 from ..commands.bounds import reply_bound, takes_long
 from ..commands.dispatch import COMMANDS, encode
@@ -26,7 +26,9 @@ from .access import Access
 from .admission import LEVEL_AWAITED, LEVEL_PASSED_ON, Admission
 from .blocking import Blocking, may_block
 from .client import (
+    _NEEDS_COPIES,
     _NEEDS_LEVEL,
+    _NEEDS_LONG_STEP,
     _NEEDS_OUTCOME,
     _NEEDS_SCRIPT,
     _NEEDS_TRIES,
@@ -105,7 +107,6 @@ class Requests:
             self.tap.take(client, self._charge(client, handled), replied, fresh)
             client.kind = NOTHING
             client.waiting_since = client.reply_bound = 0
-            client.awaits_trial = False
             if machine.connection_begun(client):
                 self.replies.omit(client)
         self.forwarding.flush(client)
@@ -115,6 +116,7 @@ class Requests:
         is_copied = client.kind == WRITE and not client.needs
         size = max(client.consumed, len(client.data) if is_copied else 0)  # RESTORE may unpack to more
         work = WORK_REQUEST + WORK_ARGUMENT * len(client.parser.args) + size + replied
+        work += WORK_HEAVY * bool(client.needs & _NEEDS_LONG_STEP)  # so that it is timed
         self.scheduler.charge(work)
         self.scheduler.heaviest = max(self.scheduler.heaviest, work)
         return work
@@ -164,6 +166,9 @@ class Requests:
                 self.replies.pushes.follow_caching(client)
         if client.kind in (READ, WRITE):
             client.needs |= self._needs_of(client.data)
+        elif client.kind == REPLY and client.command in ("fpl.multiop", "fpl.session") and client.data[:1] == b"-":
+            self.scheduler.charge(WORK_REFUSED)
+            self.scheduler.heaviest = max(self.scheduler.heaviest, WORK_REFUSED)
         if not client.peer:
             error = client.kind in (REPLY, UNWATCH) and client.data.startswith(b"-")
             client.counts.request(client.command, error, rejected or error and not has_arity(client))
@@ -210,10 +215,7 @@ class Requests:
     def _submit(self, client: Client) -> bool:
         if client.needs & _NEEDS_LEVEL and (done := self._check_level(client)) is not None:
             return done
-        done = self._dispatch(client)
-        if done and client.needs & _NEEDS_SCRIPT and client.marks and client.has_read and self.log.serving():
-            self.replies.pushes.note_operation(client, client.data, is_executed=False)  # its writes come later
-        return done
+        return self._dispatch(client)
 
     def _check_level(self, client: Client) -> bool | None:
         # Returns None if the request goes on. Each try decides again, since the master may change meanwhile.
@@ -244,7 +246,8 @@ class Requests:
             if not self.transactions.add_recalled(client):
                 return self.transactions.exec_remote(client)
         if self.log.serving():
-            return self.reads.read(client) if client.kind == READ else self.admission.admit_write(client)
+            is_read = client.kind == READ and not client.needs & _NEEDS_COPIES
+            return self.reads.read(client) if is_read else self.admission.admit_write(client)
         if client.kind == READ and self.log.holds_sub_lease():
             return self.follower_reads.read(client)
         return self.admission.route(client)

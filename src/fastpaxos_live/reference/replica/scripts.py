@@ -8,23 +8,37 @@ from collections import deque
 from collections.abc import Callable
 
 from ...codec.ops import op_counts, op_decode, op_places, op_size
+from ...spec.errors import ERR_OVERSHOOT
 from ...spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX
-from ...spec.operations import SCRIPTS_COST_MAX
+from ...spec.operations import COST_LONG_TIMES, COST_MAX, SCRIPTS_COST_MAX
+from ..commands.request import NOTHING
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
-from .admission import _ERR_OVERSHOOT, Admission
+from ._long_steps import ANNOUNCED, READY, LongSteps
+from .admission import Admission
 from .batch import Batches
-from .client import _NEEDS_SCRIPT, _WAITS_SCRIPTS, SCRIPT_HOOK, Client, Scheduler, is_exec
+from .client import (
+    _NEEDS_COPIES,
+    _NEEDS_LONG_STEP,
+    _NEEDS_SCRIPT,
+    _WAITS_SCRIPTS,
+    _WAITS_TURN,
+    SCRIPT_HOOK,
+    Client,
+    Scheduler,
+    is_exec,
+)
 from .clock import Clock
+from .connection import connection_hears
 from .replies import ERR_NOT_DONE, TIMED_OUT
 from .watch import renew
-from .workspace import Workspace, _memory_after
+from .workspace import Workspace
 
-GATHERING, RUNNING, ENDED, JOINING, _TRIED = range(5)  # the phases. Only the first one lasts beyond a turn
+GATHERING, RUNNING, ENDED, JOINING = range(4)  # the phases. Only the first one lasts beyond a turn
 
 
 class Scripts:
-    """The clients of one replica that wait for a batch of scripts."""
+    """The clients of one replica that wait for a batch of scripts. A request that needs the copies counts as one."""
 
     def __init__(
         self, config: dict, clock: Clock, log: PaxosLog, dbs: Databases, scheduler: Scheduler, batches: Batches,
@@ -38,61 +52,52 @@ class Scripts:
         self.ran = 0  # requests in the open batch
         self.yields = False  # the last ones left no room for the writes, so these get the next batch
         self.workspace: Workspace | None = None
-        admission.with_scripts, admission.with_trial = self.take, self._await_trial
+        self._long_steps = LongSteps(config, clock, log)
+        admission.with_scripts = self.take
 
     # --- requests
     def take(self, client: Client) -> bool | None:
         """Take a write that has a script, or would delay some. Return False if it waits; None for any other write."""
-        if client.needs & _NEEDS_SCRIPT:
+        if client.needs & (_NEEDS_SCRIPT | _NEEDS_COPIES):
             return self._admit(client)
         # It may join other writes: those delay the scripts anyway.
-        may_enter = self.phase >= JOINING or self.phase == GATHERING and self.batches.open.count
-        if not self.waiting or may_enter:
-            return None
-        return self._admit(client) if client.awaits_trial else self._hold_back(client)
-
-    def _await_trial(self, client: Client) -> bool | None:
-        # Returns None for a write that needs no trial, or has passed it.
-        if self.phase == _TRIED or not self.admission.may_overshoot(client.data):
-            return None
-        client.awaits_trial = True
-        return self._admit(client)
-
-    def _try(self, client: Client) -> bool:
-        # Refuses a write that takes the memory far beyond the limit. Else it enters the batch; no script follows.
-        admission, client.awaits_trial = self.admission, False
-        # The bound may be lower by now, and its session may have executed another copy of it.
-        if admission.may_overshoot(client.data) and admission.overshoots(
-                self.dbs.shared.memory, _memory_after(self.config, self.dbs, client.data, admission.clock.master_ms())):
-            done = admission.refuse(client, _ERR_OVERSHOOT)
-            admission.refused_memory += done
-        else:
-            self.phase = _TRIED
-            done = admission.admit_write(client)
-        self.phase = ENDED
-        return done
+        may_enter = self.phase == JOINING or self.phase == GATHERING and self.batches.open.count
+        return self._hold_back(client) if self.waiting and not may_enter else None
 
     def _admit(self, client: Client) -> bool:
-        admission, batch = self.admission, self.batches.open
+        admission, batch, is_long = self.admission, self.batches.open, client.needs & _NEEDS_LONG_STEP
         if admission.is_over_memory() and not admission.is_memory_full():
             return admission.wait_for_expiry(client)
         if client.pending and client.hooked_bytes > HOOKED_BYTES_MAX:
             return False  # applying a batch can't pause for a client that does not read
-        if self.phase == RUNNING and self.ran and (self._is_batch_full() or batch.count and _watches(client)):
-            self.phase = ENDED
-        if self.phase == RUNNING and not client.needs & _NEEDS_SCRIPT:
-            if not batch.count:
-                return self._try(client)
-            self.phase = ENDED
+        if is_long and self._long_steps.must_wait():
+            return admission.wait(client)
+        if self.phase == RUNNING and self.ran:
+            if is_long or self._is_batch_full() or batch.count and _watches(client):
+                self.phase = ENDED
+        if self.phase == RUNNING and is_long and self._long_steps.phase != READY:
+            self._announce()
         if self.phase == RUNNING:
-            self._run(client)
-            return True
+            if self._run(client):
+                return True
+            if self._long_steps.must_wait():  # behind those that need one, too
+                return admission.wait(client)
         if (self.ran or not self._is_drained()) and admission.is_overdue(client):
             return admission.refuse(client, ERR_NOT_DONE[TIMED_OUT])
         if not client.awaits_script:
             client.awaits_script = True
             self.waiting.append(client)
         return self.scheduler.park(client, _WAITS_SCRIPTS)
+
+    def _announce(self) -> None:
+        self._long_steps.announce()
+        self.phase = ENDED
+        # Their origins would time out those that wait for a long step, and could not say that they have done nothing.
+        forwarding = self.admission.forwarding
+        for table in forwarding.clients.forwarded:
+            for _, client in sorted(table.items()):
+                if client.kind != NOTHING and client.needs & _NEEDS_LONG_STEP and connection_hears(client):
+                    forwarding.keep_alive(client)
 
     def _hold_back(self, client: Client) -> bool:
         if not self.ran and not self._is_drained() and self.admission.is_overdue(client):
@@ -107,7 +112,7 @@ class Scripts:
 
     def _is_batch_full(self) -> bool:
         assert self.workspace is not None
-        return self.workspace.cost > SCRIPTS_COST_MAX or self._leave_no_room()
+        return self.workspace.is_long or self.workspace.cost > SCRIPTS_COST_MAX or self._leave_no_room()
 
     def _leave_no_room(self) -> bool:
         batch = self.batches.open
@@ -115,20 +120,31 @@ class Scripts:
             return True
         return len(batch.body) >= self.config["batch_bytes"] or self.admission.may_exceed_memory()
 
-    def _run(self, client: Client) -> None:
+    def _run(self, client: Client) -> bool:
+        # Returns False if it has done nothing, and needs a long step.
         batch, first = self.batches.open, len(self.batches.open.body)
         if self.workspace is None:
             self.workspace = self.new_workspace()
         if not self.ran:
             self.workspace.open(batch, self.clock.master_ms())
-        self.ran += 1
-        data = renew(self.dbs, self.log, self.batches, client.data, True) if is_exec(client) else client.data
-        before = self.workspace.memory()
+        if is_exec(client):
+            client.data = renew(self.dbs, self.log, self.batches, client.data, True)
+        data, before = client.data, self.workspace.memory()
+        self._allow(client, self.workspace, before)
         reply = self.workspace.run(client, data[: op_size(data, 0)], self.admission.is_over_memory())
+        if not reply:
+            client.needs |= _NEEDS_LONG_STEP
+            self.phase = ENDED
+            return False
+        self.ran += 1
+        if client.needs & _NEEDS_LONG_STEP:
+            self._long_steps.note_run()
         if self.admission.overshoots(before, self.workspace.memory()):
-            reply = _ERR_OVERSHOOT
+            reply = ERR_OVERSHOOT
             self.workspace.undo()
-            self.admission.refused_memory += 1
+        self.admission.refused_memory += reply == ERR_OVERSHOOT
+        if client.marks and client.has_read:  # its writes come later
+            self.admission.replies.pushes.note_operation(client, client.data, is_executed=False)
         writes = bytes(batch.body[first:])
         for at in op_places(writes, 0):
             batch.growth.note(self.dbs, writes[at : at + op_size(writes, at)], self.batches.growths())
@@ -139,6 +155,19 @@ class Scripts:
         client.hooked_bytes += len(reply)
         self.admission.admitted_at = self.clock.now
         batch.hook(SCRIPT_HOOK, client, client.command, len(writes).to_bytes(4, "little") + reply)
+        return True
+
+    def _allow(self, client: Client, workspace: Workspace, memory: int) -> None:
+        # Gives the request its budget. One without a script may cost as much as if it entered the log as it is.
+        long_steps = self._long_steps
+        workspace.is_long, workspace.may_be_long = client.needs & _NEEDS_LONG_STEP > 0, long_steps.are_possible()
+        if workspace.is_long:
+            workspace.cost_max, workspace.time_us_max = COST_LONG_TIMES * 1000 * long_steps.us_max, long_steps.us_max
+        else:
+            has_script = client.needs & _NEEDS_SCRIPT
+            workspace.cost_max = long_steps.cost_max if has_script else max(long_steps.cost_max, COST_MAX)
+            workspace.time_us_max = 2 * workspace.cost_max // 1000
+        workspace._memory_max = self.admission._memory_allowed(memory)
 
     # --- the turn
     def fill(self, run: Callable[[Client], None]) -> bool:
@@ -157,6 +186,10 @@ class Scripts:
         if not self.yields or not self.held_back:
             self._run_scripts(run)
         self.yields = self.ran > 0 and self._leave_no_room()
+        if self._long_steps.phase == ANNOUNCED:  # nothing may come before its run
+            self.phase = GATHERING
+            self.scheduler.spent += spent
+            return False
         self.phase, self.scheduler.spent = JOINING, 0
         while self.held_back and not self.scheduler.is_busy():
             client = self.held_back.popleft()
@@ -173,12 +206,11 @@ class Scripts:
         self.phase = RUNNING
         while self.waiting and self.phase == RUNNING and not self.scheduler.is_busy():
             client = self.waiting[0]
-            ran, is_tried = self.ran, client.awaits_trial
+            ran = self.ran
             run(client)
-            is_tried = is_tried and not client.awaits_trial
-            if self.phase == RUNNING or is_tried and client.is_held_back:  # its next write comes after the others
-                self.waiting.popleft().awaits_script = client.awaits_trial = False
-            elif is_tried or self.ran > ran:
+            if self.phase == RUNNING or client.waits == _WAITS_TURN:
+                self.waiting.popleft().awaits_script = False
+            elif self.ran > ran:
                 self.waiting.rotate(-1)
         if self.ran:
             assert self.workspace is not None
@@ -189,7 +221,7 @@ class Scripts:
         for clients in (self.waiting, self.held_back):
             while clients:
                 client = clients.popleft()
-                client.awaits_script = client.awaits_trial = client.is_held_back = False
+                client.awaits_script = client.is_held_back = False
                 self.scheduler.queue(client)  # it may wait for something else by now
 
 

@@ -100,6 +100,7 @@ class ReplicaState:
     def turn(self, boot_us: int, wall_ms: int) -> None:
         # The order matters: reads are executed before the clock for their lease check is sampled.
         self.clock(boot_us, wall_ms)
+        self.scripts._long_steps.turn()
         self.log.tick()
         self.forwarding.follow()
         self.batches.force_expiry()
@@ -129,7 +130,7 @@ class ReplicaState:
         now = self.times.now
         if self.scheduler.ready or self.tap.is_due():
             return now
-        at = min(self.log.wakeup(), self.timeouts_at, self.watchers.wakeup())
+        at = min(self.log.wakeup(), self.timeouts_at, self.watchers.wakeup(), self.scripts._long_steps.wakeup())
         if self.clients.forwarded_touched or self.forwarding.blocked or self.dbs.is_untidy():
             at = min(at, now + RETRY_US)
         if self.waiters.all:

@@ -7,26 +7,23 @@ from ..._api import Tapped
 from ...codec.ops import (
     is_read,
     op_code,
-    op_counts,
     op_database,
     op_decode,
     op_encode,
     op_has,
-    op_inner,
-    op_parts,
     op_place,
     op_places,
     op_size,
 )
 from ...codec.reply import OK, array, bulk, integer
+from ...scripts.interface import _EXCESS_OF_MEMORY, _EXCESS_OF_TIME, _EXCESS_OF_WRITES, _NO_EXCESS
 from ...spec import errors
 from ...spec import operations as spec
 from ...spec.commands import COMMANDS as ROWS
 from ...spec.formats import FAULT_SUM
-from ...spec.limits import SCRIPTED
+from ...spec.limits import GROWN_MEANWHILE, INSTANCE_MAX, SCRIPTED
 from ..commands.apply import run
-from ..commands.bounds import handled_bytes
-from ..commands.cost import cost
+from ..commands.cost import _cost_ahead, _cost_behind, _cost_of_member
 from ..commands.dispatch import COMMANDS, encode
 from ..commands.request import CALL, READ, REPLY, SELECT, WRITE, Encoded
 from ..commands.scratch import Scratch
@@ -47,42 +44,6 @@ def former_reply(operation: bytes) -> bytes:
     return former.former_reply([word for word, _ in op_decode(operation, 0).items])
 
 
-def _memory_after(config: dict, dbs: Databases, write: bytes, time_ms: int) -> int:
-    """Return the memory of the store after a write without a script, by a trial on scratch databases."""
-    scratch, shared = Scratch(dbs, config.get("hash_seed", config["cell_id"])), dbs.shared
-    log_time, shared.time_ms = shared.time_ms, time_ms
-    scratch.begin(time_ms)
-    spent = 0
-    for part in _chosen_parts(dbs, write):
-        opcode = op_code(part, 0)
-        if is_read(opcode) or opcode in spec.VISITS and scratch.copies.afforded[0] > spec.AFFORDED_MAX:
-            continue
-        spent += scratch.prepare(part, spec.COST_MAX - spent)
-        if spent > spec.COST_MAX:
-            break
-        scratch.run(part, 2)
-    if scratch.copies.shared.fault:
-        shared.blame(FAULT_SUM)
-    shared.time_ms = log_time
-    return scratch.memory() if spent <= spec.COST_MAX else 1 << 63  # its values are too long to copy
-
-
-def _chosen_parts(dbs: Databases, write: bytes) -> list[bytes]:
-    # Returns the parts that run, if watched keys are unchanged.
-    inner, parts = op_inner(write, 0) if op_code(write, 0) == spec.OP_SESSION else 0, list(op_parts(write))
-    if op_code(write, inner) not in spec.MULTIOPS:
-        return parts
-    tests, count, _ = op_counts(op_decode(write, inner).arg)
-    if handled_bytes(dbs, parts[:tests]) > spec.HANDLED_BYTES_MAX:
-        return []
-    results = bytearray()
-    for test in parts[:tests]:
-        if not test[17] & spec.TEST_UNCHANGED:
-            run(dbs, test, 0, dbs.shared.time_ms, 2, results)
-    chosen = parts[tests + count :] if integer(0) in results else parts[tests : tests + count]
-    return chosen if handled_bytes(dbs, chosen) <= spec.HANDLED_BYTES_MAX else []
-
-
 class Workspace:
     """That of one replica. Between `open` and `close` it belongs to one batch, and during `run` to one request."""
 
@@ -95,6 +56,9 @@ class Workspace:
         self.time_ms = self.cost = 0  # of the batch; `cost` is that of its requests that have ended
         self.resp, self.database, self.is_memory_full, self.is_exceeded = 2, 0, False, False
         self._spent = self._first = self._count = 0  # of the request: its cost, and where its writes begin
+        self.cost_max, self.time_us_max, self._memory_max = spec.SCRIPT_COST_MAX, 0, INSTANCE_MAX  # its limits
+        self.is_long = self.may_be_long = False
+        self.excess, self._look_at = _NO_EXCESS, spec.COST_LOOK
         self._selected, self._is_read_only, self._may_grow = 0, False, False  # of the script
 
     def open(self, batch: Batch, time_ms: int) -> None:
@@ -110,7 +74,7 @@ class Workspace:
         self._scratch.begin(0)
 
     def run(self, client: Client, operation: bytes, is_memory_full: bool) -> bytes:
-        """Run a request that is or contains OP_SCRIPT; return its reply."""
+        """Run a request; return its reply, or nothing if it has done nothing, and needs a long step."""
         self._client, self.resp, self.is_memory_full = client, client.resp, is_memory_full
         self._first, self._count = len(self._batch.body), self._batch.count
         self.database, client.has_read = op_database(operation, 0), op_code(operation, 0) != spec.OP_SCRIPT
@@ -142,8 +106,18 @@ class Workspace:
     # --- for the runner
     def charge(self, cost: int) -> bool:
         self._spent += cost
-        self.is_exceeded = self._spent > spec.SCRIPT_COST_MAX
+        if self._spent > self.cost_max:
+            self._exceed(_EXCESS_OF_TIME)
+        elif self._spent >= self._look_at:
+            self._look_at = self._spent + spec.COST_LOOK
+            if self._scratch.memory() + self._scratch._copied > self._memory_max + GROWN_MEANWHILE:
+                self._exceed(_EXCESS_OF_MEMORY)
+            elif self._runner._is_late():
+                self._exceed(_EXCESS_OF_TIME)
         return not self.is_exceeded
+
+    def _exceed(self, excess: int) -> None:
+        self.is_exceeded, self.excess = True, self.excess or excess
 
     def rewind(self) -> None:
         self._drop_writes()
@@ -159,13 +133,18 @@ class Workspace:
 
     def _settle(self) -> None:
         self.cost += self._spent
-        self._spent, self.is_exceeded = 0, False
+        self._spent, self.is_exceeded, self.excess, self._look_at = 0, False, _NO_EXCESS, spec.COST_LOOK
 
     def execute(self, operation: bytes, resp: int) -> bytes | None:
         opcode = op_code(operation, 0)
         if opcode in spec.ON_ALL_KEYS:
             return self._runner.list_keys(operation, resp)
-        if self.is_exceeded or not self.charge(self._scratch.prepare(operation, spec.SCRIPT_COST_MAX - self._spent)):
+        if not self.is_exceeded and is_read(opcode) and self._scratch._is_untouched(operation):
+            return self._metered(self._dbs, operation, resp)
+        if not is_read(opcode) or opcode in spec.PUBLISHES:
+            if len(self._batch.body) - self._first + op_size(operation, 0) > spec.PARTS_BYTES_MAX:
+                self._exceed(_EXCESS_OF_WRITES)
+        if self.is_exceeded or not self.charge(self._scratch.prepare(operation, self.cost_max - self._spent)):
             return None
         reply = self.on_copies(operation, resp)
         if reply is not None and opcode in spec.PUBLISHES:  # as a part of a write, it is sent when that is applied
@@ -185,20 +164,33 @@ class Workspace:
         self._batch.count += 1
 
     def _replay(self, write: bytes) -> bytes:
-        self._scratch.prepare(write, spec.COST_MAX)
+        self._scratch.prepare(write, INSTANCE_MAX)
         return self._scratch.run(write, self.resp)
 
     def on_copies(self, operation: bytes, resp: int) -> bytes | None:
-        return self._scratch.run(operation, resp) if self.charge(cost(self._scratch.copies, operation)) else None
+        return self._metered(self._scratch.copies, operation, resp)
 
     def on_store(self, read: bytes, resp: int) -> bytes | None:
-        if not self.charge(cost(self._dbs, read)):
-            return None
-        shared, reply = self._dbs.shared, bytearray()
+        shared = self._dbs.shared
         counted = shared.hits, shared.misses
-        run(self._dbs, read, 0, self.time_ms, resp, reply)
+        reply = self._metered(self._dbs, read, resp)
         shared.hits, shared.misses = counted
-        return bytes(reply)
+        return reply
+
+    def _metered(self, all: Databases, operation: bytes, resp: int) -> bytes | None:
+        opcode = op_code(operation, 0)
+        if not self.charge(_cost_ahead(all, operation, self._scratch._changes)):
+            return None
+        # A command on many members says so before it begins. If the budget is too small for them, it is exceeded now.
+        all.afforded, all._afforded_max = [0, 0], (self.cost_max - self._spent) // _cost_of_member(opcode) + 1
+        if all is self._dbs:
+            output = bytearray()
+            run(all, operation, 0, self.time_ms, resp, output)
+            reply = bytes(output)
+        else:
+            reply = self._scratch.run(operation, resp)
+        all._afforded_max = 0
+        return reply if self.charge(_cost_behind(opcode, sum(all.afforded), len(reply))) else None
 
     def origin(self, database: int) -> int:
         return self._scratch.origins[database]

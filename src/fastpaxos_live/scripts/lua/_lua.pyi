@@ -18,6 +18,8 @@ class Interpreter:
     """A Lua state. A function is a number, valid until it is released. Each method may raise Exceeded."""
 
     steps: int  # of all runs so far; the owner may reset it
+    steps_max: int  # of the next run
+    is_overdue: Callable[[], bool] | None  # asked in place of the clock
 
     def __init__(
         self,

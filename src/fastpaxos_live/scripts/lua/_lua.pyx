@@ -43,6 +43,7 @@ bind_all(fsencode(lupa.lua51.__file__))
 
 cdef enum:
     GARBAGE_BYTES_MAX = 16 << 20  # that a run leaves to the next one
+    TIDY_STEPS = 1 << 30  # more than that takes
     SOURCE_BYTES_MAX = 256  # of the name of a chunk in an error
 
 cdef struct Job:
@@ -134,7 +135,7 @@ cdef void do_release(Sandbox *box, Job *job) noexcept nogil:
 
 cdef void push_words(State *lua, PyObject *words, Py_ssize_t first, Py_ssize_t end) noexcept nogil:
     cdef Py_ssize_t i
-    lua_createtable(lua, <int>(end - first), 0)
+    create_array(lua, <int>(end - first))
     for i in range(first, end):
         lua_pushlstring(lua, data_of(item_of(words, i)), size_of(item_of(words, i)))
         lua_rawseti(lua, -2, <int>(i - first + 1))
@@ -145,7 +146,7 @@ cdef void do_run(Sandbox *box, Job *job) noexcept nogil:
     box.resp = 2
     reset_json(&box.json)
     enter_mode(lua, box, job.mode)
-    lua_sethook(lua, count_instructions, MASK_COUNT, HOOK_STEPS)
+    begin_stride(box)
     lua_rawgeti(lua, REGISTRY, ERROR_HANDLER)
     lua_rawgeti(lua, REGISTRY, job.function)
     if job.mode == SCRIPT:
@@ -235,7 +236,8 @@ cdef list words_on_stack(State *lua, Sandbox *box):
 
 cdef class Interpreter:
     cdef Sandbox box
-    cdef int64_t steps_max  # of one run
+    cdef public int64_t steps_max  # of one run
+    cdef public object is_overdue  # asked in place of the clock, unless it is None
     cdef double seconds_max  # the same
     cdef double deadline  # of this run; 0 until it has looked at the clock
     cdef object clock, log, view, register
@@ -246,7 +248,7 @@ cdef class Interpreter:
     def __cinit__(self, int64_t steps_max, size_t memory_max, double seconds_max, uint64_t seed, clock, log):
         cdef Job job
         self.box.blocks.before = self.box.blocks.after = &self.box.blocks
-        self.box.owner, self.box.memory_max = <void *>self, memory_max
+        self.box.owner, self.box.memory_max, self.box.stride = <void *>self, memory_max, CLOCK_STEPS
         self.steps_max, self.seconds_max, self.log = steps_max, seconds_max, log
         seed_random(&self.box, <uint32_t>seed)
         self.perform(do_open, &job)
@@ -303,13 +305,15 @@ cdef class Interpreter:
             self.steps += self.steps_max - max(box.steps, 0)
         if box.exceeded == WITHIN:
             output = PyBytes_FromStringAndSize(box.output, box.size)
-            grant(box, self.steps_max)
+            grant(box, TIDY_STEPS)
             if is_done(box, do_tidy, job):
                 return output
         free_blocks(box)
         raise self.error or Exceeded(Limit(box.exceeded))
 
     cdef bint is_late(self) except -1:
+        if self.is_overdue is not None:
+            return self.is_overdue()
         if self.clock is None:
             return False
         cdef double now = self.clock()

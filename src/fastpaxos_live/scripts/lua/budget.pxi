@@ -18,7 +18,8 @@ cdef enum:
     PRINT_STEPS = 60  # to print a number that is no integer
     STEP_BYTES = 32  # allocated or copied in one step
     CLOCK_STEPS = 4096  # between two looks at the clock; fewer for each ...
-    CLOCK_BYTES = 1 << 20  # ... so much memory, which may be strings that take long to compare
+    CLOCK_BYTES = 1 << 20  # ... so much memory, whose tables may take long to search. An instruction may compare ...
+    STRIDE_BYTES = 32 << 20  # ... or convert all of the longest string: so many bytes of that take about 0.1 s at worst
     STACK_BYTES_MIN = 720  # of a Lua stack, whose slots have ...
     SLOT_BYTES = 16  # ... this size
     SPARE_BYTES_MAX = 8192  # twice the slots that a function can have
@@ -46,6 +47,9 @@ cdef struct Sandbox:
     Limit exceeded  # which one
     int64_t steps  # that are left
     int64_t check_at  # with fewer, the limits are checked
+    int64_t stride  # the most steps between two looks at the clock, by the longest string
+    size_t long_bytes  # in all blocks that may be long strings
+    bint makes_table  # the next blocks are no strings
     size_t memory  # bytes in all blocks
     size_t memory_max  # their limit
     size_t memory_kept  # after the last full collection
@@ -79,7 +83,7 @@ cdef void check_limits(Sandbox *box) noexcept nogil:
         escape(box, STEPS)
     if is_late(box):
         escape(box, TIME)
-    box.check_at = max(box.steps - <int64_t>(CLOCK_STEPS // (1 + box.memory // CLOCK_BYTES)), 0)
+    box.check_at = max(box.steps - min(<int64_t>(CLOCK_STEPS // (1 + box.memory // CLOCK_BYTES)), box.stride), 0)
 
 
 cdef inline void charge(Sandbox *box, int64_t steps) noexcept nogil:
@@ -93,7 +97,35 @@ cdef inline void grant(Sandbox *box, int64_t steps) noexcept nogil:
 
 
 cdef void count_instructions(State *lua, Frame *frame) noexcept nogil:
-    charge(sandbox_of(lua), HOOK_STEPS)
+    cdef Sandbox *box = sandbox_of(lua)
+    charge(box, min(box.stride, <int64_t>HOOK_STEPS))
+    if box.stride < HOOK_STEPS:
+        set_hook(lua, box)  # each coroutine has its own
+
+
+cdef inline void set_hook(State *lua, Sandbox *box) noexcept nogil:
+    lua_sethook(lua, count_instructions, MASK_COUNT, <int>min(box.stride, <int64_t>HOOK_STEPS))
+
+
+cdef inline size_t long_bytes(size_t size) noexcept nogil:
+    # A block may be a string, unless its size is that of a hash table: a power of two, or five times one.
+    return size if size > STRIDE_BYTES // CLOCK_STEPS and size // (size & -size) not in (1, 5) else 0
+
+
+cdef void begin_stride(Sandbox *box) noexcept nogil:
+    # A string can outlast its run: as a constant, an upvalue, or garbage that the next arguments equal.
+    box.stride = min(max(box.stride, <int64_t>(STRIDE_BYTES // (box.long_bytes + 1) + 1)), <int64_t>CLOCK_STEPS)
+    box.check_at = max(box.check_at, box.steps - box.stride)
+    set_hook(box.lua, box)
+
+
+cdef void note_long_block(Sandbox *box, size_t size) noexcept nogil:
+    if box.makes_table or box.lua == NULL:
+        return
+    box.stride = min(box.stride, <int64_t>(STRIDE_BYTES // size + 1))
+    box.check_at = max(box.check_at, box.steps - box.stride)
+    if box.stride < HOOK_STEPS:
+        set_hook(box.lua, box)
 
 
 cdef int panic(State *lua) noexcept nogil:
@@ -113,6 +145,7 @@ cdef void *allocate(void *sandbox, void *old, size_t old_size, size_t size) noex
     cdef Sandbox *box = <Sandbox *>sandbox
     cdef Block *block = <Block *>old - 1 if old != NULL else NULL
     cdef size_t others = box.memory - (block_bytes(old_size) if old != NULL else 0)
+    box.long_bytes += long_bytes(size) - (long_bytes(old_size) if old != NULL else 0)
     if size == 0:
         if block != NULL:
             block.before.after, block.after.before = block.after, block.before
@@ -122,6 +155,8 @@ cdef void *allocate(void *sandbox, void *old, size_t old_size, size_t size) noex
     if size > box.memory_max or others + block_bytes(size) > box.memory_max:
         escape(box, MEMORY)
     charge(box, BLOCK_STEPS + size // STEP_BYTES)
+    if old == NULL and long_bytes(size):
+        note_long_block(box, size)
     block = <Block *>realloc(block, block_bytes(size))
     if block == NULL:
         escape(box, MEMORY)
@@ -133,6 +168,13 @@ cdef void *allocate(void *sandbox, void *old, size_t old_size, size_t size) noex
     return block + 1
 
 
+cdef inline void create_array(State *lua, int count) noexcept nogil:
+    cdef Sandbox *box = sandbox_of(lua)
+    box.makes_table = True
+    lua_createtable(lua, count, 0)
+    box.makes_table = False
+
+
 cdef void free_blocks(Sandbox *box) noexcept nogil:
     cdef Block *block
     while box.blocks.after != &box.blocks:
@@ -141,7 +183,7 @@ cdef void free_blocks(Sandbox *box) noexcept nogil:
         free(block)
     box.blocks.before = &box.blocks
     box.lua = box.output = NULL
-    box.memory = box.size = box.room = 0
+    box.memory = box.long_bytes = box.size = box.room = 0
 
 
 cdef char *extend(Sandbox *box, size_t size) noexcept nogil:

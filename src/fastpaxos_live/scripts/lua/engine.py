@@ -112,6 +112,8 @@ class LuaEngine:
         self._clock = clock
         self._log = log
         self._compiled: Compiled | None = None
+        self.cost_max = STEPS_MAX * STEP_NS
+        self.is_late: Callable[[], bool] | None = None  # in place of `clock` and SECONDS_MAX
 
     def run(self, args: list[bytes], view: View) -> Outcome:
         compiled = self._compiled
@@ -121,14 +123,17 @@ class LuaEngine:
             compiled = Compiled(Interpreter(STEPS_MAX, MEMORY_BYTES_MAX, SECONDS_MAX, seed, self._clock, self._log))
         self._compiled = None  # until it has survived the request
         interpreter = compiled.interpreter
-        interpreter.steps = 0
+        interpreter.steps, interpreter.steps_max, interpreter.is_overdue = 0, self.cost_max // STEP_NS, self.is_late
         try:
             reply = _COMMANDS[args[0].lower()](compiled, args, view)
         except Refused as error:
             reply = b"-%b\r\n" % c_text(error.args[0]).strip(b"\r\n").replace(b"\r", b" ").replace(b"\n", b" ")
         except Exceeded as error:
             what = b"FUNCTION LOAD timeout: the library" if args[0].lower() == b"function" else b"the script"
-            reply = b"-ERR %b exceeded its budget of %b, and has changed nothing\r\n" % (what, BUDGETS[error.args[0]])
-            return Outcome(reply, False, STEPS_MAX * STEP_NS)
+            limit = error.args[0]
+            budget = b"%d steps" % interpreter.steps_max if limit == Limit.STEPS else BUDGETS[limit]
+            reply = b"-ERR %b exceeded its budget of %b, and has changed nothing\r\n" % (what, budget)
+            has_no_time = limit in (Limit.STEPS, Limit.TIME)
+            return Outcome(reply, False, self.cost_max if has_no_time else interpreter.steps * STEP_NS)
         self._compiled = compiled
         return Outcome(reply, True, RUN_NS + interpreter.steps * STEP_NS)

@@ -648,6 +648,9 @@ replica_section = Section(
           metric="fastpaxos_sub_leases_lent"),
     Field("elections_won", lambda v: v.status["elections"], "How often this process has become master.",
           metric="fastpaxos_elections_won_total"),
+    Field("long_steps", lambda v: v.status["long_steps"],
+          "How many large scripts and transactions this process has run as master while the cell stood still.",
+          metric="fastpaxos_long_steps_total"),
     Field("clock_skew_ms", lambda v: v.status["clock_refused_ms"],
           "How far a voter's clock was ahead when this process last became master, if too far to be trusted; else 0. "
           "Then one replica's clock is wrong.", "clock_refused_ms", metric="fastpaxos_clock_skew_seconds"),

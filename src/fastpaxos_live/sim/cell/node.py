@@ -31,6 +31,7 @@ from ...spec.limits import APPLY_WORK_MAX, FETCH_BYTES
 from ..cell.plan import draw_settings
 from ..checks import trace as t
 from ..checks.invariants import Violation
+from ._long_steps import LongSteps
 from .disk import Died, Disk
 from .effort import Effort
 from .link import Link
@@ -66,12 +67,12 @@ class Node:
         "__dict__", "_first_index", "_installed_at", "_paused_at", "_received", "_told", "address", "boot_offset",
         "boots", "clock_stopped", "damage", "data_dir", "disk", "disk_hangs_until", "disk_hung_at", "disk_slow_until",
         "down_for_good", "drain", "drainable", "dying", "effort", "events", "founders", "halted", "held_up_us", "host",
-        "id", "in_turn", "inbox", "is_dismissed", "is_installed", "kernel", "last_wake", "links", "machine", "memory",
-        "non_voting", "note", "notes", "offline", "outbound", "paused_until", "peers", "program", "pushes", "rate",
-        "received", "refused", "replica", "replica_id", "runtime", "saving", "scheduled", "served_at", "serving",
-        "settings", "slow", "spins", "stall", "stalled_until", "started", "starts", "stopped", "storage", "sure",
-        "turn_us", "undrained", "wake_at", "wall_ahead_ms", "wall_behind_ms", "wall_offset_ms", "when_ended", "world",
-        "writer",
+        "id", "in_turn", "inbox", "is_dismissed", "is_installed", "kernel", "last_wake", "links", "long_steps",
+        "machine", "memory", "non_voting", "note", "notes", "offline", "outbound", "paused_until", "peers", "program",
+        "pushes", "rate", "received", "refused", "replica", "replica_id", "runtime", "saving", "scheduled", "served_at",
+        "serving", "settings", "slow", "spins", "stall", "stalled_until", "started", "starts", "stopped", "storage",
+        "sure", "turn_us", "undrained", "wake_at", "wall_ahead_ms", "wall_behind_ms", "wall_offset_ms", "when_ended",
+        "world", "writer",
     )  # fmt: skip
 
     # Of the newest process.
@@ -151,6 +152,7 @@ class Node:
         self.last_wake = 0
         self.spins = 0
         self.effort = Effort(self.id, self.world.plan.work_max, self.world.plan.scripts > 0)
+        self.long_steps = LongSteps(self.world, self)
 
     # --- clocks
     def boot_us(self) -> int:
@@ -639,7 +641,7 @@ class Node:
             wait_master_us=plan.wait_master_us, write_timeout_us=own.write_timeout_us, redirect=own.redirect,
             quorum_reads=plan.quorum_reads, memory_bytes_max=plan.memory_bytes_max, work_max=plan.work_max,
             sub_leases=plan.sub_leases and Random(f"{world.seed} reads {self.id} {self.boots}").random() < 0.9,
-            feed_bytes=plan.feed_bytes,
+            feed_bytes=plan.feed_bytes, busy_us_max=plan.busy_us, step_cost_max=plan.step_cost_max,
             # States are small here. So with short turns, catch-up has many parts, and values wait for their turn.
             fetch_bytes=self._fetch_bytes(), apply_work_max=min(plan.work_max // 8, APPLY_WORK_MAX),
         )  # fmt: skip
@@ -836,6 +838,8 @@ class Node:
         if entries:
             self.spins = 0  # it goes on with values that were left over
             world.check.applied(self.id, entries, world.now)
+        if world.plan.busy_us:
+            self.long_steps.look(entries)
         if entries or not self.host.roster.is_applied:
             self.host.roster.poll()
         if world.trace.with_rows:

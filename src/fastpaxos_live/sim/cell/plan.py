@@ -6,6 +6,7 @@ from typing import Any, NamedTuple
 
 from ...disk.snapshots import KEPT
 from ...spec.levels import LEVEL_MAX
+from ...spec.operations import SCRIPT_COST_MAX
 
 ALWAYS_MOVED = 1  # `redirect`
 TIMEOUT_US_MAX = 2_000_000  # the longest of a write that is drawn
@@ -134,6 +135,9 @@ class Plan:
     slow_readers: float = 0.0  # share of all clients that take their replies late
     window_bytes: int = 4000  # on their way to a slow reader, or unread, at most
     nap_us: int = 50_000  # mean time until it reads the bytes that have arrived
+    # Long steps: `sim/cell/_long_steps.py`.
+    busy_us: int = field(default=0, repr=False)  # the longest time of one at each replica; 0: there are none
+    step_cost_max: int = field(default=SCRIPT_COST_MAX, repr=False)  # a script that costs more needs one
 
     @property
     def drift_bound_ppm(self) -> int:

@@ -20,6 +20,7 @@ from ...spec import operations
 from ...spec.formats import (
     ACCEPT,
     AUDIENCE,
+    BUSY,
     ENTRY,
     FACTS,
     HEADER_BYTES,
@@ -43,6 +44,7 @@ OPCODE_LEVELS |= dict.fromkeys(range(80, 211), 2)  # on collections
 COMMAND_LEVELS = dict.fromkeys(
     b"DELIFEQ EVAL EVAL_RO EVALSHA EVALSHA_RO HSET HGET RPUSH BLPOP SADD ZADD BZPOPMIN XADD XGROUP XREAD".split(), 2)
 RELEASE_LEVEL = 2
+_BUSY_LEVEL = 3
 FACTS_LEVEL = 2
 PUSHES_LEVEL = 2
 PARTS_LEVEL = 2  # of requests that are forwarded in several frames
@@ -103,6 +105,8 @@ def level_of_frames(data: bytes) -> int:
             level = max(level, PUSHES_LEVEL)
         elif kind == RELEASE:
             level = max(level, RELEASE_LEVEL)
+        elif kind == BUSY:
+            level = max(level, _BUSY_LEVEL)
     return level
 
 

@@ -460,6 +460,26 @@ def scripts_plan(random: Random) -> Plan:
         think_us=max(plan.think_us, 20_000))
 
 
+def long_steps_plan(random: Random) -> Plan:
+    """Draw a plan in which some scripts hold up the cell for several leases, and nothing fails: the master stays."""
+    return _with_long_steps(random, replace(hand_over_plan(random), faults={}, watches=False))
+
+
+def troubled_long_steps_plan(random: Random) -> Plan:
+    """Draw a plan with such scripts among any faults."""
+    draw = random.choice((
+        failover_plan, failover_plan, restart_plan, snapshots_plan, clocks_plan, lossy_plan, drift_plan, boost_plan,
+        troubled_hand_over_plan, runbook_plan, disk_full_plan, changes_plan, hang_plan, stale_master_plan))
+    return _with_long_steps(random, draw(random))
+
+
+def _with_long_steps(random: Random, plan: Plan) -> Plan:
+    return replace(
+        plan, readers=min(plan.readers, 1), scripts=0.7, sessions=random.choice((0.0, 0.7)), eager=0.0,
+        think_us=max(plan.think_us, 20_000), busy_us=3 * plan.silence_us_max,
+        step_cost_max=random.choice((15_000, 25_000)))
+
+
 def collections_plan(random: Random) -> Plan:
     """Draw a plan in which most requests are about collections, among any faults."""
     draw = random.choice((
@@ -857,4 +877,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, heavy_plan, bootstrap_plan,
     members_plan, changes_plan, sub_leases_plan, masked_plan, lost_snapshot_plan, outdated_plan, scripts_plan,
     pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan,
+    long_steps_plan, troubled_long_steps_plan,
 ))  # fmt: skip

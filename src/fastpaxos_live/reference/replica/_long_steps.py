@@ -1,0 +1,86 @@
+"""Long steps: the master announces a request that exceeds an ordinary step, so that nobody takes it for dead.
+
+A long step lasts from its announcement until a majority has applied its entry. docs/internals/scripts.md has the rules.
+"""
+
+from ...spec.levels import LEVEL_LONG_STEPS
+from ...spec.limits import INSTANCE_MAX, SPAN_US_MAX
+from ...spec.operations import SCRIPT_COST_MAX
+from ..log.paxos import PaxosLog
+from .clock import Clock
+
+NONE, ANNOUNCED, READY, APPLYING = range(4)  # the phases. The two in the middle last for a turn each
+STAGES = 3  # that may each take as long as the run: the run, and applying its entry at the master and at the followers
+
+
+class LongSteps:
+    """Those of one replica."""
+
+    def __init__(self, config: dict, clock: Clock, log: PaxosLog) -> None:
+        self._clock, self._log, self._beat_us = clock, log, config["beat_us"]
+        self.cost_max = config.get("step_cost_max", SCRIPT_COST_MAX)  # of an ordinary step
+        self.us_max = config.get("busy_us_max", 0)  # of the run in a long one
+        # A command may begin just before the time is up, and the request may have to be undone.
+        self._wait_us = min(self.us_max + max(config.get("patience_us", 0), config["lease_us"]), SPAN_US_MAX)
+        self.phase = NONE
+        self.count = 0  # runs so far
+        self._begun_at = self._renew_at = self._rests_until = 0
+        self._instance = 0  # of its entry, from the turn after the run on, ...
+        self._applied_at = 0  # ... and since when that is applied here
+
+    def are_possible(self) -> bool:
+        return 1000 * self.us_max > self.cost_max and self._log.level() >= LEVEL_LONG_STEPS
+
+    def must_wait(self) -> bool:
+        """Return whether the last one is not over, or the other requests have not had as much time since."""
+        return self.phase == APPLYING or self._clock.now < self._rests_until
+
+    def announce(self) -> None:
+        """Begin one. The request may run in the next turn, when the announcement has left."""
+        self.phase, self._begun_at = ANNOUNCED, self._clock.now
+        self._renew()
+
+    def note_run(self) -> None:
+        """Note that the request has run, before its entry is proposed."""
+        self.phase, self._instance, self._applied_at = APPLYING, 0, 0
+        self.count += 1
+        self._renew()
+
+    def turn(self) -> None:
+        """Begin a turn, before any timer sees how much time has passed."""
+        if not self._log.serving():
+            self.phase = NONE
+        elif self.phase == ANNOUNCED:
+            self.phase = READY
+        elif self.phase == READY:  # something has come between
+            self._end()
+        elif self.phase == APPLYING:
+            self._follow_entry()
+
+    def wakeup(self) -> int:
+        """Return when `turn` has something to do, or a request that has waited may go on."""
+        if self.phase in (ANNOUNCED, READY):
+            return 0
+        if self.phase == APPLYING:
+            return self._renew_at
+        return self._rests_until if self._clock.now < self._rests_until else INSTANCE_MAX
+
+    def _follow_entry(self) -> None:
+        log, now = self._log, self._clock.now
+        self._instance = self._instance or log.proposed()
+        if not self._applied_at and log.applied() >= self._instance:
+            self._applied_at = now
+        is_applied = self._applied_at and log.is_applied_by_majority(self._instance, self._applied_at)
+        if is_applied or now >= self._begun_at + STAGES * self._wait_us:
+            self._rests_until = now + min(now - self._begun_at, 2 * self.us_max)
+            self._end()
+        elif now >= self._renew_at:
+            self._renew()
+
+    def _renew(self) -> None:
+        self._renew_at = self._clock.now + self._beat_us
+        self._log.announce(self._wait_us)
+
+    def _end(self) -> None:
+        self.phase = NONE
+        self._log.announce(0)

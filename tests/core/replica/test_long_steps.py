@@ -1,0 +1,183 @@
+"""Requests that exceed an ordinary step: the master announces them, and nobody takes its silence for its end."""
+
+import pytest
+from tests.core.replica.test_transactions import FORWARD, agree, talk
+from tests.kit.hand import BEAT_US, CELL_ID, LEASE_US, Cell
+
+from fastpaxos_live.codec.frames import frame_encode
+from fastpaxos_live.spec.formats import ACCEPT, BUSY, PREVOTE_REPLY, PROPOSE, STREAM_REPLIES
+from fastpaxos_live.testing import request
+
+BUSY_US = 4 * LEASE_US  # longer than a follower, and the master itself, wait for each other
+PUSHES = "\"for i = 1, 300 do redis.call('RPUSH', 'list', i) end return redis.call('LLEN', 'list')\" 0"
+LONG = f"EVAL {PUSHES}".encode()
+OTHER = 6
+
+
+def start(core, level=3, **more):
+    settings = {"busy_us_max": BUSY_US, "step_cost_max": 300_000, "level_stored": level, "level_max": level} | more
+    cell = Cell(core, redirect=FORWARD, **settings)
+    cell.disks = {me: (100 + me, 1) for me in cell.ids}
+    cell.start()
+    for me in cell.ids:
+        for other in cell.others(me):
+            cell.replicas[me].meet_level(other, level)
+    cell.until(lambda: cell.serving() and all(one.levels().current == level for one in cell.replicas.values()))
+    cell.settle()
+    return cell
+
+
+def count(cell, master):
+    return cell.replicas[master].status()["long_steps"]
+
+
+def begin(cell, me):
+    """Send the long script, and return after the turn in which it has run."""
+    master = cell.master()
+    before, cell.replies[me] = count(cell, master), b""
+    cell.feed_client(me, LONG)
+    cell.until(lambda: count(cell, master) > before)
+    return master
+
+
+def hang(cell, me, us):
+    """Let the others go on while a replica takes no turn. It then finds what they have sent."""
+    cell.slow |= {(other, me): 0 for other in cell.others(me)}
+    replica, carry = cell.replicas[me], cell.carry
+    cell.replicas[me], cell.carry = Silent(), lambda sender: sender == me or carry(sender)
+    cell.run(us)
+    cell.replicas[me], cell.carry = replica, carry
+    cell.slow = dict.fromkeys(cell.slow, 1 << 30)
+
+
+class Silent:
+    def __getattr__(self, name):
+        return lambda *args: {"drain_clients": [], "drain_reads": []}.get(name)
+
+
+def elections(cell):
+    return sum(replica.status()["elections"] for replica in cell.replicas.values())
+
+
+@pytest.mark.parametrize("where", ["master", "follower"])
+def test_a_script_runs_again_in_a_long_step_and_has_its_effect_once(core, where):
+    cell = start(core)
+    me = cell.place(where)
+    assert cell.ask(me, LONG) == b":300\r\n"
+    kinds = [sent.frame.type for sent in cell.wire if sent.frame.type == BUSY or len(sent.frame.payload) > 9000]
+    assert kinds[0] == BUSY and ACCEPT in kinds and count(cell, cell.master()) == 1
+    cell.until(lambda: cell.sent(BUSY)[-1].frame.sent == 0, 4 * BEAT_US)
+    assert talk(cell, me, "LLEN list") == ["300"]
+    agree(cell)
+
+
+def test_a_session_keeps_the_reply_of_the_long_step(core):
+    cell = start(core)
+    me = cell.place("follower")
+    [session] = talk(cell, me, "FPL.SESSION OPEN")
+    assert talk(cell, me, *[f"FPL.SESSION {session} 1 EVAL {PUSHES}"] * 2, "LLEN list") == ["300"] * 3
+
+
+def test_the_master_stays_while_it_runs_and_while_all_apply(core):
+    cell = start(core, boost_us=LEASE_US)
+    me, before = cell.place("follower"), elections(cell)
+    master = begin(cell, me)
+    hang(cell, master, BUSY_US)
+    assert [cell.replicas[other].status()["master"] for other in cell.others(master)] == [master] * 2
+    cell.step()
+    cell.step(BUSY_US)
+    cell.until(lambda: cell.replies[me])
+    cell.run(2 * BUSY_US)
+    assert (cell.replies[me], cell.serving(), elections(cell)) == (b":300\r\n", [master], before)
+
+
+def test_a_follower_that_missed_the_announcement_gets_no_vote(core):
+    cell = start(core)
+    master = cell.master()
+    cell.cut.add((master, cell.others(master)[0]))
+    begin(cell, master)
+    hang(cell, master, BUSY_US)
+    assert cell.sent(PREVOTE_REPLY) and not cell.sent(PROPOSE)
+
+
+def replaced_after(cell, master):
+    began = cell.now_us
+    cell.stop(master)
+    cell.master()
+    return cell.now_us - began
+
+
+def test_a_master_that_is_killed_meanwhile_is_replaced_as_soon_as_ever(core):
+    usual, busy = start(core), start(core)
+    assert replaced_after(busy, begin(busy, busy.master())) <= replaced_after(usual, usual.master()) + BEAT_US
+
+
+def test_a_master_that_never_returns_is_replaced_after_the_announced_time(core):
+    cell = start(core)
+    master = begin(cell, cell.master())
+    cell.isolate(master)
+    cell.until(lambda: set(cell.serving()) - {master}, BUSY_US + 3 * LEASE_US)
+    cell.until(lambda: master not in cell.serving(), 4 * (BUSY_US + LEASE_US))
+
+
+def test_other_requests_get_as_much_time_as_a_long_step_took(core):
+    cell = start(core)
+    master = begin(cell, cell.master())
+    cell.feed_client(master, LONG)
+    cell.step(BUSY_US // 2)
+    cell.replicas[master].open_client(OTHER)
+    ended = cell.now_us
+    while count(cell, master) == 1:
+        cell.replicas[master].feed_client(OTHER, request(b"INCR", b"n"))
+        cell.run(BEAT_US)
+    assert cell.now_us - ended >= BUSY_US // 2
+    cell.run(BEAT_US)
+    assert b":20\r\n" in cell.replies[master] and b":600\r\n" in cell.replies[master]
+
+
+def test_a_request_waits_behind_those_that_needed_a_long_step_earlier(core):
+    cell = start(core)
+    master = begin(cell, cell.master())
+    cell.step(BUSY_US // 2)
+    for client in (OTHER, OTHER + 1):
+        cell.replicas[master].open_client(client)
+    for client in (OTHER, OTHER + 1):
+        cell.replicas[master].feed_client(client, LONG.replace(b"', i)", b"', %d)" % client) + b"\r\n")
+        cell.run(BEAT_US)
+    cell.until(lambda: b":900" in cell.replies[master], 4 * BUSY_US)
+    assert talk(cell, master, "LINDEX list 300", "LINDEX list 600") == [str(OTHER), str(OTHER + 1)]
+
+
+def test_the_origin_of_a_request_hears_that_it_still_waits(core):
+    cell = start(core)
+    begin(cell, cell.place("follower"))
+    assert any(not sent.frame.payload for sent in cell.sent(STREAM_REPLIES))
+
+
+def test_the_refusal_names_the_setting(core):
+    cell = start(core, busy_us_max=2000)
+    endless = b"EVAL \"redis.call('SET', 'k', 1) while true do end\" 0"
+    assert b"budget of 2 ms, which [limits] busy_ms_max sets" in cell.ask(cell.master(), endless)
+    assert talk(cell, cell.master(), "EXISTS k") == ["0"]
+
+
+def test_the_clock_ends_a_transaction_without_a_script(core):
+    ticks = iter(range(1 << 30))
+    cell = start(core, interpreter={"clock": lambda: next(ticks)})
+    master = cell.master()
+    talk(cell, master, "SETRANGE k 8000000 x")
+    assert b"busy_ms_max sets" in cell.ask(master, b"FPL.MULTIOP THEN 2 INCR n" + b" THEN 2 BITCOUNT k" * 300)
+    assert talk(cell, master, "EXISTS n") == ["0"]
+
+
+def test_a_cell_of_level_2_has_none(core):
+    cell = start(core, 2)
+    assert b"From level 3 on" in cell.ask(cell.master(), LONG)
+    assert not cell.sent(BUSY) and talk(cell, cell.master(), "EXISTS list") == ["0"]
+
+
+def test_an_announcement_beyond_any_limit_ends_the_connection(core):
+    cell = start(core)
+    master = begin(cell, cell.master())
+    frame = frame_encode(CELL_ID, BUSY, master, 1, cell.sent(BUSY)[0].frame.number, sent=1 << 62)
+    assert not cell.replicas[cell.others(master)[0]].feed_peer(master, 0, frame)
