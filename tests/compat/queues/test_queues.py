@@ -18,6 +18,7 @@ PYTHON = [sys.executable, "-S"]  # without the packages of the environment
 REQUIREMENTS = {
     "celery": ["celery[redis]"], "rq": ["rq"], "dramatiq": ["dramatiq[redis]"], "huey": ["huey", "redis"],
     "arq": ["arq"], "limits": ["limits[redis]"], "channels_redis": ["channels_redis"], "bullmq": ["bullmq", "ioredis"],
+    "saq": ["saq[redis]", "typing_extensions"],
 }  # fmt: skip
 WORKERS = {
     "celery": [*PYTHON, "-m", "celery", "-A", "celery_app", "worker", "--concurrency", "2"],
