@@ -28,19 +28,13 @@ cdef int resp_object(const RespRequest *q, const RespCommand *row) noexcept nogi
 cdef int resp_memory(const RespRequest *q, const RespCommand *row) noexcept nogil:
     cdef RespRequest key = q[0]
     cdef RespName word
-    cdef int64_t count = 0
-    cdef uint32_t at = 3
+    cdef Options o = options_of_request(q, 3)
     if q.argc < 3 or not resp_word(q, 1, &word) or not resp_is(&word, b"USAGE"):
         return resp_call(q, row)
-    while at < q.argc:   # the memory is counted, so nothing is sampled
-        resp_option(q, at, &word)
-        if not resp_is(&word, b"SAMPLES") or at + 1 == q.argc:
-            return resp_error(q, REPLY_ERR_SYNTAX)
-        if not resp_integer(q, at + 1, &count):
-            return resp_error(q, REPLY_ERR_INTEGER)
-        if count < 0:
-            return resp_error(q, REPLY_ERR_SYNTAX)
-        at += 2
+    while options_take(&o, b"SAMPLES", 1):   # the memory is counted, so nothing is sampled
+        options_require(&o, options_integer(&o, REPLY_ERR_INTEGER) >= 0, REPLY_ERR_SYNTAX)
+    if not options_require(&o, not options_left(&o), REPLY_ERR_SYNTAX):
+        return RESP_REPLY
     key.argc = 3
     return resp_operation(&key, OP_OBJECT, OBJECT_MEMORY, 0, 2, 1)
 

@@ -39,31 +39,23 @@ cdef bint db_affords_dump(DbCall *call, Collection *c) noexcept nogil:
 cdef int resp_restore_options(const RespRequest *q, uint8_t *flags, bint *absolute) noexcept nogil:
     # Read the options. Return RESP_GO_ON, or RESP_REPLY after an error. The last two have no effect: accesses are not
     # recorded.
-    cdef RespName option
-    cdef bint idle = False, counted = False, is_idle
-    cdef int64_t number = 0
-    cdef uint32_t at = 4
-    while at < q.argc:
-        resp_option(q, at, &option)
-        at += 1
-        is_idle = resp_is(&option, b"IDLETIME")
-        if resp_is(&option, b"REPLACE"):
+    cdef Options o = options_of_request(q, 4)
+    cdef bint has_idle = False, has_frequency = False
+    cdef int64_t number
+    while options_left(&o):
+        if options_take(&o, b"REPLACE", 0):
             flags[0] = 0
-        elif resp_is(&option, b"ABSTTL"):
+        elif options_take(&o, b"ABSTTL", 0):
             absolute[0] = True
-        elif at < q.argc and (is_idle and not counted or resp_is(&option, b"FREQ") and not idle):
-            if not resp_integer(q, at, &number):
-                return resp_error(q, REPLY_ERR_INTEGER)
-            if is_idle and number < 0:
-                return resp_error(q, b"Invalid IDLETIME value, must be >= 0")
-            if not is_idle and not 0 <= number <= 255:
-                return resp_error(q, b"Invalid FREQ value, must be >= 0 and <= 255")
-            idle |= is_idle
-            counted |= not is_idle
-            at += 1
+        elif not has_frequency and options_take(&o, b"IDLETIME", 1):
+            has_idle, number = True, options_integer(&o, REPLY_ERR_INTEGER)
+            options_require(&o, number >= 0, b"-ERR Invalid IDLETIME value, must be >= 0\r\n")
+        elif not has_idle and options_take(&o, b"FREQ", 1):
+            has_frequency, number = True, options_integer(&o, REPLY_ERR_INTEGER)
+            options_require(&o, 0 <= number <= 255, b"-ERR Invalid FREQ value, must be >= 0 and <= 255\r\n")
         else:
-            return resp_error(q, REPLY_ERR_SYNTAX)
-    return RESP_GO_ON
+            options_refuse(&o, REPLY_ERR_SYNTAX)
+    return RESP_REPLY if o.is_refused else RESP_GO_ON
 
 
 cdef int resp_restore(const RespRequest *q, const RespCommand *row) noexcept nogil:

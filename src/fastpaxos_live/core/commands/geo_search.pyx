@@ -60,79 +60,75 @@ cdef bint geo_read_box(DbCall *call, GeoSearch *s, uint32_t at) noexcept nogil:
     return geo_word_unit(call, at + 2, &s.unit_m)
 
 
-cdef uint32_t geo_read_area(DbCall *call, GeoSearch *s, uint32_t at) noexcept nogil:
-    # Return the number of words that the option has, or 0 after an error.
-    cdef uint32_t left = call.words - at - 1
+cdef bint geo_read_area(DbCall *call, GeoSearch *s, Options *o) noexcept nogil:
     if call.flags:
         return db_refuse(call, REPLY_ERR_SYNTAX)
-    if left >= 1 and s.origin != GEO_AT_POSITION and db_word_is(call, at, b"FROMMEMBER"):
+    if s.origin != GEO_AT_POSITION and options_take(o, b"FROMMEMBER", 1):
         s.origin = GEO_AT_MEMBER
-        return 2 if geo_read_member(call, s, at + 1) else 0
-    if left >= 2 and s.origin != GEO_AT_MEMBER and db_word_is(call, at, b"FROMLONLAT"):
+        return geo_read_member(call, s, options_skip(o, 1))
+    if s.origin != GEO_AT_MEMBER and options_take(o, b"FROMLONLAT", 2):
         s.origin = GEO_AT_POSITION
-        return 3 if geo_word_position(call, at + 1, &s.center) else 0
-    if left >= 2 and s.shape != GEO_BOX and db_word_is(call, at, b"BYRADIUS"):
+        return geo_word_position(call, options_skip(o, 2), &s.center)
+    if s.shape != GEO_BOX and options_take(o, b"BYRADIUS", 2):
         s.shape = GEO_CIRCLE
-        return 3 if geo_read_radius(call, s, at + 1) else 0
-    if left >= 3 and s.shape != GEO_CIRCLE and db_word_is(call, at, b"BYBOX"):
+        return geo_read_radius(call, s, options_skip(o, 2))
+    if s.shape != GEO_CIRCLE and options_take(o, b"BYBOX", 3):
         s.shape = GEO_BOX
-        return 4 if geo_read_box(call, s, at + 1) else 0
+        return geo_read_box(call, s, options_skip(o, 3))
     return db_refuse(call, REPLY_ERR_SYNTAX)
 
 
-cdef uint32_t geo_read_option(DbCall *call, GeoSearch *s, uint32_t at) noexcept nogil:
-    # Likewise.
+cdef void geo_read_option(DbCall *call, GeoSearch *s, Options *o) noexcept nogil:
     cdef uint8_t opcode = db_call_opcode(call)
-    if db_word_is(call, at, b"WITHDIST"):
+    # Only GEORADIUS names a destination after STORE or STOREDIST. The last one is a key, and no word.
+    cdef uint32_t stored = opcode == OP_GEORADIUSSTORE and <int64_t>o.at != call.arg
+    if options_take(o, b"WITHDIST", 0):
         s.with_distance = True
-    elif db_word_is(call, at, b"WITHHASH"):
+    elif options_take(o, b"WITHHASH", 0):
         s.with_hash = True
-    elif db_word_is(call, at, b"WITHCOORD"):
+    elif options_take(o, b"WITHCOORD", 0):
         s.with_position = True
-    elif db_word_is(call, at, b"ASC"):
+    elif options_take(o, b"ASC", 0):
         s.order = 1
-    elif db_word_is(call, at, b"DESC"):
+    elif options_take(o, b"DESC", 0):
         s.order = -1
-    elif db_word_is(call, at, b"ANY"):
+    elif options_take(o, b"ANY", 0):
         s.any = True
-    elif at + 1 < call.words and db_word_is(call, at, b"COUNT"):
-        if not db_word_integer(call, at + 1, &s.count):
-            return db_refuse(call, REPLY_ERR_INTEGER)
-        return 2 if s.count > 0 else db_refuse(call, REPLY_ERR_GEO_COUNT)
-    elif opcode == OP_GEORADIUSSTORE and (db_word_is(call, at, b"STORE") or db_word_is(call, at, b"STOREDIST")):
-        s.stores_distance = db_word_is(call, at, b"STOREDIST")
-        if <int64_t>at != call.arg:   # the last destination is a key, and no word
-            return 2 if at + 1 < call.words else db_refuse(call, REPLY_ERR_SYNTAX)
-    elif opcode == OP_GEOSEARCHSTORE and db_word_is(call, at, b"STOREDIST"):
+    elif options_take(o, b"COUNT", 1):
+        s.count = options_integer(o, REPLY_ERR_INTEGER)
+        options_require(o, s.count > 0, REPLY_ERR_GEO_COUNT)
+    elif opcode == OP_GEORADIUSSTORE and options_take(o, b"STORE", stored):
+        s.stores_distance = False
+        options_skip(o, stored)
+    elif opcode != OP_GEOSEARCH and options_take(o, b"STOREDIST", stored):
         s.stores_distance = True
+        options_skip(o, stored)
     else:
-        return geo_read_area(call, s, at)
-    return 1
+        options_follow(o, geo_read_area(call, s, o))
 
 
 cdef bint geo_read_search(DbCall *call, GeoSearch *s) noexcept nogil:
     cdef uint8_t opcode = db_call_opcode(call)
-    cdef uint32_t at = 0, taken
+    cdef Options o = options_of_call(call, 0)
     memset(s, 0, sizeof(GeoSearch))
     s.unit_m = 1
     s.c = db_collection(call, opcode == OP_GEOSEARCHSTORE, TYPE_ZSET)
     if s.c == NULL:
         return False
     if call.flags & GEO_AT_POSITION:
-        at = 4
-        if call.words < at:
+        o.at = 4
+        if call.words < o.at:
             return db_refuse(call, REPLY_ERR_SYNTAX)
         if not geo_word_position(call, 0, &s.center) or not geo_read_radius(call, s, 2):
             return False
     elif call.flags & GEO_AT_MEMBER:
-        at = 3
+        o.at = 3
         if coll_count(s.c) and not (geo_read_member(call, s, 0) and geo_read_radius(call, s, 1)):
             return False
-    while at < call.words:
-        taken = geo_read_option(call, s, at)
-        if not taken:
-            return False
-        at += taken
+    while options_left(&o):
+        geo_read_option(call, s, &o)
+    if o.is_refused:
+        return False
     if opcode != OP_GEOSEARCH and (s.with_distance or s.with_hash or s.with_position):
         return db_refuse(call, REPLY_ERR_GEO_SEARCH_WITH if opcode == OP_GEOSEARCHSTORE else REPLY_ERR_GEO_RADIUS_WITH)
     if not call.flags and not (s.origin and s.shape):

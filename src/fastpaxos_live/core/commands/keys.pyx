@@ -118,21 +118,18 @@ cdef void db_run_persist(DbCall *call) noexcept nogil:
 
 # COPY, MOVE and RENAME.
 cdef int resp_copy(const RespRequest *q, const RespCommand *row) noexcept nogil:
-    cdef RespName option
+    cdef Options o = options_of_request(q, 3)
     cdef uint8_t flags = FLAG_NX
     cdef int64_t number = q.database
-    cdef uint32_t at = 3
-    while at < q.argc:
-        resp_option(q, at, &option)
-        at += 1
-        if resp_is(&option, b"REPLACE"):
+    while options_left(&o):
+        if options_take(&o, b"REPLACE", 0):
             flags = 0
-        elif resp_is(&option, b"DB") and at < q.argc:
-            if resp_database(q, at, &number) == RESP_REPLY:
-                return RESP_REPLY
-            at += 1
+        elif options_take(&o, b"DB", 1):
+            options_follow(&o, resp_database(q, options_skip(&o, 1), &number) == RESP_GO_ON)
         else:
-            return resp_error(q, REPLY_ERR_SYNTAX)
+            options_refuse(&o, REPLY_ERR_SYNTAX)
+    if o.is_refused:
+        return RESP_REPLY
     if (
         number == q.database and resp_size(q, 1) == resp_size(q, 2)
         and memcmp(resp_text(q, 1), resp_text(q, 2), resp_size(q, 1)) == 0

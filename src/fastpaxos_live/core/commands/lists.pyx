@@ -169,18 +169,13 @@ cdef void db_run_list_bpop(DbCall *call) noexcept nogil:
 
 
 cdef void db_run_lmpop(DbCall *call) noexcept nogil:
-    cdef uint32_t i = 2 if call.flags & LIST_TIMED else 1
+    cdef Options o = options_of_call(call, 2 if call.flags & LIST_TIMED else 1)
     cdef int64_t count = 1
     cdef bint right
-    if not db_list_end(call, i, &right):
-        return
-    if db_word_is(call, i + 1, b"COUNT") and i + 2 < call.words:
-        i += 2
-        if not db_list_number(call, i, 1, REPLY_ERR_COUNT, &count):
-            return
-    if i + 1 < call.words:
-        reply_text(call.out, REPLY_ERR_SYNTAX)
-    else:
+    options_follow(&o, db_list_end(call, options_skip(&o, 1), &right))
+    if options_take(&o, b"COUNT", 1):
+        count = options_within(&o, 1, INTEGER_MAX, REPLY_ERR_COUNT)
+    if options_require(&o, not options_left(&o), REPLY_ERR_SYNTAX):
         db_list_pop_first(call, right, count)
 
 
@@ -375,29 +370,24 @@ cdef void db_run_lrem(DbCall *call) noexcept nogil:
 
 cdef bint db_lpos_options(DbCall *call, ListSearch *search, bint *is_counted) noexcept nogil:
     # Return False after an error.
+    cdef Options o = options_of_call(call, 1)
     cdef int64_t number
-    cdef uint32_t i
     search[0], is_counted[0] = db_list_search(False, 1), False
-    for i in range(1, call.words, 2):
-        if i + 1 == call.words:
-            return db_list_refuse(call, REPLY_ERR_SYNTAX)
-        if db_word_is(call, i, b"RANK"):
-            if not db_list_integer(call, i + 1, &number):
-                return False
-            if not number or number < -INTEGER_MAX:
-                return db_list_refuse(call, REPLY_ERR_LPOS_RANGE if number else REPLY_ERR_LPOS_RANK)
-            search.backward, search.skipped = number < 0, max(number, -number) - 1
-        elif db_word_is(call, i, b"COUNT"):
-            if not db_list_number(call, i + 1, 0, REPLY_ERR_LPOS_COUNT, &number):
-                return False
+    while options_left(&o):
+        if options_take(&o, b"RANK", 1):
+            number = options_integer(&o, REPLY_ERR_INTEGER)
+            options_require(&o, number != 0, REPLY_ERR_LPOS_RANK)
+            if options_require(&o, number >= -INTEGER_MAX, REPLY_ERR_LPOS_RANGE):
+                search.backward, search.skipped = number < 0, max(number, -number) - 1
+        elif options_take(&o, b"COUNT", 1):
+            number = options_within(&o, 0, INTEGER_MAX, REPLY_ERR_LPOS_COUNT)
             search.wanted, is_counted[0] = number if number else INTEGER_MAX, True
-        elif db_word_is(call, i, b"MAXLEN"):
-            if not db_list_number(call, i + 1, 0, REPLY_ERR_LPOS_MAXLEN, &number):
-                return False
+        elif options_take(&o, b"MAXLEN", 1):
+            number = options_within(&o, 0, INTEGER_MAX, REPLY_ERR_LPOS_MAXLEN)
             search.visited = number if number else INTEGER_MAX
         else:
-            return db_list_refuse(call, REPLY_ERR_SYNTAX)
-    return True
+            options_refuse(&o, REPLY_ERR_SYNTAX)
+    return not o.is_refused
 
 
 cdef void db_run_lpos(DbCall *call) noexcept nogil:

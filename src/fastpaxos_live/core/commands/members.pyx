@@ -82,28 +82,24 @@ cdef void db_run_members_all(DbCall *call) noexcept nogil:
 # HSCAN, SSCAN and ZSCAN. A cursor is the hash of the next member, so it is valid after any change, at any replica.
 cdef Collection *members_open_page(DbCall *call, MembersPage *page) noexcept nogil:
     # Read the request, and find where its page ends. Return NULL after an error.
-    cdef const char *error = NULL
+    cdef Options o = options_of_call(call, 1)
     cdef Text cursor = db_word(call, 0)
     cdef int64_t count = SCAN_COUNT
-    cdef uint32_t at = 1
     cdef Collection *c
     if not cursor_parse(cursor.at, cursor.size, &page.cursor):
         reply_text(call.out, REPLY_ERR_MEMBERS_CURSOR)
         return NULL
     c = db_members_of(call)
     page.pattern = text_of(b"*", 1)
-    while c != NULL and c.exists and at < call.words and error == NULL:
-        if at + 1 < call.words and db_word_is(call, at, b"MATCH"):
-            page.pattern = db_word(call, at + 1)
-        elif at + 1 == call.words or not db_word_is(call, at, b"COUNT"):
-            error = REPLY_ERR_SYNTAX
-        elif not db_word_integer(call, at + 1, &count):
-            error = REPLY_ERR_INTEGER
-        elif count < 1:
-            error = REPLY_ERR_SYNTAX
-        at += 2
-    if error != NULL:
-        reply_text(call.out, error)
+    while c != NULL and c.exists and options_left(&o):
+        if options_take(&o, b"MATCH", 1):
+            page.pattern = options_text(&o)
+        elif options_take(&o, b"COUNT", 1):
+            count = options_integer(&o, REPLY_ERR_INTEGER)
+            options_require(&o, count > 0, REPLY_ERR_SYNTAX)
+        else:
+            options_refuse(&o, REPLY_ERR_SYNTAX)
+    if o.is_refused:
         return NULL
     if c != NULL:
         page.wanted = u64_min(<uint64_t>count, SCAN_KEYS_MAX)

@@ -67,34 +67,28 @@ cdef bint cursor_parse(const char *text, size_t size, uint64_t *cursor) noexcept
 
 # SCAN.
 cdef int resp_scan(const RespRequest *q, const RespCommand *row) noexcept nogil:
-    cdef RespName option
-    cdef const char *pattern = b"*"
-    cdef uint32_t pattern_size = 1, at = 2
+    cdef Options o = options_of_request(q, 2)
+    cdef Text pattern = text_of(b"*", 1)
     cdef uint64_t cursor
     cdef int64_t count = SCAN_COUNT
     cdef uint8_t flags = 0
     if not cursor_parse(resp_text(q, 1), resp_size(q, 1), &cursor):
         return resp_error(q, b"invalid cursor")
-    while at < q.argc:
-        if at + 1 == q.argc:
-            return resp_error(q, REPLY_ERR_SYNTAX)
-        resp_option(q, at, &option)
-        if resp_is(&option, b"COUNT"):
-            if not resp_integer(q, at + 1, &count):
-                return resp_error(q, REPLY_ERR_INTEGER)
-            if count < 1:
-                return resp_error(q, REPLY_ERR_SYNTAX)
-        elif resp_is(&option, b"MATCH"):
-            pattern = resp_text(q, at + 1)
-            pattern_size = resp_size(q, at + 1)
-        elif resp_is(&option, b"TYPE"):
-            flags = resp_type_flags(q, at + 1)
+    while options_left(&o):
+        if options_take(&o, b"COUNT", 1):
+            count = options_integer(&o, REPLY_ERR_INTEGER)
+            options_require(&o, count > 0, REPLY_ERR_SYNTAX)
+        elif options_take(&o, b"MATCH", 1):
+            pattern = options_text(&o)
+        elif options_take(&o, b"TYPE", 1):
+            flags = resp_type_flags(q, options_skip(&o, 1))
         else:
-            return resp_error(q, REPLY_ERR_SYNTAX)
-        at += 2
+            options_refuse(&o, REPLY_ERR_SYNTAX)
+    if o.is_refused:
+        return RESP_REPLY
     cursor = u64_min(cursor, (<uint64_t>1 << CURSOR_BITS) - 1) << SCAN_COUNT_BITS
     cursor |= u64_min(<uint64_t>count, SCAN_KEYS_MAX)
-    return resp_item(q, OP_SCAN, flags, <int64_t>cursor, pattern, pattern_size, b"", 0)
+    return resp_item(q, OP_SCAN, flags, <int64_t>cursor, pattern.at, <uint32_t>pattern.size, b"", 0)
 
 
 cdef uint8_t resp_type_flags(const RespRequest *q, uint32_t i) noexcept nogil:

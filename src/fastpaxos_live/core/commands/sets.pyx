@@ -229,20 +229,16 @@ cdef void db_run_scombinestore(DbCall *call) noexcept nogil:
 
 cdef int resp_sintercard(const RespRequest *q, const RespCommand *row) noexcept nogil:
     cdef int64_t count, limit = 0
-    cdef RespName option
-    cdef uint32_t at
+    cdef Options o
     if not resp_integer(q, 1, &count) or count < 1:
         return resp_error(q, REPLY_ERR_NUMKEYS)
     if count > q.argc - 2:
         return resp_error(q, REPLY_ERR_SETS_NUMKEYS)
-    at = 2 + <uint32_t>count
-    while at < q.argc:
-        resp_option(q, at, &option)
-        if at + 1 == q.argc or not resp_is(&option, b"LIMIT"):
-            return resp_error(q, REPLY_ERR_SYNTAX)
-        if not resp_integer(q, at + 1, &limit) or limit < 0:
-            return resp_error(q, REPLY_ERR_SETS_LIMIT)
-        at += 2
+    o = options_of_request(q, 2 + <uint32_t>count)
+    while options_take(&o, b"LIMIT", 1):
+        limit = options_within(&o, 0, INTEGER_MAX, REPLY_ERR_SETS_LIMIT)
+    if not options_require(&o, not options_left(&o), REPLY_ERR_SYNTAX):
+        return RESP_REPLY
     return resp_keyed(q, row.opcode, row.flags, limit, 2, <uint32_t>count, 0)
 
 

@@ -78,46 +78,42 @@ cdef SortPattern sort_pattern(Text text) noexcept nogil:
     return pattern
 
 
-cdef const char *sort_read_options(DbCall *call, Sorting *s) noexcept nogil:
-    # Return an error, or NULL.
-    cdef uint32_t at = 0, left
+cdef bint sort_read_options(DbCall *call, Sorting *s) noexcept nogil:
+    # Return False after an error.
+    cdef Options o = options_of_call(call, 0)
     cdef SortPattern pattern
+    cdef uint32_t stored
     s.sorts, s.count = True, -1
-    while at < call.words:
-        left = call.words - at - 1
-        if db_word_is(call, at, b"ASC") or db_word_is(call, at, b"DESC"):
-            s.is_descending = db_word_is(call, at, b"DESC")
-        elif db_word_is(call, at, b"ALPHA"):
+    while options_left(&o):
+        stored = o.at != call.arg   # the last destination is a key, not a word
+        if options_take(&o, b"ASC", 0):
+            s.is_descending = False
+        elif options_take(&o, b"DESC", 0):
+            s.is_descending = True
+        elif options_take(&o, b"ALPHA", 0):
             s.is_alpha = True
-        elif db_word_is(call, at, b"STORE") and not READS[db_call_opcode(call)]:
-            at += at != call.arg   # the last one's argument is a key, not a word
-        elif db_word_is(call, at, b"LIMIT") and left >= 2:
-            if not db_word_integer(call, at + 1, &s.first) or not db_word_integer(call, at + 2, &s.count):
-                return REPLY_ERR_INTEGER
-            at += 2
-        elif db_word_is(call, at, b"BY") and left:
-            at += 1
-            s.by = sort_pattern(db_word(call, at))
+        elif not READS[db_call_opcode(call)] and options_take(&o, b"STORE", stored):
+            options_skip(&o, stored)
+        elif options_take(&o, b"LIMIT", 2):
+            s.first = options_integer(&o, REPLY_ERR_INTEGER)
+            s.count = options_integer(&o, REPLY_ERR_INTEGER)
+        elif options_take(&o, b"BY", 1):
+            s.by = sort_pattern(options_text(&o))
             s.sorts = s.sorts and s.by.has_star
-        elif db_word_is(call, at, b"GET") and left:
-            at += 1
-            pattern = sort_pattern(db_word(call, at))
+        elif options_take(&o, b"GET", 1):
+            pattern = sort_pattern(options_text(&o))
             buf_add(&s.gets, &pattern, sizeof(SortPattern))
         else:
-            return REPLY_ERR_SYNTAX
-        at += 1
-    return REPLY_ERR_SYNTAX if at > call.words else NULL   # STORE without its argument
+            options_refuse(&o, REPLY_ERR_SYNTAX)
+    return not o.is_refused
 
 
 cdef bint sort_open(DbCall *call, Sorting *s) noexcept nogil:
     # Read the request, and open its collection. Return False after an error. sort_free must follow in any case.
-    cdef const char *error
     cdef int64_t size
     cdef int kind
     memset(s, 0, sizeof(Sorting))
-    error = sort_read_options(call, s)
-    if error != NULL:
-        reply_text(call.out, error)
+    if not sort_read_options(call, s):
         return False
     kind = db_type_at(call, 0)
     s.c = db_collection(call, 0, kind if kind == TYPE_SET or kind == TYPE_ZSET else TYPE_LIST)

@@ -79,34 +79,27 @@ cdef bint zcombine_open(DbCall *call, Zcombination *z) noexcept nogil:
 cdef bint zcombine_read_options(DbCall *call, Zcombination *z) noexcept nogil:
     cdef uint8_t opcode = db_call_opcode(call)
     cdef bint weighs = opcode != OP_ZINTERCARD and not call.flags & ZSET_DIFF
-    cdef uint32_t at = 1, left, i   # after numkeys
-    while at < call.words:
-        left = call.words - at - 1
-        if weighs and left >= z.count and db_word_is(call, at, b"WEIGHTS"):
+    cdef Options o = options_of_call(call, 1)   # after numkeys
+    cdef uint32_t i
+    while options_left(&o):
+        if weighs and options_take(&o, b"WEIGHTS", z.count):
             for i in range(z.count):
-                at += 1
-                if not db_word_real(call, at, &z.sources[i].weight, REPLY_ERR_ZSET_WEIGHT):
+                if not db_word_real(call, options_skip(&o, 1), &z.sources[i].weight, REPLY_ERR_ZSET_WEIGHT):
                     return False
-        elif weighs and db_word_is(call, at, b"AGGREGATE"):
-            at += 1
-            if db_word_is(call, at, b"SUM"):
+        elif weighs and options_take(&o, b"AGGREGATE", 1):
+            if options_take(&o, b"SUM", 0):
                 z.aggregate = ZSET_SUM
-            elif db_word_is(call, at, b"MIN"):
+            elif options_take(&o, b"MIN", 0):
                 z.aggregate = ZSET_MIN
-            elif db_word_is(call, at, b"MAX"):
+            elif options_require(&o, options_take(&o, b"MAX", 0), REPLY_ERR_SYNTAX):
                 z.aggregate = ZSET_MAX
-            else:
-                return db_refuse(call, REPLY_ERR_SYNTAX)
-        elif opcode == OP_ZCOMBINE and db_word_is(call, at, b"WITHSCORES"):
+        elif opcode == OP_ZCOMBINE and options_take(&o, b"WITHSCORES", 0):
             z.with_scores = True
-        elif opcode == OP_ZINTERCARD and left and db_word_is(call, at, b"LIMIT"):
-            at += 1
-            if not db_word_integer(call, at, &z.limit) or z.limit < 0:
-                return db_refuse(call, REPLY_ERR_ZSET_LIMIT)
+        elif opcode == OP_ZINTERCARD and options_take(&o, b"LIMIT", 1):
+            z.limit = options_within(&o, 0, INTEGER_MAX, REPLY_ERR_ZSET_LIMIT)
         else:
-            return db_refuse(call, REPLY_ERR_SYNTAX)
-        at += 1
-    return True
+            options_refuse(&o, REPLY_ERR_SYNTAX)
+    return not o.is_refused
 
 
 # The work. It ends at a limit, and then db_affords replies with the error. A source is walked in the order of hashes,

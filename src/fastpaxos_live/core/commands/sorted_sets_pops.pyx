@@ -70,29 +70,24 @@ cdef void db_run_bzpop(DbCall *call) noexcept nogil:
 
 cdef int resp_zmpop(const RespRequest *q, const RespCommand *row) noexcept nogil:
     cdef bint blocks = row.opcode == OP_BZMPOP
-    cdef uint32_t first = 3 if blocks else 2, at
-    cdef int64_t keys, count, ms = 0
+    cdef uint32_t first = 3 if blocks else 2
+    cdef int64_t keys, ms = 0
     cdef uint8_t flags = FLAG_BLOCKS if blocks else 0
-    cdef RespName option
+    cdef Options o
     if not resp_integer(q, first - 1, &keys) or keys < 1:
         return resp_error(q, REPLY_ERR_NUMKEYS)
     if keys >= <int64_t>(q.argc - first):
         return resp_error(q, REPLY_ERR_SYNTAX)
-    at = first + <uint32_t>keys
-    resp_option(q, at, &option)
-    if resp_is(&option, b"MAX"):
+    o = options_of_request(q, first + <uint32_t>keys)
+    if options_take(&o, b"MAX", 0):
         flags |= ZSET_REVERSE
-    elif not resp_is(&option, b"MIN"):
-        return resp_error(q, REPLY_ERR_SYNTAX)
-    if at + 2 < q.argc:
-        resp_option(q, at + 1, &option)
-        if resp_is(&option, b"COUNT"):
-            if not resp_integer(q, at + 2, &count) or count < 1:
-                return resp_error(q, REPLY_ERR_COUNT)
-            flags |= ZSET_COUNTED
-            at += 2
-    if at + 1 != q.argc:
-        return resp_error(q, REPLY_ERR_SYNTAX)
+    else:
+        options_require(&o, options_take(&o, b"MIN", 0), REPLY_ERR_SYNTAX)
+    if options_take(&o, b"COUNT", 1):
+        options_within(&o, 1, INTEGER_MAX, REPLY_ERR_COUNT)
+        flags |= ZSET_COUNTED
+    if not options_require(&o, not options_left(&o), REPLY_ERR_SYNTAX):
+        return RESP_REPLY
     if blocks and not resp_timeout(q, 1, 1000, &ms):
         return RESP_REPLY
     return resp_keyed(q, row.opcode, flags, ms, first, <uint32_t>keys, 0)

@@ -21,28 +21,23 @@ cdef inline bint zrange_options(DbCall *call, Zrange *r) noexcept nogil:
 
 cdef bint zrange_read_options(DbCall *call, Zrange *r) noexcept nogil:
     cdef bint is_open = not call.flags & (ZSET_BY_RANK | ZSET_BY_VALUE)
-    cdef uint32_t at = 2
-    while at < call.words:
-        if db_call_opcode(call) != OP_ZRANGESTORE and db_word_is(call, at, b"WITHSCORES"):
+    cdef Options o = options_of_call(call, 2)
+    while options_left(&o):
+        if db_call_opcode(call) != OP_ZRANGESTORE and options_take(&o, b"WITHSCORES", 0):
             r.with_scores = True
-        elif db_word_is(call, at, b"LIMIT") and at + 2 < call.words:
-            if not db_word_integer(call, at + 1, &r.offset) or not db_word_integer(call, at + 2, &r.limit):
-                return db_refuse(call, REPLY_ERR_INTEGER)
-            at += 2
-        elif is_open and not r.flags & ZSET_REVERSE and db_word_is(call, at, b"REV"):
+        elif options_take(&o, b"LIMIT", 2):
+            r.offset = options_integer(&o, REPLY_ERR_INTEGER)
+            r.limit = options_integer(&o, REPLY_ERR_INTEGER)
+        elif is_open and not r.flags & ZSET_REVERSE and options_take(&o, b"REV", 0):
             r.flags |= ZSET_REVERSE
-        elif is_open and not r.flags & ZSET_BY_VALUE and db_word_is(call, at, b"BYSCORE"):
+        elif is_open and not r.flags & ZSET_BY_VALUE and options_take(&o, b"BYSCORE", 0):
             r.flags |= ZSET_BY_SCORE
-        elif is_open and not r.flags & ZSET_BY_VALUE and db_word_is(call, at, b"BYLEX"):
+        elif is_open and not r.flags & ZSET_BY_VALUE and options_take(&o, b"BYLEX", 0):
             r.flags |= ZSET_BY_LEX
         else:
-            return db_refuse(call, REPLY_ERR_SYNTAX)
-        at += 1
-    if r.limit != -1 and not r.flags & ZSET_BY_VALUE:
-        return db_refuse(call, REPLY_ERR_ZRANGE_LIMIT)
-    if r.with_scores and r.flags & ZSET_BY_LEX:
-        return db_refuse(call, REPLY_ERR_ZRANGE_WITHSCORES)
-    return True
+            options_refuse(&o, REPLY_ERR_SYNTAX)
+    options_require(&o, r.limit == -1 or r.flags & ZSET_BY_VALUE, REPLY_ERR_ZRANGE_LIMIT)
+    return options_require(&o, not (r.with_scores and r.flags & ZSET_BY_LEX), REPLY_ERR_ZRANGE_WITHSCORES)
 
 
 cdef inline bint zrange_open(DbCall *call, Zrange *r) noexcept nogil:

@@ -234,24 +234,19 @@ cdef void db_run_xdel(DbCall *call) noexcept nogil:
 
 
 cdef bint stream_setid_options(DbCall *call, StreamHead *wanted) noexcept nogil:
-    cdef uint32_t i
+    cdef Options o = options_of_call(call, 1)
     wanted.added, wanted.max_deleted = -1, stream_id(0, 0)
-    if not stream_strict_id(call, 0, &wanted.last):
-        return False
-    for i in range(1, call.words, 2):
-        if stream_has_option(call, i, b"ENTRIESADDED"):
-            if not stream_integer(call, i + 1, &wanted.added, REPLY_ERR_INTEGER):
-                return False
-            if wanted.added < 0:
-                return stream_refuse(call, REPLY_ERR_XSETID_ADDED)
-        elif stream_has_option(call, i, b"MAXDELETEDID"):
-            if not stream_strict_id(call, i + 1, &wanted.max_deleted):
-                return False
-            if stream_is_below(wanted.last, wanted.max_deleted):
-                return stream_refuse(call, REPLY_ERR_XSETID_GIVEN)
+    options_follow(&o, stream_strict_id(call, 0, &wanted.last))
+    while options_left(&o):
+        if options_take(&o, b"ENTRIESADDED", 1):
+            wanted.added = options_integer(&o, REPLY_ERR_INTEGER)
+            options_require(&o, wanted.added >= 0, REPLY_ERR_XSETID_ADDED)
+        elif options_take(&o, b"MAXDELETEDID", 1):
+            options_follow(&o, stream_strict_id(call, options_skip(&o, 1), &wanted.max_deleted))
+            options_require(&o, not stream_is_below(wanted.last, wanted.max_deleted), REPLY_ERR_XSETID_GIVEN)
         else:
-            return stream_refuse(call, REPLY_ERR_SYNTAX)
-    return True
+            options_refuse(&o, REPLY_ERR_SYNTAX)
+    return not o.is_refused
 
 
 cdef void db_run_xsetid(DbCall *call) noexcept nogil:
@@ -284,17 +279,15 @@ cdef void db_run_xlen(DbCall *call) noexcept nogil:
 
 
 cdef bint stream_range_options(DbCall *call, StreamRange *wanted) noexcept nogil:
-    cdef uint32_t low = call.flags & XRANGE_REVERSE != 0, i
+    cdef uint32_t low = call.flags & XRANGE_REVERSE != 0
+    cdef Options o = options_of_call(call, 2)
     wanted.count = -1
     if not stream_edge_id(call, low, False, &wanted.low) or not stream_edge_id(call, 1 - low, True, &wanted.high):
         return False
-    for i in range(2, call.words, 2):
-        if not stream_has_option(call, i, b"COUNT"):
-            return stream_refuse(call, REPLY_ERR_SYNTAX)
-        if not stream_integer(call, i + 1, &wanted.count, REPLY_ERR_INTEGER):
-            return False
+    while options_take(&o, b"COUNT", 1):
+        wanted.count = options_integer(&o, REPLY_ERR_INTEGER)
         wanted.count = max(wanted.count, 0)
-    return True
+    return options_require(&o, not options_left(&o), REPLY_ERR_SYNTAX)
 
 
 cdef uint64_t db_visits_xrange(DbCall *call) noexcept nogil:

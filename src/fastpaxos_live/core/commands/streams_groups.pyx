@@ -85,21 +85,17 @@ cdef int resp_xgroup(const RespRequest *q, const RespCommand *row) noexcept nogi
 
 cdef bint stream_group_options(DbCall *call, int64_t *read, bint *makes) noexcept nogil:
     # Read ENTRIESREAD, and MKSTREAM unless `makes` is NULL.
-    cdef uint32_t i = 3
+    cdef Options o = options_of_call(call, 3)
     read[0] = -1
-    while i < call.words:
-        if makes != NULL and db_word_is(call, i, b"MKSTREAM"):
+    while options_left(&o):
+        if makes != NULL and options_take(&o, b"MKSTREAM", 0):
             makes[0] = True
-        elif stream_has_option(call, i, b"ENTRIESREAD"):
-            i += 1
-            if not stream_integer(call, i, read, REPLY_ERR_INTEGER):
-                return False
-            if read[0] < -1:
-                return stream_refuse(call, REPLY_ERR_XGROUP_READ)
+        elif options_take(&o, b"ENTRIESREAD", 1):
+            read[0] = options_integer(&o, REPLY_ERR_INTEGER)
+            options_require(&o, read[0] >= -1, REPLY_ERR_XGROUP_READ)
         else:
             return stream_refuse_word(call, REPLY_ERR_XGROUP_SYNTAX, 0)
-        i += 1
-    return True
+    return not o.is_refused
 
 
 cdef void db_run_xgroup_create(DbCall *call) noexcept nogil:
@@ -248,28 +244,27 @@ cdef void stream_end_claim(DbCall *call, Collection *c, const StreamClaim *claim
 
 
 cdef bint stream_claim_options(DbCall *call, uint32_t i, StreamClaim *claim) noexcept nogil:
-    cdef int64_t idle_ms = 0
-    cdef bint is_fine = True
-    while is_fine and i < call.words:
-        if db_word_is(call, i, b"FORCE"):
-            claim.is_forced, i = True, i - 1
-        elif db_word_is(call, i, b"JUSTID"):
-            claim.just_ids, i = True, i - 1
-        elif stream_has_option(call, i, b"IDLE"):
-            is_fine = stream_integer(call, i + 1, &idle_ms, REPLY_ERR_XCLAIM_IDLE)
+    cdef Options o = options_of_call(call, i)
+    cdef int64_t idle_ms
+    while options_left(&o):
+        if options_take(&o, b"FORCE", 0):
+            claim.is_forced = True
+        elif options_take(&o, b"JUSTID", 0):
+            claim.just_ids = True
+        elif options_take(&o, b"IDLE", 1):
+            idle_ms = options_integer(&o, REPLY_ERR_XCLAIM_IDLE)
             claim.delivered_ms = call.time_ms - max(idle_ms, 0)
-        elif stream_has_option(call, i, b"TIME"):
-            is_fine = stream_integer(call, i + 1, &claim.delivered_ms, REPLY_ERR_XCLAIM_TIME)
-        elif stream_has_option(call, i, b"RETRYCOUNT"):
-            is_fine = stream_integer(call, i + 1, &claim.deliveries, REPLY_ERR_XCLAIM_RETRYCOUNT)
-        elif stream_has_option(call, i, b"LASTID"):
-            is_fine = stream_strict_id(call, i + 1, &claim.id)
+        elif options_take(&o, b"TIME", 1):
+            claim.delivered_ms = options_integer(&o, REPLY_ERR_XCLAIM_TIME)
+        elif options_take(&o, b"RETRYCOUNT", 1):
+            claim.deliveries = options_integer(&o, REPLY_ERR_XCLAIM_RETRYCOUNT)
+        elif options_take(&o, b"LASTID", 1):
+            options_follow(&o, stream_strict_id(call, options_skip(&o, 1), &claim.id))
         else:
-            is_fine = stream_refuse_word(call, REPLY_ERR_XCLAIM_OPTION, i)
-        i += 2
+            return stream_refuse_word(call, REPLY_ERR_XCLAIM_OPTION, o.at)
     if not 0 <= claim.delivered_ms <= call.time_ms:   # the client's clock may differ
         claim.delivered_ms = call.time_ms
-    return is_fine
+    return not o.is_refused
 
 
 cdef bint stream_affords_claim(DbCall *call, const Collection *c, uint32_t end, bint just_ids) noexcept nogil:
@@ -322,23 +317,20 @@ cdef void db_run_xclaim(DbCall *call) noexcept nogil:
 
 
 cdef bint stream_search_options(DbCall *call, StreamClaim *claim) noexcept nogil:
-    cdef uint32_t i = 4
+    cdef Options o = options_of_call(call, 4)
     if not stream_begin_claim(call, claim, REPLY_ERR_XAUTOCLAIM_MIN_IDLE):
         return False
     if not stream_edge_id(call, 3, False, &claim.id):
         return False
-    while i < call.words:
-        if stream_has_option(call, i, b"COUNT"):
-            i += 1
-            if not db_word_integer(call, i, &claim.count) or not 0 < claim.count <= INTEGER_MAX // STREAM_ID_BYTES:
-                return stream_refuse(call, REPLY_ERR_XAUTOCLAIM_COUNT)
-        elif db_word_is(call, i, b"JUSTID"):
+    while options_left(&o):
+        if options_take(&o, b"COUNT", 1):
+            claim.count = options_within(&o, 1, INTEGER_MAX // STREAM_ID_BYTES, REPLY_ERR_XAUTOCLAIM_COUNT)
+        elif options_take(&o, b"JUSTID", 0):
             claim.just_ids = True
         else:
-            return stream_refuse(call, REPLY_ERR_SYNTAX)
-        i += 1
+            options_refuse(&o, REPLY_ERR_SYNTAX)
     claim.count = min(claim.count, <int64_t>STREAM_CLAIMS_MAX)
-    return True
+    return not o.is_refused
 
 
 cdef uint64_t db_visits_xautoclaim(DbCall *call) noexcept nogil:

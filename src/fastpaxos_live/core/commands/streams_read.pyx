@@ -18,55 +18,46 @@ cdef struct StreamPart:  # what a read takes from one stream
 
 cdef int resp_xread(const RespRequest *q, const RespCommand *row) noexcept nogil:
     cdef bint is_group = row.opcode == OP_XREADGROUP, has_group = False
-    cdef uint32_t i = 1, more
+    cdef Options o = options_of_request(q, 1)
     cdef uint8_t flags = 0
-    cdef int64_t timeout = 0, count
-    cdef RespName word
-    while i < q.argc:
-        resp_option(q, i, &word)
-        more = q.argc - i - 1
-        if more and resp_is(&word, b"STREAMS"):
-            if more % 2:
-                return resp_error(q, REPLY_ERR_XREADGROUP_UNBALANCED if is_group else REPLY_ERR_XREAD_UNBALANCED)
-            if is_group and not has_group:
-                return resp_error(q, REPLY_ERR_XREADGROUP_OPTION)
-            return resp_keyed(q, row.opcode, flags, timeout, i + 1, more // 2, 0)
-        if more and resp_is(&word, b"BLOCK"):
-            if not resp_timeout(q, i + 1, 1, &timeout):
-                return RESP_REPLY
-            flags, i = FLAG_BLOCKS, i + 2
-        elif more and resp_is(&word, b"COUNT"):
-            if not resp_integer(q, i + 1, &count):
-                return resp_error(q, REPLY_ERR_INTEGER)
-            i += 2
-        elif resp_is(&word, b"NOACK"):
-            if not is_group:
-                return resp_error(q, REPLY_ERR_XREAD_NOACK)
-            i += 1
-        elif more > 1 and resp_is(&word, b"GROUP"):
-            if not is_group:
-                return resp_error(q, REPLY_ERR_XREAD_GROUP)
-            has_group, i = True, i + 3
+    cdef int64_t timeout = 0
+    while not o.is_refused and not options_take(&o, b"STREAMS", 1):
+        if options_take(&o, b"BLOCK", 1):
+            flags = FLAG_BLOCKS
+            options_follow(&o, resp_timeout(q, options_skip(&o, 1), 1, &timeout))
+        elif options_take(&o, b"COUNT", 1):
+            options_integer(&o, REPLY_ERR_INTEGER)
+        elif options_take(&o, b"NOACK", 0):
+            options_require(&o, is_group, REPLY_ERR_XREAD_NOACK)
+        elif options_take(&o, b"GROUP", 2):
+            has_group = options_require(&o, is_group, REPLY_ERR_XREAD_GROUP)
+            options_skip(&o, 2)
         else:
-            break
-    return resp_error(q, REPLY_ERR_SYNTAX)
+            options_refuse(&o, REPLY_ERR_SYNTAX)
+    if options_left(&o) % 2:
+        options_refuse(&o, REPLY_ERR_XREADGROUP_UNBALANCED if is_group else REPLY_ERR_XREAD_UNBALANCED)
+    if not options_require(&o, has_group or not is_group, REPLY_ERR_XREADGROUP_OPTION):
+        return RESP_REPLY
+    return resp_keyed(q, row.opcode, flags, timeout, o.at, options_left(&o) // 2, 0)
 
 
 cdef StreamReading stream_reading(const DbCall *call) noexcept nogil:
     # The encoder has checked the options.
     cdef StreamReading how
-    cdef uint32_t i = 0
+    cdef Options o = options_of_call(call, 0)
     how.count, how.is_group, how.tracks = 0, db_call_opcode(call) == OP_XREADGROUP, True
     how.group = how.consumer = text_of(b"", 0)
-    while i + 1 + call.count < call.words:
-        if db_word_is(call, i, b"NOACK"):
-            how.tracks, i = False, i - 1
-        elif db_word_is(call, i, b"COUNT"):
-            if not db_word_integer(call, i + 1, &how.count):
+    while options_left(&o) > 1 + call.count:   # STREAMS and the IDs
+        if options_take(&o, b"NOACK", 0):
+            how.tracks = False
+        elif options_take(&o, b"COUNT", 1):
+            if not db_word_integer(call, options_skip(&o, 1), &how.count):
                 how.count = 0
-        elif db_word_is(call, i, b"GROUP"):
-            how.group, how.consumer, i = db_word(call, i + 1), db_word(call, i + 2), i + 1
-        i += 2
+        elif options_take(&o, b"GROUP", 2):
+            how.group = options_text(&o)
+            how.consumer = options_text(&o)
+        else:
+            options_skip(&o, 2)   # BLOCK
     return how
 
 

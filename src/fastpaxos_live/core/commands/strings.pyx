@@ -426,29 +426,25 @@ cdef uint64_t db_length_setrange(const char *op) noexcept nogil:
 
 # LCS. Of several common subsequences with the greatest length, it returns the one that Redis finds.
 cdef int resp_lcs(const RespRequest *q, const RespCommand *row) noexcept nogil:
-    cdef RespName option
+    cdef Options o = options_of_request(q, 3)
     cdef uint8_t flags = 0
     cdef int64_t least = 0
-    cdef uint32_t at = 3
-    while at < q.argc:
-        resp_option(q, at, &option)
-        at += 1
-        if resp_is(&option, b"LEN"):
+    while options_left(&o):
+        if options_take(&o, b"LEN", 0):
             flags |= LCS_LEN
-        elif resp_is(&option, b"IDX"):
+        elif options_take(&o, b"IDX", 0):
             flags |= LCS_IDX
-        elif resp_is_long(&option, b"WITHMATCHLEN"):
+        elif options_take(&o, b"WITHMATCHLEN", 0):
             flags |= LCS_WITHMATCHLEN
-        elif resp_is_long(&option, b"MINMATCHLEN") and at < q.argc:
-            if not resp_integer(q, at, &least):
-                return resp_error(q, REPLY_ERR_INTEGER)
-            least = max(least, 0)
-            at += 1
+        elif options_take(&o, b"MINMATCHLEN", 1):
+            least = options_integer(&o, REPLY_ERR_INTEGER)
         else:
-            return resp_error(q, REPLY_ERR_SYNTAX)
+            options_refuse(&o, REPLY_ERR_SYNTAX)
+    if o.is_refused:
+        return RESP_REPLY
     if flags & LCS_LEN and flags & LCS_IDX:
         return resp_error(q, b"If you want both the length and indexes, please just use IDX.")
-    return resp_two_keys(q, row, flags, least)
+    return resp_two_keys(q, row, flags, max(least, 0))
 
 
 cdef void lcs_compare(const char *a, uint32_t a_size, const char *b, uint32_t b_size, char *rows) noexcept nogil:

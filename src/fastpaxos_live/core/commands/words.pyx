@@ -159,13 +159,14 @@ cdef inline Text db_word(const DbCall *call, uint32_t i) noexcept nogil:
     return text_of(call.ends + 4 * <size_t>call.words + start, xx_u32(call.ends + 4 * <size_t>i) - start)
 
 
-cdef bint db_word_is(const DbCall *call, uint32_t i, const char *option) noexcept nogil:
-    # `option`: in upper case. Redis compares options as C strings, which end at a NUL. A missing word is none.
-    cdef Text word
+cdef inline bint db_word_is(const DbCall *call, uint32_t i, const char *option) noexcept nogil:
+    # A missing word is none.
+    return i < call.words and text_is_option(db_word(call, i), option)
+
+
+cdef bint text_is_option(Text word, const char *option) noexcept nogil:
+    # `option`: in upper case. Redis compares options as C strings, which end at a NUL.
     cdef size_t at = 0
-    if i >= call.words:
-        return False
-    word = db_word(call, i)
     while option[at]:
         if at == word.size or word.at[at] - 32 * (c'a' <= word.at[at] <= c'z') != option[at]:
             return False

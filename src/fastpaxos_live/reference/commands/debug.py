@@ -8,6 +8,7 @@ from ...spec import operations as spec
 from ...spec.errors import ERR_FREQ, ERR_NO_KEY, ERR_NO_TEXT, ERR_REPLY, ERR_SYNTAX
 from ...spec.limits import REQUEST_KEYS_MAX
 from ..store.entry import Entry, weight
+from ._options import Options
 from .call import Call
 from .encodings import encoding_of
 from .request import REPLY, Encoded, Refused, Request, encode_call, on_keys, operation, option_of
@@ -36,8 +37,9 @@ def encode_memory(request: Request) -> Encoded:
     args = request.args
     if len(args) < 3 or args[1].upper() != b"USAGE":
         return encode_call(request)
-    for at in range(3, len(args), 2):  # the memory is counted, so nothing is sampled
-        if option_of(args[at]) != b"SAMPLES" or at + 1 == len(args) or request.integer(at + 1) < 0:
+    options = Options(args, 3)
+    while options.left:  # the memory is counted, so nothing is sampled
+        if not options.take(b"SAMPLES", 1) or options.integer() < 0:
             raise Refused(ERR_SYNTAX)
     return on_keys(spec.OP_OBJECT, spec.OBJECT_MEMORY, 0, args[2:3])
 

@@ -36,6 +36,7 @@ from ...spec.types.dump import (
     RESTORE_TYPE_AT,
     RESTORE_TYPE_MASK,
 )
+from ._options import Options
 from .call import Call
 from .collections import new_collection, store
 from .dump_items import KINDS, NAMES, fill, items_of, items_of_words, words_of
@@ -58,21 +59,18 @@ def run_dump(call: Call) -> bytes:
 
 def _options(request: Request) -> set[bytes]:
     """Return the options of RESTORE. IDLETIME and FREQ have no effect: accesses are not recorded."""
-    args, at = request.args, 4
+    options = Options(request.args, 4)
     found: set[bytes] = set()
-    while at < len(args):
-        option = option_of(args[at])
-        at += 1
-        if option in (b"IDLETIME", b"FREQ") and at < len(args) and not found & {b"IDLETIME", b"FREQ"} - {option}:
-            number = request.integer(at)
-            if option == b"IDLETIME" and number < 0:
+    while options.left:
+        found.add(option_of(request.args[options.at]))
+        if b"FREQ" not in found and options.take(b"IDLETIME", 1):
+            if options.integer() < 0:
                 raise Refused(b"Invalid IDLETIME value, must be >= 0")
-            if option == b"FREQ" and not 0 <= number <= 255:
+        elif b"IDLETIME" not in found and options.take(b"FREQ", 1):
+            if not 0 <= options.integer() <= 255:
                 raise Refused(b"Invalid FREQ value, must be >= 0 and <= 255")
-            at += 1
-        elif option not in (b"REPLACE", b"ABSTTL"):
+        elif not options.take(b"REPLACE") and not options.take(b"ABSTTL"):
             raise Refused(ERR_SYNTAX)
-        found.add(option)
     return found
 
 

@@ -27,6 +27,7 @@ from ...spec.types.geo import (
     OP_GEOSEARCH,
     OP_GEOSEARCHSTORE,
 )
+from ._options import Options
 from .call import Call
 from .collections import collection, new_collection
 from .geo import distance_reply, position_reply, word_position, word_unit_m
@@ -58,9 +59,9 @@ class _Search:
         self.extras: set[bytes] = set()  # WITHDIST and the like
         self.order = self.count = 0  # 1: ascending, -1: descending; 0: none, and no count
         self.any = self.stores_distance = False
-        at = self._read_circle()
-        while at < len(call.words):
-            at += 1 + self._read_option(at, option_of(call.words[at]), len(call.words) - at - 1)
+        options = Options(call.words, self._read_circle())
+        while options.left:
+            self._read_option(options)
         self._check()
 
     def _read_circle(self) -> int:
@@ -97,48 +98,47 @@ class _Search:
             raise Refused(ERR_GEO_NEGATIVE_BOX)
         self.across, self.along, self.unit_m = width / 2, height / 2, word_unit_m(self.call, at + 2)
 
-    def _read_option(self, at: int, option: bytes, left: int) -> int:
-        """Return the number of its arguments."""
-        call = self.call
-        if option in (b"WITHDIST", b"WITHHASH", b"WITHCOORD"):
-            self.extras.add(option)
-        elif option in (b"ASC", b"DESC"):
-            self.order = 1 if option == b"ASC" else -1
-        elif option == b"ANY":
+    def _read_option(self, options: Options) -> None:
+        opcode = self.call.opcode
+        # Only GEORADIUS names a destination after STORE or STOREDIST. The last one is a key, and no word.
+        stored = opcode == OP_GEORADIUSSTORE and options.at != self.call.arg
+        if extra := next(filter(options.take, (b"WITHDIST", b"WITHHASH", b"WITHCOORD")), b""):
+            self.extras.add(extra)
+        elif options.take(b"ASC"):
+            self.order = 1
+        elif options.take(b"DESC"):
+            self.order = -1
+        elif options.take(b"ANY"):
             self.any = True
-        elif option == b"COUNT" and left:
-            self.count = call.integer(at + 1)
+        elif options.take(b"COUNT", 1):
+            self.count = options.integer()
             if self.count <= 0:
                 raise Refused(ERR_GEO_COUNT)
-            return 1
-        elif call.opcode == OP_GEORADIUSSTORE and option in _STORES and (left or at == call.arg):
-            self.stores_distance = option == b"STOREDIST"
-            return int(at != call.arg)  # the last destination is a key, and no word
-        elif call.opcode == OP_GEOSEARCHSTORE and option == b"STOREDIST":
+        elif opcode == OP_GEORADIUSSTORE and options.take(b"STORE", stored):
+            self.stores_distance = False
+            options.skip(stored)
+        elif opcode != OP_GEOSEARCH and options.take(b"STOREDIST", stored):
             self.stores_distance = True
+            options.skip(stored)
         else:
-            return self._read_area(at, option, left)
-        return 0
+            self._read_area(options)
 
-    def _read_area(self, at: int, option: bytes, left: int) -> int:
+    def _read_area(self, options: Options) -> None:
         if self.call.flags:
             raise Refused(ERR_SYNTAX)
-        if option == b"FROMMEMBER" and left >= 1 and self.origin in (b"", option):
-            self.origin = option
-            self._read_member(at + 1)
-            return 1
-        if option == b"FROMLONLAT" and left >= 2 and self.origin in (b"", option):
-            self.origin, self.center = option, word_position(self.call, at + 1)
-            return 2
-        if option == b"BYRADIUS" and left >= 2 and self.shape in (b"", option):
-            self.shape = option
-            self._read_radius(at + 1)
-            return 2
-        if option == b"BYBOX" and left >= 3 and self.shape in (b"", option):
-            self.shape = option
-            self._read_box(at + 1)
-            return 3
-        raise Refused(ERR_SYNTAX)
+        if self.origin != b"FROMLONLAT" and options.take(b"FROMMEMBER", 1):
+            self.origin = b"FROMMEMBER"
+            self._read_member(options.skip())
+        elif self.origin != b"FROMMEMBER" and options.take(b"FROMLONLAT", 2):
+            self.origin, self.center = b"FROMLONLAT", word_position(self.call, options.skip(2))
+        elif self.shape != b"BYBOX" and options.take(b"BYRADIUS", 2):
+            self.shape = b"BYRADIUS"
+            self._read_radius(options.skip(2))
+        elif self.shape != b"BYRADIUS" and options.take(b"BYBOX", 3):
+            self.shape = b"BYBOX"
+            self._read_box(options.skip(3))
+        else:
+            raise Refused(ERR_SYNTAX)
 
     def _check(self) -> None:
         opcode = self.call.opcode

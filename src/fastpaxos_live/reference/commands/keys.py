@@ -7,6 +7,7 @@ from ...spec.errors import ERR_NO_KEY, ERR_SAME, ERR_SYNTAX
 from ...spec.operations import FLAG_ABSOLUTE, FLAG_GT, FLAG_LT, FLAG_NX, FLAG_XX, OP_COPY, OP_EXPIRE, OP_MOVE
 from ..store.entry import type_of
 from ..store.store import Store
+from ._options import Options
 from .call import Call
 from .databases import database_of
 from .request import Encoded, Refused, Request, on_keys, option_of
@@ -85,15 +86,12 @@ def run_persist(call: Call) -> bytes:
 
 # --- COPY, MOVE and RENAME
 def encode_copy(request: Request) -> Encoded:
-    args, flags, target, at = request.args, FLAG_NX, request.database, 3
-    while at < len(args):
-        option = option_of(args[at])
-        at += 1
-        if option == b"REPLACE":
+    args, flags, target, options = request.args, FLAG_NX, request.database, Options(request.args, 3)
+    while options.left:
+        if options.take(b"REPLACE"):
             flags = 0
-        elif option == b"DB" and at < len(args):
-            target = database_of(request, at)
-            at += 1
+        elif options.take(b"DB", 1):
+            target = database_of(request, options.skip())
         else:
             raise Refused(ERR_SYNTAX)
     if target == request.database and args[1] == args[2]:

@@ -11,6 +11,7 @@ from ...spec.errors import ERR_COUNT, ERR_NO_KEY, ERR_NUMKEYS, ERR_POSITIVE, ERR
 from ...spec.operations import CHANGED_MAX, FLAG_BLOCKS, VISITED_MAX
 from ...spec.types import lists as spec
 from ..store.collection import Collection
+from ._options import Options
 from .blocking import is_woken, nothing
 from .call import Call
 from .collections import collection, commit, report, type_at
@@ -132,11 +133,10 @@ def run_list_bpop(call: Call) -> bytes:
 
 
 def run_lmpop(call: Call) -> bytes:
-    at = 2 if call.flags & spec.LIST_TIMED else 1
-    right, count = _is_right(call, at), 1
-    if call.word_is(at + 1, b"COUNT") and at + 2 < len(call.words):
-        count, at = _at_least(call.words[at + 2], 1, ERR_COUNT), at + 2
-    if at + 1 < len(call.words):
+    options = Options(call.words, 2 if call.flags & spec.LIST_TIMED else 1)
+    right = _is_right(call, options.skip())
+    count = options.integer(ERR_COUNT, 1) if options.take(b"COUNT", 1) else 1
+    if options.left:
         raise Refused(ERR_SYNTAX)
     if (source := _source(call, len(call.keys))) is None:
         return nothing(call, null_array(call.resp))
@@ -263,20 +263,18 @@ def run_lrem(call: Call) -> bytes:
 
 def _lpos_options(call: Call) -> tuple[_Search, bool]:
     # Also returns whether COUNT is among them. Raises Refused.
-    search, is_counted = _Search(), False
-    for at in range(1, len(call.words), 2):
-        if at + 1 == len(call.words):
-            raise Refused(ERR_SYNTAX)
-        if call.word_is(at, b"RANK"):
-            rank = call.integer(at + 1)
+    search, is_counted, options = _Search(), False, Options(call.words, 1)
+    while options.left:
+        if options.take(b"RANK", 1):
+            rank = options.integer()
             if not 0 < abs(rank) <= INTEGER_MAX:
                 raise Refused(spec.ERR_LPOS_RANGE if rank else spec.ERR_LPOS_RANK)
             search = search._replace(backward=rank < 0, skipped=abs(rank) - 1)
-        elif call.word_is(at, b"COUNT"):
-            search = search._replace(wanted=_at_least(call.words[at + 1], 0, spec.ERR_LPOS_COUNT) or INTEGER_MAX)
+        elif options.take(b"COUNT", 1):
+            search = search._replace(wanted=options.integer(spec.ERR_LPOS_COUNT, 0) or INTEGER_MAX)
             is_counted = True
-        elif call.word_is(at, b"MAXLEN"):
-            search = search._replace(visited=_at_least(call.words[at + 1], 0, spec.ERR_LPOS_MAXLEN) or INTEGER_MAX)
+        elif options.take(b"MAXLEN", 1):
+            search = search._replace(visited=options.integer(spec.ERR_LPOS_MAXLEN, 0) or INTEGER_MAX)
         else:
             raise Refused(ERR_SYNTAX)
     return search, is_counted

@@ -23,6 +23,7 @@ from ...spec.types.hashes import (
     SHOWS_VALUES,
 )
 from ..store.collection import Collection, Record
+from ._options import Options
 from .call import Call
 from .collections import collection, commit
 from .request import Refused
@@ -84,11 +85,11 @@ class _Page(NamedTuple):
 
 def _scan_options(call: Call) -> tuple[bytes, int]:
     """Return the pattern and the COUNT."""
-    pattern, count = b"*", SCAN_COUNT
-    for at in range(1, len(call.words), 2):
-        if at + 1 < len(call.words) and call.word_is(at, b"MATCH"):
-            pattern = call.words[at + 1]
-        elif at + 1 == len(call.words) or not call.word_is(at, b"COUNT") or (count := call.integer(at + 1)) < 1:
+    pattern, count, options = b"*", SCAN_COUNT, Options(call.words, 1)
+    while options.left:
+        if options.take(b"MATCH", 1):
+            pattern = options.text()
+        elif not options.take(b"COUNT", 1) or (count := options.integer()) < 1:
             raise Refused(ERR_SYNTAX)
     return pattern, min(count, SCAN_KEYS_MAX)
 

@@ -43,6 +43,7 @@ from ...spec.operations import (
 )
 from ..store.entry import type_of
 from ..store.store import PLACES, Listed, Store, scan
+from ._options import Options
 from .call import Call, Handled
 from .request import Encoded, Refused, Request, on_keys, option_of
 
@@ -105,15 +106,13 @@ def encode_scan(request: Request) -> Encoded:
     cursor, pattern, count, flags = parse_cursor(args[1]), b"*", SCAN_COUNT, 0
     if cursor is None:
         raise Refused(b"invalid cursor")
-    for at in range(2, len(args), 2):
-        option = option_of(args[at])
-        if at + 1 == len(args) or option not in (b"COUNT", b"MATCH", b"TYPE"):
-            raise Refused(ERR_SYNTAX)
-        if option == b"MATCH":
-            pattern = args[at + 1]
-        elif option == b"TYPE":
-            flags = _type_flags(option_of(args[at + 1]).lower())
-        elif (count := request.integer(at + 1)) < 1:
+    options = Options(args, 2)
+    while options.left:
+        if options.take(b"MATCH", 1):
+            pattern = options.text()
+        elif options.take(b"TYPE", 1):
+            flags = _type_flags(option_of(options.text()).lower())
+        elif not options.take(b"COUNT", 1) or (count := options.integer()) < 1:
             raise Refused(ERR_SYNTAX)
     arg = min(cursor, (1 << CURSOR_BITS) - 1) << SCAN_COUNT_BITS | min(count, SCAN_KEYS_MAX)
     return on_keys(OP_SCAN, flags, arg - (1 << 64) if arg >> 63 else arg, [pattern])

@@ -16,10 +16,11 @@ from ...spec.operations import CHANGED_MAX, LOOKUP_VISITS, REPLY_BYTES_MAX, VISI
 from ...spec.types.hashes import SHOWS_MEMBERS
 from ...spec.types.sets import ERR_SETS_LIMIT, ERR_SETS_NUMKEYS, SETS_DIFF, SETS_INTER, SETS_UNION
 from ..store.collection import Collection
+from ._options import Options
 from .call import Call
 from .collections import collection, commit, new_collection, store, type_at
 from .members import all_members
-from .request import Encoded, Refused, Request, option_of
+from .request import Encoded, Refused, Request
 
 
 def run_sadd(call: Call) -> bytes:
@@ -161,13 +162,11 @@ def encode_sintercard(request: Request) -> Encoded:
         raise Refused(ERR_NUMKEYS)
     if count > len(args) - 2:
         raise Refused(ERR_SETS_NUMKEYS)
-    for at in range(2 + count, len(args), 2):
-        if at + 1 == len(args) or option_of(args[at]) != b"LIMIT":
-            raise Refused(ERR_SYNTAX)
-        number = parse_integer(args[at + 1])
-        if number is None or number < 0:
-            raise Refused(ERR_SETS_LIMIT)
-        limit = number
+    options = Options(args, 2 + count)
+    while options.take(b"LIMIT", 1):
+        limit = options.integer(ERR_SETS_LIMIT, 0)
+    if options.left:
+        raise Refused(ERR_SYNTAX)
     return request.keyed(request.row.opcode, request.row.flags, limit, 2, count)
 
 

@@ -13,6 +13,7 @@ from ...spec.operations import READS
 from ...spec.types import sort as spec
 from ..store.collection import Collection
 from ..store.store import Store
+from ._options import Options
 from .call import Call, Handled
 from .collections import collection, field_named, new_collection, store, string_named, type_at
 from .request import Encoded, Refused, Request, option_of
@@ -74,27 +75,26 @@ class _Sorting:
     size: int = 0  # bytes so far
 
     def read_options(self) -> None:
-        call, at = self.call, 0
-        while at < len(call.words):
-            option, left = option_of(call.words[at]), len(call.words) - at - 1
-            if option in (b"ASC", b"DESC"):
-                self.is_descending = option == b"DESC"
-            elif option == b"ALPHA":
+        call, options = self.call, Options(self.call.words, 0)
+        while options.left:
+            stored = options.at != call.arg  # the last destination is a key, not a word
+            if options.take(b"ASC"):
+                self.is_descending = False
+            elif options.take(b"DESC"):
+                self.is_descending = True
+            elif options.take(b"ALPHA"):
                 self.is_alpha = True
-            elif option == b"STORE" and call.opcode not in READS:
-                at -= at == call.arg  # the last one's argument is a key, not a word
-            elif option == b"LIMIT" and left >= 2:
-                self.first, self.count = call.integer(at + 1), call.integer(at + 2)
-            elif option == b"BY" and left:
-                self.by = _pattern(call.words[at + 1])
+            elif call.opcode not in READS and options.take(b"STORE", stored):
+                options.skip(stored)
+            elif options.take(b"LIMIT", 2):
+                self.first, self.count = options.integer(), options.integer()
+            elif options.take(b"BY", 1):
+                self.by = _pattern(options.text())
                 self.sorts &= self.by.has_star
-            elif option == b"GET" and left:
-                self.gets.append(_pattern(call.words[at + 1]))
+            elif options.take(b"GET", 1):
+                self.gets.append(_pattern(options.text()))
             else:
                 raise Refused(ERR_SYNTAX)
-            at += 1 + _TAKES.get(option, 0)
-        if at > len(call.words):  # STORE without its argument
-            raise Refused(ERR_SYNTAX)
 
     def open(self) -> Collection:
         """Read the request, and return its collection."""

@@ -5,7 +5,7 @@ import operator
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
-from ...codec.integer import INTEGER_MAX, parse_integer
+from ...codec.integer import INTEGER_MAX
 from ...codec.reply import integer
 from ...spec.collections import TYPE_SET, TYPE_ZSET
 from ...spec.errors import ERR_SYNTAX
@@ -21,6 +21,7 @@ from ...spec.types.sorted_sets import (
     ZSET_INTER,
 )
 from ..store.collection import Collection
+from ._options import Options
 from .call import Call
 from .collections import collection, new_collection, type_at
 from .request import Encoded, Refused, Request, option_of
@@ -64,33 +65,28 @@ class _Combination:
         self.aggregate = _AGGREGATES[b"SUM"]
         self.with_scores = False
         self.limit = self.visited = self.changed = self.size = 0
-        at = 1  # after numkeys
-        while at < len(call.words):
-            at += 1 + self._read_option(at, len(call.words) - at - 1)
+        options = Options(call.words, 1)  # after numkeys
+        while options.left:
+            self._read_option(options)
         if not call.flags & ZSET_DIFF:
             self.sources.sort(key=lambda source: source.members.count)  # Redis adds in this order, which rounding shows
 
-    def _read_option(self, at: int, left: int) -> int:
-        """Return the number of its arguments."""
+    def _read_option(self, options: Options) -> None:
         call = self.call
         weighs = call.opcode != OP_ZINTERCARD and not call.flags & ZSET_DIFF
-        if weighs and left >= len(self.sources) and call.word_is(at, b"WEIGHTS"):
-            for word, source in enumerate(self.sources, at + 1):
-                source.weight = word_score(call, word, ERR_ZSET_WEIGHT)
-            return len(self.sources)
-        if weighs and left and call.word_is(at, b"AGGREGATE") and option_of(call.words[at + 1]) in _AGGREGATES:
-            self.aggregate = _AGGREGATES[option_of(call.words[at + 1])]
-            return 1
-        if call.opcode == OP_ZCOMBINE and call.word_is(at, b"WITHSCORES"):
+        if weighs and options.take(b"WEIGHTS", len(self.sources)):
+            for source in self.sources:
+                source.weight = word_score(call, options.skip(), ERR_ZSET_WEIGHT)
+        elif weighs and options.take(b"AGGREGATE", 1):
+            if (name := option_of(options.text())) not in _AGGREGATES:
+                raise Refused(ERR_SYNTAX)
+            self.aggregate = _AGGREGATES[name]
+        elif call.opcode == OP_ZCOMBINE and options.take(b"WITHSCORES"):
             self.with_scores = True
-            return 0
-        if call.opcode == OP_ZINTERCARD and left and call.word_is(at, b"LIMIT"):
-            limit = parse_integer(call.words[at + 1])
-            if limit is None or limit < 0:
-                raise Refused(ERR_ZSET_LIMIT)
-            self.limit = limit
-            return 1
-        raise Refused(ERR_SYNTAX)
+        elif call.opcode == OP_ZINTERCARD and options.take(b"LIMIT", 1):
+            self.limit = options.integer(ERR_ZSET_LIMIT, 0)
+        else:
+            raise Refused(ERR_SYNTAX)
 
     def _spend(self, visited: int, changed: int, size: int) -> None:
         self.visited += visited

@@ -9,10 +9,11 @@ from ...spec.events import EVENT_ZPOPMAX, EVENT_ZPOPMIN
 from ...spec.properties import FLAG_BLOCKS
 from ...spec.types.sorted_sets import OP_BZMPOP, ZSET_COUNTED, ZSET_REVERSE
 from ..store.collection import Collection, Record
+from ._options import Options
 from .blocking import is_woken, nothing
 from .call import Call
 from .collections import collection, commit, type_at
-from .request import Encoded, Refused, Request, option_of
+from .request import Encoded, Refused, Request
 from .sorted_sets import afford_range, members_reply
 
 
@@ -72,15 +73,14 @@ def encode_zmpop(request: Request) -> Encoded:
     keys = parse_integer(args[first - 1]) or 0
     if keys < 1:
         raise Refused(ERR_NUMKEYS)
-    rest = args[first + keys :]
-    if not rest or option_of(rest[0]) not in (b"MIN", b"MAX"):
+    options = Options(args, first + keys)
+    flags = ZSET_REVERSE if options.take(b"MAX") else 0
+    if not flags and not options.take(b"MIN"):
         raise Refused(ERR_SYNTAX)
-    flags = ZSET_REVERSE if option_of(rest[0]) == b"MAX" else 0
-    if len(rest) > 2 and option_of(rest[1]) == b"COUNT":
-        if (parse_integer(rest[2]) or 0) < 1:
-            raise Refused(ERR_COUNT)
+    if options.take(b"COUNT", 1):
+        options.integer(ERR_COUNT, 1)
         flags |= ZSET_COUNTED
-    if len(rest) != (3 if flags & ZSET_COUNTED else 1):
+    if options.left:
         raise Refused(ERR_SYNTAX)
     if blocks:
         return request.keyed(OP_BZMPOP, flags | FLAG_BLOCKS, request.timeout(1, 1000), first, keys)

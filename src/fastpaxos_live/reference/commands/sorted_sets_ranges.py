@@ -24,6 +24,7 @@ from ...spec.types.sorted_sets import (
     ZSET_REVERSE,
 )
 from ..store.collection import Collection
+from ._options import Options
 from .call import Call
 from .collections import collection, commit, new_collection
 from .request import Refused
@@ -41,29 +42,26 @@ class _Options:
 
 
 def _options(call: Call) -> _Options:
-    options = _Options(call.flags)
+    found, options = _Options(call.flags), Options(call.words, 2)
     is_open = not call.flags & (ZSET_BY_RANK | _BY_VALUE)
-    at = 2
-    while at < len(call.words):
-        if call.opcode != OP_ZRANGESTORE and call.word_is(at, b"WITHSCORES"):
-            options.with_scores = True
-        elif call.word_is(at, b"LIMIT") and at + 2 < len(call.words):
-            options.offset, options.limit = call.integer(at + 1), call.integer(at + 2)
-            at += 2
-        elif is_open and not options.flags & ZSET_REVERSE and call.word_is(at, b"REV"):
-            options.flags |= ZSET_REVERSE
-        elif is_open and not options.flags & _BY_VALUE and call.word_is(at, b"BYSCORE"):
-            options.flags |= ZSET_BY_SCORE
-        elif is_open and not options.flags & _BY_VALUE and call.word_is(at, b"BYLEX"):
-            options.flags |= ZSET_BY_LEX
+    while options.left:
+        if call.opcode != OP_ZRANGESTORE and options.take(b"WITHSCORES"):
+            found.with_scores = True
+        elif options.take(b"LIMIT", 2):
+            found.offset, found.limit = options.integer(), options.integer()
+        elif is_open and not found.flags & ZSET_REVERSE and options.take(b"REV"):
+            found.flags |= ZSET_REVERSE
+        elif is_open and not found.flags & _BY_VALUE and options.take(b"BYSCORE"):
+            found.flags |= ZSET_BY_SCORE
+        elif is_open and not found.flags & _BY_VALUE and options.take(b"BYLEX"):
+            found.flags |= ZSET_BY_LEX
         else:
             raise Refused(ERR_SYNTAX)
-        at += 1
-    if options.limit != -1 and not options.flags & _BY_VALUE:
+    if found.limit != -1 and not found.flags & _BY_VALUE:
         raise Refused(ERR_ZRANGE_LIMIT)
-    if options.with_scores and options.flags & ZSET_BY_LEX:
+    if found.with_scores and found.flags & ZSET_BY_LEX:
         raise Refused(ERR_ZRANGE_WITHSCORES)
-    return options
+    return found
 
 
 def _score_bound(word: bytes) -> tuple[float, bool]:

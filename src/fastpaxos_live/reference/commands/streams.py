@@ -8,6 +8,7 @@ from ...spec.errors import ERR_SYNTAX
 from ...spec.events import EVENT_XADD, EVENT_XDEL, EVENT_XSETID, EVENT_XTRIM
 from ...spec.types import streams as spec
 from ..store.collection import Collection
+from ._options import Options
 from .call import Call
 from .collections import collection, commit, report
 from .encodings import LIMITS
@@ -168,12 +169,13 @@ def run_xdel(call: Call) -> bytes:
 
 def run_xsetid(call: Call) -> bytes:
     last, added, max_deleted = strict_id(call.words[0]), -1, 0
-    for at in range(1, len(call.words), 2):
-        if at + 1 < len(call.words) and call.word_is(at, b"ENTRIESADDED"):
-            if (added := call.integer(at + 1)) < 0:
+    options = Options(call.words, 1)
+    while options.left:
+        if options.take(b"ENTRIESADDED", 1):
+            if (added := options.integer()) < 0:
                 return spec.ERR_XSETID_ADDED
-        elif at + 1 < len(call.words) and call.word_is(at, b"MAXDELETEDID"):
-            if (max_deleted := strict_id(call.words[at + 1])) > last:
+        elif options.take(b"MAXDELETEDID", 1):
+            if (max_deleted := strict_id(options.text())) > last:
                 return spec.ERR_XSETID_GIVEN
         else:
             return ERR_SYNTAX
@@ -201,10 +203,11 @@ def _range_options(call: Call) -> tuple[int, int, int]:
     # The lowest ID, the highest, and COUNT or -1.
     is_reverse = bool(call.flags & spec.XRANGE_REVERSE)
     low, high, count = edge_id(call.words[is_reverse], False), edge_id(call.words[not is_reverse], True), -1
-    for at in range(2, len(call.words), 2):
-        if at + 1 == len(call.words) or not call.word_is(at, b"COUNT"):
-            raise Refused(ERR_SYNTAX)
-        count = max(call.integer(at + 1), 0)
+    options = Options(call.words, 2)
+    while options.take(b"COUNT", 1):
+        count = max(options.integer(), 0)
+    if options.left:
+        raise Refused(ERR_SYNTAX)
     return low, high, count
 
 

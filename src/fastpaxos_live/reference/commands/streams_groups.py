@@ -10,6 +10,7 @@ from ...spec.errors import ERR_SYNTAX
 from ...spec.types import streams as spec
 from ..store.collection import Collection
 from . import streams_records as records
+from ._options import Options
 from .call import Call
 from .collections import collection, commit
 from .request import Encoded, Refused, Request, encode_call
@@ -77,17 +78,15 @@ def encode_xgroup(request: Request) -> Encoded:
 
 def _group_options(call: Call, may_make: bool) -> tuple[int, bool]:
     # ENTRIESREAD and MKSTREAM.
-    read, makes, at = -1, False, 3
-    while at < len(call.words):
-        if may_make and call.word_is(at, b"MKSTREAM"):
+    read, makes, options = -1, False, Options(call.words, 3)
+    while options.left:
+        if may_make and options.take(b"MKSTREAM"):
             makes = True
-        elif at + 1 < len(call.words) and call.word_is(at, b"ENTRIESREAD"):
-            at += 1
-            if (read := call.integer(at)) < -1:
+        elif options.take(b"ENTRIESREAD", 1):
+            if (read := options.integer()) < -1:
                 raise Refused(spec.ERR_XGROUP_READ)
         else:
             raise naming(spec.ERR_XGROUP_SYNTAX, call.words[0])
-        at += 1
     return read, makes
 
 
@@ -215,23 +214,22 @@ def _end_claim(call: Call, c: Collection, group: Group, consumer: Consumer, is_n
 
 
 def _claim_options(call: Call, at: int, claim: _Claim) -> None:
-    while at < len(call.words):
-        has_value = at + 1 < len(call.words)
-        if call.word_is(at, b"FORCE"):
-            claim.is_forced, at = True, at - 1
-        elif call.word_is(at, b"JUSTID"):
-            claim.just_ids, at = True, at - 1
-        elif has_value and call.word_is(at, b"IDLE"):
-            claim.delivered_ms = call.time_ms - _number(call, at + 1, spec.ERR_XCLAIM_IDLE)
-        elif has_value and call.word_is(at, b"TIME"):
-            claim.delivered_ms = _number(call, at + 1, spec.ERR_XCLAIM_TIME)
-        elif has_value and call.word_is(at, b"RETRYCOUNT"):
-            claim.deliveries = _number(call, at + 1, spec.ERR_XCLAIM_RETRYCOUNT)
-        elif has_value and call.word_is(at, b"LASTID"):
-            claim.last = strict_id(call.words[at + 1])
+    options = Options(call.words, at)
+    while options.left:
+        if options.take(b"FORCE"):
+            claim.is_forced = True
+        elif options.take(b"JUSTID"):
+            claim.just_ids = True
+        elif options.take(b"IDLE", 1):
+            claim.delivered_ms = call.time_ms - options.integer(spec.ERR_XCLAIM_IDLE)
+        elif options.take(b"TIME", 1):
+            claim.delivered_ms = options.integer(spec.ERR_XCLAIM_TIME)
+        elif options.take(b"RETRYCOUNT", 1):
+            claim.deliveries = options.integer(spec.ERR_XCLAIM_RETRYCOUNT)
+        elif options.take(b"LASTID", 1):
+            claim.last = strict_id(options.text())
         else:
-            raise naming(spec.ERR_XCLAIM_OPTION, call.words[at])
-        at += 2
+            raise naming(spec.ERR_XCLAIM_OPTION, options.text())
     if not 0 <= claim.delivered_ms <= call.time_ms:  # the client's clock may differ
         claim.delivered_ms = call.time_ms
 
@@ -268,18 +266,14 @@ def run_xclaim(call: Call) -> bytes:
 def _search_options(call: Call) -> tuple[_Claim, int, int]:
     # With the lowest ID, and how many entries XAUTOCLAIM claims or drops at most.
     claim = _Claim(_number(call, 2, spec.ERR_XAUTOCLAIM_MIN_IDLE), call.time_ms)
-    low, count, at = edge_id(call.words[3], False), spec.STREAM_CLAIMS, 4
-    while at < len(call.words):
-        if at + 1 < len(call.words) and call.word_is(at, b"COUNT"):
-            at += 1
-            count = _number(call, at, spec.ERR_XAUTOCLAIM_COUNT)
-            if not 0 < count <= INTEGER_MAX // records.ID_BYTES:
-                raise Refused(spec.ERR_XAUTOCLAIM_COUNT)
-        elif call.word_is(at, b"JUSTID"):
+    low, count, options = edge_id(call.words[3], False), spec.STREAM_CLAIMS, Options(call.words, 4)
+    while options.left:
+        if options.take(b"COUNT", 1):
+            count = options.integer(spec.ERR_XAUTOCLAIM_COUNT, 1, INTEGER_MAX // records.ID_BYTES)
+        elif options.take(b"JUSTID"):
             claim.just_ids = True
         else:
             raise Refused(ERR_SYNTAX)
-        at += 1
     return claim, low, min(count, spec.STREAM_CLAIMS_MAX)
 
 

@@ -13,10 +13,11 @@ from ...spec.types import streams as spec
 from ...spec.types.blocking import TRY_FIRST
 from ..store.collection import Collection
 from . import streams_records as records
+from ._options import Options
 from .blocking import is_woken, nothing
 from .call import Call
 from .collections import collection, commit, type_at
-from .request import Encoded, Refused, Request, option_of
+from .request import Encoded, Refused, Request
 from .streams_groups import attend
 from .streams_lag import extent_of
 from .streams_records import ID_MAX, Consumer, Group, Pending
@@ -40,42 +41,43 @@ class _Part(NamedTuple):
 
 
 def encode_xread(request: Request) -> Encoded:
-    args, is_group = request.args, request.row.opcode == spec.OP_XREADGROUP
-    flags, timeout, has_group, at = 0, 0, False, 1
-    while at < len(args):
-        option, more = option_of(args[at]), len(args) - at - 1
-        if option == b"STREAMS" and more:
-            if more % 2:
-                raise Refused(spec.ERR_XREADGROUP_UNBALANCED if is_group else spec.ERR_XREAD_UNBALANCED)
-            if is_group and not has_group:
-                raise Refused(spec.ERR_XREADGROUP_OPTION)
-            return request.keyed(request.row.opcode, flags, timeout, at + 1, more // 2)
-        if option == b"BLOCK" and more:
-            flags, timeout, at = FLAG_BLOCKS, request.timeout(at + 1, 1), at + 2
-        elif option == b"COUNT" and more:
-            request.integer(at + 1)
-            at += 2
-        elif option == b"NOACK" or (option == b"GROUP" and more > 1):
+    options, is_group = Options(request.args, 1), request.row.opcode == spec.OP_XREADGROUP
+    flags, timeout, has_group = 0, 0, False
+    while not options.take(b"STREAMS", 1):
+        if options.take(b"BLOCK", 1):
+            flags, timeout = FLAG_BLOCKS, request.timeout(options.skip(), 1)
+        elif options.take(b"COUNT", 1):
+            options.integer()
+        elif options.take(b"NOACK"):
             if not is_group:
-                raise Refused(spec.ERR_XREAD_NOACK if option == b"NOACK" else spec.ERR_XREAD_GROUP)
-            has_group, at = (has_group, at + 1) if option == b"NOACK" else (True, at + 3)
+                raise Refused(spec.ERR_XREAD_NOACK)
+        elif options.take(b"GROUP", 2):
+            if not is_group:
+                raise Refused(spec.ERR_XREAD_GROUP)
+            has_group = True
+            options.skip(2)
         else:
-            break
-    raise Refused(ERR_SYNTAX)
+            raise Refused(ERR_SYNTAX)
+    if options.left % 2:
+        raise Refused(spec.ERR_XREADGROUP_UNBALANCED if is_group else spec.ERR_XREAD_UNBALANCED)
+    if is_group and not has_group:
+        raise Refused(spec.ERR_XREADGROUP_OPTION)
+    return request.keyed(request.row.opcode, flags, timeout, options.at, options.left // 2)
 
 
 def _options(call: Call) -> _Options:
     # The encoder has checked them.
-    options, at, end = _Options(), 0, len(call.words) - len(call.keys)
-    while at + 1 < end:
-        if call.word_is(at, b"NOACK"):
-            options, at = options._replace(tracks=False), at - 1
-        elif call.word_is(at, b"COUNT"):
-            options = options._replace(most=parse_integer(call.words[at + 1]) or 0)
-        elif call.word_is(at, b"GROUP"):
-            options, at = options._replace(group=call.words[at + 1], consumer=call.words[at + 2]), at + 1
-        at += 2
-    return options
+    found, options = _Options(), Options(call.words, 0)
+    while options.left > 1 + len(call.keys):  # STREAMS and the IDs
+        if options.take(b"NOACK"):
+            found = found._replace(tracks=False)
+        elif options.take(b"COUNT", 1):
+            found = found._replace(most=parse_integer(options.text()) or 0)
+        elif options.take(b"GROUP", 2):
+            found = found._replace(group=options.text(), consumer=options.text())
+        else:
+            options.skip(2)  # BLOCK
+    return found
 
 
 def xread_group(call: Call) -> bytes:

@@ -51,6 +51,7 @@ from ...spec.operations import (
 )
 from ..store.entry import Entry
 from ..store.store import Store
+from ._options import Options
 from .call import Call, Handled, span, span_bound
 from .request import Encoded, Refused, Request, on_keys, option_of, pack_range
 
@@ -320,15 +321,12 @@ def length_setrange(op: Operation) -> int:
 # --- LCS. Of several common subsequences with the greatest length, it returns the one that Redis finds.
 def encode_lcs(request: Request) -> Encoded:
     args = request.args
-    flags, least, at = 0, 0, 3
-    while at < len(args):
-        option = option_of(args[at])
-        at += 1
-        if option in _LCS:
-            flags |= _LCS[option]
-        elif option == b"MINMATCHLEN" and at < len(args):
-            least = max(request.integer(at), 0)
-            at += 1
+    flags, least, options = 0, 0, Options(args, 3)
+    while options.left:
+        if flag := next((flag for name, flag in _LCS.items() if options.take(name)), 0):
+            flags |= flag
+        elif options.take(b"MINMATCHLEN", 1):
+            least = max(options.integer(), 0)
         else:
             raise Refused(ERR_SYNTAX)
     if flags & LCS_LEN and flags & LCS_IDX:
