@@ -16,8 +16,10 @@ class Election:
     suspected: Time                        # end of the last grant whose master is suspected to be down
     announcer: Replica                     # the master that last announced a long step ...
     announced: Time                        # ... and until when that may last
+    unfinished: Time                       # the time that it asked for; 0: it has said that the step is over
 
     def excused(e): return e.announced if e.announcer == own.acceptor.master else 0  # silence until then means nothing
+    def inherits(e): return e.unfinished > 0  # a successor may find the entry of that step
     def busy(e): return own.coordinator.state != "idle" or own.reign.state != "idle"
     def granted(e): return own.acceptor.until if own.acceptor.master != me else 0
     def patience(e): return PATIENCE + jitter() if e.granted() != e.suspected else 0
@@ -63,8 +65,8 @@ class Election:
         e.suspect_master(m, m.sender)
 
     def excuse(e, m: Busy):  # only timers heed it: no grant, promise or sub-lease does
-        when(m.sender == own.acceptor.master, m.number >= own.acceptor.promised)
-        e.announcer, e.announced = m.sender, m.now + m.wait
+        when(m.number >= own.acceptor.promised)
+        e.announcer, e.announced, e.unfinished = m.sender, m.now + m.wait, m.wait
 
     def answered(e: "asking", m: PrevoteReply):
         when(m.number == e.number, m.yes, not e.enough(m))

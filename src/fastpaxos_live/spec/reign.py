@@ -118,7 +118,7 @@ class Reign:
         send(ALL, Heartbeat(r.number, r.proposed, r.commit(), m.now, LEASE_GRANT))
         r.beat = m.now + HEARTBEAT_PERIOD
 
-    def announce(r: "serving", m: Announce):  # also to itself, so that it does not resign afterwards
+    def announce(r: "opening | serving", m: Announce):  # also to itself, so that it does not resign afterwards
         send(ALL, Busy(r.number, m.wait))
 
     def boosted(r: "serving", m: Boosted):

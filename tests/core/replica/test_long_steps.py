@@ -5,7 +5,7 @@ from tests.core.replica.test_transactions import FORWARD, agree, talk
 from tests.kit.hand import BEAT_US, CELL_ID, LEASE_US, Cell
 
 from fastpaxos_live.codec.frames import frame_encode
-from fastpaxos_live.spec.formats import ACCEPT, BUSY, PREVOTE_REPLY, PROPOSE, STREAM_REPLIES
+from fastpaxos_live.spec.formats import ACCEPT, BUSY, PREVOTE, PREVOTE_REPLY, PROPOSE, STREAM_REPLIES
 from fastpaxos_live.testing import request
 
 BUSY_US = 4 * LEASE_US  # longer than a follower, and the master itself, wait for each other
@@ -110,6 +110,21 @@ def replaced_after(cell, master):
 def test_a_master_that_is_killed_meanwhile_is_replaced_as_soon_as_ever(core):
     usual, busy = start(core), start(core)
     assert replaced_after(busy, begin(busy, busy.master())) <= replaced_after(usual, usual.master()) + BEAT_US
+
+
+def test_its_successor_stays_while_it_applies_the_entry(core):
+    cell = start(core)
+    master = begin(cell, cell.master())
+    cell.step()
+    cell.stop(master)
+    cell.until(lambda: any(sent.frame.sender != master for sent in cell.sent(ACCEPT)))
+    successor, before = cell.sent(ACCEPT)[-1].frame.sender, len(cell.sent(PREVOTE))
+    cell.step()
+    hang(cell, successor, BUSY_US)
+    cell.until(lambda: cell.serving())
+    assert (cell.serving(), len(cell.sent(PREVOTE))) == ([successor], before)
+    assert talk(cell, successor, "LLEN list") == ["300"]
+    cell.until(lambda: cell.sent(BUSY)[-1].frame.sent == 0, 4 * BEAT_US)
 
 
 def test_a_master_that_never_returns_is_replaced_after_the_announced_time(core):

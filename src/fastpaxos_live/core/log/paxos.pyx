@@ -230,6 +230,16 @@ cdef uint32_t log_master(Log *log) noexcept nogil:
     return a.master if a.master and a.master != log.me and log.now < until and log.peers[a.master].links[1].up else 0
 
 
+cdef inline bint log_leads(const Log *log) noexcept nogil:
+    # Whether this replica is the master, or proposes the entries with which it takes over.
+    return log.machines.reign.state != REIGN_IDLE
+
+
+cdef inline bint log_inherits_long_step(Log *log) noexcept nogil:
+    # Whether it takes over from a master that has not finished a long step.
+    return log.machines.reign.state == REIGN_OPENING and election_inherits(&log.machines)
+
+
 cdef bint log_is_applied_by_majority(Log *log, uint64_t instance, uint64_t applied_at) noexcept nogil:
     # Whether a majority has applied an entry that this master applied at that time. A follower that has the entry
     # answers a later heartbeat only when it has applied it.

@@ -43,15 +43,14 @@ cdef void long_step_note_run(ReplicaState *replica) noexcept nogil:
     # Note that the request has run, before its entry is proposed.
     cdef LongSteps *steps = &replica.long_steps
     debug_expect(steps.phase == LONG_READY, b"a long step must be announced in the turn before")
-    steps.phase, steps.instance, steps.applied_at = LONG_APPLYING, 0, 0
     steps.count += 1
-    long_step_renew(replica)
+    long_step_await_entry(replica)
 
 
 cdef void long_steps_turn(ReplicaState *replica) noexcept nogil:
     # Begin a turn, before any timer sees how much time has passed.
     cdef LongSteps *steps = &replica.long_steps
-    if not replica_serving(replica):
+    if not log_leads(&replica.log):
         steps.phase = LONG_NONE
     elif steps.phase == LONG_ANNOUNCED:
         steps.phase = LONG_READY
@@ -59,6 +58,14 @@ cdef void long_steps_turn(ReplicaState *replica) noexcept nogil:
         long_step_end(replica)
     elif steps.phase == LONG_APPLYING:
         long_step_follow_entry(replica)
+
+
+cdef inline void long_step_inherit(ReplicaState *replica) noexcept nogil:
+    # End a turn. A successor goes on with an unfinished step: BUSY must leave with the entry that it proposes.
+    cdef LongSteps *steps = &replica.long_steps
+    if log_inherits_long_step(&replica.log) and steps.phase != LONG_APPLYING and long_steps_are_possible(replica):
+        steps.begun_at = replica.now
+        long_step_await_entry(replica)
 
 
 cdef inline uint64_t long_steps_wakeup(const ReplicaState *replica) noexcept nogil:
@@ -69,14 +76,19 @@ cdef inline uint64_t long_steps_wakeup(const ReplicaState *replica) noexcept nog
     return steps.rests_until if replica.now < steps.rests_until else <uint64_t>INSTANCE_MAX
 
 
+cdef void long_step_await_entry(ReplicaState *replica) noexcept nogil:
+    replica.long_steps.phase, replica.long_steps.instance, replica.long_steps.applied_at = LONG_APPLYING, 0, 0
+    long_step_renew(replica)
+
+
 cdef void long_step_follow_entry(ReplicaState *replica) noexcept nogil:
     cdef LongSteps *steps = &replica.long_steps
     cdef Log *log = &replica.log
     cdef uint64_t now = replica.now
     cdef bint is_applied
-    if not steps.instance:
+    if not steps.instance and replica_serving(replica):   # before that, it may not have proposed all that it inherits
         steps.instance = log_proposed(log)
-    if not steps.applied_at and log_applied(log) >= steps.instance:
+    if not steps.applied_at and 0 < steps.instance <= log_applied(log):
         steps.applied_at = now
     is_applied = steps.applied_at and log_is_applied_by_majority(log, steps.instance, steps.applied_at)
     if is_applied or now >= steps.begun_at + LONG_STAGES * long_step_wait_us(replica):

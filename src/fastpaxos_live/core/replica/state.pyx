@@ -188,6 +188,7 @@ cdef void replica_turn(ReplicaState *replica, uint64_t boot_us, uint64_t wall_ms
     watchers_serve(replica)
     replica_schedule(replica)
     log_end_turn(&replica.log)
+    long_step_inherit(replica)
     replica_evict(replica)
     replica_release_reads(replica)
     pushes_end_turn(replica)

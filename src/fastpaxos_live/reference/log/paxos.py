@@ -202,6 +202,14 @@ class PaxosLog:
             self.disk.writing_since = self.time.now  # the step may have kept this replica from seeing the write end
         self.events.raise_event(M.M_ANNOUNCE, wait=wait_us)
 
+    def leads(self) -> bool:
+        """Return whether this replica is the master, or proposes the entries with which it takes over."""
+        return self.reign.state != M.REIGN_IDLE
+
+    def inherits_long_step(self) -> bool:
+        """Return whether it takes over from a master that has not finished a long step."""
+        return self.reign.state == M.REIGN_OPENING and M.election_inherits(self.machines)
+
     def is_applied_by_majority(self, instance: int, applied_at: int) -> bool:
         """Return whether a majority has applied an entry that this master applied at that time."""
         # A follower that has the entry answers a later heartbeat only when it has applied it.

@@ -42,13 +42,12 @@ class LongSteps:
 
     def note_run(self) -> None:
         """Note that the request has run, before its entry is proposed."""
-        self.phase, self._instance, self._applied_at = APPLYING, 0, 0
         self.count += 1
-        self._renew()
+        self._await_entry()
 
     def turn(self) -> None:
         """Begin a turn, before any timer sees how much time has passed."""
-        if not self._log.serving():
+        if not self._log.leads():
             self.phase = NONE
         elif self.phase == ANNOUNCED:
             self.phase = READY
@@ -56,6 +55,12 @@ class LongSteps:
             self._end()
         elif self.phase == APPLYING:
             self._follow_entry()
+
+    def inherit(self) -> None:
+        """End a turn. A successor goes on with an unfinished step: BUSY must leave with the entry that it proposes."""
+        if self.phase != APPLYING and self._log.inherits_long_step() and self.are_possible():
+            self._begun_at = self._clock.now
+            self._await_entry()
 
     def wakeup(self) -> int:
         """Return when `turn` has something to do, or a request that has waited may go on."""
@@ -65,10 +70,15 @@ class LongSteps:
             return self._renew_at
         return self._rests_until if self._clock.now < self._rests_until else INSTANCE_MAX
 
+    def _await_entry(self) -> None:
+        self.phase, self._instance, self._applied_at = APPLYING, 0, 0
+        self._renew()
+
     def _follow_entry(self) -> None:
         log, now = self._log, self._clock.now
-        self._instance = self._instance or log.proposed()
-        if not self._applied_at and log.applied() >= self._instance:
+        if not self._instance and log.serving():  # before that, it may not have proposed all that it inherits
+            self._instance = log.proposed()
+        if not self._applied_at and 0 < self._instance <= log.applied():
             self._applied_at = now
         is_applied = self._applied_at and log.is_applied_by_majority(self._instance, self._applied_at)
         if is_applied or now >= self._begun_at + STAGES * self._wait_us:

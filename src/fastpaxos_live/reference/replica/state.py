@@ -116,6 +116,7 @@ class ReplicaState:
         self.watchers.serve()
         self._schedule()
         self.log.end_turn()
+        self.scripts._long_steps.inherit()
         self.limits.evict()
         if self.replies.held:
             self.reads.release()
