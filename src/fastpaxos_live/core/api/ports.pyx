@@ -59,7 +59,7 @@ cdef void replica_client_end(ReplicaState *replica, uint32_t conn) noexcept nogi
 cdef void replica_client_close(ReplicaState *replica, uint32_t conn) noexcept nogil:
     cdef Client *c = replica.clients.items[conn]
     expect(c != NULL and replica.clients_count > 0, b"only an open connection can be closed")
-    stream_hang_up(replica, c)
+    forward_hang_up(replica, c)
     tap_mark(&replica.tap, c, False)
     replica_forget(replica, c)
     clients_set(&replica.clients, conn, NULL)
@@ -171,7 +171,7 @@ cdef void replica_peer_close(ReplicaState *replica, uint32_t peer, uint32_t chan
         c = replica.clients.items[i]
         if c != NULL and c.stream.master == peer:
             c.stream.master = 0
-            stream_end(replica, c, CUT_OFF)
+            forward_end(replica, c, CUT_OFF)
 
 
 # The log.

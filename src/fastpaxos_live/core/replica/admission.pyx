@@ -410,7 +410,7 @@ cdef void replica_end_unread(ReplicaState *replica, Client *c) noexcept nogil:
     if not connection_hears(c):
         return
     replica_complain(replica, c, COMPLAINT_UNTAKEN)
-    stream_hang_up(replica, c)
+    forward_hang_up(replica, c)
     if c.pending or c.stream.unanswered:
         client_fail_unknown(replica, c, NOT_READ)
     else:
@@ -451,7 +451,7 @@ cdef Client *clients_largest(Clients *clients, Client *largest) noexcept nogil:
 
 cdef void replica_cut(ReplicaState *replica, Client *c) noexcept nogil:
     # End a connection at once, whatever its client waits for.
-    stream_hang_up(replica, c)
+    forward_hang_up(replica, c)
     client_drop_replies(c)
     replica_close(replica, c, CUT_OFF)
     client_drop_requests(c)

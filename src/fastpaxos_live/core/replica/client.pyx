@@ -81,7 +81,7 @@ cdef struct Queue:         # what a client has prepared for EXEC: see transactio
     uint32_t next          # ... and that in which it ended, if it was another one
 
 # One end of a forwarded connection: at the origin, which the client is connected to, or at the master.
-cdef struct Stream:
+cdef struct Forwarding:
     uint64_t id              # generation << 32 | the client's id, chosen by the origin
     uint64_t answered        # requests with a reply
     # At the origin.
@@ -129,7 +129,7 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     const LoginRecord *grant  # its rights; NULL: it is a stranger
     uint64_t ends_at        # when it ends if it is still a stranger; 0: it is none, or another replica's
     Queue queue             # its transaction and watched keys
-    Stream stream           # if it is forwarded
+    Forwarding stream       # if it is forwarded
     # Its current request.
     Buf input               # received, not executed yet
     RespParser parser       # of `input`

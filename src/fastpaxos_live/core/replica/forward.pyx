@@ -17,7 +17,7 @@ cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char 
         if h.flags & 3 < 2 or h.flags >> 2 & 3 > TRY_LAST or <uint32_t>h.extra >= <uint32_t>STREAMS_MAX:
             return False
         if h.instance:
-            stream_on_requests(replica, peer, h, payload, size)
+            forward_on_requests(replica, peer, h, payload, size)
         elif log_level_supported(&replica.log) < LEVEL_PARTS:
             return False
         else:
@@ -28,7 +28,7 @@ cdef bint replica_on_frame(void *self, uint32_t peer, const Head *h, const char 
     if h.type == STREAM_RESET:
         assembly_drop(&replica.assemblies[peer], h.extra)
     if h.type == STREAM_REPLIES:
-        stream_on_replies(replica, peer, h, payload, size)
+        forward_on_replies(replica, peer, h, payload, size)
     elif h.type == STREAM_WINDOW and not h.extra:   # clients wait at that replica
         replica.pushes.announces_until = replica.now + ANNOUNCE_US
     elif h.type == PUBLISHED:
@@ -57,15 +57,15 @@ cdef void replica_send_streams(ReplicaState *replica) noexcept nogil:
         c = client_pop(&replica.blocked)
         c.lists &= ~IN_BLOCKED
         if connection_hears(c):
-            if c.stream.unsent and stream_send_requests(replica, c):
+            if c.stream.unsent and forward_send_requests(replica, c):
                 client_push(&served, c)
             else:
-                stream_report(replica, c)
+                forward_report(replica, c)
         client_unref(c)
     while buf_size(&served):
         c = client_pop(&served)
-        stream_block(replica, c)
-        stream_report(replica, c)
+        forward_block(replica, c)
+        forward_report(replica, c)
         client_unref(c)
     count = buf_size(&replica.forwarded_touched) // sizeof(Client *)
     while count:
@@ -74,7 +74,7 @@ cdef void replica_send_streams(ReplicaState *replica) noexcept nogil:
         c.lists &= ~IN_TOUCHED
         debug_expect(c.peer > 0, b"only forwarded clients get replies through a peer")
         before = c.stream.sent_bytes
-        if c.sending != SENDING_HELD and not stream_send_replies(replica, c):
+        if c.sending != SENDING_HELD and not forward_send_replies(replica, c):
             if c.stream.sent_bytes == before:
                 client_touch(replica, c)
             else:
@@ -98,7 +98,7 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
     if c.stream.master != master:
         if busy:
             return False
-        stream_hang_up(replica, c)
+        forward_hang_up(replica, c)
         replica.stream_generation += 1
         c.stream.id = replica.stream_generation << 32 | c.id
         c.stream.master = master
@@ -151,36 +151,36 @@ cdef void transaction_pack(Client *c) noexcept nogil:
         at += part
 
 
-cdef void stream_flush(ReplicaState *replica, Client *c) noexcept nogil:
+cdef void forward_flush(ReplicaState *replica, Client *c) noexcept nogil:
     # Send the requests that replica_forward collected, as soon as the channel takes more.
     if c.stream.unsent and not c.lists & IN_BLOCKED and connection_hears(c):
-        if stream_is_bulk(replica, c):
-            stream_block(replica, c)   # it takes its turn in replica_send_streams
+        if forward_is_bulk(replica, c):
+            forward_block(replica, c)   # it takes its turn in replica_send_streams
         else:
-            stream_send_outbox(replica, c)
+            forward_send_outbox(replica, c)
 
 
-cdef inline bint stream_is_bulk(ReplicaState *replica, const Client *c) noexcept nogil:
+cdef inline bint forward_is_bulk(ReplicaState *replica, const Client *c) noexcept nogil:
     cdef bint is_long = buf_size(&c.stream.outbox) > REPLIES_BULK_BYTES or c.stream.id == replica.parted
     return is_long and log_level(&replica.log) >= LEVEL_PARTS
 
 
-cdef bint stream_send_requests(ReplicaState *replica, Client *c) noexcept nogil:
+cdef bint forward_send_requests(ReplicaState *replica, Client *c) noexcept nogil:
     # Return True if a part has left, and the rest waits for the client's next turn.
-    cdef bint is_bulk = stream_is_bulk(replica, c), is_part = buf_size(&c.stream.outbox) > REPLIES_BYTES_MAX
-    if is_bulk and ((is_part and not stream_may_part(replica, c)) or not log_takes_bulk(&replica.log, c.stream.master)):
-        stream_block(replica, c)
+    cdef bint is_bulk = forward_is_bulk(replica, c), is_part = buf_size(&c.stream.outbox) > REPLIES_BYTES_MAX
+    if is_bulk and (is_part and not forward_may_part(replica, c) or not log_takes_bulk(&replica.log, c.stream.master)):
+        forward_block(replica, c)
     elif is_bulk and is_part:
-        return stream_send_part(replica, c)
+        return forward_send_part(replica, c)
     else:
-        stream_send_outbox(replica, c)
+        forward_send_outbox(replica, c)
         if is_bulk and not c.stream.unsent:
             log_note_bulk(&replica.log, c.stream.master)
             client_account(replica, c)
     return False
 
 
-cdef bint stream_may_part(ReplicaState *replica, const Client *c) noexcept nogil:
+cdef bint forward_may_part(ReplicaState *replica, const Client *c) noexcept nogil:
     # Whether no other stream is between its first part and its last frame. One that ends there is not.
     cdef Client *other = clients_get(&replica.clients, <uint32_t>replica.parted)
     if other == NULL or other == c or other.stream.id != replica.parted:
@@ -188,7 +188,7 @@ cdef bint stream_may_part(ReplicaState *replica, const Client *c) noexcept nogil
     return not (other.stream.unsent and connection_hears(other))
 
 
-cdef bint stream_offer_data(ReplicaState *replica, Client *c, uint32_t count, size_t size) noexcept nogil:
+cdef bint forward_offer_data(ReplicaState *replica, Client *c, uint32_t count, size_t size) noexcept nogil:
     # Send the first bytes of the outbox. If the channel is full, return False, and try again in the next turn.
     cdef Head h = log_head(&replica.log, STREAM_DATA, c.stream.sent)
     debug_expect(size <= buf_size(&c.stream.outbox), b"a stream's data frame must be within its outbox")
@@ -198,16 +198,16 @@ cdef bint stream_offer_data(ReplicaState *replica, Client *c, uint32_t count, si
     h.commit = c.login if log_level(&replica.log) >= LEVEL_USERS else LOGIN_UNNAMED
     h.extra = c.stream.id
     if not log_offer(&replica.log, c.stream.master, 1, &h, c.stream.outbox.data + c.stream.outbox.start, size):
-        stream_block(replica, c)
+        forward_block(replica, c)
         return False
     if not c.stream.unanswered:
         c.stream.progress_at = replica.now
     return True
 
 
-cdef bint stream_send_part(ReplicaState *replica, Client *c) noexcept nogil:
+cdef bint forward_send_part(ReplicaState *replica, Client *c) noexcept nogil:
     debug_expect(buf_size(&c.stream.outbox) > REPLIES_BYTES_MAX, b"a part must leave bytes for the last frame")
-    if not stream_offer_data(replica, c, 0, REPLIES_BYTES_MAX):
+    if not forward_offer_data(replica, c, 0, REPLIES_BYTES_MAX):
         return False
     log_note_bulk(&replica.log, c.stream.master)
     log_takes_bulk(&replica.log, c.stream.master)   # it does not now, so the log wakes up when it does
@@ -219,10 +219,10 @@ cdef bint stream_send_part(ReplicaState *replica, Client *c) noexcept nogil:
     return True
 
 
-cdef void stream_send_outbox(ReplicaState *replica, Client *c) noexcept nogil:
+cdef void forward_send_outbox(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Buf *outbox = &c.stream.outbox
     debug_expect(c.stream.unsent > 0, b"a stream's last data frame must have a request")
-    if not stream_offer_data(replica, c, c.stream.unsent, buf_size(outbox)):
+    if not forward_offer_data(replica, c, c.stream.unsent, buf_size(outbox)):
         return
     if c.stream.id == replica.parted:
         replica.parted = 0
@@ -232,26 +232,26 @@ cdef void stream_send_outbox(ReplicaState *replica, Client *c) noexcept nogil:
     buf_trim(outbox, IDLE_BYTES)
 
 
-cdef inline void stream_block(ReplicaState *replica, Client *c) noexcept nogil:
+cdef inline void forward_block(ReplicaState *replica, Client *c) noexcept nogil:
     if not c.lists & IN_BLOCKED:
         c.lists |= IN_BLOCKED
         client_push(&replica.blocked, c)
 
 
-cdef inline bint stream_must_report(Client *c) noexcept nogil:
+cdef inline bint forward_must_report(Client *c) noexcept nogil:
     # The master sends at most OUTPUT_BYTES_MAX of replies ahead of those that the client has read.
     cdef uint64_t unreported = c.stream.received_bytes - c.stream.reported_bytes
     return c.stream.master and not buf_size(&c.output) and unreported >= OUTPUT_BYTES_MAX // 4
 
 
-cdef void stream_report(ReplicaState *replica, Client *c) noexcept nogil:
+cdef void forward_report(ReplicaState *replica, Client *c) noexcept nogil:
     # Report to the master now and then how much the client has read, as soon as the channel takes more.
     debug_expect(c.stream.received_bytes >= c.stream.reported_bytes, b"reported bytes must not exceed received bytes")
-    if stream_must_report(c) and not stream_open_window(replica, c):
-        stream_block(replica, c)
+    if forward_must_report(c) and not forward_open_window(replica, c):
+        forward_block(replica, c)
 
 
-cdef bint stream_open_window(ReplicaState *replica, Client *c) noexcept nogil:
+cdef bint forward_open_window(ReplicaState *replica, Client *c) noexcept nogil:
     # Let the master send more replies; return False if the channel is full.
     cdef Head h = log_head(&replica.log, STREAM_WINDOW, 0)
     debug_expect(c.stream.master > 0, b"only a stream has a window")
@@ -263,7 +263,7 @@ cdef bint stream_open_window(ReplicaState *replica, Client *c) noexcept nogil:
     return True
 
 
-cdef void stream_on_replies(
+cdef void forward_on_replies(
     ReplicaState *replica, uint32_t peer, const Head *h, const char *payload, size_t size
 ) noexcept nogil:
     cdef Client *c = clients_get(&replica.clients, <uint32_t>h.extra)
@@ -275,10 +275,10 @@ cdef void stream_on_replies(
         return
     asked = h.instance <= c.stream.unanswered and (c.stream.unanswered or not size)
     if h.number > c.stream.answered or h.sent != c.stream.received_bytes or not asked:
-        stream_end(replica, c, CUT_OFF)
+        forward_end(replica, c, CUT_OFF)
         return
     if c.waiter == NULL or not blocking_take_reply(replica, c, payload, size, h.instance > 0, h.commit):
-        stream_relay(c, payload, size, <uint32_t>h.instance)
+        forward_relay(c, payload, size, <uint32_t>h.instance)
     c.stream.received_bytes += size
     c.stream.answered += h.instance
     c.stream.unanswered -= h.instance
@@ -286,11 +286,11 @@ cdef void stream_on_replies(
     client_touch(replica, c)
     if h.flags:
         c.stream.master = 0   # the master ended the stream: no reset is needed
-        stream_end(replica, c, min(h.flags - 1, CUT_OFF))
+        forward_end(replica, c, min(h.flags - 1, CUT_OFF))
     client_resume(replica, c)
 
 
-cdef inline void stream_relay(Client *c, const char *payload, size_t size, uint32_t count) noexcept nogil:
+cdef inline void forward_relay(Client *c, const char *payload, size_t size, uint32_t count) noexcept nogil:
     # Add replies that another replica wrote: the last bytes of `count` replies, and perhaps the beginning of another.
     debug_expect(count <= c.stream.unanswered, b"replies must not outnumber unanswered requests")
     client_note_exec_reply(c, payload, size)
@@ -314,7 +314,7 @@ cdef void replica_follow(ReplicaState *replica) noexcept nogil:
     for i in range(replica.clients.capacity):
         c = replica.clients.items[i]
         if c != NULL and c.stream.master and c.stream.master != leader:
-            stream_end(replica, c, MASTER_CHANGED)
+            forward_end(replica, c, MASTER_CHANGED)
 
 
 cdef void replica_time_out_streams(ReplicaState *replica, uint64_t limit) noexcept nogil:
@@ -323,14 +323,14 @@ cdef void replica_time_out_streams(ReplicaState *replica, uint64_t limit) noexce
     for i in range(replica.clients.capacity):
         c = replica.clients.items[i]
         if c != NULL and host_away(c) and replica.now - c.stream.progress_at > limit:
-            stream_end(replica, c, TIMED_OUT)
+            forward_end(replica, c, TIMED_OUT)
 
 
-cdef void stream_end(ReplicaState *replica, Client *c, int reason) noexcept nogil:
+cdef void forward_end(ReplicaState *replica, Client *c, int reason) noexcept nogil:
     # The outcome of requests that were sent is unknown. The others were not executed.
     cdef uint32_t unsent = c.stream.unsent, _
     expect(reason < DISK_FULL, b"a stream's end reason must have an error text")
-    stream_hang_up(replica, c)
+    forward_hang_up(replica, c)
     c.stream.unsent = 0
     buf_leave(&c.stream.outbox)
     if c.stream.unanswered:
@@ -342,7 +342,7 @@ cdef void stream_end(ReplicaState *replica, Client *c, int reason) noexcept nogi
         client_resume(replica, c)
 
 
-cdef void stream_hang_up(ReplicaState *replica, Client *c) noexcept nogil:
+cdef void forward_hang_up(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Head h
     debug_expect(not c.peer or not c.stream.master, b"a forwarded connection must not be forwarded again")
     if c.stream.master:
@@ -353,7 +353,7 @@ cdef void stream_hang_up(ReplicaState *replica, Client *c) noexcept nogil:
 
 
 # At the master.
-cdef void stream_on_requests(
+cdef void forward_on_requests(
     ReplicaState *replica, uint32_t peer, const Head *h, const char *payload, size_t size
 ) noexcept nogil:
     # A stream begins with request 0 and has no gaps. Duplicates are ignored.
@@ -381,7 +381,7 @@ cdef void stream_on_requests(
         replica_queue(replica, c)   # never at once: a peer's clients must not starve those connected here
 
 
-cdef bint stream_send_replies(ReplicaState *replica, Client *c) noexcept nogil:
+cdef bint forward_send_replies(ReplicaState *replica, Client *c) noexcept nogil:
     # Send replies, divided into frames; only the last frame counts them. Return False if the channel is full. Long
     # replies wait here instead of in the channel, so that short ones can overtake them.
     cdef Head h
@@ -418,7 +418,7 @@ cdef bint stream_send_replies(ReplicaState *replica, Client *c) noexcept nogil:
     return True
 
 
-cdef bint stream_keep_alive(ReplicaState *replica, const Client *c) noexcept nogil:
+cdef bint forward_keep_alive(ReplicaState *replica, const Client *c) noexcept nogil:
     # Send a frame without replies, so that the origin does not time out a long request.
     cdef Head h = log_head(&replica.log, STREAM_REPLIES, c.stream.answered)
     h.sent = c.stream.sent_bytes

@@ -27,7 +27,7 @@ cdef bint pause_settle_stream(ReplicaState *replica, Client *c) noexcept nogil:
     if host_away(c):
         has_room = buf_size(&c.output) < s.client_bytes_max // 2 and replica.clients_bytes < s.clients_bytes_max // 2
         if has_room and c.stream.received_bytes - c.stream.reported_bytes >= OUTPUT_BYTES_MAX // 4:
-            stream_open_window(replica, c)
+            forward_open_window(replica, c)
         return False
     if c.queue.watch_stream != c.stream.id:
         return True
@@ -55,7 +55,7 @@ cdef bint pause_on_frame(
     if c.stream.master != peer or not c.stream.id == c.queue.watch_stream == h.extra or h.number != c.stream.sent:
         return True   # the pause is over, and the client may have watched more
     expect(c.stream.answered == c.stream.sent, b"tests must come back only when all requests are answered")
-    stream_hang_up(replica, c)
+    forward_hang_up(replica, c)
     if size and buf_size(&c.queue.recalled) + size <= PARTS_BYTES_MAX:
         buf_add(&c.queue.recalled, tests + head, size - head)
         c.queue.recalled_count += db_op_counted(db_op_arg(tests), 0)

@@ -88,7 +88,7 @@ cdef void postpone_turn(ReplicaState *replica) noexcept nogil:
         for peer in range(1, REPLICAS_MAX + 1):
             for id in range(replica.forwarded[peer].capacity):
                 if client_is_postponed(replica.forwarded[peer].items[id]):
-                    stream_keep_alive(replica, replica.forwarded[peer].items[id])
+                    forward_keep_alive(replica, replica.forwarded[peer].items[id])
 
 
 cdef inline bint postpone_takes_forwarded(ReplicaState *replica) noexcept nogil:

@@ -90,7 +90,7 @@ cdef bint replica_keys(ReplicaState *replica, Client *c) noexcept nogil:
     replica_charge(replica, work)
     if error == NULL and listing.next:
         if c.peer and replica.now - listing.keepalive_at > replica.settings.write_timeout_us // 4:
-            if stream_keep_alive(replica, c):
+            if forward_keep_alive(replica, c):
                 listing.keepalive_at = replica.now
         memcpy(c.data.data + size, &listing, sizeof(Listing))
         replica_queue(replica, c)

@@ -170,7 +170,7 @@ cdef void replica_on_drained(ReplicaState *replica, Client *c) noexcept nogil:
     debug_expect(not buf_size(&c.output), b"a drained client must have no output")
     buf_rest(&c.output, IDLE_BYTES)
     c.replies = 0
-    if c.connection == CONNECTION_FULL or stream_must_report(c):
+    if c.connection == CONNECTION_FULL or forward_must_report(c):
         replica_queue(replica, c)
 
 

@@ -20,7 +20,7 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
     if not connection_hears(c):
         return
     replica_charge(replica, WORK_TRY)
-    stream_report(replica, c)
+    forward_report(replica, c)
     if connection_turn(c):
         client_touch(replica, c)
     while c.connection == CONNECTION_OPEN:
@@ -54,7 +54,7 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
             c.consume = 0
         if c.hearing != HEARING_ALL and connection_begun(c):
             replica_omit(replica, c)
-    stream_flush(replica, c)
+    forward_flush(replica, c)
     client_shrink(c)
     client_account(replica, c)
 

@@ -72,7 +72,7 @@ cdef void scripts_announce(ReplicaState *replica) noexcept nogil:
         for id in range(replica.forwarded[peer].capacity):
             c = replica.forwarded[peer].items[id]
             if c != NULL and c.kind != RESP_NOTHING and c.needs & NEEDS_LONG_STEP and connection_hears(c):
-                stream_keep_alive(replica, c)
+                forward_keep_alive(replica, c)
 
 
 cdef bint scripts_hold_back(ReplicaState *replica, Client *c) noexcept nogil:

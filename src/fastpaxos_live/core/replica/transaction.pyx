@@ -293,7 +293,7 @@ cdef void transaction_unwatch(ReplicaState *replica, Client *c) noexcept nogil:
     buf_trim(&c.queue.watched, IDLE_BYTES)
     c.queue.watching = 0
     if c.queue.watch_stream:
-        stream_hang_up(replica, c)   # the master forgets them with the stream
+        forward_hang_up(replica, c)   # the master forgets them with the stream
     c.queue.watch_stream = 0
     queue_drop_recalled(&c.queue)
 
