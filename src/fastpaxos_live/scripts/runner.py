@@ -65,7 +65,7 @@ class Runner:
     """The requests of one workspace."""
 
     def __init__(self, workspace: Workspace, options: Mapping[str, Any]) -> None:
-        """`options` are those of the interpreter, and perhaps `wall`: the clock of long steps, for which peers wait."""
+        """`options` are those of the interpreter, and perhaps `wall`: the clock by which the peers wait."""
         self._workspace, self._view, self._options = workspace, ScriptView(workspace), dict(options)
         self._engine: Engine | None = None
         self._clock: Callable[[], float] | None = options.get("clock")
@@ -95,7 +95,8 @@ class Runner:
             self._is_late()
 
     def _is_late(self) -> bool:
-        clock = self._wall if self._workspace.is_long else self._clock
+        # The peers wait in real time. But where lateness is a refusal, a busy machine must not count against a request.
+        clock = self._wall if self._workspace.is_long or self._workspace.may_be_long else self._clock
         if clock is None:
             return False
         now = clock()

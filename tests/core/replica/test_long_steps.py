@@ -185,6 +185,15 @@ def test_the_clock_ends_a_transaction_without_a_script(core):
     assert talk(cell, master, "EXISTS n") == ["0"]
 
 
+@pytest.mark.parametrize("level", [2, 3])
+def test_a_busy_machine_gives_a_script_a_long_step_and_no_refusal(core, level):
+    ticks = iter([0, 1])
+    clocks = {"clock": lambda: 1, "wall": lambda: next(ticks, 1) + 1}
+    cell = start(core, level, interpreter=clocks, step_cost_max=100_000_000)
+    assert cell.ask(cell.master(), b'EVAL "for i = 1, 1e5 do end return 1" 0') == b":1\r\n"
+    assert count(cell, cell.master()) == level - 2
+
+
 def test_a_cell_of_level_2_has_none(core):
     cell = start(core, 2)
     assert b"From level 3 on" in cell.ask(cell.master(), LONG)
