@@ -92,6 +92,16 @@ def test_a_range_of_a_sorted_set_may_exceed_the_other_changes():
     assert cell.replicas[1].status()["long_steps"] == 1
 
 
+@pytest.mark.long
+def test_a_transaction_gets_a_part_of_a_backlog_whose_reply_would_be_just_too_large():
+    cell = single("cython", 3, busy_us_max=2_000_000)
+    talk(cell, 1, "XGROUP CREATE s g 0 MKSTREAM")
+    for _ in range(15):
+        ask(cell, b"EVAL", b"for i = 1, 1e4 do redis.call('XADD', 's', '*', 'f', ('v'):rep(410)) end return 1", b"0")
+    for id in (">", "0"):
+        assert executed(cell, f"| 1 XREADGROUP GROUP g c STREAMS s {id}").startswith(b"*1\r\n*1\r\n*2\r\n$1\r\ns")
+
+
 def test_a_script_lists_the_keys_of_a_large_database():
     cell = single("cython", 3, busy_us_max=2_000_000)
     talk(cell, 1, "DEBUG POPULATE 100000 a", "DEBUG POPULATE 100000 b")

@@ -117,7 +117,9 @@ cdef void stream_weigh_part(
     # Add its entries and their bytes. Pending entries are not looked up if they are too many anyway.
     if how.is_group and how.count <= 0 and call.all.level >= LEVEL_BACKLOGS:
         # Nothing follows a cut, so that no more entries are looked up than twice the limit.
-        size[0] += stream_fit_part(part, 0 if part.is_cut else CHANGED_MAX // 2 - taken[0], REPLY_BYTES_MAX - size[0])
+        size[0] += stream_fit_part(
+            part, 0 if part.is_cut else CHANGED_MAX // 2 - taken[0],
+            REPLY_BYTES_MAX - size[0] - STREAM_FRAMING_BYTES * taken[0])
     elif not part.is_history or taken[0] + stream_count(part.span) <= CHANGED_MAX:
         size[0] += stream_part_bytes(part)
     taken[0] += stream_count(part.span)
@@ -129,7 +131,7 @@ cdef uint64_t stream_fit_part(StreamPart *part, uint64_t most, uint64_t room) no
     if count > most:
         part.span.end = part.span.first + most
     size = stream_part_bytes(part)
-    while size > room:
+    while size + STREAM_FRAMING_BYTES * stream_count(part.span) > room:
         part.span.end = part.span.first + stream_count(part.span) // 2
         size = stream_part_bytes(part)
     if stream_count(part.span) < count:

@@ -142,7 +142,8 @@ def _weighed(call: Call, at: int, options: _Options, taken: int, size: int, is_c
     part = _part(call, at, options)
     if call.opcode == spec.OP_XREADGROUP and options.most <= 0 and call.all.level >= LEVEL_BACKLOGS:
         # Nothing follows a cut, so that no more entries are looked up than twice the limit.
-        part = _fitted(_stream(call, at), part, 0 if is_cut else CHANGED_MAX // 2 - taken, REPLY_BYTES_MAX - size)
+        room = REPLY_BYTES_MAX - size - spec.STREAM_FRAMING_BYTES * taken
+        part = _fitted(_stream(call, at), part, 0 if is_cut else CHANGED_MAX // 2 - taken, room)
         return part._replace(is_cut=is_cut or part.is_cut)
     if not part.is_history or taken + len(part.ranks) > CHANGED_MAX:
         return part
@@ -152,7 +153,7 @@ def _weighed(call: Call, at: int, options: _Options, taken: int, size: int, is_c
 def _fitted(c: Collection, part: _Part, most: int, room: int) -> _Part:
     # Without COUNT, a backlog comes in several replies: a refusal would leave it there for ever.
     ranks = part.ranks[:most]
-    while (size := _bytes_of(c, ranks, part.is_history)) > room:
+    while (size := _bytes_of(c, ranks, part.is_history)) + spec.STREAM_FRAMING_BYTES * len(ranks) > room:
         ranks = ranks[: len(ranks) // 2]
     is_cut = len(ranks) < len(part.ranks)
     return _Part(ranks, size, part.is_history and (bool(ranks) or not is_cut), is_cut)  # an empty history is finished

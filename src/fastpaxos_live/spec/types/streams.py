@@ -48,6 +48,7 @@ STREAM_CLAIMS = 100  # the default COUNT of XAUTOCLAIM ...
 STREAM_CLAIMS_MAX = 10_000  # ... and the largest that has an effect: the cursor leads to the rest
 STREAM_CLAIM_TRIES = 10  # pending entries that it looks at, for each of COUNT
 STREAM_SHOWN = 10  # the default COUNT of XINFO STREAM FULL
+STREAM_FRAMING_BYTES = 64  # the most that a reply has for an entry, beyond its stored bytes
 STREAM_FEW = 1000  # up to this, a COUNT is the bound for admission, whatever the stream has
 STREAM_ROW_VISITS = 4  # a group, consumer or pending entry counts as so many members: it needs look-ups and labels
 
