@@ -9,11 +9,12 @@ import pytest
 from tests.compat.queues.test_queues import PYTHON, installed
 from tests.compat.redis_server.witness import redis_server
 from tests.kit.programs import require_tool
+from tests.kit.sampling import ALL_CASES
 
 from fastpaxos_live.testing import Cell
 
 DAYS = Path(__file__).parent / "backlogs"
-JOBS = 100_000
+JOBS = 100_000 if ALL_CASES else 20_000  # some libraries enqueue one at a time, which takes minutes
 
 
 def program(name):
