@@ -100,8 +100,9 @@ def test_a_command_beyond_a_limit_changes_nothing():
     everywhere = "FROMLONLAT 0 0 BYRADIUS 30000 km"
     for line in "ZRANGE z 0 -1", "ZINTERCARD 2 z z", "ZDIFFSTORE few 2 z z", f"GEOSEARCH z {everywhere} COUNT 1":
         assert ask(line) == ERR_VISITED, line
+    assert ask("ZREMRANGEBYSCORE z -inf +inf") == ERR_VISITED
     for line in (
-        f"ZPOPMIN z {CHANGED_MAX + 1}", "ZMPOP 1 z MAX COUNT 9223372036854775807", "ZREMRANGEBYSCORE z -inf +inf",
+        f"ZPOPMIN z {CHANGED_MAX + 1}", "ZMPOP 1 z MAX COUNT 9223372036854775807",
         "ZRANGESTORE few z 0 -1", "ZUNIONSTORE few 1 z", "ZINTERSTORE few 1 z", "ZDIFFSTORE few 2 z few",
         f"GEOSEARCHSTORE few z {everywhere} COUNT {CHANGED_MAX + 1} ANY",
     ):  # fmt: skip

@@ -167,7 +167,7 @@ def test_what_a_script_may_not_call(cell: Guarded) -> None:
 def test_a_script_above_its_budget_has_done_nothing(cell: Guarded, client: Connection) -> None:
     add = script(ADD, "1 n")
     client.send(add, script(COSTLY), add)
-    assert [client.reply() for _ in range(3)] == [bulk(b"1"), errors.ERR_SCRIPT_BUDGET, bulk(b"2")]
+    assert [client.reply() for _ in range(3)] == [bulk(b"1"), runner._ERR_SHORT % 100, bulk(b"2")]
     assert say(client, "MULTI", add, script(COSTLY), "EXEC", "GET n", "DBSIZE")[3:] == ["-ERR", "2", "1"]
     agree(cell)
 
