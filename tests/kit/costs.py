@@ -185,7 +185,8 @@ class Alone(Cell):
     """A cell of one compiled replica that keeps no log, and of its replies only the number of lines and the start."""
 
     def __init__(self) -> None:
-        super().__init__("cython", 1, request_bytes_max=16 * MIB, level_stored=LEVEL_MAX)
+        super().__init__(
+            "cython", 1, request_bytes_max=16 * MIB, level_stored=LEVEL_MAX, interpreter={"clock": thread_time})
         self.lines, self.is_filled = 0, False
         self.ready()
 

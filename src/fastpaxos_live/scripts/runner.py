@@ -6,7 +6,7 @@ Both cores use this. A request either stands with all its writes, or has done no
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from ..codec.ops import op_code, op_counts, op_database, op_decode, op_encode, op_parts
+from ..codec.ops import op_code, op_count, op_counts, op_database, op_decode, op_encode, op_parts
 from ..codec.reply import array, integer, null_array
 from ..spec import operations as spec
 from ..spec.errors import ERR_NOT_KEPT, ERR_OVERSHOOT, ERR_SCRIPT_REPLY, ERR_SCRIPT_WRITES
@@ -23,6 +23,7 @@ _ERR_SHORT = (
     b"allows more\r\n"
 )
 _NEEDS_LONG_STEP = b""  # in place of a reply
+_SHORT_KEYS_MAX = 200_000  # of one command in an ordinary step: the clock can't stop it while they are copied
 
 _RECORD = packing(SessionRecord)
 
@@ -82,6 +83,9 @@ class Runner:
 
     def run_compound(self, operation: bytes) -> bytes:
         """Do the same for an operation: a command, a MultiOp, or the request of a session."""
+        if op_count(operation) > _SHORT_KEYS_MAX and not self._workspace.is_long:
+            reply: bytes = self._exceeded().args[0]
+            return reply
         self._start_clock()
         return self._atomically(self._session if op_code(operation, 0) == spec.OP_SESSION else self._part, operation)
 
