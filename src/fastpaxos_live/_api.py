@@ -54,7 +54,7 @@ class Config(TypedDict, total=False):
     memory_bytes_max: int  # memory for the store (absent or 0: no limit)
     feed_bytes: int  # memory for the latest changes of keys (absent: FEED_BYTES)
     work_max: int  # work for clients' requests in the feeds of a turn, and again in `turn` (absent: WORK_MAX)
-    step_cost_max: int  # of a script in a step that is not announced, in about ns (absent: SCRIPT_COST_MAX)
+    step_cost_max: int  # of a request on the copies, in a step that is not announced (absent: SCRIPT_COST_MAX)
     busy_us_max: int  # how long a request may run in a step that is announced (absent or 0: there are none)
     apply_work_max: int  # `apply_work` in a turn after which peers' entries wait (absent: APPLY_WORK_MAX)
     replay_work_max: int  # `apply_work` after which `feed_log` returns, though more groups follow (absent or 0: never)

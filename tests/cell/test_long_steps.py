@@ -39,6 +39,7 @@ def count_until(cell, id, done, counts):
 
 def test_the_master_stays(cell):
     master, done, counts, sizes = cell.master(), Event(), [], [24] * len(LARGEST)
+    accepted = set()
     with Connection(cell.ports[master % 3 + 1]) as connection, ThreadPoolExecutor() as pool:
         epoch = connection.ask(b"FPL.EPOCH")
         connection.ask(b"ZADD", b"z", *(b"%d" % (number // 2) for number in range(200_000)))
@@ -51,6 +52,7 @@ def test_the_master_stays(cell):
                 if round % 2:
                     reply = connection.ask(b"EVAL", LARGEST[which], b"0", b"%d" % sizes[which])
                     assert reply == b":1" or reply.startswith(b"-ERR nothing was done"), reply
+                    accepted |= {which} if reply == b":1" else set()
                     sizes[which] = sizes[which] * 5 // 4 + 1 if reply == b":1" else sizes[which] * 3 // 4
                 else:
                     reply = connection.ask(b"EVAL", ENDLESS[round // 2 % len(ENDLESS)], b"0")
@@ -63,6 +65,7 @@ def test_the_master_stays(cell):
         assert connection.ask(b"FPL.EPOCH") == epoch
     assert sorted(int(count[1:]) for count in counts) == [*range(1, len(counts) + 1)]
     assert cell.info(master)["long_steps"] >= 5 * MORE and "a large request held up" in cell.log(master).read_text()
+    assert len(accepted) == len(LARGEST)
     cell.wait_equal()
 
 

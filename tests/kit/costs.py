@@ -6,6 +6,7 @@ tests/cell/test_costs.py compares them with the clock.
 
 from collections.abc import Iterator
 from functools import lru_cache
+from itertools import pairwise
 from time import thread_time
 from typing import NamedTuple
 
@@ -188,9 +189,11 @@ class Alone(Cell):
         super().__init__(
             "cython", 1, request_bytes_max=16 * MIB, level_stored=LEVEL_MAX, interpreter={"clock": thread_time})
         self.lines, self.is_filled = 0, False
+        self.turns: list[float] = []  # the processor time at the end of each, when a master's frames would leave
         self.ready()
 
     def finish_disk(self, me: int) -> None:
+        self.turns.append(thread_time())
         super().finish_disk(me)
         self.groups[me].clear()
 
@@ -219,18 +222,21 @@ class Alone(Cell):
                 self.prepare(one, 1)
 
     def timed(self, case: Case, repetitions: list[bytes]) -> tuple[bytes, float]:
-        """Return the beginning of the reply to a case, and the processor's seconds for it."""
+        """Return the beginning of the reply to a case, and the processor's seconds for its longest turn.
+
+        A request on the copies runs in one turn, and its writes are applied in another: the peers hear between them.
+        """
         queued, last = case.requests(repetitions)
         if case.before:
             self.prepare(case.before.encode() + b"\r\n", 1)
         self.prepare(queued, 0 if case.alone else 1 + len(repetitions) * len(case.commands.split("; ")))
         self.replies[1] = b""
-        began = thread_time()
+        self.turns = [thread_time()]
         self.replicas[1].feed_client(CLIENT, last)
         self.until(lambda: self.replies[1])
         self.step()
         self.replicas[1].status()  # as a heartbeat does, this brings the state checksum up to date
-        return self.replies[1], thread_time() - began
+        return self.replies[1], max(end - start for start, end in pairwise([*self.turns, thread_time()]))
 
 
 @lru_cache(maxsize=1)

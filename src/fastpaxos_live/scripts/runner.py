@@ -6,7 +6,7 @@ Both cores use this. A request either stands with all its writes, or has done no
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from ..codec.ops import op_code, op_count, op_counts, op_database, op_decode, op_encode, op_parts
+from ..codec.ops import op_code, op_counts, op_database, op_decode, op_encode, op_parts
 from ..codec.reply import array, integer, null_array
 from ..spec import operations as spec
 from ..spec.errors import ERR_NOT_KEPT, ERR_OVERSHOOT, ERR_SCRIPT_REPLY, ERR_SCRIPT_WRITES
@@ -17,13 +17,15 @@ from .interface import _EXCESS_OF_MEMORY, _EXCESS_OF_WRITES, Engine, Workspace
 from .listing import list_keys
 
 ERR_BESIDE = b"-ERR nothing was done: FPL.CURSOR and FPL.STOPCHANGES can't share a transaction with a script\r\n"
-_ERR_LONG = b"-ERR nothing was done: the request exceeded its budget of %d ms, which [limits] busy_ms_max sets\r\n"
+_ERR_LONG = (
+    b"-ERR nothing was done: the request exceeded its budget of %d ms, which [limits] busy_ms_max sets, up to a "
+    b"quarter of write_timeout_ms\r\n"
+)
 _ERR_SHORT = (
     b"-ERR nothing was done: the request exceeded its budget of about %d ms. From level 3 on, [limits] busy_ms_max "
     b"allows more\r\n"
 )
 _NEEDS_LONG_STEP = b""  # in place of a reply
-_SHORT_KEYS_MAX = 200_000  # of one command in an ordinary step: the clock can't stop it while they are copied
 
 _RECORD = packing(SessionRecord)
 
@@ -83,9 +85,6 @@ class Runner:
 
     def run_compound(self, operation: bytes) -> bytes:
         """Do the same for an operation: a command, a MultiOp, or the request of a session."""
-        if op_count(operation) > _SHORT_KEYS_MAX and not self._workspace.is_long:
-            reply: bytes = self._exceeded().args[0]
-            return reply
         self._start_clock()
         return self._atomically(self._session if op_code(operation, 0) == spec.OP_SESSION else self._part, operation)
 
@@ -132,14 +131,15 @@ class Runner:
     def _script(self, words: list[bytes]) -> bytes:
         if self._engine is None:
             self._engine = new_engine(**self._options)
-            self._engine.is_late = self._is_late if self._clock else None
-        workspace = self._workspace
+        workspace, is_library = self._workspace, words[0].upper() == b"FUNCTION"
+        # A library gets no long step, so it keeps the interpreter's own limit, in processor time.
+        self._engine.is_late = self._is_late if self._clock and not is_library else None
         self._engine.cost_max = workspace.cost_max
         reply, stands, cost = self._engine.run(words, self._view)
         is_exceeded = workspace.is_exceeded
         # This may exceed the budget, but it is spent by now. So only what follows in a transaction fails.
         workspace.charge(cost + spec.COST_SCRIPT + (spec.COST_COPIED_KIB * len(reply) >> 10))
-        if is_exceeded or not stands and workspace.is_exceeded and words[0].upper() != b"FUNCTION":
+        if is_exceeded or not stands and workspace.is_exceeded and not is_library:
             raise self._exceeded()
         if not stands:
             raise Undone(reply)

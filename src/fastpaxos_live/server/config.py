@@ -516,7 +516,7 @@ def replica_config(
         wait_master_us=cell.limits.wait_master_ms * 1000,
         write_timeout_us=cell.limits.write_timeout_ms * 1000,
         step_cost_max=max(SCRIPT_COST_MAX, cell.lease.patience_ms * 1_000_000 // 6),
-        busy_us_max=min(cell.limits.busy_ms_max, cell.limits.write_timeout_ms // 4) * 1000,
+        busy_us_max=cell.limits._busy_ms * 1000,
         redirect=REDIRECTS[cell.redirect],
         login=configured_login(cell.password),
         quorum_reads=READS[cell.reads],

@@ -278,7 +278,7 @@ class Process:
             self.links = Links(
                 self.loop, greeter, me.id, [], host.first_call, replica.meet_peer, self._on_peer, host.on_state_lost,
                 listen=listening.bindings["peer"], roster=host.roster, drop=lambda *link: self.edge.drop_peer(*link),
-                certificates=certificates, busy_ms=config.limits.busy_ms_max)
+                certificates=certificates, busy_ms=config.limits._busy_ms)
         except OSError as error:
             raise ServeError(error.strerror or str(error)) from None
 

@@ -68,8 +68,14 @@ class Limits(Struct, frozen=True):
         1 << 16, 1 << 40, "Memory for the latest [changes](watch.md), once a client has asked for them. A change takes "
         "32 bytes and its key.")] = FEED_BYTES
     busy_ms_max: Annotated[int, _within(
-        0, 60_000, "How long a [large script or transaction](limits.md#time) may hold up the cell; at most a quarter "
+        0, 15_000, "How long a [large script or transaction](limits.md#time) may hold up the cell; at most a quarter "
         "of `write_timeout_ms` is used. 0: about 0.1 s. Give all replicas the same value.")] = 2000
+
+    @property
+    def _busy_ms(self) -> int:
+        # A write may wait for a run, for its application and for the rest after it. The setting's own limit is half of
+        # the watchdog's period in deploy/.
+        return min(self.busy_ms_max, self.write_timeout_ms // 4)
 
 
 class Lease(Struct, frozen=True):

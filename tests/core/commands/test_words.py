@@ -67,7 +67,8 @@ def test_any_sound_operation(name, count, is_large):
             operation = altered(random, operation, opcodes) if random.random() < 0.6 else operation
         if operation and is_sound(both, operation):
             seen = {(probe.bound(operation), probe.run(operation, T), probe.state()) for probe in both}
-            assert len(seen) == len({probe.afforded() for probe in both}) == 1, (args, op_decode(operation, 0))
+            counted = {(probe.afforded(), probe._metered()) for probe in both}
+            assert len(seen) == len(counted) == 1, (args, op_decode(operation, 0))
     for probe in both:
         probe.check()
 

@@ -1,7 +1,7 @@
 """Requests that exceed an ordinary step: the master announces them, and nobody takes its silence for its end."""
 
 import pytest
-from tests.core.replica.test_transactions import FORWARD, agree, talk
+from tests.core.replica.test_transactions import FORWARD, agree, pipeline, talk
 from tests.kit.hand import BEAT_US, CELL_ID, LEASE_US, Cell
 
 from fastpaxos_live.codec.frames import frame_encode
@@ -192,6 +192,28 @@ def test_a_busy_machine_gives_a_script_a_long_step_and_no_refusal(core, level):
     cell = start(core, level, interpreter=clocks, step_cost_max=100_000_000)
     assert cell.ask(cell.master(), b'EVAL "for i = 1, 1e5 do end return 1" 0') == b":1\r\n"
     assert count(cell, cell.master()) == level - 2
+
+
+def test_a_busy_machine_does_not_refuse_a_library(core):
+    ticks = iter(range(1 << 30))
+    cell = start(core, interpreter={"clock": lambda: 1, "wall": lambda: next(ticks) + 1}, step_cost_max=100_000_000)
+    source = b"#!lua name=a\nfor i = 1, 1e5 do end redis.register_function('f', function() end)"
+    assert pipeline(cell, cell.master(), request(b"FUNCTION", b"LOAD", source), replies=1) == b"$1\r\na\r\n"
+
+
+@pytest.mark.parametrize("within", [(), (b"FPL.MULTIOP", b"THEN", b"6001")], ids=["script", "multiop"])
+def test_the_clock_is_seen_while_the_keys_of_one_command_are_copied(core, within):
+    looks = []
+    cell = start(core, interpreter={"clock": lambda: looks.append(1) or 1}, step_cost_max=100_000_000)
+    master, keys = cell.master(), [b"key:%d" % number for number in range(6000)]
+    pipeline(cell, master, request(b"MSET", *(word for key in keys for word in (key, bytes(1024)))), replies=1)
+    looks.clear()
+    if within:
+        words = (*within, b"DEL", *keys, *(b"THEN", b"2", b"KEYS", b"x") * 5)  # KEYS sends it to the copies
+    else:
+        words = (b"EVAL", b"return redis.call('DEL', unpack(KEYS))", b"6000", *keys)
+    assert b":6000\r\n" in pipeline(cell, master, request(*words), replies=1)
+    assert len(looks) >= 8  # one for each millisecond that the copies count
 
 
 def test_a_cell_of_level_2_has_none(core):

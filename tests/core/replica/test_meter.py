@@ -19,6 +19,9 @@ CHEAP = {
         [(b"RPUSH", b"k", *NUMBERS[:1000], bytes(MIB))], "for i = 1, 100 do redis.call('LPOP', 'k') end"),
     "HGET beside a long field": (
         [(b"HSET", b"k", b"n", b"1", b"body", bytes(65536))], "for i = 1, 1000 do redis.call('HGET', 'k', 'n') end"),
+    "a range with scores": (
+        [(b"ZADD", b"k", *(word for number in NUMBERS for word in (number, number)))],
+        "for i = 1, 8 do redis.call('ZRANGE', 'k', 0, -1, 'WITHSCORES') end"),
     "SETBIT in a long value": (
         [(b"SETRANGE", b"k", b"%d" % MIB, b"x")], "for i = 1, 200 do redis.call('SETBIT', 'k', i * 999, 1) end"),
     "STRLEN and DEL of long values": (

@@ -274,6 +274,10 @@ cdef class Probe(LogSteps):
         """Return the members that writes, and reads, have visited since a MultiOp began."""
         return self.dbs.afforded[0], self.dbs.afforded[1]
 
+    def _metered(self) -> int:
+        """Return what the meter would have counted for all members so far."""
+        return self.dbs.cost
+
     def stored(self) -> int:
         """Return the bytes that all entries take in a snapshot."""
         return db_stored(&self.dbs)

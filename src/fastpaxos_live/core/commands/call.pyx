@@ -17,7 +17,8 @@ cdef struct DbCall:
     uint32_t key_index   # of the key that was read last, ...
     const char *key_at   # ... and its item
     uint64_t randoms     # numbers drawn so far
-    uint64_t afforded    # the most members that it has asked db_affords for
+    uint64_t afforded    # the most members that it has asked db_affords for, ...
+    uint64_t cost        # ... and the highest cost of them
     bint has_looked      # at a key (collections.pyx)
 
 # Upper bounds for the lengths of the values that an operation finds under its keys.

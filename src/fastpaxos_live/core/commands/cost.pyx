@@ -56,15 +56,18 @@ cdef uint64_t db_cost_ahead(Databases *all, const char *part, Changes *changes) 
     return total
 
 
-cdef inline uint64_t db_cost_behind(uint8_t opcode, uint64_t members, uint64_t replied) noexcept nogil:
+cdef inline uint64_t db_cost_behind(uint8_t opcode, uint64_t of_members, uint64_t replied) noexcept nogil:
     # Return what it counts afterwards, for the members that the operation has afforded, and for its reply.
-    if not VISITS[opcode] and not members:
+    if not VISITS[opcode] and not of_members:
         return 0
-    return db_cost_of_member(opcode) * members + (COST_COPIED_KIB * replied >> 10)
+    return of_members + (COST_COPIED_KIB * replied >> 10)
 
 
-cdef inline uint64_t db_cost_of_member(uint8_t opcode) noexcept nogil:
-    return COST_CHANGE if SLOW_VISITS[opcode] else COST_VISIT
+cdef inline uint64_t db_cost_of_members(uint8_t opcode, uint64_t visited, uint64_t changed) noexcept nogil:
+    # The visits of slow commands are weighted already, but ZREMRANGE gives only that number for what it removes.
+    cdef uint64_t each = COST_CHANGE if SLOW_VISITS[opcode] else COST_VISIT
+    visited, changed = u64_min(visited, VISITED_MAX), u64_min(changed, VISITED_MAX)
+    return u64_max((each if opcode == OP_ZREMRANGE else <uint64_t>COST_VISIT) * visited, each * changed)
 
 
 cdef inline void cost_begin(Costing *costing) noexcept nogil:

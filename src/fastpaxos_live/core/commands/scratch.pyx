@@ -5,6 +5,9 @@
 # collection shares its trees, and that of a long string which is about to be replaced has no value. Only the workspace
 # uses this, so it has the GIL.
 
+ctypedef bint (*Charge)(void *meter, uint64_t cost) noexcept   # returns whether the budget allows more
+
+
 cdef class Scratch:
     """The copies, and where the other keys are."""
     cdef Databases *real
@@ -53,25 +56,26 @@ cdef class Scratch:
         self.replaced[self.origins[database]] += size
         self.others -= size
 
-    cdef uint64_t prepare(self, const char *op, uint64_t room):
-        # Copy the keys of an operation without parts, or of a session's record. Return the cost; stop above `room`. The
-        # log time of the real databases must be that of `begin`.
+    cdef bint prepare(self, const char *op, Charge charge, void *meter):
+        # Copy the keys of an operation without parts, or of a session's record. Return False if the meter, unless it is
+        # NULL, has stopped that. The log time of the real databases must be that of `begin`.
         cdef const char *at = op + OP_BYTES
-        cdef uint64_t cost = 0
+        cdef uint64_t cost
         cdef bint replaces = REPLACES[db_op_code(op)] and not db_op_flags(op) & (FLAG_NX | FLAG_GET)
         cdef Item item
         cdef uint32_t _
         if db_op_code(op) == OP_SESSION:
             db_item(at, &item)
-            return self.copy(SESSIONS_AT, &item, False)
+            cost = self.copy(SESSIONS_AT, &item, False)
+            return meter == NULL or charge(meter, cost)
         for _ in range(db_part_keys(op)):
             at = db_item(at, &item)
-            cost += self.copy(db_op_database(op), &item, replaces)
+            cost = self.copy(db_op_database(op), &item, replaces)
             if TO_DATABASE[db_op_code(op)]:
                 cost += self.copy(<uint32_t>db_op_arg(op), &item, False)
-            if cost > room:
-                break
-        return cost
+            if meter != NULL and not charge(meter, cost):
+                return False
+        return True
 
     cdef bint is_untouched(self, const char *read):
         # Whether a read without parts finds the same in the real databases.

@@ -125,7 +125,7 @@ cdef inline void db_begin_words(DbCall *call) noexcept nogil:
     db_item(call.items, &item)
     call.words = xx_u32(item.value) if item.value_size else 0
     call.ends = item.value + 4
-    call.key_index, call.key_at, call.randoms, call.afforded = 0, call.items, 0, 0
+    call.key_index, call.key_at, call.randoms, call.afforded, call.cost = 0, call.items, 0, 0, 0
 
 
 cdef inline uint8_t db_call_opcode(const DbCall *call) noexcept nogil:
@@ -196,11 +196,15 @@ cdef uint64_t db_random(DbCall *call) noexcept nogil:
 cdef inline bint db_affords(DbCall *call, uint64_t visited, uint64_t changed, uint64_t bytes) noexcept nogil:
     # Whether a command may visit, and add or remove, that many members, and return or copy that many bytes. If not,
     # reply with the error.
-    cdef uint64_t members = u64_min(u64_max(visited, changed), VISITED_MAX)
+    cdef uint64_t members = u64_min(u64_max(visited, changed), VISITED_MAX), cost
     if members > u64_max(call.afforded, AFFORDED_LEAST):
         call.all.afforded[READS[db_call_opcode(call)]] += members - call.afforded
         call.afforded = members
-        if 0 < call.all.afforded_max < members:
+    cost = db_cost_of_members(db_call_opcode(call), visited, changed) if members > AFFORDED_LEAST else 0
+    if cost > call.cost:
+        call.all.cost += cost - call.cost
+        call.cost = cost
+        if 0 < call.all.cost_max < cost:
             reply_text(call.out, REPLY_ERR_VISITED)   # nobody sees it: the request has exceeded its budget
             return False
     if visited <= VISITED_MAX and changed <= CHANGED_MAX and bytes <= REPLY_BYTES_MAX:

@@ -21,7 +21,7 @@ cdef struct Settings:           # see _api.Config
     uint64_t wait_master_us     # how long a request waits while there is no master
     uint64_t write_timeout_us   # after this time the outcome of a write is unknown
     uint64_t work_max           # work units for clients in one turn
-    uint64_t step_cost_max      # of a script in a step that is not announced
+    uint64_t step_cost_max      # of a request on the copies, in a step that is not announced
     uint64_t busy_us_max        # of the run in one that is
     uint64_t request_bytes_max  # the largest request, as received
     uint64_t client_bytes_max   # buffered for one client

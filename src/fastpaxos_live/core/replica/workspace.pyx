@@ -29,6 +29,8 @@ cdef bint workspace_run(ReplicaState *replica, Client *c) noexcept with gil:
     if not replica.scripts.ran:
         workspace.open(replica_master_ms(replica))
     workspace.answer = workspace.run(c)
+    if not workspace.answer and not replica.scripts.ran:
+        workspace.close()   # no batch of scripts has begun, so nothing else would
     return len(workspace.answer) > 0
 
 
@@ -53,6 +55,10 @@ cdef bint workspace_reply_former(ReplicaState *replica, Client *c) noexcept with
 cdef bint workspace_is_spent(void *workspace) noexcept with gil:
     # Whether the requests of the batch have taken enough time.
     return (<Workspace>workspace).is_long or (<Workspace>workspace).cost > SCRIPTS_COST_MAX
+
+
+cdef bint workspace_charge(void *workspace, uint64_t cost) noexcept:
+    return (<Workspace>workspace).charge(cost)
 
 
 cdef void workspace_free(void *workspace) noexcept with gil:
@@ -121,14 +127,14 @@ cdef class Workspace:
         self.rest(IDLE_BYTES)
 
     cdef void allow(self, const Client *c, uint64_t memory) noexcept:
-        # Give the request its budget. One without a script may cost as much as if it entered the log as it is.
+        # Give the request its budget. Without long steps, one that has no script may cost as much as a logged one.
         cdef const Settings *s = &self.replica.settings
         self.is_long, self.may_be_long = c.needs & NEEDS_LONG_STEP != 0, long_steps_are_possible(self.replica)
         if self.is_long:
             self.cost_max, self.time_us_max = COST_LONG_TIMES * 1000 * s.busy_us_max, s.busy_us_max
         else:
-            self.cost_max = s.step_cost_max if c.needs & NEEDS_SCRIPT else u64_max(s.step_cost_max, COST_MAX)
-            self.time_us_max = 2 * self.cost_max // 1000
+            self.cost_max = u64_max(s.step_cost_max, 0 if self.may_be_long or c.needs & NEEDS_SCRIPT else COST_MAX)
+            self.time_us_max = (self.cost_max + s.step_cost_max) // 1000
         self.memory_max, self.look_at = replica_memory_allowed(self.replica, memory), COST_LOOK
 
     cdef bytes run(self, Client *c):
@@ -210,7 +216,7 @@ cdef class Workspace:
         if not READS[db_op_code(op)] or PUBLISHES[db_op_code(op)]:
             if buf_size(&self.replica.open.body) - self.first + db_op_size(op) > PARTS_BYTES_MAX:
                 self.exceed(EXCESS_OF_WRITES)
-        if self.is_exceeded or not self.charge(self.scratch.prepare(op, self.cost_max - self.spent)):
+        if self.is_exceeded or not self.scratch.prepare(op, workspace_charge, <void *>self):
             return None
         reply = self.metered(self.scratch.copies, op, resp)
         if reply is not None and PUBLISHES[db_op_code(op)]:
@@ -238,7 +244,7 @@ cdef class Workspace:
         self.replica.open.count += 1
 
     cdef bytes replay(self, const char *write):
-        self.scratch.prepare(write, INSTANCE_MAX)
+        self.scratch.prepare(write, NULL, NULL)
         self.scratch.run(write, self.resp, &self.reply)
         return self.take_reply()
 
@@ -263,14 +269,14 @@ cdef class Workspace:
             return None
         # A command on many members says so before it begins. If the budget is too small for them, it is exceeded now.
         all.afforded[0] = all.afforded[1] = 0
-        all.afforded_max = (self.cost_max - self.spent) // db_cost_of_member(db_op_code(op)) + 1
+        all.cost, all.cost_max = 0, self.cost_max - self.spent + 1
         if all == self.scratch.copies:
             self.scratch.run(op, resp, &self.reply)
         else:
             db_run(all, op, self.time_ms, resp, &self.reply)
-        all.afforded_max = 0
+        all.cost_max = 0
         reply = self.take_reply()
-        if not self.charge(db_cost_behind(db_op_code(op), all.afforded[0] + all.afforded[1], len(reply))):
+        if not self.charge(db_cost_behind(db_op_code(op), all.cost, len(reply))):
             return None
         return reply
 

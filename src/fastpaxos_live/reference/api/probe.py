@@ -201,6 +201,10 @@ class Probe(LogSteps):
         """Return the members that writes, and reads, have visited since a MultiOp began."""
         return tuple(self._dbs.afforded)
 
+    def _metered(self) -> int:
+        """Return what the meter would have counted for all members so far."""
+        return self._dbs._cost
+
     def stored(self) -> int:
         """Return the bytes that all entries take in a snapshot."""
         return self._dbs.stored

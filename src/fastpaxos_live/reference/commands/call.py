@@ -28,6 +28,8 @@ from ...spec.errors import (
 from ...spec.operations import (
     AFFORDED_LEAST,
     CHANGED_MAX,
+    COST_CHANGE,
+    COST_VISIT,
     FLAG_RELATIVE,
     HANDLED_CHANGE,
     HANDLED_VISIT,
@@ -39,9 +41,11 @@ from ...spec.operations import (
     MISTAKE_TTL,
     READS,
     REPLY_BYTES_MAX,
+    SLOW_VISITS,
     VISITED_MAX,
     WORDS,
 )
+from ...spec.types.sorted_sets import OP_ZREMRANGE
 from ..store.collection import Collection
 from ..store.databases import Databases
 from ..store.entry import Entry
@@ -73,6 +77,13 @@ class Engine(NamedTuple):
     handled_bytes: Callable[[Databases, Iterable[bytes]], int]
 
 
+def _cost_of_members(opcode: int, visited: int, changed: int) -> int:
+    # The visits of slow commands are weighted already, but ZREMRANGE gives only that number for what it removes.
+    each = COST_CHANGE if opcode in SLOW_VISITS else COST_VISIT
+    visited, changed = min(visited, VISITED_MAX), min(changed, VISITED_MAX)
+    return max((each if opcode == OP_ZREMRANGE else COST_VISIT) * visited, each * changed)
+
+
 class Call:
     """One operation during its execution."""
 
@@ -89,7 +100,8 @@ class Call:
         self.opened: dict[bytes, Collection] = {}  # by key (collections.py)
         self.has_looked = False  # at a key, there
         self._randoms = 0
-        self._afforded = 0  # the most members that it has asked `afford` for
+        self._afforded = 0  # the most members that it has asked `afford` for, ...
+        self._cost = 0  # ... and the highest cost of them
         self.time_ms = min(time_ms, DEADLINE_MAX)
         self.resp = resp
         self.null = null(resp)
@@ -149,7 +161,11 @@ class Call:
         if members > max(self._afforded, AFFORDED_LEAST):
             self.all.afforded[self.opcode in READS] += members - self._afforded
             self._afforded = members
-            if 0 < self.all._afforded_max < members:
+        cost = _cost_of_members(self.opcode, visited, changed) if members > AFFORDED_LEAST else 0
+        if cost > self._cost:
+            self.all._cost += cost - self._cost
+            self._cost = cost
+            if 0 < self.all._cost_max < cost:
                 raise Refused(ERR_VISITED)  # nobody sees it: the request has exceeded its budget
         if changed > CHANGED_MAX:
             raise Refused(ERR_CHANGED)

@@ -63,15 +63,11 @@ def _cost_ahead(all: Databases, part: bytes, changes: Changes) -> int:
     return _Costing(all, [part], changes).total(spec.COST_BYTE * op_size(part, 0))
 
 
-def _cost_behind(opcode: int, members: int, replied: int) -> int:
+def _cost_behind(opcode: int, of_members: int, replied: int) -> int:
     """Return what it counts afterwards, for the members that the operation has afforded, and for its reply."""
-    if opcode not in spec.VISITS and not members:
+    if opcode not in spec.VISITS and not of_members:
         return 0
-    return _cost_of_member(opcode) * members + (spec.COST_COPIED_KIB * replied >> 10)
-
-
-def _cost_of_member(opcode: int) -> int:
-    return spec.COST_CHANGE if opcode in spec.SLOW_VISITS else spec.COST_VISIT
+    return of_members + (spec.COST_COPIED_KIB * replied >> 10)
 
 
 class _Costing:

@@ -5,6 +5,9 @@ operations run as they will when they are applied, at the same time and with the
 collection shares its trees, and that of a long string which is about to be replaced has no value.
 """
 
+from collections.abc import Iterator
+from itertools import accumulate
+
 from ...codec.ops import op_code, op_database, op_decode, part_keys
 from ...spec import operations as spec
 from ...spec.collections import TYPE_STRING
@@ -54,16 +57,22 @@ class Scratch:
 
         The log time of the real databases must be that of `begin`.
         """
+        total = 0
+        for total in accumulate(self._copy_keys(operation)):
+            if total > room:
+                break
+        return total
+
+    def _copy_keys(self, operation: bytes) -> Iterator[int]:
+        """Do that key by key, and yield the cost of each."""
         opcode, flags, arg, items = op_decode(operation, 0)
         if opcode == spec.OP_SESSION:
-            return self._copy(SESSIONS_AT, items[0][0])
-        cost, replaces = 0, opcode in spec.REPLACES and not flags & (spec.FLAG_NX | spec.FLAG_GET)
+            yield self._copy(SESSIONS_AT, items[0][0])
+            return
+        replaces = opcode in spec.REPLACES and not flags & (spec.FLAG_NX | spec.FLAG_GET)
         for key, _ in items if part_keys(operation) else ():
-            cost += self._copy(op_database(operation, 0), key, replaces)
-            cost += self._copy(arg, key) if opcode in spec.TO_DATABASE else 0
-            if cost > room:
-                break
-        return cost
+            cost = self._copy(op_database(operation, 0), key, replaces)
+            yield cost + (self._copy(arg, key) if opcode in spec.TO_DATABASE else 0)
 
     def _is_untouched(self, read: bytes) -> bool:
         """Return whether a read without parts finds the same in the real databases."""

@@ -135,6 +135,8 @@ class Scripts:
         if not reply:
             client.needs |= _NEEDS_LONG_STEP
             self.phase = ENDED
+            if not self.ran:
+                self.workspace.close()  # no batch of scripts has begun, so nothing else would
             return False
         self.ran += 1
         if client.needs & _NEEDS_LONG_STEP:
@@ -158,15 +160,15 @@ class Scripts:
         return True
 
     def _allow(self, client: Client, workspace: Workspace, memory: int) -> None:
-        # Gives the request its budget. One without a script may cost as much as if it entered the log as it is.
+        # Gives the request its budget. Without long steps, one that has no script may cost as much as a logged one.
         long_steps = self._long_steps
         workspace.is_long, workspace.may_be_long = client.needs & _NEEDS_LONG_STEP > 0, long_steps.are_possible()
         if workspace.is_long:
             workspace.cost_max, workspace.time_us_max = COST_LONG_TIMES * 1000 * long_steps.us_max, long_steps.us_max
         else:
-            has_script = client.needs & _NEEDS_SCRIPT
-            workspace.cost_max = long_steps.cost_max if has_script else max(long_steps.cost_max, COST_MAX)
-            workspace.time_us_max = 2 * workspace.cost_max // 1000
+            least = 0 if workspace.may_be_long or client.needs & _NEEDS_SCRIPT else COST_MAX
+            workspace.cost_max = max(long_steps.cost_max, least)
+            workspace.time_us_max = (workspace.cost_max + long_steps.cost_max) // 1000
         workspace._memory_max = self.admission._memory_allowed(memory)
 
     # --- the turn

@@ -23,7 +23,7 @@ from ...spec.commands import COMMANDS as ROWS
 from ...spec.formats import FAULT_SUM
 from ...spec.limits import GROWN_MEANWHILE, INSTANCE_MAX, SCRIPTED
 from ..commands.apply import run
-from ..commands.cost import _cost_ahead, _cost_behind, _cost_of_member
+from ..commands.cost import _cost_ahead, _cost_behind
 from ..commands.dispatch import COMMANDS, encode
 from ..commands.request import CALL, READ, REPLY, SELECT, WRITE, Encoded
 from ..commands.scratch import Scratch
@@ -144,7 +144,7 @@ class Workspace:
         if not is_read(opcode) or opcode in spec.PUBLISHES:
             if len(self._batch.body) - self._first + op_size(operation, 0) > spec.PARTS_BYTES_MAX:
                 self._exceed(_EXCESS_OF_WRITES)
-        if self.is_exceeded or not self.charge(self._scratch.prepare(operation, self.cost_max - self._spent)):
+        if self.is_exceeded or not all(map(self.charge, self._scratch._copy_keys(operation))):
             return None
         reply = self.on_copies(operation, resp)
         if reply is not None and opcode in spec.PUBLISHES:  # as a part of a write, it is sent when that is applied
@@ -182,15 +182,15 @@ class Workspace:
         if not self.charge(_cost_ahead(all, operation, self._scratch._changes)):
             return None
         # A command on many members says so before it begins. If the budget is too small for them, it is exceeded now.
-        all.afforded, all._afforded_max = [0, 0], (self.cost_max - self._spent) // _cost_of_member(opcode) + 1
+        all.afforded, all._cost, all._cost_max = [0, 0], 0, self.cost_max - self._spent + 1
         if all is self._dbs:
             output = bytearray()
             run(all, operation, 0, self.time_ms, resp, output)
             reply = bytes(output)
         else:
             reply = self._scratch.run(operation, resp)
-        all._afforded_max = 0
-        return reply if self.charge(_cost_behind(opcode, sum(all.afforded), len(reply))) else None
+        all._cost_max = 0
+        return reply if self.charge(_cost_behind(opcode, all._cost, len(reply))) else None
 
     def origin(self, database: int) -> int:
         return self._scratch.origins[database]
