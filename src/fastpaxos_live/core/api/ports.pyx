@@ -35,8 +35,9 @@ cdef inline void replica_fed(ReplicaState *replica, Client *c, size_t size) noex
     replica_charge(replica, size)
     replica_run_fed(replica, c)
     client_account(replica, c)
-    if buf_size(&c.input) - c.consume > replica.settings.client_bytes_max and c.connection != CONNECTION_CALLING:
-        replica_end_unread(replica, c)
+    if buf_size(&c.input) - c.request.consume > replica.settings.client_bytes_max:
+        if c.connection != CONNECTION_CALLING:
+            replica_end_unread(replica, c)
 
 
 cdef inline void replica_run_fed(ReplicaState *replica, Client *c) noexcept nogil:
@@ -75,7 +76,7 @@ cdef bint replica_client_wants(ReplicaState *replica, uint32_t conn) noexcept no
         limit += replica.settings.request_bytes_max + INLINE_BYTES_MAX
     elif buf_size(&c.output) and c.sending != SENDING_HELD and c.connection != CONNECTION_CALLING:
         return True   # it may send everything before it reads a reply; replica_fed has the limit
-    return buf_size(&c.input) - c.consume < limit
+    return buf_size(&c.input) - c.request.consume < limit
 
 
 cdef bint replica_client_closing(ReplicaState *replica, uint32_t conn) noexcept nogil:

@@ -247,7 +247,7 @@ cdef class Replica(LogInterface):
     def client_seen(self, uint32_t conn):
         cdef Client *c = self.client(conn)
         queued = c.queue.counts[1] if transaction_queues(c) else -1
-        fields = resp_command_name(c.command), self.state.now - c.active_at, c.database, queued
+        fields = resp_command_name(c.request.command), self.state.now - c.active_at, c.database, queued
         return new_record(_api.ClientInfo, fields)
 
     def set_address(self, uint32_t id, str address):

@@ -44,7 +44,7 @@ cdef object client_buffers(const Client *c):
     cdef const Queue *q = &c.queue
     cdef uint64_t arguments = 0
     cdef uint32_t i
-    if c.command and (c.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING):
+    if c.request.command and (c.request.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING):
         for i in range(c.parser.argc):
             arguments += c.parser.args[i].size
     queued = buf_size(&q.op) + buf_size(&q.commands) + buf_size(&q.watched) + buf_size(&q.recalled)

@@ -110,48 +110,48 @@ cdef int access_limit(Client *c, int status) noexcept nogil:
 
 cdef bint access_admit(ReplicaState *replica, Client *c) noexcept nogil:
     # Check a request that was just encoded. Return False if it is rejected, and replaced by its error.
-    c.is_unchecked = c.kind == RESP_EXEC   # then its parts come next
-    return c.kind == RESP_CALL or client_is_malformed(c) or access_check_request(replica, c)
+    c.is_unchecked = c.request.kind == RESP_EXEC   # then its parts come next
+    return c.request.kind == RESP_CALL or client_is_malformed(c) or access_check_request(replica, c)
 
 
 cdef void access_check_again(ReplicaState *replica, Client *c) noexcept nogil:
     # Check a request that is about to be executed, and was not checked against the present users.
     cdef int reason = DENIED_LOGIN
-    debug_expect(c.kind != RESP_NOTHING, b"only a parsed request is checked")
+    debug_expect(c.request.kind != RESP_NOTHING, b"only a parsed request is checked")
     c.is_unchecked = False
     if not c.is_guarded or c.transaction != TRANSACTION_OUTSIDE:
         return
-    if c.kind > RESP_WRITE and c.kind != RESP_WATCH:
+    if c.request.kind > RESP_WRITE and c.request.kind != RESP_WATCH:
         return
     if not client_is_exec(c):
         access_check_request(replica, c)
         return
     if c.grant != NULL:
         replica.access.demand.work = PATTERN_WORK_MAX
-        reason = access_parts(&replica.access, c.grant, c.data.data, buf_size(&c.data))
+        reason = access_parts(&replica.access, c.grant, request_op(c), request_size(c))
         access_charge(replica)
     if reason:
         access_refuse(replica, c, reason, True)
 
 
 cdef bint access_check_request(ReplicaState *replica, Client *c) noexcept nogil:
-    cdef bint is_valid = c.kind != RESP_REPLY   # a request with an error executes none of the commands in it
+    cdef bint is_valid = c.request.kind != RESP_REPLY   # a request with an error executes none of the commands in it
     cdef int reason = DENIED_LOGIN
     cdef RespRequest q
-    expect(c.command > 0, b"a request that is checked must have a command")
+    expect(c.request.command > 0, b"a request that is checked must have a command")
     q.parser, q.data, q.argc = &c.parser, c.input.data + c.input.start, c.parser.argc
     if c.grant != NULL:
         replica.access.demand.work = PATTERN_WORK_MAX
         reason = access_request(&replica.access, c.grant, &q, 0, q.argc, is_valid)
         access_charge(replica)
-    if not reason and not (is_valid and resp_commands[c.command - 1].encode == resp_session):
+    if not reason and not (is_valid and resp_commands[c.request.command - 1].encode == resp_session):
         return True
     if not reason and access_bind_session(c, &q):
         return True
-    replica_charge(replica, buf_size(&c.data) if c.kind == RESP_WRITE else 0)   # it may be longer than the request
+    replica_charge(replica, request_size(c) if c.request.kind == RESP_WRITE else 0)   # it may exceed the input
     if not reason:
         return client_reject(c, REPLY_ERR_NO_SESSION)
-    access_refuse(replica, c, reason, c.kind == RESP_EXEC)
+    access_refuse(replica, c, reason, c.request.kind == RESP_EXEC)
     return False
 
 
@@ -186,8 +186,8 @@ cdef bint access_bind_session(Client *c, const RespRequest *q) noexcept nogil:
     cdef int64_t user = c.grant.user
     cdef char end[24]
     cdef size_t size = 1 + integer_format(user, end + 1)
-    if db_op_code(c.data.data) == OP_SESSION_OPEN:
-        memcpy(c.data.data + OPERATION_ARG_AT, &user, sizeof(user))
+    if db_op_code(request_op(c)) == OP_SESSION_OPEN:
+        memcpy(c.request.data.data + OPERATION_ARG_AT, &user, sizeof(user))
         return True
     end[0] = c'u'
     return resp_size(q, at) >= size and not memcmp(resp_text(q, at) + resp_size(q, at) - size, end, size)
@@ -386,7 +386,7 @@ cdef void access_refuse(ReplicaState *replica, Client *c, int reason, bint is_ex
     cdef char named[160]
     cdef char aborted[256]
     cdef const char *error = named
-    cdef bint in_multi = (is_exec and c.kind != RESP_EXEC) or c.transaction != TRANSACTION_OUTSIDE
+    cdef bint in_multi = (is_exec and c.request.kind != RESP_EXEC) or c.transaction != TRANSACTION_OUTSIDE
     cdef Denial denial
     if c.peer and not replica_serving(replica):
         error = ERR_NOT_DONE[MASTER_CHANGED]   # its users may be older than those of the other replica

@@ -49,8 +49,8 @@ cdef inline bint admit_request(Client *c, bint oversized) noexcept nogil:
             text, sizeof(text), b"-ERR request too large: at most %llu bytes an argument and %llu in all\r\n",
             <unsigned long long>c.parser.value_bytes_max, <unsigned long long>c.parser.request_bytes_max)
         return client_reject(c, text)
-    if buf_size(&c.data) > ITEM_BYTES * REQUEST_KEYS_MAX and c.kind <= RESP_WRITE:
-        if db_op_keys(c.data.data + c.data.start) > REQUEST_KEYS_MAX:
+    if request_size(c) > ITEM_BYTES * REQUEST_KEYS_MAX and c.request.kind <= RESP_WRITE:
+        if db_op_keys(c.request.data.data + c.request.data.start) > REQUEST_KEYS_MAX:
             return client_reject(c, ERR_MANY_KEYS)
     return True
 
@@ -59,9 +59,11 @@ cdef inline bint admit_request(Client *c, bint oversized) noexcept nogil:
 cdef bint admit_queued(ReplicaState *replica, Client *c) noexcept nogil:
     # Return False if the request is rejected: queueing takes memory. A follower learns that only at EXEC.
     debug_expect(c.transaction != TRANSACTION_OUTSIDE, b"only a transaction queues requests")
-    if not replica_is_memory_full(replica) or not replica_serving(replica) or c.kind in (RESP_EXEC, RESP_DISCARD):
+    if not replica_is_memory_full(replica) or not replica_serving(replica):
         return True
-    if client_is_reset(c) if c.kind == RESP_CALL else client_is_malformed(c):
+    if c.request.kind in (RESP_EXEC, RESP_DISCARD):
+        return True
+    if client_is_reset(c) if c.request.kind == RESP_CALL else client_is_malformed(c):
         return True
     replica.refused_memory += 1
     return client_reject(c, ERR_MEMORY)
@@ -118,79 +120,79 @@ cdef bint replica_moved(ReplicaState *replica, const Client *c, char *moved) noe
     cdef uint32_t master = 0
     if redirect == REDIRECT_MOVED or (redirect == REDIRECT_AUTO and c.redirect):
         master = replica_remote_master(replica, c)
-    if not master or (c.readonly and c.kind != RESP_WRITE) or not db_op_keys(c.data.data):
+    if not master or (c.readonly and c.request.kind != RESP_WRITE) or not db_op_keys(request_op(c)):
         return False
-    snprintf(moved, MOVED_BYTES, b"-MOVED %u %s\r\n", resp_slot(c.data.data), replica.addresses[master])
+    snprintf(moved, MOVED_BYTES, b"-MOVED %u %s\r\n", resp_slot(request_op(c)), replica.addresses[master])
     return True
 
 
 # 4. Writes at the master.
 cdef bint admit_write(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Batch *b = replica.open
-    cdef size_t size = db_op_size(c.data.data)
+    cdef size_t size = db_op_size(request_op(c))
     cdef uint64_t bound = 0, given = 0
     cdef bint full
     debug_expect(replica_serving(replica), b"only the master admits writes")
-    debug_expect(db_op_level(c.data.data) <= log_level(&replica.log), b"no operation may be above the cell's level")
+    debug_expect(db_op_level(request_op(c)) <= log_level(&replica.log), b"no operation may be above the cell's level")
     if not connection_write(c):
         return False
-    if log_full(&replica.log, buf_size(&b.body) + buf_size(&c.data)):
+    if log_full(&replica.log, buf_size(&b.body) + request_size(c)):
         return replica_refuse(replica, c, ERR_DISK_FULL)
     if replica_lacks_memory(replica, c):
         return replica_refuse_memory(replica, c)
-    if db_unlikely(c.needs & (NEEDS_SCRIPT | NEEDS_COPIES)):
+    if db_unlikely(c.request.needs & (NEEDS_SCRIPT | NEEDS_COPIES)):
         return scripts_admit(replica, c)
     if db_unlikely(replica.scripts.waiting.end != 0) and scripts_are_delayed(replica):
         return scripts_hold_back(replica, c)
     full = buf_size(&b.body) - VALUE_BYTES >= replica.settings.batch_bytes
     full = full or log_is_late(&replica.log) or replica_may_exceed_memory(replica)
-    if c.reply_bound and (full or batch_lacks_space(b, c.reply_bound, c.waiting_since)):
+    if c.request.reply_bound and (full or batch_lacks_space(b, c.request.reply_bound, c.request.waiting_since)):
         return replica_wait(replica, c)   # to compute the bound again may take long
     if replica_is_too_costly(replica, c):
         return not c.pending and admit_costly(replica, c)   # its own writes may make values shorter
-    if db_gives_value(c.data.data):
+    if db_gives_value(request_op(c)):
         bound = given = replica_reply_bound(replica, c)
-    elif db_takes_long(c.data.data) or db_op_count(c.data.data) > COST_FREE_KEYS:
+    elif db_takes_long(request_op(c)) or db_op_count(request_op(c)) > COST_FREE_KEYS:
         bound = replica_work_bound(replica, c)
-        if db_op_code(c.data.data) == OP_BITFIELD and not db_op_flags(c.data.data) & FIELD_ALONE:
-            given = buf_size(&c.data)   # each step is longer than its result
+        if db_op_code(request_op(c)) == OP_BITFIELD and not db_op_flags(request_op(c)) & FIELD_ALONE:
+            given = request_size(c)   # each step is longer than its result
     if given and c.pending and c.hooked_bytes + given > HOOKED_BYTES_MAX:
         batch_leave_out(b, c)
         return False   # applying a batch can't pause for a client that does not read
     if bound and not full and replica_may_be_too_large(replica, c, bound) and replica_may_use_copies(replica, c):
         batch_leave_out(b, c)
         return admit_costly(replica, c)
-    if full or not batch_reserve(b, bound, c.waiting_since):
+    if full or not batch_reserve(b, bound, c.request.waiting_since):
         batch_leave_out(b, c)
-        c.reply_bound = bound
+        c.request.reply_bound = bound
         return replica_wait(replica, c)
     replica.admitted_at = replica.now
     if not buf_size(&b.hooks):
         b.opened_us = replica.now
     c.hooked_bytes += given
-    buf_add(&b.body, c.data.data + c.data.start, size)
+    buf_add(&b.body, c.request.data.data + c.request.data.start, size)
     b.count += 1
     if client_is_exec(c):
         watch_renew(replica, b.body.data + b.body.end - size, buf_size(&b.body) - size, False)
     replica_note_growth(replica, c)
-    batch_hook(b, WRITE_HOOK, c, c.command, c.data.data + size, buf_size(&c.data) - size)
+    batch_hook(b, WRITE_HOOK, c, c.request.command, c.request.data.data + size, request_size(c) - size)
     return True
 
 
 cdef bint admit_costly(ReplicaState *replica, Client *c) noexcept nogil:
     # Let a read or write whose bounds are too high run on the copies.
-    debug_expect(not c.needs & (NEEDS_SCRIPT | NEEDS_COPIES), b"a request on the copies has no bounds")
+    debug_expect(not c.request.needs & (NEEDS_SCRIPT | NEEDS_COPIES), b"a request on the copies has no bounds")
     if not replica_may_use_copies(replica, c):
         return replica_refuse(replica, c, ERR_COST)
-    c.needs |= NEEDS_COPIES
+    c.request.needs |= NEEDS_COPIES
     return admit_write(replica, c)
 
 
 cdef inline bint replica_may_use_copies(const ReplicaState *replica, const Client *c) noexcept nogil:
     # The try of a blocking request is one command, whose own limits keep it short.
-    if c.needs & NEEDS_TRIES or db_op_has(c.data.data, ON_HISTORY):
+    if c.request.needs & NEEDS_TRIES or db_op_has(request_op(c), ON_HISTORY):
         return False
-    return not CONTAINERS[db_op_code(c.data.data)] or replica.dbs.level >= LEVEL_COPIES
+    return not CONTAINERS[db_op_code(request_op(c))] or replica.dbs.level >= LEVEL_COPIES
 
 
 cdef inline bint replica_may_be_too_large(ReplicaState *replica, const Client *c, uint64_t bound) noexcept nogil:
@@ -199,7 +201,7 @@ cdef inline bint replica_may_be_too_large(ReplicaState *replica, const Client *c
 
 cdef bint replica_may_outgrow(ReplicaState *replica, const Client *c) noexcept nogil:
     # Whether the request may handle so many bytes that, as a MultiOp in the log, it would do nothing.
-    cdef const char *op = c.data.data
+    cdef const char *op = request_op(c)
     cdef Growths growths
     cdef Parts parts, counted
     cdef uint32_t count = 0
@@ -225,8 +227,8 @@ cdef bint replica_is_memory_full(ReplicaState *replica) noexcept nogil:
 
 cdef inline bint replica_lacks_memory(ReplicaState *replica, const Client *c) noexcept nogil:
     # A retry in a session needs none: it gets its first reply.
-    return replica_is_over_memory(replica) and db_op_has(c.data.data, NEEDS_MEMORY) and not (
-        db_is_settled(&replica.dbs, c.data.data))
+    return replica_is_over_memory(replica) and db_op_has(request_op(c), NEEDS_MEMORY) and not (
+        db_is_settled(&replica.dbs, request_op(c)))
 
 
 cdef bint replica_refuse_memory(ReplicaState *replica, Client *c) noexcept nogil:
@@ -260,7 +262,7 @@ cdef inline uint64_t replica_memory_allowed(const ReplicaState *replica, uint64_
 cdef bint replica_may_overshoot(ReplicaState *replica, const Client *c) noexcept nogil:
     # Whether a write may do so, by a bound that is often far too high.
     cdef uint64_t memory = replica.dbs.shared.memory, more
-    cdef const char *op = c.data.data
+    cdef const char *op = request_op(c)
     cdef Growths growths
     cdef Growth growth
     if not db_op_has(op, MULTIPLIES):
@@ -278,15 +280,15 @@ cdef bint replica_may_overshoot(ReplicaState *replica, const Client *c) noexcept
 
 cdef inline bint replica_is_too_costly(ReplicaState *replica, const Client *c) noexcept nogil:
     # Whether the request may block the cell for too long. A retry in a session gets its first reply.
-    return not db_is_cheap(c.data.data) and db_cost(&replica.dbs, c.data.data) > COST_MAX and not (
-        db_is_settled(&replica.dbs, c.data.data))
+    return not db_is_cheap(request_op(c)) and db_cost(&replica.dbs, request_op(c)) > COST_MAX and not (
+        db_is_settled(&replica.dbs, request_op(c)))
 
 
 cdef uint64_t replica_reply_bound(ReplicaState *replica, const Client *c) noexcept nogil:
     # Return an upper bound for the reply to the client's request, whatever is applied before.
     cdef Growths growths
     replica_growths(replica, &growths)
-    return db_reply_bound(&replica.dbs, c.data.data, &growths)
+    return db_reply_bound(&replica.dbs, request_op(c), &growths)
 
 
 cdef uint64_t replica_work_bound(ReplicaState *replica, const Client *c) noexcept nogil:
@@ -295,18 +297,18 @@ cdef uint64_t replica_work_bound(ReplicaState *replica, const Client *c) noexcep
     cdef const char *ops = b.body.data + b.body.start + VALUE_BYTES
     cdef Growths growths
     debug_expect(VALUE_BYTES + b.changes_at <= buf_size(&b.body), b"noted changes must be within the batch")
-    if not IN_PLACE[db_op_code(c.data.data)] or replica.dbs.level < LEVEL_CHANGES:
+    if not IN_PLACE[db_op_code(request_op(c))] or replica.dbs.level < LEVEL_CHANGES:
         return replica_reply_bound(replica, c)
     while VALUE_BYTES + b.changes_at < buf_size(&b.body):   # only now, so that other writes pay nothing for it
         db_changes_forget(&b.changes, ops + b.changes_at)
         b.changes_at += db_op_size(ops + b.changes_at)
     replica_growths(replica, &growths)
-    return db_change_bound(&replica.dbs, c.data.data, &growths, &b.changes)
+    return db_change_bound(&replica.dbs, request_op(c), &growths, &b.changes)
 
 
 cdef inline void batch_leave_out(Batch *b, const Client *c) noexcept nogil:
     # The client's write has its bound, but does not enter the batch now.
-    if IN_PLACE[db_op_code(c.data.data)]:
+    if IN_PLACE[db_op_code(request_op(c))]:
         db_changes_clear(&b.changes)
 
 
@@ -331,7 +333,7 @@ cdef inline bint batch_reserve(Batch *b, uint64_t bytes, uint64_t since) noexcep
 # 5. Reads at the master.
 cdef inline bint admit_read(ReplicaState *replica, const Client *c) noexcept nogil:
     # Whether a read can run at once. Otherwise it needs the copies.
-    if db_unlikely(CONTAINERS[db_op_code(c.data.data)]) and replica_may_use_copies(replica, c):
+    if db_unlikely(CONTAINERS[db_op_code(request_op(c))]) and replica_may_use_copies(replica, c):
         if replica_may_outgrow(replica, c):
             return False
     return not replica_is_too_costly(replica, c)
@@ -340,24 +342,24 @@ cdef inline bint admit_read(ReplicaState *replica, const Client *c) noexcept nog
 cdef bint admit_deferred_read(ReplicaState *replica, Client *c, Batch *b, int kind) noexcept nogil:
     # Defer a read until this batch is applied, if the limits of both the client and the batch allow for its reply.
     cdef uint64_t bound
-    debug_expect(buf_size(&c.data) > 0, b"a read must have an operation")
+    debug_expect(request_size(c) > 0, b"a read must have an operation")
     if c.hooked_reads == HOOKED_READS_MAX:
         return False
-    if c.reply_bound and batch_lacks_space(b, c.reply_bound, c.waiting_since):
+    if c.request.reply_bound and batch_lacks_space(b, c.request.reply_bound, c.request.waiting_since):
         return False   # to compute the bound again may take long
-    bound = replica_reply_bound(replica, c) + buf_size(&c.data)
+    bound = replica_reply_bound(replica, c) + request_size(c)
     if c.pending and c.hooked_bytes + bound > HOOKED_BYTES_MAX:
         return False
-    if not batch_reserve(b, bound, c.waiting_since):
-        c.reply_bound = bound
+    if not batch_reserve(b, bound, c.request.waiting_since):
+        c.request.reply_bound = bound
         return False
     c.hooked_reads += 1
     c.hooked_bytes += bound
     if not buf_size(&b.hooks):
         b.opened_us = replica.now
-    batch_hook(b, kind, c, c.command, c.data.data, buf_size(&c.data))
+    batch_hook(b, kind, c, c.request.command, request_op(c), request_size(c))
     if client_is_exec(c):
-        watch_renew(replica, b.extra.data + b.extra.end - buf_size(&c.data), buf_size(&replica.open.body), False)
+        watch_renew(replica, b.extra.data + b.extra.end - request_size(c), buf_size(&replica.open.body), False)
     return True
 
 
@@ -366,7 +368,7 @@ cdef bint replica_refuse(ReplicaState *replica, Client *c, const char *error) no
     # Reply that the request is not executed.
     cdef bint done = replica_reply(replica, c, error, strlen(error))
     if done and not c.peer:
-        count_refused(&replica.counts, c.command)
+        count_refused(&replica.counts, c.request.command)
     return done
 
 
@@ -380,14 +382,14 @@ cdef bint replica_wait(ReplicaState *replica, Client *c) noexcept nogil:
 cdef bint replica_is_overdue(ReplicaState *replica, Client *c) noexcept nogil:
     # Note that a request waits, and return whether it has done so for too long. After such a timeout the client's next
     # requests fail at once, until any request is admitted again.
-    debug_expect(replica.now >= c.waiting_since, b"a wait can't begin in the future")
-    if c.waiting_since and replica.now - c.waiting_since > replica.settings.write_timeout_us:
+    debug_expect(replica.now >= c.request.waiting_since, b"a wait can't begin in the future")
+    if c.request.waiting_since and replica.now - c.request.waiting_since > replica.settings.write_timeout_us:
         c.timed_out_at = replica.now
     if c.timed_out_at and replica.admitted_at <= c.timed_out_at:
         return True
     c.timed_out_at = 0
-    if not c.waiting_since:
-        c.waiting_since = replica.now
+    if not c.request.waiting_since:
+        c.request.waiting_since = replica.now
     return False
 
 

@@ -85,9 +85,9 @@ cdef void replica_note_growth(ReplicaState *replica, const Client *c) noexcept n
     # Note how the client's write, which was added to the open batch, may enlarge the store.
     cdef Growths growths
     growths.count = 0
-    if db_op_has(c.data.data, LENGTHENS):   # their growth may depend on that of earlier writes
+    if db_op_has(request_op(c), LENGTHENS):   # their growth may depend on that of earlier writes
         replica_growths(replica, &growths)
-    db_growth_note(&replica.dbs, c.data.data, &replica.open.growth, &growths)
+    db_growth_note(&replica.dbs, request_op(c), &replica.open.growth, &growths)
 
 
 cdef void replica_account_flights(ReplicaState *replica) noexcept nogil:

@@ -25,17 +25,17 @@ cdef bint blocking_execute(ReplicaState *replica, Client *c) noexcept nogil:
     if c.peer:
         done = blocking_send(replica, c)
         if done:
-            c.needs &= ~NEEDS_TRIES
+            c.request.needs &= ~NEEDS_TRIES
         if done and c.attempt != TRY_FIRST:
-            c.kind = RESP_NOTHING   # the tap has seen the first one
+            c.request.kind = RESP_NOTHING   # the tap has seen the first one
         return done
     if not connection_quiet(c):
         return False   # its replies give it a turn
     if c.waiter == NULL:
-        if replica.waiters.places + db_op_count(blocking_pop(c.data.data)) > PLACES_MAX:
+        if replica.waiters.places + db_op_count(blocking_pop(request_op(c))) > PLACES_MAX:
             return replica_refuse(replica, c, REPLY_ERR_MANY_WAITERS)
-        c.waiter = waiters_join(replica, c, blocking_pop(c.data.data))
-        c.stuck_at = replica.now
+        c.waiter = waiters_join(replica, c, blocking_pop(request_op(c)))
+        c.request.stuck_at = replica.now
         waiters_serve(replica)
         if blocking_has_woken_rivals(c.waiter):
             replica_queue(replica, c)   # behind those who came earlier
@@ -43,7 +43,7 @@ cdef bint blocking_execute(ReplicaState *replica, Client *c) noexcept nogil:
     if not blocking_step(replica, c, c.waiter):
         return False
     blocking_drop(replica, c)
-    c.kind = RESP_NOTHING   # the tap has seen it at its first try
+    c.request.kind = RESP_NOTHING   # the tap has seen it at its first try
     return True
 
 
@@ -67,15 +67,15 @@ cdef bint blocking_step(ReplicaState *replica, Client *c, Waiter *w) noexcept no
         return False
     if c.is_unchecked:
         access_check_again(replica, c)
-        if not c.needs & NEEDS_TRIES:
-            buf_add(&c.data, &end, 1)
-            return replica_refuse(replica, c, c.data.data)
-    if w.ending == UNBLOCK_ERROR or (w.ending and db_op_code(c.data.data) != OP_SESSION):
+        if not c.request.needs & NEEDS_TRIES:
+            buf_add(&c.request.data, &end, 1)
+            return replica_refuse(replica, c, request_op(c))
+    if w.ending == UNBLOCK_ERROR or (w.ending and db_op_code(request_op(c)) != OP_SESSION):
         if w.ending == UNBLOCK_ERROR:
             reply_text(client_begin_reply(c), REPLY_ERR_UNBLOCKED)
         else:
             reply_null_array(client_begin_reply(c), c.resp)
-        count_reply(&replica.counts, &c.output, before, c.command)
+        count_reply(&replica.counts, &c.output, before, c.request.command)
         client_touch(replica, c)
         return True
     if w.ending:
@@ -106,8 +106,8 @@ cdef bint blocking_try(ReplicaState *replica, Client *c, Waiter *w) noexcept nog
     if not is_sent:
         w.state = WAITER_DUE
         return False
-    c.waiting_since = c.reply_bound = 0
-    work = WORK_REQUEST + buf_size(&c.data)
+    c.request.waiting_since = c.request.reply_bound = 0
+    work = WORK_REQUEST + request_size(c)
     replica_charge(replica, work + buf_size(&c.output) - replied)
     if c.attempt == TRY_FIRST and tap_wants(&replica.tap, c, work):
         tap_take(replica, c, work, replied, False)
@@ -117,7 +117,7 @@ cdef bint blocking_try(ReplicaState *replica, Client *c, Waiter *w) noexcept nog
 cdef bint blocking_send(ReplicaState *replica, Client *c) noexcept nogil:
     cdef int64_t arg = -1 - <int64_t>c.attempt
     debug_expect(c.attempt <= TRY_LAST, b"a try must be of a known kind")
-    memcpy(blocking_pop(c.data.data) + OPERATION_ARG_AT, &arg, sizeof(arg))
+    memcpy(blocking_pop(request_op(c)) + OPERATION_ARG_AT, &arg, sizeof(arg))
     return request_submit(replica, c)
 
 
@@ -149,7 +149,7 @@ cdef void blocking_replace_arguments(Client *c, Waiter *w) noexcept nogil:
         if resp_encode(&parser, w.request.data, c.resp, c.database, &op, &op, &command) <= RESP_WRITE and (
             blocking_may_block(op.data)
         ):
-            op, c.data = c.data, op
+            op, c.request.data = c.request.data, op
         else:
             buf_clear(&w.request)
         buf_free(&op)
@@ -198,7 +198,7 @@ cdef void blocking_drop(ReplicaState *replica, Client *c) noexcept nogil:
     buf_free(&w.request)
     free(w.places)
     free(w)
-    c.waiter, c.waiter_bytes, c.attempt, c.waits = NULL, 0, TRY_FIRST, WAITS_REPLIES
+    c.waiter, c.waiter_bytes, c.attempt, c.request.waits = NULL, 0, TRY_FIRST, WAITS_REPLIES
 
 
 cdef bint blocking_unblock(ReplicaState *replica, Client *c, int how) noexcept nogil:

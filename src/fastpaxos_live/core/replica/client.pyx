@@ -14,7 +14,7 @@ cdef enum Listed:   # bits of Client.lists
     IN_BLOCKED = 4
     IN_CALLS = 8
 
-cdef enum Needs:        # bits of Client.needs: the stages that a read or write must pass beyond those of a SET or GET
+cdef enum Needs:        # bits of Request.needs: the stages that a read or write must pass beyond those of a SET or GET
     NEEDS_SCRIPT = 1    # it has a script
     NEEDS_LEVEL = 2     # it is above the level that the cell was last known to have
     NEEDS_TRIES = 4     # it may block
@@ -101,6 +101,18 @@ cdef struct Forwarding:
     uint64_t read_bytes      # of these, read by the client
     int end_reason           # why the connection ends, for the origin
 
+cdef struct Request:        # what passes the stages of requests.pyx
+    size_t consume          # its bytes at the head of the client's input
+    uint16_t command        # as numbered by resp_encode
+    int kind                # from resp_encode; RESP_NOTHING: there is no request
+    uint8_t needs           # bits of Needs
+    uint8_t waits           # why its last try did not end it: a value of Waits
+    uint8_t has_read        # its script may have read keys, which CLIENT TRACKING must note
+    Buf data                # its reply or its operation; after a transaction come the numbers of its commands
+    uint64_t waiting_since  # since when it waits for admission; 0: it does not
+    uint64_t reply_bound    # the size of its reply for which the batch had no space; 0: there was no such refusal
+    uint64_t stuck_at       # when it first had to wait for anything, or a pause ended; outdated unless it has waited
+
 cdef struct Waiter
 
 cdef struct Client:         # a connection to this replica, or one that a peer forwards to it
@@ -130,26 +142,17 @@ cdef struct Client:         # a connection to this replica, or one that a peer f
     uint64_t ends_at        # when it ends if it is still a stranger; 0: it is none, or another replica's
     Queue queue             # its transaction and watched keys
     Forwarding stream       # if it is forwarded
-    # Its current request.
+    # Its requests.
     Buf input               # received, not executed yet
     RespParser parser       # of `input`
-    size_t consume          # bytes of the parsed request at the head of `input`
-    uint16_t command        # as numbered by resp_encode
-    int kind                # from resp_encode, until the request is executed
-    uint8_t needs           # bits of Needs
-    uint8_t waits           # why its last try did not end it: a value of Waits
-    Buf data                # its reply or its operation; after a transaction come the numbers of its commands
-    uint64_t waiting_since  # since when it waits for admission; 0: it does not
-    uint64_t reply_bound    # the size of its reply for which the batch had no space; 0: there was no such refusal
+    Request request         # the first one in it
     uint64_t timed_out_at   # when a request had waited too long; 0 if one was admitted since
-    uint64_t stuck_at       # when it first had to wait for anything, or a pause ended; outdated unless it has waited
     bint is_tapped          # the driver is shown all requests of the connection
     # Its blocking request (blocking.pyx).
     Waiter *waiter          # from its first try until it ends; only at the replica that has the connection
     uint64_t waiter_bytes   # that this takes
     uint8_t attempt         # which try is executed: TRY_FIRST and so on
     # Its scripts (scripts.pyx).
-    uint8_t has_read        # its script may have read keys, which CLIENT TRACKING must note
     uint8_t awaits_script   # it is in Scripts.waiting, ...
     uint8_t is_held_back    # ... or in Scripts.held_back
     # Its reads at a follower (follower_reads.pyx).
@@ -185,6 +188,21 @@ cdef struct Clients:   # by id
     uint32_t capacity  # of `items`
 
 
+cdef inline char *request_op(const Client *c) noexcept nogil:
+    # Return the operation of the client's request.
+    return c.request.data.data
+
+
+cdef inline size_t request_size(const Client *c) noexcept nogil:
+    # Return the bytes of its operation, with what follows that, or of its reply.
+    return buf_size(&c.request.data)
+
+
+cdef inline bint request_has_error(const Client *c) noexcept nogil:
+    # Whether its reply, which it must have, is an error.
+    return c.request.data.data[c.request.data.start] == c'-'
+
+
 # Questions of its machines.
 cdef inline bint host_owed(const Client *c) noexcept nogil:
     return c.pending > 0
@@ -201,7 +219,7 @@ cdef inline bint host_passed(const Client *c) noexcept nogil:
 # The current request.
 cdef inline bint client_is_exec(const Client *c) noexcept nogil:
     # Whether the client's read or write is a transaction.
-    return MULTIOPS[db_op_code(c.data.data)] and db_op_flags(c.data.data) & MULTIOP_PLAIN
+    return MULTIOPS[db_op_code(request_op(c))] and db_op_flags(request_op(c)) & MULTIOP_PLAIN
 
 
 cdef bint client_is_reset(const Client *c) noexcept nogil:
@@ -213,19 +231,19 @@ cdef bint client_is_reset(const Client *c) noexcept nogil:
 
 cdef inline bint client_has_arity(const Client *c) noexcept nogil:
     # Whether the request names a command, and has a valid number of arguments for it.
-    return c.command and resp_arity_fits(resp_commands[c.command - 1].arity, c.parser.argc)
+    return c.request.command and resp_arity_fits(resp_commands[c.request.command - 1].arity, c.parser.argc)
 
 
 cdef bint client_is_malformed(const Client *c) noexcept nogil:
     # Whether the request has an error for its name or arity. Other errors do not abort a transaction.
-    return c.kind == RESP_REPLY and c.data.data[c.data.start] == c'-' and not client_has_arity(c)
+    return c.request.kind == RESP_REPLY and request_has_error(c) and not client_has_arity(c)
 
 
 cdef void client_answer(Client *c, int kind, const char *text) noexcept nogil:
     # Replace the request by its reply. With the kind RESP_UNWATCH, nothing is watched afterwards.
-    c.kind, c.needs = kind, 0
-    buf_clear(&c.data)
-    buf_add(&c.data, text, strlen(text))
+    c.request.kind, c.request.needs = kind, 0
+    buf_clear(&c.request.data)
+    buf_add(&c.request.data, text, strlen(text))
 
 
 cdef void transaction_abort(Client *c) noexcept nogil:
@@ -275,7 +293,7 @@ cdef Client *client_new(ReplicaState *replica, uint32_t id, uint32_t peer, uint6
     c.id = id
     c.peer = peer
     c.stream.id = stream
-    c.kind = RESP_NOTHING
+    c.request.kind = RESP_NOTHING
     c.resp = 2
     c.active_at = replica.now
     resp_init(&c.parser, replica.settings.value_bytes_max, most)
@@ -290,10 +308,10 @@ cdef inline uint64_t client_bytes(const Client *c) noexcept nogil:
     cdef uint64_t bytes = buf_size(&c.input) + buf_size(&c.output) + buf_size(&c.stream.outbox)
     bytes += buf_size(&c.queue.op) + buf_size(&c.queue.commands) + buf_size(&c.queue.watched)
     bytes += buf_size(&c.queue.recalled) + buf_size(&c.pushes)
-    if c.parser.left or c.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING:
+    if c.parser.left or c.request.kind != RESP_NOTHING or c.connection == CONNECTION_CALLING:
         bytes += <uint64_t>ARGUMENT_BYTES * c.parser.argc
-    if c.kind != RESP_NOTHING:
-        bytes += buf_size(&c.data) + c.waiter_bytes
+    if c.request.kind != RESP_NOTHING:
+        bytes += request_size(c) + c.waiter_bytes
     return bytes
 
 
@@ -307,9 +325,9 @@ cdef void client_shrink(Client *c) noexcept nogil:
     buf_rest(&c.input, IDLE_BYTES)
     buf_rest(&c.output, IDLE_BYTES)
     buf_rest(&c.stream.outbox, IDLE_BYTES)
-    if c.kind == RESP_NOTHING and c.connection != CONNECTION_CALLING:
-        if c.data.capacity > IDLE_BYTES:
-            buf_trim(&c.data, IDLE_BYTES)
+    if c.request.kind == RESP_NOTHING and c.connection != CONNECTION_CALLING:
+        if c.request.data.capacity > IDLE_BYTES:
+            buf_trim(&c.request.data, IDLE_BYTES)
         resp_rest(&c.parser)
 
 
@@ -335,14 +353,14 @@ cdef void client_drop_requests(Client *c) noexcept nogil:
     # Drop all requests that are not executed or sent yet.
     debug_expect(not connection_hears(c) or not c.refs, b"only a closing connection drops its requests")
     resp_forget(&c.parser)
-    buf_leave(&c.data)
+    buf_leave(&c.request.data)
     buf_leave(&c.input)
     buf_leave(&c.pushes)
     buf_leave(&c.stream.outbox)
     queue_empty(&c.queue)
     queue_drop_recalled(&c.queue)
-    c.consume = c.stream.unsent = 0
-    c.kind = RESP_NOTHING
+    c.request.consume = c.stream.unsent = 0
+    c.request.kind = RESP_NOTHING
 
 
 cdef void client_empty(Client *c) noexcept nogil:
@@ -467,7 +485,7 @@ cdef void replica_queue(ReplicaState *replica, Client *c) noexcept nogil:
 cdef inline bint request_park(ReplicaState *replica, Client *c, uint8_t reason) noexcept nogil:
     # Let the client's request wait until request_wake, or the next turn. Return False, as a stage does for that.
     debug_expect(reason != WAITS_REPLIES, b"a request that waits for replies is woken by them, and is not parked")
-    c.waits = reason
+    c.request.waits = reason
     if reason == WAITS_TURN:
         client_push(&replica.waiting, c)
     return False
@@ -475,7 +493,7 @@ cdef inline bint request_park(ReplicaState *replica, Client *c, uint8_t reason) 
 
 cdef inline void request_wake(ReplicaState *replica, Client *c) noexcept nogil:
     # Let a parked request pass its stages again.
-    c.waits = WAITS_REPLIES
+    c.request.waits = WAITS_REPLIES
     replica_queue(replica, c)
 
 

@@ -13,7 +13,7 @@ cdef bint follower_read(ReplicaState *replica, Client *c) noexcept nogil:
         return replica_route(replica, c)
     if host_away(c):
         return follower_follow(replica, c)
-    if not c.indexed_at or buf_size(&c.input) - c.consume < c.unindexed:
+    if not c.indexed_at or buf_size(&c.input) - c.request.consume < c.unindexed:
         c.read_index = log_read_index(log)
         c.indexed_at = replica.now
         c.unindexed = 0
@@ -22,7 +22,7 @@ cdef bint follower_read(ReplicaState *replica, Client *c) noexcept nogil:
         if is_late or c.read_index > log_highest(log) or replica.masterless:
             return replica_route(replica, c)
         return request_park(replica, c, WAITS_TURN)
-    replica_answer_read(replica, c, c.command, c.data.data, buf_size(&c.data), replica.time_ms, False)
+    replica_answer_read(replica, c, c.request.command, request_op(c), request_size(c), replica.time_ms, False)
     client_touch(replica, c)
     replica.follower_reads += 1
     return True
@@ -31,7 +31,7 @@ cdef bint follower_read(ReplicaState *replica, Client *c) noexcept nogil:
 cdef inline bint follower_needs_master(ReplicaState *replica, Client *c) noexcept nogil:
     # Only the master has the time, and the other cases get its redirection or refusal.
     cdef char moved[MOVED_BYTES]
-    cdef const char *read = c.data.data
+    cdef const char *read = request_op(c)
     return (
         db_op_code(read) == OP_KEYS
         or db_op_has(read, PUBLISHES)

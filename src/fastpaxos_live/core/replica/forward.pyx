@@ -111,7 +111,7 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
     data = c.input.data + c.input.start
     if client_is_exec(c):
         if log_level(&replica.log) < LEVEL_NUMBERS:
-            transaction_shorten_numbers(&c.data)
+            transaction_shorten_numbers(&c.request.data)
         transaction_pack(c)
     elif db_unlikely(c.waiter != NULL) and buf_size(&c.waiter.request):
         buf_add(&c.stream.outbox, c.waiter.request.data, buf_size(&c.waiter.request))
@@ -120,11 +120,11 @@ cdef bint replica_forward(ReplicaState *replica, Client *c, uint32_t master) noe
         for i in range(c.parser.argc):
             reply_bulk(&c.stream.outbox, resp_arg(&c.parser, data, i), c.parser.args[i].size)
     c.stream.unsent += 1
-    if db_unlikely(c.marks) and c.kind != RESP_WATCH:
-        pushes_note_operation(replica, c, c.data.data, False)
+    if db_unlikely(c.marks) and c.request.kind != RESP_WATCH:
+        pushes_note_operation(replica, c, request_op(c), False)
     c.indexed_at = c.followed = 0
     c.stream.request_bytes += buf_size(&c.stream.outbox) - before
-    if c.kind == RESP_WATCH and c.queue.watch_stream <= RECALLED:
+    if c.request.kind == RESP_WATCH and c.queue.watch_stream <= RECALLED:
         c.queue.watch_stream = c.stream.id
     return True
 
@@ -141,13 +141,13 @@ cdef void transaction_shorten_numbers(Buf *data) noexcept nogil:
 
 cdef void transaction_pack(Client *c) noexcept nogil:
     # Add the transaction to the requests for another replica. No argument is too long for a request.
-    cdef size_t at = 0, size = buf_size(&c.data), most = c.parser.value_bytes_max, part
+    cdef size_t at = 0, size = request_size(c), most = c.parser.value_bytes_max, part
     debug_expect(client_is_exec(c), b"only EXEC is forwarded as a transaction")
     reply_number(&c.stream.outbox, b'*', <int64_t>(1 + (size + most - 1) // most))
     reply_bulk(&c.stream.outbox, FORWARDED_EXEC, strlen(FORWARDED_EXEC))
     while at < size:
         part = u64_min(size - at, most)
-        reply_bulk(&c.stream.outbox, c.data.data + at, part)
+        reply_bulk(&c.stream.outbox, c.request.data.data + at, part)
         at += part
 
 

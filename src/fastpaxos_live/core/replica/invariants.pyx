@@ -63,9 +63,9 @@ cdef uint64_t check_clients(Clients *clients, uint32_t peer) noexcept nogil:
 
 cdef bint check_is_parked(const Client *c) noexcept nogil:
     # Whether that for which the request waits will wake it.
-    if c.waits == WAITS_KEY:
+    if c.request.waits == WAITS_KEY:
         return c.waiter != NULL and c.waiter.state == WAITER_PARKED
-    return c.waits == WAITS_UNPAUSE or (c.waits != WAITS_REPLIES and c.listed & IN_WAITING != 0)
+    return c.request.waits == WAITS_UNPAUSE or (c.request.waits != WAITS_REPLIES and c.listed & IN_WAITING != 0)
 
 
 cdef void check_client(Client *c) noexcept nogil:
@@ -79,12 +79,12 @@ cdef void check_client(Client *c) noexcept nogil:
     expect(c.lists == (c.listed & ~(IN_WAITING | IN_HELD)), b"a client's list bits must match the lists")
     # A call that was dropped with the input of an ending client stays in the list until it is drained.
     expect(calling or closing or not c.listed & IN_CALLS, b"a client in the list of calls must have a call")
-    expect(not calling or (c.consume > 0 and c.kind == RESP_NOTHING), b"a call must have its request")
+    expect(not calling or (c.request.consume > 0 and c.request.kind == RESP_NOTHING), b"a call must have its request")
     expect(not calling or connection_quiet(c), b"a call must have no outstanding requests before it")
     expect(c.sending != SENDING_HELD or c.listed & IN_HELD, b"a client with held replies must be in `held`")
     expect(at != CONNECTION_DELAYED or c.lists & IN_READY, b"a delayed client must be in `ready`")
     expect(not c.stream.unsent or c.lists & IN_BLOCKED or closing, b"unsent requests must be in `blocked`")
-    expect(c.waiter == NULL or (connection_hears(c) and c.needs & NEEDS_TRIES), b"a waiter must have its request")
+    expect(c.waiter == NULL or (connection_hears(c) and c.request.needs & NEEDS_TRIES), b"a waiter needs its request")
     expect(at != CONNECTION_WAITING or c.listed & IN_READY or not connection_quiet(c) or check_is_parked(c),
            b"a waiting client must be queued, have outstanding requests, or be parked")
     expect(at != CONNECTION_FULL or c.lists & IN_READY or client_unread_bytes(c) > 0,
@@ -94,7 +94,7 @@ cdef void check_client(Client *c) noexcept nogil:
     expect(c.hearing != HEARING_SKIPPED or calling or closing or not connection_quiet(c),
            b"a skipped reply must be outstanding")
     expect(c.hearing == HEARING_ALL or c.unmuted <= buf_size(&c.output), b"unmuted bytes must be within the output")
-    expect(c.consume <= buf_size(&c.input), b"a parsed request must be within the input")
+    expect(c.request.consume <= buf_size(&c.input), b"a parsed request must be within the input")
 
 
 cdef void replica_spoil(ReplicaState *replica) noexcept nogil:

@@ -18,15 +18,15 @@ cdef void postpone_pause(ReplicaState *replica, uint8_t mode) noexcept nogil:
 cdef bint postpone_takes(ReplicaState *replica, Client *c) noexcept nogil:
     # Whether the client's request has to wait for the end of the pause.
     cdef bint is_taken
-    debug_expect(c.kind != RESP_NOTHING, b"only a parsed request can be postponed")
+    debug_expect(c.request.kind != RESP_NOTHING, b"only a parsed request can be postponed")
     if (not postpone_takes_forwarded(replica)) if c.peer else c.packs:
         return False
-    if c.needs & NEEDS_OUTCOME and c.transaction != TRANSACTION_OUTSIDE:
+    if c.request.needs & NEEDS_OUTCOME and c.transaction != TRANSACTION_OUTSIDE:
         return False   # it is under way
     if replica.postponing.mode == PAUSE_ALL:
         is_taken = not client_is_malformed(c)
     else:
-        is_taken = c.kind <= RESP_WRITE and postpone_may_write(c.data.data)
+        is_taken = c.request.kind <= RESP_WRITE and postpone_may_write(request_op(c))
     if is_taken:
         replica.postponing.has_forwarded |= c.peer > 0
         request_park(replica, c, WAITS_UNPAUSE)
@@ -96,7 +96,7 @@ cdef inline bint postpone_takes_forwarded(ReplicaState *replica) noexcept nogil:
 
 
 cdef inline bint client_is_postponed(Client *c) noexcept nogil:
-    return c != NULL and c.waits == WAITS_UNPAUSE and connection_hears(c)
+    return c != NULL and c.request.waits == WAITS_UNPAUSE and connection_hears(c)
 
 
 cdef void postpone_resume_forwarded(ReplicaState *replica) noexcept nogil:
@@ -112,7 +112,7 @@ cdef void postpone_resume(ReplicaState *replica, Clients *clients) noexcept nogi
     for id in range(clients.capacity):
         c = clients.items[id]
         if client_is_postponed(c):
-            debug_expect(c.kind != RESP_NOTHING, b"a postponed client must have its request")
-            c.stuck_at = replica.now
-            c.waiting_since = 0
+            debug_expect(c.request.kind != RESP_NOTHING, b"a postponed client must have its request")
+            c.request.stuck_at = replica.now
+            c.request.waiting_since = 0
             request_wake(replica, c)

@@ -83,7 +83,7 @@ cdef void pushes_divert(Client *c) noexcept nogil:
     cdef RespRequest q
     if not c.marks & MARK_SUBSCRIBED or c.transaction != TRANSACTION_OUTSIDE:
         return
-    if c.kind != RESP_CALL and c.command and not client_is_malformed(c):
+    if c.request.kind != RESP_CALL and c.request.command and not client_is_malformed(c):
         q.parser, q.data, q.argc = &c.parser, c.input.data + c.input.start, c.parser.argc
         if resp_may_call(&q):
             client_answer(c, RESP_CALL, b"")
@@ -97,8 +97,8 @@ cdef void pushes_follow_caching(Client *c) noexcept nogil:
     if c.transaction != TRANSACTION_OUTSIDE:
         return
     if c.caching == CACHING_NEXT:
-        if not c.command or not resp_is(&resp_commands[c.command - 1].name, b"CLIENT"):
-            c.caching = CACHING_THIS if c.kind <= RESP_WRITE else CACHING_NONE
+        if not c.request.command or not resp_is(&resp_commands[c.request.command - 1].name, b"CLIENT"):
+            c.caching = CACHING_THIS if c.request.kind <= RESP_WRITE else CACHING_NONE
     elif c.caching:
         c.caching = CACHING_NONE if connection_quiet(c) else CACHING_PERHAPS
 

@@ -1,6 +1,6 @@
 # Reads at the master, and the lease check before their replies leave (PML 5.2).
 
-# A KEYS that has begun. This follows its operation in Client.data, and the keys that were found follow this.
+# A KEYS that has begun. This follows its operation in Request.data, and the keys that were found follow this.
 cdef struct Listing:
     uint64_t epoch     # in which it began
     uint64_t clock_ms  # when it began: keys that had expired by then are not listed
@@ -17,28 +17,28 @@ cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
     what = connection_read(c)
     if not what:
         return False
-    if db_op_code(c.data.data) == OP_KEYS:
+    if db_op_code(request_op(c)) == OP_KEYS:
         return what == DO_RUN and replica_keys(replica, c)
     if what == DO_HOOK:
         if c.batch == replica.open:
             return admit_deferred_read(replica, c, c.batch, READ_HOOK)
-        if db_asks_time(c.data.data) or db_publishes_after_tests(c.data.data):
+        if db_asks_time(request_op(c)) or db_publishes_after_tests(request_op(c)):
             return replica_read_through_log(replica, c)
         return admit_deferred_read(replica, c, c.batch, LATE_READ_HOOK)
     if not admit_read(replica, c):
         return admit_costly(replica, c)
     if (
-        db_reads_expired(&replica.dbs, c.data.data, replica_master_ms(replica))
-        or replica_is_ahead(replica, c.data.data)
+        db_reads_expired(&replica.dbs, request_op(c), replica_master_ms(replica))
+        or replica_is_ahead(replica, request_op(c))
     ):
         return replica_read_through_log(replica, c)
     expect(connection_hears(c), b"a read needs an open connection")
-    if MULTIOPS[db_op_code(c.data.data)]:
-        if db_publishes_after_tests(c.data.data):
+    if MULTIOPS[db_op_code(request_op(c))]:
+        if db_publishes_after_tests(request_op(c)):
             return replica_read_through_log(replica, c)
         if client_is_exec(c):
-            watch_renew(replica, c.data.data, 0, True)
-    replica_answer_read(replica, c, c.command, c.data.data, buf_size(&c.data), replica_shown_ms(replica), True)
+            watch_renew(replica, request_op(c), 0, True)
+    replica_answer_read(replica, c, c.request.command, request_op(c), request_size(c), replica_shown_ms(replica), True)
     return True
 
 
@@ -63,8 +63,8 @@ cdef bint replica_read_through_log(ReplicaState *replica, Client *c) noexcept no
     if log_full(&replica.log, buf_size(&replica.open.body)):
         return replica_refuse(replica, c, ERR_DISK_FULL)
     if not admit_deferred_read(replica, c, replica.open, READ_HOOK):
-        if DUE_TAKES_LONG[db_op_code(c.data.data)]:   # db_reads_expired has listed its keys
-            replica_charge(replica, db_reply_bound(&replica.dbs, c.data.data, &NO_GROWTHS))
+        if DUE_TAKES_LONG[db_op_code(request_op(c))]:   # db_reads_expired has listed its keys
+            replica_charge(replica, db_reply_bound(&replica.dbs, request_op(c), &NO_GROWTHS))
         return False if c.pending else replica_wait(replica, c)
     replica.admitted_at = replica.now
     replica.open.force = True
@@ -76,23 +76,24 @@ cdef bint replica_read_through_log(ReplicaState *replica, Client *c) noexcept no
 # check after the last one covers them all.
 cdef bint replica_keys(ReplicaState *replica, Client *c) noexcept nogil:
     # Take the next step of the client's KEYS. Return whether it has its reply.
-    cdef size_t size = db_op_size(c.data.data)
+    cdef size_t size = db_op_size(request_op(c))
     cdef const char *error
     cdef uint64_t work = 0
     cdef Listing listing
-    debug_expect(replica_serving(replica) and not c.data.start, b"only the master executes KEYS")
+    debug_expect(replica_serving(replica) and not c.request.data.start, b"only the master executes KEYS")
     keys_resume(replica, c, &listing)
-    if db_reads_expired(&replica.dbs, c.data.data, listing.clock_ms):
+    if db_reads_expired(&replica.dbs, request_op(c), listing.clock_ms):
         if log_full(&replica.log, buf_size(&replica.open.body)):
             return replica_refuse(replica, c, ERR_DISK_FULL)
         return replica_wait_for_expiry(replica, c)
-    error = db_list(db_of(&replica.dbs, c.data.data), c.data.data, &listing.next, &listing.count, &c.data, &work)
+    error = db_list(
+        db_of(&replica.dbs, request_op(c)), request_op(c), &listing.next, &listing.count, &c.request.data, &work)
     replica_charge(replica, work)
     if error == NULL and listing.next:
         if c.peer and replica.now - listing.keepalive_at > replica.settings.write_timeout_us // 4:
             if forward_keep_alive(replica, c):
                 listing.keepalive_at = replica.now
-        memcpy(c.data.data + size, &listing, sizeof(Listing))
+        memcpy(c.request.data.data + size, &listing, sizeof(Listing))
         replica_queue(replica, c)
         return False
     keys_reply(replica, c, listing.count, error)
@@ -103,24 +104,24 @@ cdef bint replica_keys(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef void keys_resume(ReplicaState *replica, Client *c, Listing *listing) noexcept nogil:
     # Read how far the client's KEYS has come. It restarts in another epoch: earlier steps may have been stale.
-    cdef size_t size = db_op_size(c.data.data)
-    expect(buf_size(&c.data) == size or buf_size(&c.data) >= size + sizeof(Listing), b"a listing must be complete")
-    if buf_size(&c.data) > size:
-        memcpy(listing, c.data.data + size, sizeof(Listing))
+    cdef size_t size = db_op_size(request_op(c))
+    expect(request_size(c) == size or request_size(c) >= size + sizeof(Listing), b"a listing must be complete")
+    if request_size(c) > size:
+        memcpy(listing, c.request.data.data + size, sizeof(Listing))
         if listing.epoch == replica.dbs.shared.epoch:
             return
     listing.epoch = replica.dbs.shared.epoch
     listing.clock_ms = replica_master_ms(replica)
     listing.keepalive_at = replica.now
     listing.next = listing.count = 0
-    c.data.end = size
-    buf_add(&c.data, listing, sizeof(Listing))
+    c.request.data.end = size
+    buf_add(&c.request.data, listing, sizeof(Listing))
 
 
 cdef void keys_reply(ReplicaState *replica, Client *c, uint64_t count, const char *error) noexcept nogil:
     # Write the reply, and leave only the operation in the client's request.
     cdef Buf *output = client_begin_reply(c)
-    cdef size_t size = db_op_size(c.data.data), first = size + sizeof(Listing), before
+    cdef size_t size = db_op_size(request_op(c)), first = size + sizeof(Listing), before
     cdef Buf head
     expect(output != NULL, b"KEYS needs an open connection")
     before = buf_size(output)
@@ -128,20 +129,20 @@ cdef void keys_reply(ReplicaState *replica, Client *c, uint64_t count, const cha
         reply_text(output, error)
     else:
         reply_number(output, c'*', <int64_t>count)
-    count_reply(&replica.counts, output, before, c.command)
+    count_reply(&replica.counts, output, before, c.request.command)
     if error != NULL:
-        c.data.end = size
-    elif before or c.data.end - first <= OUTPUT_BYTES_MAX:
-        buf_add(output, c.data.data + first, c.data.end - first)
-        c.data.end = size
+        c.request.data.end = size
+    elif before or c.request.data.end - first <= OUTPUT_BYTES_MAX:
+        buf_add(output, c.request.data.data + first, c.request.data.end - first)
+        c.request.data.end = size
     else:   # a copy of millions of keys would take too long: the buffers change places
         head = output[0]
-        output[0] = c.data
+        output[0] = c.request.data
         output.start = first - buf_size(&head)
         memcpy(output.data + output.start, head.data + head.start, buf_size(&head))
         buf_clear(&head)
         buf_add(&head, output.data, size)
-        c.data = head
+        c.request.data = head
 
 
 cdef void replica_release_reads(ReplicaState *replica) noexcept nogil:

@@ -75,7 +75,7 @@ cdef bint replica_reply(ReplicaState *replica, Client *c, const char *reply, siz
         if c.hooked_bytes + bytes > HOOKED_BYTES_MAX or not batch_reserve(c.batch, bytes, 0):
             return False
         c.hooked_bytes += bytes
-        batch_hook(c.batch, LITERAL_HOOK, c, c.command, reply, size)
+        batch_hook(c.batch, LITERAL_HOOK, c, c.request.command, reply, size)
     elif what:
         client_write(c, reply, size)
         client_touch(replica, c)

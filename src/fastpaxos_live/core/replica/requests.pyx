@@ -32,13 +32,13 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
             connection_untaken(c)
             break
         client_look_ahead(c, &replica.dbs, &ahead)
-        fresh = c.kind == RESP_NOTHING
+        fresh = c.request.kind == RESP_NOTHING
         if fresh and not replica_parse(replica, c):
             break
         replied = buf_size(&c.output)
         if not request_execute(replica, c):
             if fresh:
-                c.stuck_at = replica.now
+                c.request.stuck_at = replica.now
             if fresh or request_looks_up(c):   # parsing it, or looking up its keys, was work, too
                 replica_charge_request(replica, c, 0)
             connection_stuck(c)
@@ -46,12 +46,12 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
         work = replica_charge_request(replica, c, buf_size(&c.output) - replied + replica_scanned_bytes(replica, c))
         if tap_wants(&replica.tap, c, work):
             tap_take(replica, c, work, replied, fresh)
-        c.kind = RESP_NOTHING
-        c.waiting_since = c.reply_bound = 0
+        c.request.kind = RESP_NOTHING
+        c.request.waiting_since = c.request.reply_bound = 0
         if c.connection != CONNECTION_CALLING:
-            expect(c.consume <= buf_size(&c.input), b"a parsed request must be within the input")
-            buf_take(&c.input, c.consume)
-            c.consume = 0
+            expect(c.request.consume <= buf_size(&c.input), b"a parsed request must be within the input")
+            buf_take(&c.input, c.request.consume)
+            c.request.consume = 0
         if c.hearing != HEARING_ALL and connection_begun(c):
             replica_omit(replica, c)
     forward_flush(replica, c)
@@ -61,22 +61,22 @@ cdef void replica_run(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef inline bint request_looks_up(const Client *c) noexcept nogil:
     # Whether a try of the request may have looked up its keys.
-    return c.needs & NEEDS_OUTCOME != 0 if db_unlikely(c.needs) else c.kind == RESP_READ
+    return c.request.needs & NEEDS_OUTCOME != 0 if db_unlikely(c.request.needs) else c.request.kind == RESP_READ
 
 
 cdef inline uint64_t replica_scanned_bytes(ReplicaState *replica, Client *c) noexcept nogil:
     # Return the work for values that a read did not reply with.
-    if not request_looks_up(c) or not db_takes_long(c.data.data):
+    if not request_looks_up(c) or not db_takes_long(request_op(c)):
         return 0
-    return db_reply_bound(&replica.dbs, c.data.data, &NO_GROWTHS)
+    return db_reply_bound(&replica.dbs, request_op(c), &NO_GROWTHS)
 
 
 cdef inline uint64_t replica_charge_request(ReplicaState *replica, Client *c, size_t replied) noexcept nogil:
     cdef uint64_t work = WORK_REQUEST + <uint64_t>WORK_ARGUMENT * c.parser.argc + replied
-    cdef bint is_copied = c.kind == RESP_WRITE and not c.needs
-    work += u64_max(c.consume, buf_size(&c.data) if is_copied else 0)   # RESTORE may unpack more than came
-    debug_expect(c.consume <= buf_size(&c.input), b"a charged request must be within the input")
-    if db_unlikely(c.needs & NEEDS_LONG_STEP):
+    cdef bint is_copied = c.request.kind == RESP_WRITE and not c.request.needs
+    work += u64_max(c.request.consume, request_size(c) if is_copied else 0)   # RESTORE may unpack more than came
+    debug_expect(c.request.consume <= buf_size(&c.input), b"a charged request must be within the input")
+    if db_unlikely(c.request.needs & NEEDS_LONG_STEP):
         work += WORK_HEAVY   # so that it is timed
     replica_charge(replica, work)
     replica.heaviest = u64_max(replica.heaviest, work)
@@ -88,7 +88,7 @@ cdef inline void replica_end_input(ReplicaState *replica, Client *c) noexcept no
     debug_expect(connection_ends(c), b"only an ending connection drops its input")
     buf_leave(&c.input)
     resp_forget(&c.parser)
-    c.consume = 0
+    c.request.consume = 0
     client_resume(replica, c)
 
 
@@ -96,7 +96,7 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
     cdef const char *data = c.input.data + c.input.start
     cdef int status = resp_next(&c.parser, data, buf_size(&c.input))
     cdef bint refused = False
-    debug_expect(c.kind == RESP_NOTHING, b"the previous request must be done before the next is parsed")
+    debug_expect(c.request.kind == RESP_NOTHING, b"the previous request must be done before the next is parsed")
     if db_unlikely(c.is_guarded):
         status = access_limit(c, status)
     if status == RESP_BROKEN:
@@ -111,20 +111,21 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
         if c.connection == CONNECTION_ENDING:
             replica_end_input(replica, c)
         return False
-    c.consume, c.needs = c.parser.consumed, 0
-    buf_clear(&c.data)
+    c.request.consume, c.request.needs = c.parser.consumed, 0
+    buf_clear(&c.request.data)
     if status == RESP_TOO_LARGE:
-        c.command = 0
+        c.request.command = 0
         admit_request(c, True)
     elif c.packs and transaction_unpack(replica, c, data):
         request_note_needs(replica, c)
     else:
-        c.kind = resp_dispatch(&c.parser, data, c.resp, c.database, &c.data, &c.data, &c.command)
-        if c.kind < RESP_ALIEN and c.transaction == TRANSACTION_OUTSIDE and not (c.is_guarded | c.marks):
+        c.request.kind = resp_dispatch(
+            &c.parser, data, c.resp, c.database, &c.request.data, &c.request.data, &c.request.command)
+        if c.request.kind < RESP_ALIEN and c.transaction == TRANSACTION_OUTSIDE and not (c.is_guarded | c.marks):
             admit_request(c, False)
-        elif c.kind == RESP_ALIEN:
+        elif c.request.kind == RESP_ALIEN:
             replica_complain(replica, c, COMPLAINT_HTTP)
-            c.kind = RESP_NOTHING
+            c.request.kind = RESP_NOTHING
             connection_garbage(c)
             replica_end_input(replica, c)
             return False
@@ -132,22 +133,22 @@ cdef bint replica_parse(ReplicaState *replica, Client *c) noexcept nogil:
             refused = not replica_take_other(replica, c)
             if c.marks:
                 pushes_follow_caching(c)
-    if db_unlikely(c.kind == RESP_REPLY):
+    if db_unlikely(c.request.kind == RESP_REPLY):
         request_charge_refused(replica, c)
     if not c.peer:
         count_request(
-            &replica.counts, c.command, client_is_invalid(c),
+            &replica.counts, c.request.command, client_is_invalid(c),
             refused or (client_is_invalid(c) and not client_has_arity(c)))
     return True
 
 
 cdef void request_charge_refused(ReplicaState *replica, const Client *c) noexcept nogil:
     cdef const RespName *name
-    if not c.command or not client_is_invalid(c):
+    if not c.request.command or not client_is_invalid(c):
         return
-    name = &resp_commands[c.command - 1].name
+    name = &resp_commands[c.request.command - 1].name
     if resp_is_long(name, b"FPL.MULTIOP") or resp_is_long(name, b"FPL.SESSION"):
-        debug_expect(c.kind == RESP_REPLY, b"a refused request must have its error as its reply")
+        debug_expect(c.request.kind == RESP_REPLY, b"a refused request must have its error as its reply")
         replica_charge(replica, WORK_REFUSED)
         replica.heaviest = u64_max(replica.heaviest, WORK_REFUSED)
 
@@ -156,15 +157,15 @@ cdef bint replica_take_other(ReplicaState *replica, Client *c) noexcept nogil:
     # Take a request that is about a transaction, comes after MULTI, may be of a later level, or needs a right. Return
     # False if it is rejected.
     cdef bint taken = True
-    debug_expect(c.data.start == 0, b"a request's operation must be at the start of its buffer")
-    if c.kind == RESP_NEWER:
-        c.kind = resp_unmark(c.data.data, c.database)
+    debug_expect(c.request.data.start == 0, b"a request's operation must be at the start of its buffer")
+    if c.request.kind == RESP_NEWER:
+        c.request.kind = resp_unmark(request_op(c), c.database)
     pushes_divert(c)
     if c.is_guarded and not access_admit(replica, c):
         return False
-    if admit_request(c, False) and (c.kind > RESP_ALIEN or c.transaction != TRANSACTION_OUTSIDE):
-        if c.kind == RESP_WRITE:   # its operation may be much longer than the request
-            replica_charge(replica, buf_size(&c.data))
+    if admit_request(c, False) and (c.request.kind > RESP_ALIEN or c.transaction != TRANSACTION_OUTSIDE):
+        if c.request.kind == RESP_WRITE:   # its operation may be much longer than the request
+            replica_charge(replica, request_size(c))
         taken = transaction_take(replica, c)
     request_note_needs(replica, c)
     return taken
@@ -172,54 +173,54 @@ cdef bint replica_take_other(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef inline void request_note_needs(ReplicaState *replica, Client *c) noexcept nogil:
     cdef uint32_t level = log_level(&replica.log)
-    debug_expect(c.kind != RESP_NOTHING, b"only a parsed request has needs")
-    if c.kind > RESP_WRITE:
+    debug_expect(c.request.kind != RESP_NOTHING, b"only a parsed request has needs")
+    if c.request.kind > RESP_WRITE:
         return
-    if level < LEVEL_MAX and db_op_level(c.data.data) > level:
-        c.needs |= NEEDS_LEVEL
-    if c.kind == RESP_WRITE and db_op_has(c.data.data, SCRIPTS):
-        c.needs |= NEEDS_SCRIPT
-    if blocking_may_block(c.data.data):
-        c.needs |= NEEDS_TRIES
+    if level < LEVEL_MAX and db_op_level(request_op(c)) > level:
+        c.request.needs |= NEEDS_LEVEL
+    if c.request.kind == RESP_WRITE and db_op_has(request_op(c), SCRIPTS):
+        c.request.needs |= NEEDS_SCRIPT
+    if blocking_may_block(request_op(c)):
+        c.request.needs |= NEEDS_TRIES
 
 
 cdef inline bint client_is_invalid(const Client *c) noexcept nogil:
     # Whether the request just parsed has an error as its reply, whatever the data is.
-    return (c.kind == RESP_REPLY or c.kind == RESP_UNWATCH) and c.data.data[c.data.start] == c'-'
+    return (c.request.kind == RESP_REPLY or c.request.kind == RESP_UNWATCH) and request_has_error(c)
 
 
 # The stages. Each returns False if the request has to wait.
 cdef inline bint request_execute(ReplicaState *replica, Client *c) noexcept nogil:
-    debug_expect(c.kind != RESP_NOTHING, b"a request must be parsed before it is executed")
-    c.waits = WAITS_REPLIES
+    debug_expect(c.request.kind != RESP_NOTHING, b"a request must be parsed before it is executed")
+    c.request.waits = WAITS_REPLIES
     if db_unlikely(c.is_unchecked | replica.postponing.mode) and c.waiter == NULL:   # a waiter does it before each try
         if c.is_unchecked:
             access_check_again(replica, c)
         if replica.postponing.mode and postpone_takes(replica, c):
             return False
-    if c.kind <= RESP_WRITE and not c.needs:
+    if c.request.kind <= RESP_WRITE and not c.request.needs:
         return request_dispatch(replica, c)   # the short way of SET and GET
-    if c.kind > RESP_WRITE and c.kind != RESP_WATCH:
+    if c.request.kind > RESP_WRITE and c.request.kind != RESP_WATCH:
         return request_execute_without_data(replica, c)
-    if c.needs & NEEDS_TRIES:
+    if c.request.needs & NEEDS_TRIES:
         return blocking_execute(replica, c)   # each try is submitted
-    if c.needs & NEEDS_OUTCOME:
+    if c.request.needs & NEEDS_OUTCOME:
         return transaction_exec_with_select(replica, c)
     return request_submit(replica, c)
 
 
 cdef bint request_execute_without_data(ReplicaState *replica, Client *c) noexcept nogil:
-    debug_expect(buf_size(&c.data) > 0 or c.kind == RESP_CALL, b"a request must have an operation or a reply")
-    if c.kind == RESP_CALL:
+    debug_expect(request_size(c) > 0 or c.request.kind == RESP_CALL, b"a request must have an operation or a reply")
+    if c.request.kind == RESP_CALL:
         return request_call(replica, c)
-    if c.kind == RESP_SELECT:
+    if c.request.kind == RESP_SELECT:
         if not replica_reply(replica, c, REPLY_OK, strlen(REPLY_OK)):
             return False   # earlier requests must reach another replica with their own database
-        c.database = <uint8_t>c.data.data[c.data.start]
+        c.database = <uint8_t>c.request.data.data[c.request.data.start]
         return True
-    if not replica_reply(replica, c, c.data.data, buf_size(&c.data)):
+    if not replica_reply(replica, c, c.request.data.data, request_size(c)):
         return False
-    if c.kind == RESP_UNWATCH:
+    if c.request.kind == RESP_UNWATCH:
         transaction_unwatch(replica, c)
     return True
 
@@ -227,12 +228,12 @@ cdef bint request_execute_without_data(ReplicaState *replica, Client *c) noexcep
 cdef bint request_submit(ReplicaState *replica, Client *c) noexcept nogil:
     # Each try checks the level again, since the master may change meanwhile.
     cdef LevelVerdict verdict = LEVEL_PASSED_ON
-    debug_expect(c.kind <= RESP_WRITE or c.kind == RESP_WATCH, b"only a request about data is submitted")
-    if c.needs & NEEDS_LEVEL:
-        if db_op_level(c.data.data) <= log_level(&replica.log):
-            c.needs &= ~NEEDS_LEVEL   # a level that is reached stays
+    debug_expect(c.request.kind <= RESP_WRITE or c.request.kind == RESP_WATCH, b"only requests on data are submitted")
+    if c.request.needs & NEEDS_LEVEL:
+        if db_op_level(request_op(c)) <= log_level(&replica.log):
+            c.request.needs &= ~NEEDS_LEVEL   # a level that is reached stays
         else:
-            verdict = admit_level(replica, c, db_op_level(c.data.data))
+            verdict = admit_level(replica, c, db_op_level(request_op(c)))
     if verdict != LEVEL_PASSED_ON:
         return replica_wait(replica, c) if verdict == LEVEL_AWAITED else request_refuse_level(replica, c)
     return request_dispatch(replica, c)
@@ -240,7 +241,7 @@ cdef bint request_submit(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef bint request_refuse_level(ReplicaState *replica, Client *c) noexcept nogil:
     cdef bint done
-    if db_op_code(c.data.data) == OP_SCRIPT and db_op_flags(c.data.data) & SCRIPT_FORMER:
+    if db_op_code(request_op(c)) == OP_SCRIPT and db_op_flags(request_op(c)) & SCRIPT_FORMER:
         return workspace_reply_former(replica, c)
     done = replica_refuse(replica, c, REPLY_ERR_EXEC_LEVEL if client_is_exec(c) else REPLY_ERR_LEVEL)
     if done and client_is_exec(c):
@@ -253,15 +254,15 @@ cdef inline bint request_dispatch(ReplicaState *replica, Client *c) noexcept nog
         return replica_refuse_stopping(replica, c)
     if log_is_paused(&replica.log) and not c.peer:
         return replica_wait_for_successor(replica, c)
-    if db_unlikely(c.kind == RESP_WATCH):
+    if db_unlikely(c.request.kind == RESP_WATCH):
         return transaction_watch(replica, c) if replica_serving(replica) else replica_route(replica, c)
     if db_unlikely(c.queue.watch_stream != 0) and client_is_exec(c) and not transaction_add_recalled(c):
         return transaction_exec_remote(replica, c)
     if replica_serving(replica):
-        if c.kind == RESP_READ and not c.needs & NEEDS_COPIES:
+        if c.request.kind == RESP_READ and not c.request.needs & NEEDS_COPIES:
             return replica_read(replica, c)
         return admit_write(replica, c)
-    if c.kind == RESP_READ and log_holds_sub_lease(&replica.log):
+    if c.request.kind == RESP_READ and log_holds_sub_lease(&replica.log):
         return follower_read(replica, c)
     return replica_route(replica, c)
 
@@ -274,7 +275,7 @@ cdef bint transaction_exec_with_select(ReplicaState *replica, Client *c) noexcep
     debug_expect(c.queue.next != c.database, b"this transaction must end in another database")
     if connection_depart(c):
         sent = request_submit(replica, c)
-        replica_charge(replica, buf_size(&c.data) if sent else 0)
+        replica_charge(replica, request_size(c) if sent else 0)
     what = connection_follow(c)
     if what & DO_SELECT:
         c.database = c.queue.next
@@ -283,7 +284,7 @@ cdef bint transaction_exec_with_select(ReplicaState *replica, Client *c) noexcep
 
 # Requests that the driver answers.
 cdef bint request_call(ReplicaState *replica, Client *c) noexcept nogil:
-    debug_expect(c.kind == RESP_CALL, b"the host answers only calls")
+    debug_expect(c.request.kind == RESP_CALL, b"the host answers only calls")
     if c.peer:
         return replica_reply(replica, c, ERR_NOT_HERE, strlen(ERR_NOT_HERE))
     if not connection_call(c):
@@ -305,8 +306,8 @@ cdef void replica_answer_call(
         client_write(c, reply, size)
     else:
         transaction_answered(c, reply, size, refused)
-    buf_take(&c.input, c.consume)
-    c.consume = 0
+    buf_take(&c.input, c.request.consume)
+    c.request.consume = 0
     if connection_answered(c):
         replica_omit(replica, c)
     if close:

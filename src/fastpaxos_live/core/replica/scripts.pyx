@@ -35,7 +35,7 @@ cdef inline bint scripts_are_delayed(const ReplicaState *replica) noexcept nogil
 cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
     # Run a request on the copies, refuse it, or let it wait. Return False in the last case.
     cdef Scripts *scripts = &replica.scripts
-    cdef bint is_long = c.needs & NEEDS_LONG_STEP != 0
+    cdef bint is_long = c.request.needs & NEEDS_LONG_STEP != 0
     debug_expect(replica_serving(replica), b"only the master runs scripts")
     if replica_is_over_memory(replica) and not replica_is_memory_full(replica):
         return replica_wait_for_expiry(replica, c)
@@ -71,7 +71,9 @@ cdef void scripts_announce(ReplicaState *replica) noexcept nogil:
     for peer in range(1, REPLICAS_MAX + 1):
         for id in range(replica.forwarded[peer].capacity):
             c = replica.forwarded[peer].items[id]
-            if c != NULL and c.kind != RESP_NOTHING and c.needs & NEEDS_LONG_STEP and connection_hears(c):
+            if c == NULL or c.request.kind == RESP_NOTHING:
+                continue
+            if c.request.needs & NEEDS_LONG_STEP and connection_hears(c):
                 forward_keep_alive(replica, c)
 
 
@@ -88,7 +90,7 @@ cdef bint scripts_hold_back(ReplicaState *replica, Client *c) noexcept nogil:
 
 cdef inline bint client_watches(const Client *c) noexcept nogil:
     # The tests of watched keys need more than the copies have, so they run only on the real databases.
-    return client_is_exec(c) and db_op_counted(db_op_arg(c.data.data), 0) > 0
+    return client_is_exec(c) and db_op_counted(db_op_arg(request_op(c)), 0) > 0
 
 
 cdef inline bint scripts_may_run(ReplicaState *replica) noexcept nogil:
@@ -116,19 +118,19 @@ cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
     cdef Growths growths
     expect(scripts_may_run(replica) and (replica.scripts.ran or not b.count), b"scripts must see all earlier writes")
     if client_is_exec(c):
-        watch_renew(replica, c.data.data, at, True)
+        watch_renew(replica, request_op(c), at, True)
     if not workspace_run(replica, c):
-        c.needs |= NEEDS_LONG_STEP
+        c.request.needs |= NEEDS_LONG_STEP
         replica.scripts.phase = ENDED
         return False
     replica.scripts.ran += 1
-    if c.needs & NEEDS_LONG_STEP:
+    if c.request.needs & NEEDS_LONG_STEP:
         long_step_note_run(replica)
-    if c.marks and c.has_read:
-        pushes_note_operation(replica, c, c.data.data, False)   # its writes come later
+    if c.marks and c.request.has_read:
+        pushes_note_operation(replica, c, request_op(c), False)   # its writes come later
     if not buf_size(&b.hooks):
         b.opened_us = replica.now
-    batch_hook(b, SCRIPT_HOOK, c, c.command, <const char *>&written, sizeof(written))
+    batch_hook(b, SCRIPT_HOOK, c, c.request.command, <const char *>&written, sizeof(written))
     workspace_move_reply(replica, &b.extra)
     written = <uint32_t>(buf_size(&b.body) - at)
     memcpy(b.extra.data + before, &written, sizeof(written))
@@ -208,7 +210,7 @@ cdef void scripts_run_waiting(ReplicaState *replica) noexcept:
         expect(c.awaits_script, b"a client that waits for scripts must be marked")
         ran = scripts.ran
         replica_run(replica, c)
-        if scripts.phase == RUNNING or c.waits == WAITS_TURN:
+        if scripts.phase == RUNNING or c.request.waits == WAITS_TURN:
             c.awaits_script = False
         elif scripts.ran > ran:
             client_push(&scripts.waiting, c)

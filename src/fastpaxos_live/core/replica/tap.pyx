@@ -68,7 +68,7 @@ cdef void tap_mark(Tap *tap, Client *c, bint on) noexcept nogil:
 
 
 cdef inline bint tap_wants(const Tap *tap, const Client *c, uint64_t work) noexcept nogil:
-    return db_unlikely(work >= tap.least[c.command]) and (not c.peer or tap.shows_all)
+    return db_unlikely(work >= tap.least[c.request.command]) and (not c.peer or tap.shows_all)
 
 
 cdef inline bint tap_has_news(const Tap *tap) noexcept nogil:
@@ -78,21 +78,21 @@ cdef inline bint tap_has_news(const Tap *tap) noexcept nogil:
 cdef void tap_take(ReplicaState *replica, Client *c, uint64_t work, size_t replied, bint fresh) noexcept nogil:
     # Look at a request that has just been executed. `replied`: the size of the client's output before.
     cdef Tap *tap = &replica.tap
-    cdef bint is_sample = tap.period_us == 1 or not tap.sampled[c.command]
+    cdef bint is_sample = tap.period_us == 1 or not tap.sampled[c.request.command]
     cdef uint64_t size = 0
     cdef TapRecord *r
-    if c.kind in (RESP_CALL, RESP_NOTHING) or not c.command:   # then it may have been too large to keep
+    if c.request.kind in (RESP_CALL, RESP_NOTHING) or not c.request.command:   # then it may have been too large to keep
         return
     if tap.shows_all or c.is_tapped:
         tap_record(&tap.shown, c, replied, 0xFFFFFFFFU, 0xFFFFFFFFU, &size)
         replica_charge(replica, WORK_TAP + WORK_TAP_BYTE * size)
     if not tap.period_us or c.packs or tap.timing_count >= TIMED_MAX or not (is_sample or work >= WORK_HEAVY):
         return
-    tap.sampled[c.command] = True
-    tap.least[c.command] = tap_least(tap, c.command)
+    tap.sampled[c.request.command] = True
+    tap.least[c.request.command] = tap_least(tap, c.request.command)
     r = tap_record(&tap.timing, c, replied, TIMED_ARGUMENTS_MAX, TIMED_BYTES_MAX, &size)
-    r.calls = u64_max(replica.counts.calls[c.command], 1) if is_sample else 0
-    r.time_us = replica.now if fresh else c.stuck_at
+    r.calls = u64_max(replica.counts.calls[c.request.command], 1) if is_sample else 0
+    r.time_us = replica.now if fresh else c.request.stuck_at
     r.instance = log_proposed(&replica.log) + (c.batch == replica.open) if c.pending else 0
     r.stream = c.stream.id
     r.number = c.stream.answered + c.stream.unanswered + c.stream.unsent
@@ -106,7 +106,7 @@ cdef TapRecord *tap_record(
     # Add the client's request, and count the bytes of the arguments that are kept.
     cdef const char *data = c.input.data + c.input.start
     cdef const Buf *reply = &c.output
-    cdef bint is_packed = c.packs and c.command == resp_exec_command()
+    cdef bint is_packed = c.packs and c.request.command == resp_exec_command()
     cdef size_t before = buf_size(to)
     cdef uint64_t padding = 0
     cdef uint32_t sizes[2]
@@ -116,12 +116,12 @@ cdef TapRecord *tap_record(
     r.conn = c.id
     r.peer = c.peer
     r.database = c.database
-    r.command = c.command
+    r.command = c.request.command
     r.in_multi = transaction_queues(c)
     r.argc = 1 if is_packed else c.parser.argc
     r.kept = min(r.argc, arguments_max)
-    if c.kind == RESP_REPLY or c.kind == RESP_UNWATCH:
-        reply = &c.data
+    if c.request.kind == RESP_REPLY or c.request.kind == RESP_UNWATCH:
+        reply = &c.request.data
         replied = 0
     if buf_size(reply) > replied and reply.data[reply.start + replied] == c'-':
         r.error_size = u64_min(buf_size(reply) - replied, TAPPED_ERROR_BYTES)

@@ -26,31 +26,31 @@ cdef const char *ERR_LONG = (
 cdef bint transaction_take(ReplicaState *replica, Client *c) noexcept nogil:
     # Take a request that is about a transaction, or comes after MULTI. Return False if it is rejected.
     cdef bint inside = c.transaction != TRANSACTION_OUTSIDE
-    debug_expect(inside or c.kind > RESP_ALIEN, b"outside of MULTI only transaction commands come here")
+    debug_expect(inside or c.request.kind > RESP_ALIEN, b"outside of MULTI only transaction commands come here")
     if inside and not admit_queued(replica, c):
         return False
-    if inside and not c.command and transaction_is_barred(c):
+    if inside and not c.request.command and transaction_is_barred(c):
         return client_reject(c, ERR_ALONE)
-    if c.kind == RESP_EXEC:
+    if c.request.kind == RESP_EXEC:
         transaction_exec(c)
-    elif c.kind == RESP_MULTI:
+    elif c.request.kind == RESP_MULTI:
         client_answer(c, RESP_REPLY, ERR_NESTED if inside else REPLY_OK)
         if not inside:
             connection_multi(c)
             c.queue.home = c.database
             queue_open(&c.queue)
-    elif c.kind == RESP_DISCARD:
+    elif c.request.kind == RESP_DISCARD:
         client_answer(c, RESP_UNWATCH if inside else RESP_REPLY, REPLY_OK if inside else ERR_DISCARD)
         transaction_leave(c)
-    elif c.kind == RESP_UNWATCH and not inside:
+    elif c.request.kind == RESP_UNWATCH and not inside:
         client_answer(c, RESP_UNWATCH, REPLY_OK)
-    elif c.kind == RESP_WATCH:
+    elif c.request.kind == RESP_WATCH:
         if inside:
             client_answer(c, RESP_REPLY, ERR_WATCH)
-    elif c.kind == RESP_CALL:
+    elif c.request.kind == RESP_CALL:
         if client_is_reset(c):
             transaction_leave(c)
-        elif c.command and resp_commands[c.command - 1].flags:
+        elif c.request.command and resp_commands[c.request.command - 1].flags:
             return client_reject(c, ERR_ALONE)
     elif client_is_malformed(c):
         transaction_abort(c)
@@ -95,7 +95,8 @@ cdef void queue_open(Queue *q) noexcept nogil:
 
 cdef const char *queue_grown(Client *c) noexcept nogil:
     # An operation was added. Return the reply.
-    cdef uint16_t number = UNCOUNTED if c.connection == CONNECTION_CALLING else resp_commands[c.command - 1].number
+    cdef uint16_t command = c.request.command
+    cdef uint16_t number = UNCOUNTED if c.connection == CONNECTION_CALLING else resp_commands[command - 1].number
     cdef const char *error
     debug_expect(c.transaction == TRANSACTION_QUEUEING, b"only an open transaction queues requests")
     buf_add(&c.queue.commands, &number, NUMBER_BYTES)
@@ -120,20 +121,20 @@ cdef bint transaction_queue(ReplicaState *replica, Client *c) noexcept nogil:
     cdef char moved[MOVED_BYTES]
     cdef const char *said = QUEUED
     debug_expect(not host_away(c), b"queueing must wait for forwarded replies")
-    if c.kind > RESP_WRITE:
-        if c.kind == RESP_SELECT:
-            c.database = <uint8_t>c.data.data[c.data.start]
-        if c.kind != RESP_REPLY:
+    if c.request.kind > RESP_WRITE:
+        if c.request.kind == RESP_SELECT:
+            c.database = <uint8_t>c.request.data.data[c.request.data.start]
+        if c.request.kind != RESP_REPLY:
             client_answer(c, RESP_REPLY, REPLY_OK)
-        said = queue_reply(c, c.data.data + c.data.start, buf_size(&c.data))
+        said = queue_reply(c, c.request.data.data + c.request.data.start, request_size(c))
     elif replica_moved(replica, c, moved):
         return client_reject(c, moved)
-    elif not PARTS[db_op_code(c.data.data)]:
+    elif not PARTS[db_op_code(request_op(c))]:
         return client_reject(c, ERR_ALONE)
     elif c.transaction == TRANSACTION_QUEUEING:
-        buf_add(&c.queue.op, c.data.data + c.data.start, buf_size(&c.data))
-        c.queue.keys += db_op_keys(c.data.data + c.data.start)
-        c.queue.writes |= c.kind == RESP_WRITE
+        buf_add(&c.queue.op, c.request.data.data + c.request.data.start, request_size(c))
+        c.queue.keys += db_op_keys(c.request.data.data + c.request.data.start)
+        c.queue.writes |= c.request.kind == RESP_WRITE
         said = queue_grown(c)
     client_answer(c, RESP_REPLY, said)
     return True
@@ -152,14 +153,14 @@ cdef void transaction_answered(Client *c, const char *reply, size_t size, bint r
 cdef void transaction_exec(Client *c) noexcept nogil:
     cdef uint8_t at = c.transaction
     cdef uint32_t next = c.database
-    debug_expect(c.kind == RESP_EXEC, b"only EXEC executes a transaction")
+    debug_expect(c.request.kind == RESP_EXEC, b"only EXEC executes a transaction")
     if at == TRANSACTION_QUEUEING and c.parser.argc == 1:
         connection_done(c)
         transaction_seal(c)
         c.database = c.queue.home
         if next != c.database:
             c.queue.next = next
-            c.needs = NEEDS_OUTCOME
+            c.request.needs = NEEDS_OUTCOME
         return
     transaction_leave(c)
     if c.parser.argc > 1:   # Redis reports this even without MULTI
@@ -177,9 +178,9 @@ cdef void transaction_seal(Client *c) noexcept nogil:
     expect(op.start == 0 and buf_size(&op) >= OP_BYTES + ITEM_BYTES, b"EXEC needs the queue that MULTI opened")
     db_op_multiop(op.data, <uint32_t>buf_size(&op), c.queue.counts, c.queue.writes, MULTIOP_PLAIN)
     buf_add(&op, commands.data + commands.start, buf_size(commands))
-    c.queue.op = c.data
-    c.data = op
-    c.kind = RESP_WRITE if c.queue.writes else RESP_READ
+    c.queue.op = c.request.data
+    c.request.data = op
+    c.request.kind = RESP_WRITE if c.queue.writes else RESP_READ
     queue_empty(&c.queue)
 
 
@@ -196,18 +197,18 @@ cdef bint transaction_unpack(ReplicaState *replica, Client *c, const char *data)
         return False
     debug_expect(c.packs, b"only a peer or the driver may send a packed transaction")
     for i in range(1, c.parser.argc):
-        buf_add(&c.data, resp_arg(&c.parser, data, i), c.parser.args[i].size)
-    op = c.data.data + c.data.start
-    left = buf_size(&c.data)
+        buf_add(&c.request.data, resp_arg(&c.parser, data, i), c.parser.args[i].size)
+    op = c.request.data.data + c.request.data.start
+    left = request_size(c)
     size = db_sound_size(op, left, MULTIOPS)
     if size and db_op_level(op) > log_level_supported(&replica.log):
         size = 0
     count = db_op_counted(db_op_arg(op), 1) if size else 0
     if not size or left - size not in (count, NUMBER_BYTES * count):
-        buf_clear(&c.data)
+        buf_clear(&c.request.data)
         return False
     resp_name(b"EXEC", strlen(b"EXEC"), &name)
-    c.command = <uint16_t>(1 + (resp_row(&name) - resp_commands))
+    c.request.command = <uint16_t>(1 + (resp_row(&name) - resp_commands))
     queue_open(q)
     buf_add(&q.op, op + head, size - head)
     if left - size == count:   # the form below LEVEL_NUMBERS
@@ -259,23 +260,23 @@ cdef bint watch_has_expired(Databases *all, char *op, uint64_t clock_ms) noexcep
 cdef bint transaction_watch(ReplicaState *replica, Client *c) noexcept nogil:
     # Watch the keys of the client's request. Return False if earlier requests must be answered first.
     cdef Queue *q = &c.queue
-    cdef const char *op = c.data.data + c.data.start
+    cdef const char *op = c.request.data.data + c.request.data.start
     cdef const char *at = op + OP_BYTES
     cdef uint32_t count = db_op_count(op), before = q.watching, _
     cdef size_t end = buf_size(&q.watched)
     cdef uint64_t compared = <uint64_t>before * count
-    cdef bint compares = compared <= PARTS_MAX and <uint64_t>before * buf_size(&c.data) <= PARTS_BYTES_MAX
+    cdef bint compares = compared <= PARTS_MAX and <uint64_t>before * request_size(c) <= PARTS_BYTES_MAX
     cdef const char *error
     cdef Item item
     expect(q.watched.start == 0, b"the tests of watched keys must start at offset 0")
     if connection_read(c) != DO_RUN:
         return False
-    if watch_has_expired(&replica.dbs, c.data.data + c.data.start, replica_master_ms(replica)) and (
+    if watch_has_expired(&replica.dbs, c.request.data.data + c.request.data.start, replica_master_ms(replica)) and (
         not log_full(&replica.log, buf_size(&replica.open.body))
     ):
         return replica_wait_for_expiry(replica, c)   # a write under way may still change an expired key
     error = transaction_refusal(
-        <uint64_t>before + count, end + buf_size(&c.data) + OP_BYTES * <size_t>count + ITEM_BYTES, 0)
+        <uint64_t>before + count, end + request_size(c) + OP_BYTES * <size_t>count + ITEM_BYTES, 0)
     if error != NULL:
         return replica_reply(replica, c, error, strlen(error))
     replica_charge(replica, compared if compares else 0)
@@ -301,12 +302,12 @@ cdef void transaction_unwatch(ReplicaState *replica, Client *c) noexcept nogil:
 cdef bint transaction_add_recalled(Client *c) noexcept nogil:
     # Add the tests that came back from earlier masters to a transaction; return whether it has all its tests.
     cdef Queue *q = &c.queue
-    cdef const char *op = c.data.data
+    cdef const char *op = request_op(c)
     cdef size_t head = OP_BYTES + ITEM_BYTES, size = db_op_size(op) + buf_size(&q.recalled)
     cdef uint32_t counts[3]
     cdef Buf joined
     cdef int i
-    debug_expect(client_is_exec(c) and c.data.start == 0, b"only a transaction takes tests")
+    debug_expect(client_is_exec(c) and c.request.data.start == 0, b"only a transaction takes tests")
     if not q.recalled_count:
         return False
     for i in range(3):
@@ -318,10 +319,10 @@ cdef bint transaction_add_recalled(Client *c) noexcept nogil:
     memset(&joined, 0, sizeof(joined))
     buf_add(&joined, op, head)
     buf_add(&joined, q.recalled.data + q.recalled.start, buf_size(&q.recalled))
-    buf_add(&joined, op + head, buf_size(&c.data) - head)
+    buf_add(&joined, op + head, request_size(c) - head)
     db_op_multiop(joined.data, <uint32_t>size, counts, db_op_code(op) == OP_MULTIOP, MULTIOP_PLAIN)
-    buf_free(&c.data)
-    c.data = joined
+    buf_free(&c.request.data)
+    c.request.data = joined
     queue_drop_recalled(q)
     if q.watch_stream == RECALLED:
         q.watch_stream = 0

@@ -158,7 +158,7 @@ cdef Waiter *waiters_join(ReplicaState *replica, Client *c, const char *pop) noe
     all.serial += 1
     w.client, w.serial, w.caching = c, all.serial, c.caching
     w.timeout_ms = u64_min(<uint64_t>db_op_arg(pop), 1000 * <uint64_t>TIMEOUT_S_MAX)
-    w.in_session = db_op_code(c.data.data) == OP_SESSION
+    w.in_session = db_op_code(request_op(c)) == OP_SESSION
     w.places = <LinePlace *>memory_zeroed(keys * sizeof(LinePlace))
     if all.buckets == NULL:
         all.buckets = <AwaitedKey **>memory_zeroed(AWAITED_BUCKETS * sizeof(AwaitedKey *))

@@ -46,7 +46,7 @@ cdef bint workspace_reply_former(ReplicaState *replica, Client *c) noexcept with
     cdef bytes reply = REPLY_ERR_LEVEL
     try:
         from .scripts.former import former_reply
-        reply = former_reply(workspace_words(c.data.data))
+        reply = former_reply(workspace_words(request_op(c)))
     except Exception:   # such as a failed import, while no file can be opened
         pass
     return replica_reply(replica, c, reply, len(reply))
@@ -129,22 +129,23 @@ cdef class Workspace:
     cdef void allow(self, const Client *c, uint64_t memory) noexcept:
         # Give the request its budget. Without long steps, one that has no script may cost as much as a logged one.
         cdef const Settings *s = &self.replica.settings
-        self.is_long, self.may_be_long = c.needs & NEEDS_LONG_STEP != 0, long_steps_are_possible(self.replica)
+        cdef bint has_script = c.request.needs & NEEDS_SCRIPT != 0
+        self.is_long, self.may_be_long = c.request.needs & NEEDS_LONG_STEP != 0, long_steps_are_possible(self.replica)
         if self.is_long:
             self.cost_max, self.time_us_max = COST_LONG_TIMES * 1000 * s.busy_us_max, s.busy_us_max
         else:
-            self.cost_max = u64_max(s.step_cost_max, 0 if self.may_be_long or c.needs & NEEDS_SCRIPT else COST_MAX)
+            self.cost_max = u64_max(s.step_cost_max, 0 if self.may_be_long or has_script else COST_MAX)
             self.time_us_max = (self.cost_max + s.step_cost_max) // 1000
         self.memory_max, self.look_at = replica_memory_allowed(self.replica, memory), COST_LOOK
 
     cdef bytes run(self, Client *c):
         cdef Shared *shared = &self.replica.dbs.shared
         cdef uint64_t log_time = shared.time_ms, before = self.scratch.memory()
-        cdef const char *op = c.data.data
+        cdef const char *op = request_op(c)
         cdef bytes reply
         self.client, self.resp, self.is_memory_full = c, c.resp, replica_is_over_memory(self.replica)
         self.first, self.count = buf_size(&self.replica.open.body), self.replica.open.count
-        self.database, c.has_read = db_op_database(op), db_op_code(op) != OP_SCRIPT
+        self.database, c.request.has_read = db_op_database(op), db_op_code(op) != OP_SCRIPT
         self.allow(c, before)
         shared.time_ms = self.time_ms   # hides what will have expired
         try:
@@ -323,7 +324,7 @@ cdef class Workspace:
         elif kind == RESP_SELECT:
             self.selected, reply = <uint8_t>self.op.data[0], <bytes>REPLY_OK
         elif kind != RESP_REPLY:
-            self.client.has_read |= kind == RESP_READ and not PUBLISHES[db_op_code(self.op.data)]
+            self.client.request.has_read |= kind == RESP_READ and not PUBLISHES[db_op_code(self.op.data)]
             self.may_grow |= kind == RESP_WRITE   # as in Redis, a script that has written is not stopped half-way
             reply = self.execute_at(self.op.data, resp)
         count_request(&self.replica.counts, self.command, reply is not None and reply.startswith(b"-"), False)
@@ -334,7 +335,7 @@ cdef class Workspace:
         cdef uint64_t size = 0
         cdef Client c
         memset(&c, 0, sizeof(Client))
-        c.id, c.database, c.command = <uint32_t>SCRIPTED, self.selected, self.command
+        c.id, c.database, c.request.command = <uint32_t>SCRIPTED, self.selected, self.command
         c.parser, c.input = self.parser, self.words
         tap_record(&self.replica.tap.shown, &c, 0, 0xFFFFFFFFU, 0xFFFFFFFFU, &size)
 
