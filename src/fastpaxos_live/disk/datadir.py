@@ -22,7 +22,7 @@ from ..spec.formats import FIRST_GENERATION, HEADER_BYTES
 from ..spec.levels import LEVEL_LOG_END, LEVEL_MAX
 from ..spec.limits import GROUP_ALIGN, MEMBER_TEXT_BYTES_MAX, REPLICAS_MAX, SEGMENT_BYTES
 from .compaction import U64, Beginning
-from .files import ARRIVING, EXHAUSTED, TRANSIENT, UNFINISHED, Directory, File, LostState
+from .files import ARRIVING, EXHAUSTED, TRANSIENT, UNFINISHED, Directory, File, LostState, _OneLine
 from .names import (
     FAULTS,
     JOINED,
@@ -60,7 +60,7 @@ FORMAT = 4
 _RESERVE_BYTES = 4096 + 2 * REPLICAS_MAX * MEMBER_TEXT_BYTES_MAX  # the texts of all members are there as hex digits
 RUNS_MAX = 8  # process runs that meta.json remembers
 
-class DataDirError(Exception):
+class DataDirError(_OneLine):
     """The directory can't be used; the text is one line for the operator."""
 
 class NoSpaceToStart(DataDirError):
