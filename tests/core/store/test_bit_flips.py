@@ -288,6 +288,15 @@ def test_no_snapshot_has_a_fault(core: str, touched: bool) -> None:
     assert probe.fault()[0] == FAULT_VALUE
 
 
+@pytest.mark.parametrize("core", KINDS)
+def test_no_snapshot_lacks_a_key_whose_version_seems_later(core):
+    probe = KINDS[core](3, 1 << 20, 2)
+    probe.feed(b"SET key 1\r\nSET other 2\r\n", T)
+    assert probe.flip_fact(0, 0, 30) and probe.begin_snapshot()
+    assert [probe.step_snapshot()[0] for _ in range(2)] == [SNAPSHOT_MORE, SNAPSHOT_GIVEN_UP]
+    assert probe.fault()[0] == FAULT_SUM
+
+
 # --- cells
 class Far(Cell):
     """A cell in which frames may be on their way for long."""

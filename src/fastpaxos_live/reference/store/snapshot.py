@@ -60,17 +60,19 @@ class Part:
     """A store's part of a snapshot. It checks entries when they are written, so that no fault gets into the file."""
 
     def __init__(
-        self, entries: dict[bytes, Entry], sum: int, verify: Callable[[bytes, Entry], None], blame: Callable[[], None]
+        self, entries: dict[bytes, Entry], sum: int, verify: Callable[[bytes, Entry], None], blame: Callable[[], None],
+        stamp: int = 0,
     ) -> None:
         """Begin with these entries of the store, and the sum over them.
 
-        `verify` looks for a fault in an entry, and `blame` notes one in the sum.
+        `verify` looks for a fault in an entry, and `blame` notes one in the sum. `stamp` is the highest version.
         """
         self._entries = entries  # as they are in memory; a store that is cleared begins others
         self.left = len(entries)  # still to be written, ...
         self._sum = sum  # ... and the sum over them
         self._verify = verify
         self._blame = blame
+        self._stamp = stamp
 
     def now(self, key: bytes) -> Entry:
         """Return an entry that has not changed since."""
@@ -82,9 +84,11 @@ class Part:
 
     def take(self, key: bytes, entry: Entry) -> None:
         """Check an entry, which is written now."""
-        self.check(key, entry)
+        # The compiled core passes over a version that a fault has raised, as over a new key: only the sum shows it.
+        if not 0 < self._stamp < entry.version:
+            self.check(key, entry)
+            self._sum = (self._sum - entry_sum(entry)) % (1 << 64)
         self.left -= 1
-        self._sum = (self._sum - entry_sum(entry)) % (1 << 64)
         if not self.left and self._sum:
             self._blame()
 

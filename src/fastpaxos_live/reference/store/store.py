@@ -465,7 +465,7 @@ class Store(Tables):
     def taken(self, number: int) -> Iterator[Taken]:
         """Yield all entries for a snapshot that begins now, when the database has this number."""
         self._taken = number
-        part = self._part = Part(self._entries, self.state_sum, self.verify, self.blame_sum)
+        part = self._part = Part(self._entries, self.state_sum, self.verify, self.blame_sum, self._shared.stamp)
         for key, entry in self._entries.items():
             if entry.trees:
                 entry.trees.is_shared = True
