@@ -471,7 +471,13 @@ class Cell:
 
         One that starts late in a new cell must rebuild first; until then the cell may need each of the others.
         """
-        wait_until(lambda: all(self.info(i).get("incarnation", 1) for i in self.running()), "voting replicas")
+
+        def votes(i: int) -> bool:
+            info = self.info(i)
+            # Before it has met a peer, a new replica can't know that it is late.
+            return bool(info["instance_applied"] and info.get("incarnation", 1))
+
+        wait_until(lambda: all(map(votes, self.running())), "voting replicas")
 
     def wait_equal(self) -> None:
         """Wait until all running replicas have applied the same instance, and hold the same data.
