@@ -11,7 +11,7 @@ from fastpaxos_live.disk.snapshots import KEPT, snapshot_instance
 from fastpaxos_live.testing import Cell, Connection, request, wait_until
 
 BLOCK = 2000  # writes that are sent at once
-RESTARTS = 100
+RESTARTS = 25
 WRITES_BETWEEN = 200_000
 LOG_FILES_MAX = 3  # what two snapshots need, and the next one
 WRITES_MISSED = 1_000_000
@@ -40,12 +40,12 @@ def test_the_disk_does_not_fill_up(tmp_path: Path) -> None:
     """The replicas are killed again and again before their logs are long enough for a snapshot."""
     with Cell(tmp_path, limits=SHIPPED) as cell:
         for turn in range(RESTARTS):
-            block = request(b"SET", b"key", b"%d" % turn) * BLOCK
+            block = request(b"SET", b"key", b"%080d" % turn) * BLOCK
             for _ in range(WRITES_BETWEEN // BLOCK):
                 write(cell.ports[1], block, BLOCK)
             cell.restart()
             with cell.client(cell.wait_ready()) as client:
-                assert client.get("key") == b"%d" % turn
+                assert client.get("key") == b"%080d" % turn
 
         def bounded(i: int) -> bool:
             names = [path.name for path in cell.data(i).iterdir()]

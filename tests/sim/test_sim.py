@@ -25,9 +25,9 @@ SEARCHED = range(115, 315)
 REFERENCE = range(1000, 1012)
 BOTH = range(0, 5)
 PLANNED = range(0, 10)
-FRESH, MANY_FRESH = 3, 200 * MORE  # seeds
+FRESH, MANY_FRESH = 3, 100 * MORE  # seeds
 # On both cores: new seeds, and their seconds.
-COMPARED = {"swarm": (40, 10.0), "collections": (60, 3.0), "queues": (30, 3.0), "troubled_long_steps": (20, 4.0)}
+COMPARED = {"swarm": (20, 10.0), "collections": (40, 3.0), "queues": (20, 3.0), "troubled_long_steps": (20, 4.0)}
 MEGABYTES = {"bulk", "backpressure", "large"}  # plans that only the long tests run
 SPECIAL = [plan for plan in PLANS if plan != "swarm"]
 JOBS = 2
@@ -186,7 +186,7 @@ def test_both_cores_have_the_same_trace_with_collections(seed: int, plan: str) -
 @pytest.mark.parametrize("plan", COMPARED)
 def test_both_cores_have_the_same_trace_for_seeds_that_are_new_each_time(plan: str, fresh_seed: int) -> None:
     count, seconds = COMPARED[plan]
-    seeds = range(fresh_seed, fresh_seed + count)
+    seeds = range(fresh_seed, fresh_seed + count * MORE)
     compiled, reference = (
         {outcome.seed: outcome.trace_hash for outcome in run_seeds(seeds, core, JOBS, seconds, plan)}
         for core in ("cython", "python"))

@@ -44,7 +44,8 @@ async def recover():
         await asyncio.sleep(0.5)
     await worker(size, burst=True, max_burst_jobs=HELD, max_jobs=50, poll_delay=0.01).main()
     results = await pool.all_job_results()
-    say("done", len(results), max(result.result for result in results), await pool.zcard("arq:queue"))
+    assert len(results) > HELD - 50  # arq counts a job twice while it ends, so a burst may stop early
+    say("done", max(result.result for result in results), len(results) + await pool.zcard("arq:queue"))
 
 
 asyncio.run(enqueue())
