@@ -15,6 +15,7 @@ from fastpaxos_live._api import Replica
 from fastpaxos_live.disk.datadir import Identity, open_data_dir
 from fastpaxos_live.disk.segments import SEGMENT_HEADER_BYTES
 from fastpaxos_live.disk.startup import REFUSALS, start_up
+from fastpaxos_live.disk.storage import NoSpace
 from fastpaxos_live.sim.cell.disk import Disk, SimFile
 
 ME = 1
@@ -168,7 +169,7 @@ class Directories(Target):
     @staticmethod
     def _start(files: Files, core: object) -> tuple[str, tuple | None, Files]:  # type: ignore[type-arg]
         """Return "started" or the error, the recovered state, and the files of the directory afterwards."""
-        disk = Disk("d")
+        disk = Disk("d", capacity=16 << 20)  # meta.json may ask for files of any size
         for name, content in files.items():
             disk.files[name] = SimFile(disk)
             disk.files[name].damage(content)
@@ -177,7 +178,7 @@ class Directories(Target):
             made = start_up(
                 data_dir, "boot",
                 lambda incarnation: core.Replica(config(ME, incarnation=incarnation)))  # type: ignore[attr-defined]
-        except REFUSALS as error:
+        except (*REFUSALS, NoSpace) as error:
             return f"{one_line(error, 20_000)}: {error}", None, {}
         made.replica.start(START_US, WALL_MS)
         kept = {name: bytes(file.data) for name, file in disk.files.items()}

@@ -73,7 +73,8 @@ class SimFile:
         A later write is lost until the file's extents record it. Then its sectors are zeros, as after any lost write.
         """
         if self._disk.allocates:
-            self.pwrite(bytes(size), offset)
+            # A size from a damaged file may fit no memory. One byte too many fails in the same way.
+            self.pwrite(bytes(min(size, len(self.data) + self._disk.free() + 1)), offset)
         return self._disk.allocates
 
     def _misused(self) -> Violation:
