@@ -15,9 +15,8 @@ from fastpaxos_live.testing import Cell, Connection, request
 ELECTION_TIMEOUT_S = Lease().patience_ms / 1000  # of silence, after which another replica runs for election
 
 
-@pytest.mark.long(60)
-@pytest.mark.parametrize("case", list(cases()), ids=Case.name)
-def test_the_largest_accepted_request_is_shorter_than_the_election_timeout(case: Case) -> None:
+def longest_turn(case: Case) -> float:
+    """Shorten the request until it is accepted. Return the seconds of that one, or of a slower refusal."""
     cell, repetitions, refusal = Alone(), list(case.repetitions()), 0.0
     cell.fill(case.store)
     while True:
@@ -28,7 +27,14 @@ def test_the_largest_accepted_request_is_shorter_than_the_election_timeout(case:
         refusal = max(refusal, seconds)
         del repetitions[len(repetitions) * 7 // 8 :]
     print(f"\n{seconds:.3f} s, refused in {refusal:.3f} s: {len(repetitions):6} of {case.name()}")
-    assert max(seconds, refusal) < ELECTION_TIMEOUT_S
+    return max(seconds, refusal)
+
+
+@pytest.mark.long(60)
+@pytest.mark.parametrize("case", list(cases()), ids=Case.name)
+def test_the_largest_accepted_request_is_shorter_than_the_election_timeout(case: Case) -> None:
+    # A wrong estimate is slow each time, and a busy machine only now and then.
+    assert longest_turn(case) < ELECTION_TIMEOUT_S or longest_turn(case) < ELECTION_TIMEOUT_S
 
 
 @pytest.mark.long

@@ -96,7 +96,7 @@ def run_campaign(seeds: range, core: str, plan: str) -> Campaign:
     assert not first, f"{Case(first.seed, core, plan).command()}: {first.violation}\n{first.details}"
     assert total.operations >= mean * len(seeds)
     assert total.faults.total() >= FEW_FAULTS.get(plan, FAULTS_MEAN) * len(seeds)
-    assert total.calm() is None
+    assert plan != "swarm" or total.calm() is None  # some of the others have few faults on purpose
     return total
 
 
