@@ -651,9 +651,13 @@ def read_meta(directory: Directory, name: str = META, *, level_max: int = LEVEL_
             f"{where}: format version {version}, this program reads up to {format_of(level_max)}: the cell was raised "
             f"to level {version - FORMAT + 1}, which can't be rolled back; run a release that supports it")
     try:
-        return msgspec.convert(fields, Meta)
+        meta = msgspec.convert(fields, Meta)
     except msgspec.ValidationError as error:
         raise LostState(f"lost state: {where} is damaged: {error}") from None
+    begins = meta.begins.position, meta.begins.instance, meta.begins.history
+    if max(meta.cell_id, meta.disk_id, meta.generation, meta.end, *begins, *map(max, meta.lives)) >> 64:  # see U64
+        raise LostState(f"lost state: {where} is damaged: a number has more than 64 bits")
+    return meta
 
 def read_fields(directory: Directory, name: str) -> dict[str, Any] | None:
     """Return the fields of a file that `write_fields` wrote; None if it or the directory is missing or damaged.

@@ -8,7 +8,7 @@ accepted is chosen, and it can choose one more entry alone: as in `recover`, one
 from typing import Protocol
 
 from ..codec.frames import Member, _members_founding, members_decode, value_header
-from ..spec.formats import HEADER_BYTES, MEMBERS
+from ..spec.formats import ACCEPT, HEADER_BYTES, LEARN, MEMBERS
 from .datadir import DataDir, DataDirError
 from .groups import ReadAhead, group_header, learned_group, members_value, records
 from .reconstruct import Reconstructs, foreign_log
@@ -70,7 +70,7 @@ def _last_entry(data_dir: DataDir, storage: Storage, position: int, end: int, na
     cell_id, read = data_dir.meta.cell_id, ReadAhead(storage.read, end, None)
     while position < end and (group := group_header(read(position, HEADER_BYTES), 0, cell_id)) is not None:
         for frame in records(read(position, group.length), cell_id):
-            if frame.instance and value_header(frame.payload).kind == MEMBERS:
+            if frame.type in (ACCEPT, LEARN) and value_header(frame.payload).kind == MEMBERS:
                 named = frame.payload
         position += group.length
     return named
