@@ -31,8 +31,9 @@ async def take():
         held.append(data)
         await asyncio.Event().wait()
 
-    # Its locks last for 10 s more than `job_timeout`.
-    take.running = asyncio.create_task(worker(hang, max_jobs=HELD, queue_read_limit=HELD, job_timeout=20).main())
+    # It takes jobs one at a time, and the first must not time out meanwhile. Its locks last for 10 s more.
+    taking = worker(hang, max_jobs=HELD, queue_read_limit=HELD, job_timeout=HELD // 50)
+    take.running = asyncio.create_task(taking.main())
     while len(held) < HELD:
         await asyncio.sleep(0.05)
 

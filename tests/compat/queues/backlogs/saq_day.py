@@ -5,6 +5,8 @@ import day
 from day import HELD, JOBS, LARGE, say
 from saq import Queue, Status, Worker
 
+LARGE_KEY = f"{HELD + 100:06} large"  # jobs that are due at once queue by their keys: it is soon after the held ones
+
 
 async def size(context, data):
     return len(data)
@@ -19,8 +21,8 @@ async def enqueue():
     for first in range(0, JOBS, 50):
         options = {"data": "job", "scheduled": later, "retries": 3, "timeout": 1}
         await asyncio.gather(*(queue.enqueue("size", key=f"{first + one:06}", **options) for one in range(50)))
+    await queue.enqueue("size", key=LARGE_KEY, data=LARGE, scheduled=later)
     say("scheduled", await counts(queue), len(await queue.schedule()), await counts(queue))
-    await queue.enqueue("size", key="large", data=LARGE)
 
 
 async def take():
@@ -38,7 +40,8 @@ async def recover():
     worker = Worker(queue, [size])
     for _ in range(200):
         await worker.process()
-    say("done", await counts(queue), len((await queue.job("large")).kwargs["data"]))
+    assert (await queue.job(LARGE_KEY)).result == len(LARGE)
+    say("done", await counts(queue))
 
 
 asyncio.run(enqueue())
