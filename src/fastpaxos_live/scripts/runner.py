@@ -25,6 +25,7 @@ _ERR_SHORT = (
     b"-ERR nothing was done: the request exceeded its budget of about %d ms. From level 3 on, [limits] busy_ms_max "
     b"allows more\r\n"
 )
+_NOT_DONE = b"-ERR nothing was done"
 _NEEDS_LONG_STEP = b""  # in place of a reply
 
 _RECORD = packing(SessionRecord)
@@ -141,7 +142,7 @@ class Runner:
         workspace.charge(cost + spec.COST_SCRIPT + (spec.COST_COPIED_KIB * len(reply) >> 10))
         if is_exceeded or not stands and workspace.is_exceeded and not is_library:
             raise self._exceeded()
-        if not stands:
+        if not stands or reply.startswith(_NOT_DONE):  # a command has said that, and the client will believe it
             raise Undone(reply)
         if len(reply) > spec.REPLY_BYTES_MAX:
             raise Undone(ERR_SCRIPT_REPLY)
@@ -188,8 +189,8 @@ class Runner:
         last = workspace.stored(SESSIONS_AT, id)
         is_new = last is not None and number > _RECORD.unpack_from(last)[0]
         reply = self._atomically(self._part, inner) if is_new else b""
-        if is_new and reply == _NEEDS_LONG_STEP:
-            return reply  # a session that kept an error now would answer the long step with it
+        if is_new and reply in (_NEEDS_LONG_STEP, ERR_OVERSHOOT):
+            return reply  # these run again with the same number, which a kept error would answer
         kept = reply if len(reply) <= SESSION_REPLY_BYTES_MAX else ERR_NOT_KEPT
         record = op_encode(spec.OP_SESSION, flags, number, [(id, op_encode(spec.OP_REPLY, 0, 0, [(b"", kept)]))])
         answer = workspace.record(record)

@@ -471,7 +471,9 @@ def test_a_request_may_be_larger_than_its_largest_argument(core: str) -> None:
         me = cell.place(where)
         send(cell, me, request(b"MSET", b"a", value, b"b", value, b"c", value))
         send(cell, me, request(b"MSET", b"a", value, b"b", value, b"c", value, b"d", value))
-        answers(cell, me, b"+OK\r\n-ERR request too large: at most 1048576 bytes an argument and 4194304 in all\r\n")
+        answers(
+            cell, me, b"+OK\r\n-ERR request too large: at most 1048576 bytes an argument and 4194304 in all, which "
+            b"[limits] value_bytes_max and request_bytes_max set\r\n")
         send(cell, me, request(b"STRLEN", b"c") + request(b"EXISTS", b"d"))
         answers(cell, me, b":1048576\r\n:0\r\n")
 

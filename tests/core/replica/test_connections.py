@@ -13,7 +13,10 @@ from fastpaxos_live.testing import request
 
 VALUE_BYTES_MAX = 1 << 17
 BOUND = VALUE_BYTES_MAX + REQUEST_SLACK
-REFUSED = b"-ERR request too large: at most %d bytes an argument and %d in all\r\n" % (VALUE_BYTES_MAX, BOUND)
+REFUSED = (
+    b"-ERR request too large: at most %d bytes an argument and %d in all, which [limits] value_bytes_max and "
+    b"request_bytes_max set\r\n" % (VALUE_BYTES_MAX, BOUND)
+)
 ALL, SKIP, NONE = range(3)  # as `Replica.mute_client` numbers them
 CHOICE = request(b"CLIENT", b"REPLY", b"?")
 GARBAGE = b"*x\r\n"

@@ -5,6 +5,7 @@ from tests.core.replica.test_transactions import FORWARD, agree, pipeline, talk
 from tests.kit.hand import BEAT_US, CELL_ID, LEASE_US, Cell
 
 from fastpaxos_live.codec.frames import frame_encode
+from fastpaxos_live.scripts.lua import payload
 from fastpaxos_live.spec.formats import ACCEPT, BUSY, PREVOTE, PREVOTE_REPLY, PROPOSE, STREAM_REPLIES
 from fastpaxos_live.testing import request
 
@@ -163,6 +164,16 @@ def test_a_request_waits_behind_those_that_needed_a_long_step_earlier(core):
     assert talk(cell, master, "LINDEX list 300", "LINDEX list 600") == [str(OTHER), str(OTHER + 1)]
 
 
+def test_one_that_waits_too_long_is_told_what_for(core):
+    cell = start(core, write_timeout_us=BUSY_US // 4)
+    master = begin(cell, cell.master())
+    cell.step(BUSY_US // 2)
+    cell.replicas[master].open_client(OTHER)
+    cell.replicas[master].feed_client(OTHER, LONG + b"\r\n")
+    cell.until(lambda: b"-TRYAGAIN the request got no long step" in cell.replies[master], BUSY_US)
+    assert talk(cell, master, "LLEN list") == ["300"]
+
+
 def test_the_origin_of_a_request_hears_that_it_still_waits(core):
     cell = start(core)
     begin(cell, cell.place("follower"))
@@ -199,6 +210,16 @@ def test_a_busy_machine_does_not_refuse_a_library(core):
     cell = start(core, interpreter={"clock": lambda: 1, "wall": lambda: next(ticks) + 1}, step_cost_max=100_000_000)
     source = b"#!lua name=a\nfor i = 1, 1e5 do end redis.register_function('f', function() end)"
     assert pipeline(cell, cell.master(), request(b"FUNCTION", b"LOAD", source), replies=1) == b"$1\r\na\r\n"
+
+
+def test_the_libraries_of_a_request_share_one_deadline(core):
+    ticks = iter(range(1, 1 << 30))
+    cell = start(core, interpreter={"clock": lambda: next(ticks) / 1000}, step_cost_max=100_000_000)
+    source = b"#!lua name=a%d\nfor i = 1, 1e5 do end redis.register_function('f%d', function() end)"
+    for count, reply in ((1, b"+OK"), (60, b"-ERR FUNCTION LOAD timeout: the library exceeded its budget of 200 ms")):
+        libraries = payload.pack([source % (number, number) for number in range(count)])
+        restore = request(b"FUNCTION", b"RESTORE", libraries, b"FLUSH")
+        assert pipeline(cell, cell.master(), restore, replies=1).startswith(reply)
 
 
 @pytest.mark.parametrize("within", [(), (b"FPL.MULTIOP", b"THEN", b"6001")], ids=["script", "multiop"])

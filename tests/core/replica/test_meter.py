@@ -87,6 +87,22 @@ def test_what_is_really_too_large_has_done_nothing(source, error):
     assert talk(cell, 1, "DBSIZE") == ["0"]
 
 
+def test_a_script_that_ends_with_the_limit_of_a_command_has_done_nothing():
+    cell = single("cython", 3, busy_us_max=2_000_000)
+    ask(cell, b"ZADD", b"z", *(b"%d" % (number // 2) for number in range(2 * 210_000)))
+    source = b"redis.call('INCR', 'n') return #redis.call('ZRANGE', 'z', 0, -1, 'WITHSCORES')"
+    assert ask(cell, b"EVAL", source, b"0").startswith(errors.ERR_VISITED.rstrip())
+    assert talk(cell, 1, "EXISTS n") == ["0"]
+
+
+def test_a_script_that_lacks_memory_uses_up_no_number_of_its_session():
+    cell = single("cython", 3, step_cost_max=10**10, memory_bytes_max=64 * MIB)
+    [session] = talk(cell, 1, "FPL.SESSION OPEN")
+    first, source = (b"FPL.SESSION", session.encode(), b"1"), b"for i = 1, 99 do redis.call('SETRANGE', i, 8e6, 'x') end"
+    assert ask(cell, *first, b"EVAL", source, b"0") == errors.ERR_OVERSHOOT
+    assert ask(cell, *first, b"INCR", b"n") == b":1\r\n"
+
+
 def test_a_range_of_a_sorted_set_may_exceed_the_other_changes():
     cell = single("cython", 3, busy_us_max=2_000_000)
     for first in range(0, 600_000, 50_000):

@@ -43,10 +43,12 @@ cdef const char *ERR_COST = (
 # 1. After parsing.
 cdef inline bint admit_request(Client *c, bint oversized) noexcept nogil:
     # Return False if the request is rejected, and replaced by its error. `oversized`: the parser skipped it.
-    cdef char text[128]
+    cdef char text[192]
     if oversized:
         snprintf(
-            text, sizeof(text), b"-ERR request too large: at most %llu bytes an argument and %llu in all\r\n",
+            text, sizeof(text),
+            b"-ERR request too large: at most %llu bytes an argument and %llu in all, which [limits] value_bytes_max "
+            b"and request_bytes_max set\r\n",
             <unsigned long long>c.parser.value_bytes_max, <unsigned long long>c.parser.request_bytes_max)
         return client_reject(c, text)
     if request_size(c) > ITEM_BYTES * REQUEST_KEYS_MAX and c.request.kind <= RESP_WRITE:
@@ -375,8 +377,15 @@ cdef bint replica_refuse(ReplicaState *replica, Client *c, const char *error) no
 cdef bint replica_wait(ReplicaState *replica, Client *c) noexcept nogil:
     # Retry the request in the next turn, or refuse it after write_timeout, whatever the disk or a majority does.
     if replica_is_overdue(replica, c):
-        return replica_refuse(replica, c, ERR_NOT_DONE[TIMED_OUT])
+        return replica_time_out(replica, c)
     return request_park(replica, c, WAITS_TURN)
+
+
+cdef bint replica_time_out(ReplicaState *replica, Client *c) noexcept nogil:
+    # Refuse a request that is overdue.
+    if c.request.needs & NEEDS_LONG_STEP:
+        return replica_refuse(replica, c, REPLY_ERR_NO_LONG_STEP)
+    return replica_refuse(replica, c, ERR_NOT_DONE[TIMED_OUT])
 
 
 cdef bint replica_is_overdue(ReplicaState *replica, Client *c) noexcept nogil:

@@ -21,6 +21,7 @@ from collections.abc import Callable
 from ..._api import CROWDED, UNTAKEN
 from ...codec.ops import gives_value, op_code, op_count, op_has, op_keys, op_parts, op_places, op_size
 from ...codec.slots import slot
+from ...spec.errors import ERR_NO_LONG_STEP
 from ...spec.formats import HEADER_BYTES, ITEM_BYTES
 from ...spec.levels import LEVEL_CHANGES, LEVEL_COPIES
 from ...spec.limits import (
@@ -58,6 +59,7 @@ from . import connection as machine
 from .batch import Batches
 from .client import (
     _NEEDS_COPIES,
+    _NEEDS_LONG_STEP,
     _NEEDS_TRIES,
     _WAITS_TURN,
     WRITE_HOOK,
@@ -78,7 +80,10 @@ AUTO, MOVED, ALWAYS_FORWARD = range(3)  # values of `redirect`
 LEVEL_PASSED_ON, LEVEL_AWAITED, LEVEL_LACKING = range(3)  # verdicts of `admit_level`
 IDLE_US = 1_000_000  # between two checks for idle clients
 
-ERR_TOO_LARGE = b"-ERR request too large: at most %d bytes an argument and %d in all\r\n"
+ERR_TOO_LARGE = (
+    b"-ERR request too large: at most %d bytes an argument and %d in all, which [limits] value_bytes_max and "
+    b"request_bytes_max set\r\n"
+)
 ERR_MANY_KEYS = b"-ERR too many keys: a request or a transaction has at most %d\r\n" % REQUEST_KEYS_MAX
 ERR_NO_MASTER = b"-CLUSTERDOWN The cell has no master\r\n"
 ERR_MEMORY = b"-OOM command not allowed when used memory > 'maxmemory'.\r\n"
@@ -342,8 +347,11 @@ class Admission:
     def wait(self, client: Client) -> bool:
         """Retry the request in the next turn, or refuse it after write_timeout, whatever a disk or a majority does."""
         if self.is_overdue(client):
-            return self.refuse(client, ERR_NOT_DONE[TIMED_OUT])
+            return self._time_out(client)
         return self.scheduler.park(client, _WAITS_TURN)
+
+    def _time_out(self, client: Client) -> bool:
+        return self.refuse(client, ERR_NO_LONG_STEP if client.needs & _NEEDS_LONG_STEP else ERR_NOT_DONE[TIMED_OUT])
 
     def is_overdue(self, client: Client) -> bool:
         """Note that a request waits; return whether it has done so for too long.

@@ -30,7 +30,6 @@ from .client import (
 )
 from .clock import Clock
 from .connection import connection_hears
-from .replies import ERR_NOT_DONE, TIMED_OUT
 from .watch import renew
 from .workspace import Workspace
 
@@ -83,7 +82,7 @@ class Scripts:
             if self._long_steps.must_wait():  # behind those that need one, too
                 return admission.wait(client)
         if (self.ran or not self._is_drained()) and admission.is_overdue(client):
-            return admission.refuse(client, ERR_NOT_DONE[TIMED_OUT])
+            return admission._time_out(client)
         if not client.awaits_script:
             client.awaits_script = True
             self.waiting.append(client)
@@ -101,7 +100,7 @@ class Scripts:
 
     def _hold_back(self, client: Client) -> bool:
         if not self.ran and not self._is_drained() and self.admission.is_overdue(client):
-            return self.admission.refuse(client, ERR_NOT_DONE[TIMED_OUT])
+            return self.admission._time_out(client)
         if not client.is_held_back:
             client.is_held_back = True
             self.held_back.append(client)

@@ -19,6 +19,7 @@ class Interpreter:
 
     steps: int  # of all runs so far; the owner may reset it
     steps_max: int  # of the next run
+    deadline: float  # by the clock; the owner sets it to 0 for a new budget
     is_overdue: Callable[[], bool] | None  # asked in place of the clock
 
     def __init__(

@@ -238,8 +238,8 @@ cdef class Interpreter:
     cdef Sandbox box
     cdef public int64_t steps_max  # of one run
     cdef public object is_overdue  # asked in place of the clock, unless it is None
-    cdef double seconds_max  # the same
-    cdef double deadline  # of this run; 0 until it has looked at the clock
+    cdef double seconds_max  # of all runs until the owner resets `deadline`
+    cdef public double deadline  # 0 until a run has looked at the clock
     cdef object clock, log, view, register
     cdef bytes answer  # keeps box.answer alive
     cdef object error  # that Python raised during this run
@@ -299,7 +299,6 @@ cdef class Interpreter:
         cdef Sandbox *box = &self.box
         cdef bytes output
         if box.exceeded == WITHIN:
-            self.deadline = 0
             grant(box, self.steps_max)
             is_done(box, work, job)
             self.steps += self.steps_max - max(box.steps, 0)

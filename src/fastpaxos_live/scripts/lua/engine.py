@@ -124,6 +124,7 @@ class LuaEngine:
         self._compiled = None  # until it has survived the request
         interpreter = compiled.interpreter
         interpreter.steps, interpreter.steps_max, interpreter.is_overdue = 0, self.cost_max // STEP_NS, self.is_late
+        interpreter.deadline = 0
         try:
             reply = _COMMANDS[args[0].lower()](compiled, args, view)
         except Refused as error:
