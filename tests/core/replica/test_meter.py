@@ -98,7 +98,8 @@ def test_a_script_that_ends_with_the_limit_of_a_command_has_done_nothing():
 def test_a_script_that_lacks_memory_uses_up_no_number_of_its_session():
     cell = single("cython", 3, step_cost_max=10**10, memory_bytes_max=64 * MIB)
     [session] = talk(cell, 1, "FPL.SESSION OPEN")
-    first, source = (b"FPL.SESSION", session.encode(), b"1"), b"for i = 1, 99 do redis.call('SETRANGE', i, 8e6, 'x') end"
+    first = b"FPL.SESSION", session.encode(), b"1"
+    source = b"for i = 1, 99 do redis.call('SETRANGE', i, 8e6, 'x') end"
     assert ask(cell, *first, b"EVAL", source, b"0") == errors.ERR_OVERSHOOT
     assert ask(cell, *first, b"INCR", b"n") == b":1\r\n"
 
