@@ -377,12 +377,11 @@ cdef bint replica_refuse(ReplicaState *replica, Client *c, const char *error) no
 cdef bint replica_wait(ReplicaState *replica, Client *c) noexcept nogil:
     # Retry the request in the next turn, or refuse it after write_timeout, whatever the disk or a majority does.
     if replica_is_overdue(replica, c):
-        return replica_time_out(replica, c)
+        return replica_refuse_overdue(replica, c)
     return request_park(replica, c, WAITS_TURN)
 
 
-cdef bint replica_time_out(ReplicaState *replica, Client *c) noexcept nogil:
-    # Refuse a request that is overdue.
+cdef bint replica_refuse_overdue(ReplicaState *replica, Client *c) noexcept nogil:
     if c.request.needs & NEEDS_LONG_STEP:
         return replica_refuse(replica, c, REPLY_ERR_NO_LONG_STEP)
     return replica_refuse(replica, c, ERR_NOT_DONE[TIMED_OUT])

@@ -54,7 +54,7 @@ cdef bint scripts_admit(ReplicaState *replica, Client *c) noexcept nogil:
         if long_step_must_wait(replica):   # behind those that need one, too
             return replica_wait(replica, c)
     if (scripts.ran or not scripts_may_run(replica)) and replica_is_overdue(replica, c):
-        return replica_time_out(replica, c)
+        return replica_refuse_overdue(replica, c)
     if not c.awaits_script:
         c.awaits_script = True
         client_push(&scripts.waiting, c)
@@ -81,7 +81,7 @@ cdef bint scripts_hold_back(ReplicaState *replica, Client *c) noexcept nogil:
     # Let a write wait for the next scripts, or refuse it. Return False in the first case.
     debug_expect(buf_size(&replica.scripts.waiting) > 0, b"a write is held back only for scripts")
     if not replica.scripts.ran and not scripts_may_run(replica) and replica_is_overdue(replica, c):
-        return replica_time_out(replica, c)
+        return replica_refuse_overdue(replica, c)
     if not c.is_held_back:
         c.is_held_back = True
         client_push(&replica.scripts.held_back, c)

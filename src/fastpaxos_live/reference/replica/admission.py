@@ -347,10 +347,10 @@ class Admission:
     def wait(self, client: Client) -> bool:
         """Retry the request in the next turn, or refuse it after write_timeout, whatever a disk or a majority does."""
         if self.is_overdue(client):
-            return self._time_out(client)
+            return self._refuse_overdue(client)
         return self.scheduler.park(client, _WAITS_TURN)
 
-    def _time_out(self, client: Client) -> bool:
+    def _refuse_overdue(self, client: Client) -> bool:
         return self.refuse(client, ERR_NO_LONG_STEP if client.needs & _NEEDS_LONG_STEP else ERR_NOT_DONE[TIMED_OUT])
 
     def is_overdue(self, client: Client) -> bool:

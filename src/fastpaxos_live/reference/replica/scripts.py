@@ -82,7 +82,7 @@ class Scripts:
             if self._long_steps.must_wait():  # behind those that need one, too
                 return admission.wait(client)
         if (self.ran or not self._is_drained()) and admission.is_overdue(client):
-            return admission._time_out(client)
+            return admission._refuse_overdue(client)
         if not client.awaits_script:
             client.awaits_script = True
             self.waiting.append(client)
@@ -100,7 +100,7 @@ class Scripts:
 
     def _hold_back(self, client: Client) -> bool:
         if not self.ran and not self._is_drained() and self.admission.is_overdue(client):
-            return self.admission._time_out(client)
+            return self.admission._refuse_overdue(client)
         if not client.is_held_back:
             client.is_held_back = True
             self.held_back.append(client)
