@@ -165,13 +165,17 @@ def test_a_request_waits_behind_those_that_needed_a_long_step_earlier(core):
 
 
 def test_one_that_waits_too_long_is_told_what_for(core):
-    cell = start(core, write_timeout_us=BUSY_US // 4)
-    master = begin(cell, cell.master())
-    cell.step(BUSY_US // 2)
-    cell.replicas[master].open_client(OTHER)
-    cell.replicas[master].feed_client(OTHER, LONG + b"\r\n")
-    cell.until(lambda: b"-TRYAGAIN the request got no long step" in cell.replies[master], BUSY_US)
-    assert talk(cell, master, "LLEN list") == ["300"]
+    cell = start(core, write_timeout_us=4 * BUSY_US)
+    master, others = begin(cell, cell.master()), range(OTHER, OTHER + 4)
+    for client in others:
+        cell.replicas[master].open_client(client)
+        cell.replicas[master].feed_client(client, LONG + b"\r\n")
+    while cell.replies[master].count(b"\n") <= len(others):
+        steps = count(cell, master)
+        cell.step(BUSY_US)
+        cell.until(lambda n=steps: count(cell, master) > n or cell.replies[master].count(b"\n") > len(others))
+    refused = cell.replies[master].count(b"-TRYAGAIN the request got no long step")
+    assert refused and talk(cell, master, "LLEN list") == [str(300 * (1 + len(others) - refused))]
 
 
 def test_the_origin_of_a_request_hears_that_it_still_waits(core):
