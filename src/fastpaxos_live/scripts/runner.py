@@ -25,7 +25,7 @@ _ERR_SHORT = (
     b"-ERR nothing was done: the request exceeded its budget of about %d ms. From level 3 on, [limits] busy_ms_max "
     b"allows more\r\n"
 )
-_NOT_DONE = b"-ERR nothing was done"
+_NOT_DONE = (b"-ERR nothing was done", b"-OOM nothing was done")
 _NEEDS_LONG_STEP = b""  # in place of a reply
 
 _RECORD = packing(SessionRecord)
@@ -142,7 +142,7 @@ class Runner:
         workspace.charge(cost + spec.COST_SCRIPT + (spec.COST_COPIED_KIB * len(reply) >> 10))
         if is_exceeded or not stands and workspace.is_exceeded and not is_library:
             raise self._exceeded()
-        if not stands or reply.startswith(_NOT_DONE):  # a command has said that, and the client will believe it
+        if not stands or reply.startswith(_NOT_DONE):  # the client will believe that, whoever has said it
             raise Undone(reply)
         if len(reply) > spec.REPLY_BYTES_MAX:
             raise Undone(ERR_SCRIPT_REPLY)

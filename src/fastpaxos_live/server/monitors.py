@@ -51,12 +51,12 @@ class FullMemory:
         if refused or memory["store"] > memory["limit"] > 0:
             if self._full_at is None:
                 log.warning(
-                    "the memory for data is full, a master refuses writes that need more", used=memory["store"],
-                    maxmemory=memory["limit"])
+                    "the memory for data does not suffice, a master refuses writes that need more than is left",
+                    used=memory["store"], maxmemory=memory["limit"])
             self._full_at = now
         elif self._full_at is not None and now > self._full_at + CALM_S:
             self._full_at = None
-            log.info("the memory for data is no longer full", used=memory["store"], maxmemory=memory["limit"])
+            log.info("the memory for data suffices again", used=memory["store"], maxmemory=memory["limit"])
 
 
 class SlowDisk:

@@ -113,6 +113,17 @@ def test_the_budget_of_the_view_and_the_clock_end_a_script() -> None:
     assert run(lua, "return 1") == b":1\r\n"
 
 
+LIBRARY = b"#!lua name=a%d\nfor i = 1, 1e5 do end redis.register_function('f%d', function() end)"
+
+
+@pytest.mark.parametrize("words", [[b"STATS"], [b"LIST"], [b"DELETE", b"a0"], [b"LOAD", LIBRARY % (99, 99)]])
+def test_a_new_interpreter_has_time_for_each_stored_library(words):
+    view = View()
+    view.stored = {b"a%d" % number: LIBRARY % (number, number) for number in range(60)}
+    outcome = LuaEngine(clock=count(1, step=0.001).__next__).run([b"FUNCTION", *words], view)
+    assert outcome.stands and not outcome.reply.startswith(b"-")
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("source", [
     "local a, b = ('x'):rep(2^23) .. 'a', ('x'):rep(2^23) .. 'b' while a < b do end",

@@ -62,6 +62,7 @@ class Compiled:
                     self.release(self._libraries.pop(name))
             for name in sorted(stored.keys() - self._libraries.keys()):
                 self._libraries[name] = self.load(stored[name])
+                self.interpreter.deadline = 0  # each was accepted alone, and even FUNCTION DELETE needs them all
             self._functions = {key: one for each in self._libraries.values() for key, one in each.functions.items()}
             self._stored = stored
         return self._libraries
