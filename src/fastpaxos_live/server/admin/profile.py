@@ -6,7 +6,7 @@ import numpy as np
 
 LINEAR = 8  # buckets for each power of two; each smaller value has a bucket to itself
 BUCKETS = 496
-WAITING = ("idle", "outside")  # stages in which the loop waits, or Python's event loop runs
+WAITING = ("idle",)  # stages in which the loop does not work
 WRITER = ("groups", "bytes", "wait_us", "write_us")
 
 

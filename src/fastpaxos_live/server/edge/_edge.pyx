@@ -515,6 +515,7 @@ cdef int edge_rounds(Edge self, bint forced, bint *again) noexcept nogil:
     cdef int count, error = 0
     cdef uint64_t now, until = 0
     again[0] = forced
+    profile_enter(&self.profiled)
     while True:
         profile_stage(&self.profiled, STAGE_IDLE)
         # Waiting here is cheaper than in the event loop, and a peer or client that sends often sends again soon.
@@ -531,7 +532,7 @@ cdef int edge_rounds(Edge self, bint forced, bint *again) noexcept nogil:
         error = edge_round(self, count, again)
         if error or now >= until or replica_has_parts(self.state):   # the log buffers only a few snapshot frames
             break
-    profile_stage(&self.profiled, STAGE_OUTSIDE)
+    profile_leave(&self.profiled)
     return error
 
 

@@ -9,6 +9,11 @@ cdef extern from *:
         clock_gettime(CLOCK_MONOTONIC, &now);
         return (uint64_t)now.tv_sec * 1000000000 + now.tv_nsec;
     }
+    static uint64_t profile_cpu_ns(void) {
+        struct timespec now;
+        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
+        return (uint64_t)now.tv_sec * 1000000000 + now.tv_nsec;
+    }
     /* Log-linear: exact below 8, then 8 buckets for each power of two. */
     static unsigned int profile_bucket(uint64_t value) {
         unsigned int power = 63 - __builtin_clzll(value | 1);
@@ -16,10 +21,11 @@ cdef extern from *:
     }
     """
     uint64_t profile_ns() nogil
+    uint64_t profile_cpu_ns() nogil
     unsigned int profile_bucket(uint64_t) nogil
 
 cdef enum Stage:
-    STAGE_IDLE     # waits in epoll_wait
+    STAGE_IDLE     # waits, in a section or between two
     STAGE_SORT     # distributes events, and handles a finished disk write
     STAGE_PEERS    # reads peers: recv, verify, choose, apply
     STAGE_CLIENTS  # reads clients: recv, parse, execute
@@ -28,7 +34,7 @@ cdef enum Stage:
     STAGE_DISK     # hands a group to the writer
     STAGE_SEND_PEERS
     STAGE_SEND_CLIENTS
-    STAGE_OUTSIDE  # the event loop between two sections, including its waits
+    STAGE_OUTSIDE  # the event loop between two sections, while it has the processor
     STAGES
 
 cdef enum Part:
@@ -55,6 +61,7 @@ cdef struct Histogram:
 cdef struct Profile:
     int stage                        # the current stage
     uint64_t since_ns                # when it began; 0: none did
+    uint64_t left_cpu_ns             # the thread's processor time at the end of the last section
     uint64_t stage_ns[STAGES]
     bint sampled                     # this round times the parts, too
     uint64_t part_since_ns
@@ -93,6 +100,20 @@ cdef inline void profile_stage(Profile *p, Stage stage) noexcept nogil:
             p.close_ns[p.stage] += now - p.since_ns
     p.since_ns = now
     p.stage = <int>stage
+
+
+cdef inline void profile_leave(Profile *p) noexcept nogil:
+    # End a section. The event loop does not report its waits, so the processor time tells them from its work.
+    profile_stage(p, STAGE_IDLE)
+    p.left_cpu_ns = profile_cpu_ns()
+
+
+cdef inline void profile_enter(Profile *p) noexcept nogil:
+    cdef uint64_t worked
+    if p.since_ns:
+        worked = min(profile_cpu_ns() - p.left_cpu_ns, profile_ns() - p.since_ns)
+        p.stage_ns[<int>STAGE_OUTSIDE] += worked
+        p.since_ns += worked
 
 
 cdef inline void profile_round(Profile *p) noexcept nogil:

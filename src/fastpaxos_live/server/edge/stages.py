@@ -10,7 +10,7 @@ DOES = {  # what the loop does in each stage of a round, and in the parts of sta
     "disk": "hands log records to the writer thread",
     "send_peers": "sends to replicas",
     "send_clients": "sends replies",
-    "outside": "runs or waits in Python: snapshots, admin port",
+    "outside": "runs Python: new connections, snapshots, admin port",
     "recv": "of that: receiving from sockets",
     "apply": "of that: changing the store",
 }
