@@ -1,11 +1,13 @@
 """The commands of `fastpaxos-live bench` and `python -m bench`."""
 
+import io
 import json
 import re
 import shutil
 import signal
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from enum import StrEnum
 from importlib.util import find_spec
 from math import inf
@@ -15,8 +17,9 @@ from typing import Annotated, Any, NoReturn
 import typer
 from rich.console import Console
 
+from fastpaxos_live import _busy
 from fastpaxos_live.server.config import ConfigError
-from fastpaxos_live.testing import HOST
+from fastpaxos_live.testing import HOST, Cell
 
 from .load.generator import Load
 from .load.redis_benchmark import KEYS, VALUE_BYTES, LoadError, Shape
@@ -142,18 +145,32 @@ def _run(
     for tool in tools:
         if shutil.which(tool) is None:
             _fail(f"{tool} is not installed (Debian: apt install redis)", 1)
+    logs = Cell._log_output = io.StringIO()
     try:
         result = measure(Console(stderr=True))
         save(result, out)
     except ConfigError as error:
         _fail(str(error), 2)
     except ERRORS as error:
-        _fail(str(error), 1)
+        _fail("; ".join([str(error), *_circumstances(logs.getvalue(), out)]), 1)
+    finally:
+        Cell._log_output = None
     if as_json:
         print(json.dumps(result))
     else:
         show(result, Console(width=None if sys.stdout.isatty() else width))
     return result
+
+
+def _circumstances(logs: str, out: Path) -> Iterator[str]:
+    if not logs:  # no cell was running
+        return
+    if busy := _busy.remark(_busy.share()):
+        yield busy
+    with suppress(OSError):
+        out.mkdir(parents=True, exist_ok=True)
+        (out / "failure.log").write_text(logs, encoding="utf-8")
+        yield f"the replicas' last lines are in {out / 'failure.log'}"
 
 
 def _fail(text: str, code: int) -> NoReturn:
@@ -478,7 +495,7 @@ def sweep_(
     fsync: Annotated[str | None, typer.Option(help="Fsync policies, separated by commas.")] = None,
     value_bytes: Annotated[str | None, typer.Option(help="Value sizes, separated by commas.")] = None,
     load: Annotated[str | None, typer.Option(help="Loads, such as 1x1,50x16: clients x depth.")] = None,
-    core: Annotated[Core, typer.Option(help="The core of the cells.")] = Core.both,
+    core: Annotated[Core | None, typer.Option(help="The cells' core; by default both, with --quick compiled.")] = None,
     twice: Annotated[bool, typer.Option("--twice", help="A control: measure the first setting as two.")] = False,
     delay: Delay = 0.0,
 ) -> None:
@@ -490,7 +507,7 @@ def sweep_(
         [word.strip() for word in fsync.split(",")] if fsync else grid.fsync,
         _integers(value_bytes) if value_bytes else grid.value_bytes,
         _shapes(load) if load else grid.shapes,
-        grid.cores if core is Core.both else [core.value],
+        grid.cores if core is None else list(sweep.CORES) if core is Core.both else [core.value],
         twice,
     )
     seconds = seconds or (0.3 if quick else 0.5)

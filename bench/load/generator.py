@@ -35,6 +35,10 @@ SKEWED_SAMPLES = 1 << 20
 WINDOW_S = 0.5  # the load ends at most so long after its context
 
 
+class _Unanswered(LoadError):
+    """No request of a measurement got a good reply."""
+
+
 @dataclass(frozen=True)
 class Load:
     """The load to generate: `rate` requests/s, or with 0 as many as the server answers; `read_share` of them are reads.
@@ -203,7 +207,7 @@ def drive(
         **{name: found[name] for name in ("errors", "first_error", "misses", "late", "lost")},
     )
     if measured.answered == 0:
-        raise LoadError(f"no request was answered: {measured.first_error or 'connections were lost or silent'}")
+        raise _Unanswered(f"no request was answered: {measured.first_error or 'connections were lost or silent'}")
     return measured
 
 

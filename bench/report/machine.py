@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import fastpaxos_live
+from fastpaxos_live import _busy
 
 from ..places import CHECKOUT
 
@@ -28,6 +29,7 @@ def describe(directory: Path) -> dict[str, Any]:
         "processor": processor(),
         "processors": os.cpu_count(),
         "memory_bytes": os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"),
+        "busy_share": _busy.share(),
         "file_system": file_system(directory),
         "fdatasync_us_p50": p50,
         "fdatasync_us_p99": p99,
@@ -106,12 +108,14 @@ def first_line(*command: str) -> str:
 def lines(result: dict[str, Any]) -> list[str]:
     """Return the lines to print below the table of any result."""
     facts = result["machine"]
+    busy = _busy.remark(facts.get("busy_share", 0))
     return [
         f"{facts['processors']} x {facts['processor']}, {facts['memory_bytes'] / 2**30:.0f} GiB, {facts['system']}",
         f"{facts['file_system']}, fdatasync of a small append: "
         f"{facts['fdatasync_us_p50']} us (p99 {facts['fdatasync_us_p99']} us)",
         f"Python {facts['python']}, Cython {facts['cython']}, uvloop {facts['uvloop']}; {facts['redis_server']}",
         f"fastpaxos_live {facts['fastpaxos_live']}, commit {result['commit'] or 'unknown'}",
+        *([f"{busy}, so these figures are low and unsteady"] if busy else []),
     ]
 
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from . import choice
 from .figures import Axis, Bars, to_png
-from .intervals import spread_text
+from .intervals import _deviation_text
 from .kinds import Result, sweep_curves
 from .report import ReportError, need, read
 from .results import Row
@@ -190,7 +190,7 @@ def _replicated(run: Result) -> str:
 # --- sweep, latency, failover
 def _sweep(run: Result) -> str:
     def text(row: Row) -> str:
-        spread = f" {spread_text(row['rps'], row['rps_high'])}".rstrip()
+        spread = f" {_deviation_text(row['rps_of_rounds'])}".rstrip()
         figures = f"{_rounded(row['rps'])}{spread} ({_rounded(row['p99_ms'])})"
         return f"**{figures}**" if row.get("versus", {}).get("verdict", choice.EQUAL) != choice.EQUAL else figures
 

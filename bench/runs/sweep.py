@@ -27,19 +27,20 @@ from fastpaxos_live.testing import Cell
 from ..load import generator
 from ..load.generator import Measured
 from ..load.measuring import Steps, steady
-from ..load.redis_benchmark import KEYS, Shape
+from ..load.redis_benchmark import KEYS, LoadError, Shape
 from ..report import choice, intervals, machine, results
 from ..report.results import Row
 from ..report.tables import new_table, print_notes
 from ..systems import distance
-from ..systems.contestants import CORES, REPLICAS, SHIPPED, keys_for, master_port
+from ..systems.contestants import _PATIENT, CORES, REPLICAS, SHIPPED, keys_for, master_port
 
 CELLS_MAX = 8  # that run side by side; an idle one takes little processor time, but 200 MB of memory
 # Idle cells should be quiet, and a busy one, above all with the reference core, should keep its master.
-LEASE = {"heartbeat_ms": 100, "election_timeout_ms": 3000}
+LEASE = {"heartbeat_ms": 100, **_PATIENT}
 WARM_UP_S = 0.05
 QUICK_S = 170.0  # a quick sweep begins no round that would end later
 ROUNDS_MIN = 2  # whatever the time
+_WINDOW_MAX_S = 4.0  # to which a window is extended if it ends before a request is answered
 
 
 @dataclass(frozen=True)
@@ -108,7 +109,6 @@ DEFAULT = Limits()
 POLICIES = ("always", "interval:100", "never")
 QUICK = Grid(
     (DEFAULT.batch_bytes, 4 << 10), (DEFAULT.window,), POLICIES, (100,), (Shape(1, 1), Shape(50, 1), Shape(50, 16)),
-    tuple(CORES),
 )  # fmt: skip
 FULL = Grid(
     (DEFAULT.batch_bytes, 64 << 10, 16 << 10, 4 << 10), (DEFAULT.window,), POLICIES, (100, 4096),
@@ -140,8 +140,6 @@ def run(
 ) -> dict[str, Any]:
     """Measure each point for `seconds` in each round; make fewer rounds if they would take more than `limit_s`.
 
-    With such a limit only the first core gets more than ROUNDS_MIN, since few rounds show only huge differences.
-
     `versus` of a row compares it with its baseline, and `choice` of the result says which setting to choose. Raises
     ConfigError, LoadError, and AssertionError if a cell does not start.
     """
@@ -156,9 +154,6 @@ def run(
     with results.workspace() as (directory, facts), Steps(rounds * len(points), console) as step:
         for done in range(rounds):
             since = time.monotonic()
-            if done == ROUNDS_MIN and limit_s < inf:
-                first = [setting for setting in settings if setting.core == settings[0].core]
-                settings, longest_s = first, longest_s * len(first) / len(settings)
             if done >= ROUNDS_MIN and since + longest_s > began + limit_s:
                 break
             for group in _groups(settings, random):
@@ -191,7 +186,12 @@ def _cells(directory: Path, settings: Sequence[Setting], delay_ms: float) -> Ite
             cells[setting].start()
         for cell in cells.values():
             distance.wait_started(cell)
-        yield cells
+        try:
+            yield cells
+        except LoadError:
+            for cell in cells.values():
+                cell.show_logs()
+            raise
     shutil.rmtree(directory)
 
 
@@ -201,8 +201,13 @@ def _take_turns(
     """Measure each cell in two windows: in a random order and then in reverse, which cancels a steady drift."""
 
     def window(setting: Setting, length_s: float) -> Measured:
-        def measure(port: int) -> Measured:
-            return generator.measure(port, load.generated(), length_s).flawless(f"{setting}: {load}")
+        def measure(port: int, length_s: float = length_s) -> Measured:
+            try:
+                return generator.measure(port, load.generated(), length_s).flawless(f"{setting}: {load}")
+            except generator._Unanswered:
+                if length_s >= _WINDOW_MAX_S:
+                    raise
+                return measure(port, 4 * length_s)  # a busy machine may not even run the generator in so short a time
 
         return steady(str(setting), partial(_master_port, cells[setting]), measure)
 
@@ -258,7 +263,7 @@ def show(result: dict[str, Any], console: Console) -> None:
         mine = [row for row in rows if row["core"] == core]
         title = f"{core} core, {len(mine[0]['rps_of_rounds'])} rounds"
         table = new_table(title, "fsync, batch limit", "SET/s", "p99 ms")
-        table.add_column("against its baseline")
+        table.add_column("SET/s against its baseline")
         for load in dict.fromkeys(map(choice.load_text, mine)):
             table.add_row(load, style="bold")
             for row in (row for row in mine if choice.load_text(row) == load):
@@ -271,23 +276,22 @@ def show(result: dict[str, Any], console: Console) -> None:
         "",
         *distance.lines(result),
         "A baseline has the same policy and the default limits, or else the first; policies are compared with the "
-        f"first. The risk that a run calls any equal settings different is {settings['risk']:.0%}.",
+        f"first. The intervals of all ratios hold together with a probability of {1 - settings['risk']:.0%}.",
         f"loads: clients x requests under way on each; {settings['replicas']} replicas; "
-        f"geometric mean of rounds of {settings['seconds']:g} s, with its 95 % interval",
+        f"geometric mean of rounds of {settings['seconds']:g} s \N{PLUS-MINUS SIGN} their standard deviation",
         settings["where"],
         *machine.lines(result),
     )
 
 
 def _figure(row: Row, key: str, form: str) -> str:
-    return f"{row[key]:{form}} {intervals.spread_text(row[key], row[f'{key}_high']):>4}"
+    return f"{row[key]:{form}} {intervals._deviation_text(row[f'{key}_of_rounds']):>4}"
 
 
 def _versus(row: Row) -> str:
     if not (versus := row.get("versus")):
-        return ""
-    rate = intervals.Interval(**versus["rps"])
-    if rate.sign:
-        return f"{rate.low:.2g}-{rate.high:.2g}x: {versus['verdict']}"
-    is_vague = rate.high is None or rate.high >= 2 * rate.value
-    return "too few rounds to tell" if is_vague else str(versus["verdict"])
+        return "the first baseline"
+    rate, verdict = intervals.Interval(**versus["rps"]), versus["verdict"]
+    if rate.high is None or rate.high >= 2 * rate.value and not rate.sign:
+        return f"{rate.value:.2f}x, " + ("which may be noise" if verdict == choice.EQUAL else verdict)
+    return f"{rate.value:.2f}x ({rate.low:.2f} to {rate.high:.2f})" + ("" if verdict == choice.EQUAL else f" {verdict}")

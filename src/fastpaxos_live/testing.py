@@ -20,7 +20,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Self, TypeVar
+from typing import Any, Self, TextIO, TypeVar
 
 import redis
 import tomli_w
@@ -217,6 +217,8 @@ class Cell:
     A second Cell on the same directory continues with the data, on other ports. On leaving the context the processes
     are killed; if an exception is the cause, the end of their output is printed.
     """
+
+    _log_output: TextIO | None = None  # of `show_logs`, in place of standard output
 
     def __init__(
         self,
@@ -499,7 +501,7 @@ class Cell:
         for i in self.ids:
             if self.log(i).exists():
                 tail = self.log(i).read_bytes()[-LOG_TAIL_BYTES:].decode(errors="replace")
-                print(f"--- r{i}, port {self.ports[i]}\n{tail}", flush=True)
+                print(f"--- r{i}, port {self.ports[i]}\n{tail}", file=self._log_output, flush=True)
 
     def __enter__(self) -> Self:
         try:

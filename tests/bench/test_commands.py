@@ -10,8 +10,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from bench.__main__ import Beside
-from bench.load.redis_benchmark import Shape
+import typer
+from bench.__main__ import Beside, _run
+from bench.load.redis_benchmark import LoadError, Shape
+from bench.report import machine
 from bench.runs import churn, duels, failover, hotpath, latency, load, peers, scale, workloads
 from bench.runs.failover import Acknowledged
 from bench.systems import etcd
@@ -21,7 +23,7 @@ from tests.compat.recorded import lost_keys
 from tests.kit import ROOT
 from tests.kit.programs import require_tool
 
-from fastpaxos_live.testing import wait_until
+from fastpaxos_live.testing import Cell, wait_until
 
 CONTESTANTS = {"compiled", "reference", "redis alone"}
 
@@ -277,6 +279,38 @@ def test_mistakes_are_one_line(arguments: tuple[str, ...], code: int, said: str,
     done = bench(*arguments, "--out", str(tmp_path), timeout=60)
     assert (done.returncode, done.stdout) == (code, "")
     assert done.stderr.startswith(f"bench: {said}") and done.stderr.count("\n") == 1
+
+
+@pytest.fixture
+def busy_machine():
+    """Confine this process to one processor, and keep that busy."""
+    allowed = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, [min(allowed)])
+    spinner = subprocess.Popen(["sh", "-c", "while :; do :; done"])
+    yield
+    spinner.kill()
+    spinner.wait()
+    os.sched_setaffinity(0, allowed)
+
+
+@pytest.mark.usefixtures("busy_machine")
+def test_a_result_says_that_the_machine_was_busy(tmp_path):
+    result = {"machine": machine.describe(tmp_path), "commit": ""}
+    assert machine.lines(result)[-1].startswith("the machine was busy")
+    del result["machine"]["busy_share"]  # as in a result of 0.2.0
+    assert "busy" not in machine.lines(result)[-1]
+
+
+def test_the_logs_of_a_failed_run_go_to_a_file(tmp_path, capsys):
+    def measure(console):
+        with Cell(tmp_path / "cell", 1):
+            raise LoadError("the reason")
+
+    with pytest.raises(typer.Exit):
+        _run(measure, print, False, tmp_path / "out", ())
+    printed = capsys.readouterr()
+    assert not printed.out and re.fullmatch(r"bench: the reason; .*/out/failure\.log\n", printed.err)
+    assert "--- r1" in (tmp_path / "out/failure.log").read_text()
 
 
 @pytest.mark.long

@@ -1,5 +1,6 @@
 """What a sweep concludes from figures with seeded noise: no false alarms, and real differences are found."""
 
+import re
 from itertools import product
 from typing import Any
 
@@ -90,7 +91,19 @@ def test_a_single_round_shows_no_difference() -> None:
 
 def test_the_table_does_not_call_settings_equal_after_a_single_round() -> None:
     (compared,) = choice.compare([row(DEFAULT[0], [100.0]), row(4096, [10.0])], DEFAULT)
-    assert sweep._versus({"versus": compared.entry()}) == "too few rounds to tell"
+    assert sweep._versus({"versus": compared.entry()}) == "0.10x, which may be noise"
+
+
+@pytest.mark.parametrize("rounds", [1, 2, 3, ROUNDS])
+def test_each_row_has_a_ratio_and_no_absurd_number(rounds):
+    for one in choice.compare(noisy_sweep(1, "stalls", rounds, 0.5), DEFAULT):
+        shown = sweep._versus({"versus": one.entry()})
+        assert shown.startswith(f"{one.rps.value:.2f}x") and ("slower" in shown) == (one.rps.sign < 0)
+        assert re.fullmatch(r"[\d,]+ +(±\d{1,3}%)?", sweep._figure(one.row, "rps", ",.0f"))
+
+
+def test_a_wide_interval_is_given_by_its_ends():
+    assert [intervals.spread_text(1000, high) for high in (1100, 4000)] == ["±10%", "(250 to 4,000)"]
 
 
 def test_only_a_setting_that_is_nowhere_worse_replaces_the_default() -> None:

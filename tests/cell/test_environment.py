@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import redis
@@ -191,10 +192,11 @@ def test_py_spy_is_found_next_to_the_program(
     trio: Cell, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     spy = tmp_path / "py-spy"
-    spy.write_text('#!/bin/sh\necho "$@" > "$0.arguments"\n')
+    stack = "thread (1): MainThread;epoll_wait (libc.so.6) 1"
+    spy.write_text(f'#!/bin/sh\necho "$@" > "$0.arguments"\necho "{stack}" > "${{2#--output=}}"\n')
     spy.chmod(0o755)
     monkeypatch.setenv("PATH", "")
-    monkeypatch.setattr(profile.sysconfig, "get_path", {"scripts": str(tmp_path)}.get)
+    monkeypatch.setattr(profile, "sysconfig", SimpleNamespace(get_path={"scripts": str(tmp_path)}.get))
     assert run(["profile", address(trio, 1), "--flame", str(tmp_path / "flame.svg")]) == 0
     assert (tmp_path / "py-spy.arguments").read_text().endswith(f" --pid {trio.pid(trio.master())}\n")
 

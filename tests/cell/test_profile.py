@@ -3,10 +3,13 @@
 import json
 import threading
 from pathlib import Path
+from xml.etree import ElementTree
 
 import pytest
 from tests.kit.programs import assert_one_line, run
 
+from fastpaxos_live.cli.errors import CommandFailed
+from fastpaxos_live.cli.profile import find_py_spy, measure
 from fastpaxos_live.testing import HOST, Cell, connect, free_ports
 
 
@@ -79,6 +82,26 @@ def test_started_cell_and_plot(tmp_path: Path) -> None:
     assert {"recv", "apply"} <= {line.split()[1] for line in done.stdout.splitlines() if line.startswith("│")}
     assert "commit wait" in done.stdout and "operations per batch" in done.stdout
     assert (tmp_path / "stages.png").read_bytes().startswith(b"\x89PNG")
+
+
+def test_a_replica_that_waits_is_idle(tmp_path):
+    with Cell(tmp_path, replicas=1) as cell:
+        [replica] = measure(f"{HOST}:{cell.ports[1]}", 0.3, None)["replicas"]
+    shares = {row["stage"]: row["share"] for row in replica["stages"]}
+    assert 0 < shares["outside"] < shares["idle"]
+
+
+@pytest.mark.long
+def test_the_flame_graph_of_a_real_master(tmp_path):
+    try:
+        find_py_spy()
+    except CommandFailed as error:
+        pytest.skip(str(error))
+    done = run("profile", "--start", "--seconds", 3, "--flame", tmp_path / "master.svg")
+    assert done.returncode == 0, done.stderr
+    names = {text.text for text in ElementTree.parse(tmp_path / "master.svg").iterfind(".//{*}text")}
+    assert {"edge", "send"} <= names and not {"main", "serve", "uv_run", "_worker"} & names
+    assert any(name.startswith("writes and syncs") for name in names)
 
 
 @pytest.mark.long

@@ -1,24 +1,28 @@
 """`fastpaxos-live profile`: where the replicas' loops spend their time."""
 
+import io
 import json
 import os
 import shutil
 import socket
 import subprocess
+import sys
 import sysconfig
 import tempfile
 import time
 from collections.abc import Iterable, Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 from typing import Annotated, Any
 
 import typer
 from rich.table import Table
 
+from .. import _busy
 from ..server.admin.profile import difference
 from ..server.edge.stages import DOES
 from ..text import Address, escape, parse_address
+from . import _flame
 from .choices import seconds_option
 from .errors import CommandFailed
 from .query import Asker, fetch, members_of
@@ -32,8 +36,11 @@ MEASURES = {  # histograms of the edge, with labels for people
     "batch_operations": "operations per batch",
     "batch_bytes": "bytes per batch",
 }
+_WRITER_DOES = {"write_us": "writes and syncs", "wait_us": "a group waits for it"}
 WARM_UP_S = 0.5  # of load before the first reading
-REQUESTS_MIN = 100  # with fewer requests in that time there is no load
+REQUESTS_MIN = 100  # with fewer requests there is no load yet
+_LOAD_S = 5.0  # for those to come
+_PATIENT = {"election_timeout_ms": 10_000}  # so that neither py-spy nor a busy machine changes the master
 
 ACCEPT_S = 2.0  # for the replica to accept a connection
 POLL_S = 0.02
@@ -64,6 +71,7 @@ def profile(
             raise CommandFailed(f"can't write {file}: there is no directory {file.parent}")
     if flame is not None:
         find_py_spy()
+    busy = _busy.remark(_busy.share()) if start else ""
     if not start:
         result = measure(address, seconds, flame)
     else:
@@ -71,6 +79,8 @@ def profile(
             result = measure(addresses, seconds, flame)
     if out is not None:
         plot(result, out)
+    if busy:
+        print(f"{busy}, so the stages seem longer than they are", file=sys.stderr)
     if as_json:
         print(json.dumps(result, indent=2))
         return
@@ -87,25 +97,36 @@ def profile(
 
 @contextmanager
 def _loaded_cell(clients: int, depth: int, command: str) -> Iterator[list[Address]]:
-    from ..testing import HOST, Cell  # needed only with --start
+    from ..testing import HOST, Cell, wait_until  # needed only with --start
 
     if not shutil.which("redis-benchmark"):
         raise CommandFailed("--start needs redis-benchmark (apt-get install redis-tools)")
-    with tempfile.TemporaryDirectory() as directory, Cell(directory) as cell:
+    with ExitStack() as stack:
+        cell = Cell(stack.enter_context(tempfile.TemporaryDirectory()), lease=_PATIENT, with_parent=True)
+        cell._log_output = io.StringIO()
+        try:
+            master = stack.enter_context(cell).wait_ready()
+        except AssertionError as error:
+            raise CommandFailed(f"the temporary cell did not start: {error}") from None
         # -l: until it is killed
         load = ["redis-benchmark", "-l", "-q", "-r", "100000", "-c", str(clients), "-P", str(depth)]
         process = subprocess.Popen(
-            [*load, "-t", command, "-h", HOST, "-p", str(cell.ports[cell.wait_ready()])],
+            [*load, "-t", command, "-h", HOST, "-p", str(cell.ports[master])],
             stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
         )
+        stack.callback(process.wait)
+        stack.callback(process.kill)
+
+        def requests() -> int:
+            time.sleep(WARM_UP_S)  # not more often: INFO counts as a request, too
+            return int(cell.info(master)["total_commands_processed"])
+
+        before = int(cell.info(master)["total_commands_processed"])
         try:
-            time.sleep(WARM_UP_S)
-            if process.poll() is not None or cell.info(cell.wait_ready())["total_commands_processed"] < REQUESTS_MIN:
-                raise CommandFailed(f"redis-benchmark sends no requests; is {command} one of its tests?")
-            yield [Address(HOST, port) for port in cell.ports.values()]
-        finally:
-            process.kill()
-            process.wait()
+            wait_until(lambda: requests() >= before + REQUESTS_MIN, "requests", _LOAD_S)
+        except AssertionError:
+            raise CommandFailed(f"redis-benchmark sends no requests; is {command} one of its tests?") from None
+        yield [Address(HOST, port) for port in cell.ports.values()]
 
 
 def measure(addresses: str | list[Address], seconds: float, flame: Path | None) -> dict[str, Any]:
@@ -127,7 +148,7 @@ def measure(addresses: str | list[Address], seconds: float, flame: Path | None) 
         if flame is None:
             time.sleep(seconds)
         else:
-            record(rows[0]["pid"], seconds, flame)
+            record(rows[0]["pid"], seconds, flame, rows[0]["admin"])
         second = [read(row["admin"]) for row in rows]
         after = report(cell, members, asker.ask_all(members))
     if before["master"] != after["master"]:
@@ -264,12 +285,32 @@ def _holds(pid: int, port: int, other_port: int) -> bool:
     return False
 
 
-def record(pid: int, seconds: float, file: Path) -> None:
-    """Record a flame graph of this process, its C functions included. Raises CommandFailed."""
-    command = [find_py_spy(), "record", "--native", "--format", "flamegraph", f"--output={file}"]
-    done = subprocess.run(
-        [*command, "--duration", str(max(1, round(seconds))), "--pid", str(pid)],
-        capture_output=True, text=True, errors="replace",
-    )  # fmt: skip
-    if done.returncode:
-        raise CommandFailed(f"py-spy failed: {done.stderr.strip()}")
+def record(pid: int, seconds: float, file: Path, admin: str = "") -> None:
+    """Record a flame graph of this replica's loop, its C functions included. Raises CommandFailed.
+
+    py-spy does not see the log writer, which is no thread of Python. With an admin address, its counters stand in.
+    """
+    first = read(admin) if admin else None
+    root, waits = _flame.fold(_sample(pid, seconds))
+    if not root.samples + waits:
+        raise CommandFailed("py-spy took no sample of the master's loop: give more --seconds")
+    writer = {}
+    if first is not None:
+        found = difference(first, read(admin))
+        writer = {what: found["writer"][key] / 1e6 / found["seconds"] for key, what in _WRITER_DOES.items()}
+    try:
+        file.write_text(_flame.draw(root, waits, writer), encoding="utf-8")
+    except OSError as error:
+        raise CommandFailed(f"can't write {file}: {error.strerror}") from None
+
+
+def _sample(pid: int, seconds: float) -> str:
+    with tempfile.NamedTemporaryFile() as raw:
+        command = [find_py_spy(), "record", f"--output={raw.name}", "--format=raw", "--native", "--threads", "--idle"]
+        done = subprocess.run(
+            [*command, "--duration", str(max(1, round(seconds))), "--pid", str(pid)],
+            capture_output=True, text=True, errors="replace",
+        )  # fmt: skip
+        if done.returncode:
+            raise CommandFailed(f"py-spy failed: {done.stderr.strip()}")
+        return Path(raw.name).read_text(encoding="utf-8", errors="replace")

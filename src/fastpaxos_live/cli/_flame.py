@@ -1,0 +1,117 @@
+"""The flame graph of a replica's loop, from the stacks that py-spy has sampled in all threads.
+
+py-spy's own picture is mostly threads that sleep, and the frames that have started the process.
+"""
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from html import escape
+from itertools import dropwhile
+
+ROW = 18  # pixels
+HEAD_ROWS = 4
+COLOURS = {"core": "#f4a261", "edge": "#e9c46a", "Python": "#a7d3a6", "system": "#a9c9e8"}
+
+_FRAME = re.compile(r"(?P<name>.*?)(?: \((?P<file>[^()]*?)(?::\d+)?\))?", re.DOTALL)
+_DECORATION = re.compile(r"^_core_|\.(?:part|isra|constprop|cold)\b.*")  # of Cython and GCC
+_PLUMBING = re.compile(r"Py_X?DECREF|0x[0-9a-f]+")
+
+
+@dataclass(slots=True)
+class Node:
+    """A function as called from its parents. Its children are keyed by name and kind."""
+
+    samples: int = 0
+    children: defaultdict[tuple[str, str], "Node"] = field(default_factory=lambda: defaultdict(Node))
+
+    def depth(self) -> int:
+        return max((1 + child.depth() for child in self.children.values()), default=0)
+
+
+def fold(raw: str) -> tuple[Node, int]:
+    """Return the tree of the loop's work, and the samples in which it waited. `raw` is of `py-spy record --threads`."""
+    stacks: Counter[tuple[tuple[str, str], ...]] = Counter()
+    waits = 0
+    for line in raw.splitlines():
+        stack, _, count = line.rpartition(" ")
+        thread, *frames = stack.split(";")
+        if not thread.endswith("MainThread") or not frames or not count.isdecimal():
+            continue
+        if frames[-1].startswith("epoll_"):
+            waits += int(count)
+        else:
+            stacks[tuple(_work(frames))] += int(count)
+    root = Node(stacks.total())
+    for path, samples in stacks.items():
+        node = root
+        for key in path:
+            node = node.children[key]
+            node.samples += samples
+    return root, waits
+
+
+def _work(frames: list[str]) -> Iterator[tuple[str, str]]:
+    # The edge's rounds, or else whatever of this package the event loop has called.
+    rounds = [at for at, frame in enumerate(frames) if "_take_rounds " in frame]
+    if rounds:
+        yield "edge", "edge"
+        frames = frames[rounds[-1] + 1 :]
+    else:
+        yield "event loop", "Python"
+        started = next((at for at, frame in enumerate(frames) if "(asyncio/runners.py" in frame), len(frames))
+        frames = list(dropwhile(lambda frame: "(fastpaxos_live/" not in frame, frames[started:]))
+    for frame in frames:
+        match = _FRAME.fullmatch(frame)
+        if match and not _PLUMBING.fullmatch(match["name"]):
+            yield _DECORATION.sub("", match["name"]), _kind(match["name"], match["file"] or "")
+
+
+def _kind(name: str, file: str) -> str:
+    if file.endswith(".py"):
+        return "Python"
+    if name.startswith("_core_") or re.search(r"\b(_core|_lua)\b", file):
+        return "core"
+    return "edge" if "_edge" in file else "system"
+
+
+def draw(root: Node, waits: int, writer: Mapping[str, float]) -> str:
+    """Return an SVG file as wide as its window. `writer` has the shares of the time for what the log writer does."""
+    worked = f"The loop worked in {root.samples:,} of {root.samples + waits:,} samples."
+    parts = [
+        _text(0, f"{worked} Callers are above. Point at a bar for its share."),
+        _text(1, "Colours:"),
+        *(_bar(at * 0.06, 0.05, 1, kind, kind, kind) for at, kind in enumerate(COLOURS, 1)),
+        *_bars(root, 0.0, HEAD_ROWS - 1, root.samples),
+    ]
+    rows = HEAD_ROWS + root.depth()
+    if writer:
+        parts.append(_text(rows, "The log writer's thread, by its own counters, over the whole time:"))
+        left = 0.0
+        for name, share in writer.items():
+            parts.append(_bar(left, share, rows + 1, f"{name}: {share:.0%}", "system", f"{name}: {share:.1%}"))
+            left += share
+        rows += 2
+    head = f'<svg xmlns="http://www.w3.org/2000/svg" width="100%" height="{ROW * rows}" style="font: 12px sans-serif">'
+    return "\n".join([head, '<rect width="100%" height="100%" fill="white"/>', *parts, "</svg>\n"])
+
+
+def _bars(node: Node, left: float, row: int, total: int) -> Iterator[str]:
+    for (name, kind), child in sorted(node.children.items(), key=lambda item: -item[1].samples):
+        share = child.samples / total
+        yield _bar(left, share, row, name, kind, f"{name}: {share:.1%} of the work, {child.samples:,} samples")
+        yield from _bars(child, left, row + 1, total)
+        left += share
+
+
+def _bar(left: float, share: float, row: int, label: str, kind: str, title: str) -> str:
+    # An inner picture clips its text.
+    return (
+        f'<svg x="{left:.3%}" y="{row * ROW}" width="{share:.3%}" height="{ROW}"><title>{escape(title)}</title>'
+        f'<rect width="100%" height="100%" fill="{COLOURS[kind]}" stroke="white"/>{_text(0, label)}</svg>'
+    )
+
+
+def _text(row: int, text: str) -> str:
+    return f'<text x="3" y="{row * ROW + 13}">{escape(text)}</text>'

@@ -1,0 +1,52 @@
+"""The flame graph shows the loop's work from the edge down. The stacks have the form of py-spy 0.4."""
+
+from xml.etree import ElementTree
+
+from fastpaxos_live.cli import _flame
+
+EDGE, CORE = "(fastpaxos_live/server/edge/_edge.cpython-311.so)", "(fastpaxos_live/_core.cpython-311.so)"
+LOOP = (
+    "thread (7): MainThread;0x7f95 (libc.so.6);main (fastpaxos_live/cli/application.py:81);"
+    "Runner.run (asyncio/runners.py:118);uv_run (core.c:464)"
+)
+ROUNDS = f"{LOOP};Handle__run (loop.c:70791);_on_ready {EDGE};Edge__take_rounds {EDGE}"
+RAW = f"""\
+{ROUNDS};send (libc.so.6) 30
+{ROUNDS};send (libc.so.6) 20
+{ROUNDS};_core_log_fed {CORE};_core_paxos_apply_chosen.part.0 {CORE} 40
+{ROUNDS};epoll_wait (libc.so.6) 70
+{LOOP};epoll_pwait (libc.so.6) 30
+{LOOP};Py_DECREF (object.h:537);tick.<locals>.<lambda> (fastpaxos_live/server/main.py:377) 9
+{LOOP} 1
+thread (8): snapshot_0;_worker (concurrent/futures/thread.py:81);PyThread_acquire_lock_timed (libpython3.11.so) 200
+"""
+SVG = "{http://www.w3.org/2000/svg}"
+
+
+def paths(node, above=""):
+    for (name, kind), child in node.children.items():
+        yield f"{above}{name}", kind, child.samples
+        yield from paths(child, f"{above}{name};")
+
+
+def test_sleeping_threads_and_the_start_are_left_out():
+    root, waits = _flame.fold(RAW)
+    assert (root.samples, waits) == (100, 100)
+    assert set(paths(root)) == {
+        ("edge", "edge", 90), ("edge;send", "system", 50), ("edge;log_fed", "core", 40),
+        ("edge;log_fed;paxos_apply_chosen", "core", 40), ("event loop", "Python", 10),
+        ("event loop;tick.<locals>.<lambda>", "Python", 9),
+    }  # fmt: skip
+
+
+def test_bars_lie_below_their_callers_and_names_stay_text():
+    picture = ElementTree.fromstring(_flame.draw(*_flame.fold(RAW), {"writes and syncs": 0.6}))
+    bars = {bar.findtext(f"{SVG}text"): bar.attrib for bar in picture.findall(f"{SVG}svg")}
+    assert (bars["log_fed"]["x"], bars["log_fed"]["width"]) == ("50.000%", "40.000%")
+    assert int(bars["paxos_apply_chosen"]["y"]) == int(bars["log_fed"]["y"]) + _flame.ROW
+    assert bars["tick.<locals>.<lambda>"]["x"] == "90.000%" and bars["writes and syncs: 60%"]["width"] == "60.000%"
+    assert all(int(bar["y"]) < int(picture.attrib["height"]) for bar in bars.values())
+
+
+def test_a_loop_that_only_waits_has_a_picture_that_says_so():
+    assert "worked in 0 of 5 samples" in _flame.draw(*_flame.fold(f"{LOOP};epoll_pwait (libc.so.6) 5"), {})
