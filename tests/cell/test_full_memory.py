@@ -44,7 +44,7 @@ def test_a_full_memory(tmp_path: Path, core: str) -> None:
             memory = client.info("memory")
             assert memory["maxmemory"] == LIMIT and memory["maxmemory_refused"] == 1
             assert LIMIT < memory["used_memory"] - memory["mem_not_counted_for_evict"] < LIMIT + 2 * VALUE_BYTES
-            wait_until(lambda: "data does not suffice" in cell.log(master).read_text(), "a line in the log")
+            wait_until(lambda: "the memory for data is full" in cell.log(master).read_text(), "a line in the log")
 
             assert forwarded.delete("k0", "k1") == 2
             del said["k0"], said["k1"]

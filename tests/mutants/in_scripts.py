@@ -32,7 +32,7 @@ MUTANTS = (
         "return not any(key in self.seen[database] for key, _ in items)", "return True"),
     *(Mutant(*bug, "long_steps") for bug in (
         ("keep the error of a run that is repeated in a long step", "scripts/runner",
-         "reply in (_NEEDS_LONG_STEP, ERR_OVERSHOOT):", "reply == ERR_OVERSHOOT:"),
+         "(reply == _NEEDS_LONG_STEP or ", "("),
         ("resign after one's own long step", "spec/reign", "r.since, own.election.announced)", "r.since)"),
         ("end a long step before its entry is applied", "reference/replica/_long_steps",
          "if is_applied or", "if True or"),

@@ -76,6 +76,7 @@ class Engine(Protocol):
 
     cost_max: int  # of the next request in the interpreter; the runner sets it, ...
     is_late: Callable[[], bool] | None  # ... and this, which says whether its time is up
+    _has_long_steps: bool  # whether a request that is late gets more time
 
     def run(self, args: list[bytes], view: View) -> Outcome:
         """Execute a request, whose name comes first, as the client wrote it. Only its arity was checked.

@@ -25,7 +25,8 @@ _ERR_SHORT = (
     b"-ERR nothing was done: the request exceeded its budget of about %d ms. From level 3 on, [limits] busy_ms_max "
     b"allows more\r\n"
 )
-_NOT_DONE = (b"-ERR nothing was done", b"-OOM nothing was done")
+_NO_MEMORY = b"-OOM nothing was done"
+_NOT_DONE = (b"-ERR nothing was done", _NO_MEMORY)
 _NEEDS_LONG_STEP = b""  # in place of a reply
 
 _RECORD = packing(SessionRecord)
@@ -135,7 +136,7 @@ class Runner:
         workspace, is_library = self._workspace, words[0].upper() == b"FUNCTION"
         # A library gets no long step, so it keeps the interpreter's own limit, in processor time.
         self._engine.is_late = self._is_late if self._clock and not is_library else None
-        self._engine.cost_max = workspace.cost_max
+        self._engine.cost_max, self._engine._has_long_steps = workspace.cost_max, workspace.may_be_long
         reply, stands, cost = self._engine.run(words, self._view)
         is_exceeded = workspace.is_exceeded
         # This may exceed the budget, but it is spent by now. So only what follows in a transaction fails.
@@ -189,7 +190,7 @@ class Runner:
         last = workspace.stored(SESSIONS_AT, id)
         is_new = last is not None and number > _RECORD.unpack_from(last)[0]
         reply = self._atomically(self._part, inner) if is_new else b""
-        if is_new and reply in (_NEEDS_LONG_STEP, ERR_OVERSHOOT):
+        if is_new and (reply == _NEEDS_LONG_STEP or reply.startswith(_NO_MEMORY)):
             return reply  # these run again with the same number, which a kept error would answer
         kept = reply if len(reply) <= SESSION_REPLY_BYTES_MAX else ERR_NOT_KEPT
         record = op_encode(spec.OP_SESSION, flags, number, [(id, op_encode(spec.OP_REPLY, 0, 0, [(b"", kept)]))])

@@ -10,6 +10,7 @@ from .memory import PROCESS_BYTES, memory_bytes
 
 CHECK_S = 1.0  # between two checks of the memory
 CALM_S = 60.0  # without a refused write, until the memory counts as free again
+_FULL_SHARE = 0.9  # of the limit. With less in use, a refusal only says that one request was too large
 FIRST_S = 1.0  # until the first check of the disk: by then the replica has written something
 AGAIN_S = 60.0
 
@@ -48,15 +49,15 @@ class FullMemory:
                 "maxmemory does not fit into the memory: the system may kill the replica before it refuses writes",
                 maxmemory=limit, process=PROCESS_BYTES, memory=self._memory)
         refused, self._refused = memory["refused"] > self._refused, memory["refused"]
-        if refused or memory["store"] > memory["limit"] > 0:
+        if refused and memory["store"] > _FULL_SHARE * limit or memory["store"] > limit > 0:
             if self._full_at is None:
                 log.warning(
-                    "the memory for data does not suffice, a master refuses writes that need more than is left",
-                    used=memory["store"], maxmemory=memory["limit"])
+                    "the memory for data is full, a master refuses writes that need more", used=memory["store"],
+                    maxmemory=memory["limit"])
             self._full_at = now
         elif self._full_at is not None and now > self._full_at + CALM_S:
             self._full_at = None
-            log.info("the memory for data suffices again", used=memory["store"], maxmemory=memory["limit"])
+            log.info("the memory for data is no longer full", used=memory["store"], maxmemory=memory["limit"])
 
 
 class SlowDisk:

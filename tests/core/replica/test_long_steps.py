@@ -226,6 +226,19 @@ def test_the_libraries_of_a_request_share_one_deadline(core):
         assert pipeline(cell, cell.master(), restore, replies=1).startswith(reply)
 
 
+@pytest.mark.parametrize("level", [2, 3])
+def test_a_function_runs_although_its_libraries_take_longer_than_an_ordinary_step(core, level):
+    ticks = iter(range(1, 1 << 30))
+    interpreter = {"clock": lambda: next(ticks) / 1000}
+    cell = start(core, level, interpreter=interpreter, step_cost_max=100_000_000, busy_us_max=5_000_000)
+    master = cell.master()
+    source = b"#!lua name=a%d\nfor i = 1, 1e5 do end redis.register_function('f%d', function() return 7 end)"
+    for number in range(60):
+        assert pipeline(cell, master, request(b"FUNCTION", b"LOAD", source % (number, number)), replies=1)[:1] == b"$"
+    assert b"budget" in cell.ask(master, b'EVAL "while true do end" 0')  # the next request has a new interpreter
+    assert cell.ask(master, b"FCALL f0 0") == b":7\r\n"
+
+
 @pytest.mark.parametrize("within", [(), (b"FPL.MULTIOP", b"THEN", b"6001")], ids=["script", "multiop"])
 def test_the_clock_is_seen_while_the_keys_of_one_command_are_copied(core, within):
     looks = []

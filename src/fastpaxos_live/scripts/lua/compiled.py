@@ -36,6 +36,7 @@ class Compiled:
         self._libraries: dict[bytes, Library] = {}
         self._functions: dict[bytes, Routine] = {}
         self._stored: Mapping[bytes, bytes] | None = None  # what those two agree with
+        self._has_long_steps = False
 
     def add_script(self, source: bytes) -> Routine:
         """Compile a script that is not in `scripts`. Raises Refused."""
@@ -61,11 +62,19 @@ class Compiled:
                 if stored.get(name) != library.code:
                     self.release(self._libraries.pop(name))
             for name in sorted(stored.keys() - self._libraries.keys()):
-                self._libraries[name] = self.load(stored[name])
-                self.interpreter.deadline = 0  # each was accepted alone, and even FUNCTION DELETE needs them all
+                self._libraries[name] = self._reload(stored[name])
             self._functions = {key: one for each in self._libraries.values() for key, one in each.functions.items()}
             self._stored = stored
         return self._libraries
+
+    def _reload(self, code: bytes) -> Library:
+        # It was accepted alone, so it has its own time, unless the request can get a long step for all of them.
+        interpreter, is_overdue = self.interpreter, self.interpreter.is_overdue
+        if not self._has_long_steps:
+            interpreter.is_overdue = None
+        library = self.load(code)
+        interpreter.deadline, interpreter.is_overdue = 0, is_overdue
+        return library
 
     def function(self, stored: Mapping[bytes, bytes], name: bytes) -> Routine | None:
         """Return a function of the stored libraries by its name, in any case."""

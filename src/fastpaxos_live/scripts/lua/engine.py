@@ -114,6 +114,7 @@ class LuaEngine:
         self._compiled: Compiled | None = None
         self.cost_max = STEPS_MAX * STEP_NS
         self.is_late: Callable[[], bool] | None = None  # in place of `clock` and SECONDS_MAX
+        self._has_long_steps = False
 
     def run(self, args: list[bytes], view: View) -> Outcome:
         compiled = self._compiled
@@ -124,7 +125,7 @@ class LuaEngine:
         self._compiled = None  # until it has survived the request
         interpreter = compiled.interpreter
         interpreter.steps, interpreter.steps_max, interpreter.is_overdue = 0, self.cost_max // STEP_NS, self.is_late
-        interpreter.deadline = 0
+        interpreter.deadline, compiled._has_long_steps = 0, self._has_long_steps
         try:
             reply = _COMMANDS[args[0].lower()](compiled, args, view)
         except Refused as error:
