@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Annotated, Any, NoReturn
 
 import typer
+from redis import RedisError
 from rich.console import Console
 
 from fastpaxos_live import _busy
@@ -130,7 +131,8 @@ Delay = Annotated[
     float, typer.Option(parser=_milliseconds, metavar="MS", help="Round trip between replicas, in ms, such as 1 or 10.")
 ]
 REDIS = ("redis-benchmark", "redis-server")
-ERRORS = (CommitError, LoadError, HotpathError, AssertionError, OSError)  # AssertionError: a server did not start
+# AssertionError: a server did not start.
+ERRORS = (CommitError, LoadError, HotpathError, AssertionError, OSError, RedisError)
 
 
 def _run(
@@ -159,6 +161,8 @@ def _run(
         print(json.dumps(result))
     else:
         show(result, Console(width=None if sys.stdout.isatty() else width))
+        if busy := _busy.remark(result["machine"].get("busy_share", 0)):
+            print(f"{busy}, so rates and times are unsteady")
     return result
 
 

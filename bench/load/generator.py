@@ -36,7 +36,7 @@ WINDOW_S = 0.5  # the load ends at most so long after its context
 
 
 class _Unanswered(LoadError):
-    """No request of a measurement got a good reply."""
+    """A measurement got no reply at all."""
 
 
 @dataclass(frozen=True)
@@ -207,7 +207,8 @@ def drive(
         **{name: found[name] for name in ("errors", "first_error", "misses", "late", "lost")},
     )
     if measured.answered == 0:
-        raise _Unanswered(f"no request was answered: {measured.first_error or 'connections were lost or silent'}")
+        kind = LoadError if measured.errors or measured.lost else _Unanswered
+        raise kind(f"no request was answered: {measured.first_error or 'connections were lost or silent'}")
     return measured
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from .figures import SERIES_MAX, Axis, Dots, Figure, Lines, Number, Series, short
-from .intervals import spread_text
+from .intervals import _deviation_text, spread_text
 from .results import Row
 
 Result = dict[str, Any]
@@ -287,6 +287,9 @@ def _sweep_points(result: Result) -> dict[str, Number]:
 
 
 def _with_interval(row: Row, key: str) -> str:
+    rounds = row.get(f"{key}_of_rounds")
+    if isinstance(rounds, list) and rounds and all(map(number, rounds)):
+        return f"{figure_text(row.get(key))} {_deviation_text(rounds)}".rstrip()
     value, high = number(row.get(key)), number(row.get(f"{key}_high"))
     return figure_text(row.get(key)) + (f" {spread_text(value, high)}" if value and high else "")
 
@@ -309,7 +312,7 @@ def _sweep_tables(result: Result) -> list[Table]:
     columns = [*setting, "clients x pipeline, value", "requests/s", "p50 ms", "p99 ms", "baseline", "against it"]
     return [
         Table("Which setting to choose, and why", [*setting, "why"], chosen),
-        Table("All points, with 95 % intervals", columns, rows, folded=True),
+        Table("All points, with the standard deviation of their rounds", columns, rows, folded=True),
     ]
 
 

@@ -108,14 +108,12 @@ def first_line(*command: str) -> str:
 def lines(result: dict[str, Any]) -> list[str]:
     """Return the lines to print below the table of any result."""
     facts = result["machine"]
-    busy = _busy.remark(facts.get("busy_share", 0))
     return [
         f"{facts['processors']} x {facts['processor']}, {facts['memory_bytes'] / 2**30:.0f} GiB, {facts['system']}",
         f"{facts['file_system']}, fdatasync of a small append: "
         f"{facts['fdatasync_us_p50']} us (p99 {facts['fdatasync_us_p99']} us)",
         f"Python {facts['python']}, Cython {facts['cython']}, uvloop {facts['uvloop']}; {facts['redis_server']}",
         f"fastpaxos_live {facts['fastpaxos_live']}, commit {result['commit'] or 'unknown'}",
-        *([f"{busy}, so these figures are low and unsteady"] if busy else []),
     ]
 
 

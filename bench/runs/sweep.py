@@ -27,7 +27,7 @@ from fastpaxos_live.testing import Cell
 from ..load import generator
 from ..load.generator import Measured
 from ..load.measuring import Steps, steady
-from ..load.redis_benchmark import KEYS, LoadError, Shape
+from ..load.redis_benchmark import KEYS, Shape
 from ..report import choice, intervals, machine, results
 from ..report.results import Row
 from ..report.tables import new_table, print_notes
@@ -186,12 +186,7 @@ def _cells(directory: Path, settings: Sequence[Setting], delay_ms: float) -> Ite
             cells[setting].start()
         for cell in cells.values():
             distance.wait_started(cell)
-        try:
-            yield cells
-        except LoadError:
-            for cell in cells.values():
-                cell.show_logs()
-            raise
+        yield cells
     shutil.rmtree(directory)
 
 
@@ -205,7 +200,7 @@ def _take_turns(
             try:
                 return generator.measure(port, load.generated(), length_s).flawless(f"{setting}: {load}")
             except generator._Unanswered:
-                if length_s >= _WINDOW_MAX_S:
+                if 4 * length_s > _WINDOW_MAX_S:
                     raise
                 return measure(port, 4 * length_s)  # a busy machine may not even run the generator in so short a time
 
@@ -292,6 +287,7 @@ def _versus(row: Row) -> str:
     if not (versus := row.get("versus")):
         return "the first baseline"
     rate, verdict = intervals.Interval(**versus["rps"]), versus["verdict"]
-    if rate.high is None or rate.high >= 2 * rate.value and not rate.sign:
-        return f"{rate.value:.2f}x, " + ("which may be noise" if verdict == choice.EQUAL else verdict)
-    return f"{rate.value:.2f}x ({rate.low:.2f} to {rate.high:.2f})" + ("" if verdict == choice.EQUAL else f" {verdict}")
+    if rate.low is None or rate.high is None or rate.high >= 2 * rate.value and not rate.sign:
+        return f"{rate.value:.2f}x, which may be noise" + ("" if verdict == choice.EQUAL else f"; {verdict}")
+    low = f"{rate.low:.2f}" if rate.low >= 0.01 else "under 0.01"
+    return f"{rate.value:.2f}x ({low} to {rate.high:.2f})" + ("" if verdict == choice.EQUAL else f" {verdict}")

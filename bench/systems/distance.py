@@ -52,26 +52,26 @@ def far_ports(ports: list[int], delay_ms: float) -> Iterator[list[int]]:
 
 
 def new_cell(stack: ExitStack, directory: Path, delay_ms: float, **options: Any) -> Cell:
-    """Return a cell that is not started yet, with the options of `Cell`. It ends with the stack."""
+    """Return a cell that is not started yet, with the options of `Cell`.
+
+    It ends with the stack; if an exception is the cause, the end of its output is printed.
+    """
     if delay_ms:
         cell: Cell = (linked := LinkedCell(directory, with_parent=True, **options))
         routes = {link.port: cell.peer_ports[called] for (_, called), link in linked.link().items()}
         stack.enter_context(delayed(routes, delay_ms))
     else:
         cell = Cell(directory, with_parent=True, **options)
+    stack.push(lambda kind, *_: cell.show_logs() if kind else None)
     stack.callback(cell.kill)
     return cell
 
 
 def wait_started(cell: Cell) -> None:
-    """Wait until a cell serves and all its replicas vote. Raises AssertionError, after printing their output."""
-    try:
-        cell.wait_ready()
-        cell.wait_counting()
-        cell.wait_equal()
-    except AssertionError:
-        cell.show_logs()
-        raise
+    """Wait until a cell serves and all its replicas vote. Raises AssertionError."""
+    cell.wait_ready()
+    cell.wait_counting()
+    cell.wait_equal()
 
 
 def round_trip_ms(delay_ms: float) -> float:

@@ -13,7 +13,7 @@ import pytest
 import typer
 from bench.__main__ import Beside, _run
 from bench.load.redis_benchmark import LoadError, Shape
-from bench.report import machine
+from bench.report import results
 from bench.runs import churn, duels, failover, hotpath, latency, load, peers, scale, workloads
 from bench.runs.failover import Acknowledged
 from bench.systems import etcd
@@ -294,11 +294,9 @@ def busy_machine():
 
 
 @pytest.mark.usefixtures("busy_machine")
-def test_a_result_says_that_the_machine_was_busy(tmp_path):
-    result = {"machine": machine.describe(tmp_path), "commit": ""}
-    assert machine.lines(result)[-1].startswith("the machine was busy")
-    del result["machine"]["busy_share"]  # as in a result of 0.2.0
-    assert "busy" not in machine.lines(result)[-1]
+def test_a_result_says_that_the_machine_was_busy(tmp_path, capsys):
+    _run(lambda _: results.result("none", results.facts(tmp_path), {}, []), lambda *_: None, False, tmp_path, ())
+    assert capsys.readouterr().out.startswith("the machine was busy")
 
 
 def test_the_logs_of_a_failed_run_go_to_a_file(tmp_path, capsys):

@@ -15,7 +15,7 @@ RAW = f"""\
 {ROUNDS};send (libc.so.6) 20
 {ROUNDS};_core_log_fed {CORE};_core_paxos_apply_chosen.part.0 {CORE} 40
 {ROUNDS};epoll_wait (libc.so.6) 70
-{LOOP};epoll_pwait (libc.so.6) 30
+{LOOP};epoll_pwait (libc.so.6);0x7f12 (libc.so.6) 30
 {LOOP};Py_DECREF (object.h:537);tick.<locals>.<lambda> (fastpaxos_live/server/main.py:377) 9
 {LOOP} 1
 thread (8): snapshot_0;_worker (concurrent/futures/thread.py:81);PyThread_acquire_lock_timed (libpython3.11.so) 200

@@ -39,7 +39,7 @@ def fold(raw: str) -> tuple[Node, int]:
         thread, *frames = stack.split(";")
         if not thread.endswith("MainThread") or not frames or not count.isdecimal():
             continue
-        if frames[-1].startswith("epoll_"):
+        if any(frame.startswith("epoll_") for frame in frames):  # in newer C libraries it is not the last
             waits += int(count)
         else:
             stacks[tuple(_work(frames))] += int(count)

@@ -36,7 +36,7 @@ MEASURES = {  # histograms of the edge, with labels for people
     "batch_operations": "operations per batch",
     "batch_bytes": "bytes per batch",
 }
-_WRITER_DOES = {"write_us": "writes and syncs", "wait_us": "a group waits for it"}
+_WRITER_DOES = {"write_us": "writes groups, with their syncs", "wait_us": "a group waits for it"}
 WARM_UP_S = 0.5  # of load before the first reading
 REQUESTS_MIN = 100  # with fewer requests there is no load yet
 _LOAD_S = 5.0  # for those to come
@@ -75,8 +75,11 @@ def profile(
     if not start:
         result = measure(address, seconds, flame)
     else:
-        with _loaded_cell(clients, depth, command) as addresses:
-            result = measure(addresses, seconds, flame)
+        try:
+            with _loaded_cell(clients, depth, command) as addresses:
+                result = measure(addresses, seconds, flame)
+        except CommandFailed as error:
+            raise CommandFailed(f"{error}; {busy}" if busy else str(error), error.more) from None
     if out is not None:
         plot(result, out)
     if busy:
@@ -103,11 +106,12 @@ def _loaded_cell(clients: int, depth: int, command: str) -> Iterator[list[Addres
         raise CommandFailed("--start needs redis-benchmark (apt-get install redis-tools)")
     with ExitStack() as stack:
         cell = Cell(stack.enter_context(tempfile.TemporaryDirectory()), lease=_PATIENT, with_parent=True)
-        cell._log_output = io.StringIO()
+        logs = cell._log_output = io.StringIO()
         try:
             master = stack.enter_context(cell).wait_ready()
+            before = wait_until(lambda: int(cell.info(master)["total_commands_processed"]), "INFO")
         except AssertionError as error:
-            raise CommandFailed(f"the temporary cell did not start: {error}") from None
+            raise CommandFailed(f"the temporary cell did not start: {error}", _last_lines(logs.getvalue())) from None
         # -l: until it is killed
         load = ["redis-benchmark", "-l", "-q", "-r", "100000", "-c", str(clients), "-P", str(depth)]
         process = subprocess.Popen(
@@ -121,12 +125,16 @@ def _loaded_cell(clients: int, depth: int, command: str) -> Iterator[list[Addres
             time.sleep(WARM_UP_S)  # not more often: INFO counts as a request, too
             return int(cell.info(master)["total_commands_processed"])
 
-        before = int(cell.info(master)["total_commands_processed"])
         try:
             wait_until(lambda: requests() >= before + REQUESTS_MIN, "requests", _LOAD_S)
         except AssertionError:
             raise CommandFailed(f"redis-benchmark sends no requests; is {command} one of its tests?") from None
         yield [Address(HOST, port) for port in cell.ports.values()]
+
+
+def _last_lines(logs: str) -> str:
+    # Of each replica in the output of `Cell.show_logs`.
+    return "\n".join(escape(part.strip().splitlines()[-1]) for part in logs.split("--- ") if part.strip())
 
 
 def measure(addresses: str | list[Address], seconds: float, flame: Path | None) -> dict[str, Any]:

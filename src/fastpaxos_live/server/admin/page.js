@@ -5,7 +5,7 @@ const POLL_MS = 1000;
 const TIMEOUT_MS = 3000;
 const WINDOW_MS = 120_000; // of the charts
 const GAP_MS = 5000; // readings that are further apart are not joined by a line
-const WAITING = ["idle", "outside"]; // stages in which the loop does not work for clients
+const WAITING = ["idle"]; // stages in which the loop does not work
 const TONES = {problem: "bad", warning: "warn", note: "plain", error: "bad", critical: "bad"};
 const AWAY = ["missing", "silent", "never_heard", "misspelled", "refused"]; // kinds of causes
 
