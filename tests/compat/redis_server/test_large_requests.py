@@ -1,17 +1,12 @@
 """Scripts and transactions on large collections and long values: a cell refuses none that Redis runs in 0.3 s."""
 
-import os
-from random import Random
 from time import monotonic
 
 import pytest
 from tests.compat.redis_server.witness import Redis
-from tests.kit.sampling import MORE
 
 from fastpaxos_live.spec.operations import PARTS_MAX
 from fastpaxos_live.testing import Cell, request
-
-pytestmark = pytest.mark.long
 
 QUICK_S = 0.3
 MEMBERS = 100_000
@@ -57,7 +52,7 @@ def run(server, command, count, as_script):
         call = ", ".join(f"'{word}'".replace("{i}", "' .. i .. '") for word in words)
         last = b"EVAL", f"local r for i = 1, {count} do r = redis.pcall({call}) end return r".encode(), b"0"
     else:
-        server.send(b"MULTI\r\n" + "".join(command.format(i=i + 1).strip() + "\r\n" for i in range(count)).encode())
+        server.send(b"MULTI\r\n" + "".join(command.format(i=i + 1) + "\r\n" for i in range(count)).encode())
         assert {server.line() for _ in range(count + 1)} == {b"+OK\r\n", b"+QUEUED\r\n"}
         last = (b"EXEC",)
     began = monotonic()
@@ -67,14 +62,14 @@ def run(server, command, count, as_script):
     return server.reply(), seconds
 
 
-@pytest.mark.parametrize("number", range(10 * MORE))
-def test_what_redis_runs_quickly_is_not_refused(redis, ours, number):
-    random = Random(f"{os.environ.get('FPL_SIM_SEED')} {number}")
-    command, as_script = random.choice(COMMANDS), random.random() < 0.6
+@pytest.mark.long(10)
+@pytest.mark.parametrize("as_script", [True, False], ids=["script", "transaction"])
+@pytest.mark.parametrize("command", [command.strip() for command in COMMANDS])
+def test_what_redis_runs_quickly_is_not_refused(redis, ours, command, as_script):
     redis._socket.settimeout(60)
     count = min(int(500 * QUICK_S / run(redis, command, 500, as_script)[1]), 1_000_000 if as_script else PARTS_MAX)
     while (theirs := run(redis, command, count, as_script))[1] > QUICK_S:
         count = int(count * 0.9 * QUICK_S / theirs[1])
     reply, seconds = run(ours, command, count, as_script)
-    print(f"{count} {command.strip()}, as a script: {as_script}: {seconds:.2f} s, Redis {theirs[1]:.2f} s")
+    print(f"{count} {command}, as a script: {as_script}: {seconds:.2f} s, Redis {theirs[1]:.2f} s")
     assert any(limit in reply[:100] for limit in STATED) or reply[:200] == theirs[0][:200] and reply == theirs[0]

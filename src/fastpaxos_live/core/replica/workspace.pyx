@@ -16,6 +16,7 @@ cdef void workspace_init(ReplicaState *replica, object options) noexcept:
     # `options` are those of the interpreter.
     cdef Workspace workspace = Workspace()
     workspace.replica, workspace.options = replica, options
+    workspace.long_times = COST_CLOCKED_TIMES if options.get("clock") else COST_LONG_TIMES
     Py_INCREF(workspace)
     replica.scripts.workspace = <void *>workspace
 
@@ -71,6 +72,7 @@ cdef class Workspace:
     cdef ReplicaState *replica
     cdef Scratch scratch
     cdef object options, runner
+    cdef uint64_t long_times                # a long step may count this many times its time
     cdef uint8_t is_barred[RESP_ROWS + 1]   # by command: its flags have "noscript"
     cdef readonly uint64_t time_ms          # of the batch, ...
     cdef uint64_t cost                      # ... and the cost of its requests that have ended
@@ -132,7 +134,7 @@ cdef class Workspace:
         cdef bint has_script = c.request.needs & NEEDS_SCRIPT != 0
         self.is_long, self.may_be_long = c.request.needs & NEEDS_LONG_STEP != 0, long_steps_are_possible(self.replica)
         if self.is_long:
-            self.cost_max, self.time_us_max = COST_LONG_TIMES * 1000 * s.busy_us_max, s.busy_us_max
+            self.cost_max, self.time_us_max = self.long_times * 1000 * s.busy_us_max, s.busy_us_max
         else:
             self.cost_max = u64_max(s.step_cost_max, 0 if self.may_be_long or has_script else COST_MAX)
             self.time_us_max = (self.cost_max + s.step_cost_max) // 1000

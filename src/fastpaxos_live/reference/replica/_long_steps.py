@@ -5,7 +5,7 @@ A long step lasts from its announcement until a majority has applied its entry. 
 
 from ...spec.levels import LEVEL_LONG_STEPS
 from ...spec.limits import INSTANCE_MAX, SPAN_US_MAX
-from ...spec.operations import SCRIPT_COST_MAX
+from ...spec.operations import COST_CLOCKED_TIMES, COST_LONG_TIMES, SCRIPT_COST_MAX
 from ..log.paxos import PaxosLog
 from .clock import Clock
 
@@ -20,6 +20,8 @@ class LongSteps:
         self._clock, self._log, self._beat_us = clock, log, config["beat_us"]
         self.cost_max = config.get("step_cost_max", SCRIPT_COST_MAX)  # of an ordinary step
         self.us_max = config.get("busy_us_max", 0)  # of the run in a long one
+        times = COST_CLOCKED_TIMES if config.get("interpreter", {}).get("clock") else COST_LONG_TIMES
+        self.long_cost_max = times * 1000 * self.us_max
         # A command may begin just before the time is up, and the request may have to be undone.
         self._wait_us = min(self.us_max + max(config.get("patience_us", 0), config["lease_us"]), SPAN_US_MAX)
         self.phase = NONE

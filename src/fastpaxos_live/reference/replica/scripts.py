@@ -10,7 +10,7 @@ from collections.abc import Callable
 from ...codec.ops import op_counts, op_decode, op_places, op_size
 from ...spec.errors import ERR_OVERSHOOT
 from ...spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX
-from ...spec.operations import COST_LONG_TIMES, COST_MAX, SCRIPTS_COST_MAX
+from ...spec.operations import COST_MAX, SCRIPTS_COST_MAX
 from ..commands.request import NOTHING
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -163,7 +163,7 @@ class Scripts:
         long_steps = self._long_steps
         workspace.is_long, workspace.may_be_long = client.needs & _NEEDS_LONG_STEP > 0, long_steps.are_possible()
         if workspace.is_long:
-            workspace.cost_max, workspace.time_us_max = COST_LONG_TIMES * 1000 * long_steps.us_max, long_steps.us_max
+            workspace.cost_max, workspace.time_us_max = long_steps.long_cost_max, long_steps.us_max
         else:
             least = 0 if workspace.may_be_long or client.needs & _NEEDS_SCRIPT else COST_MAX
             workspace.cost_max = max(long_steps.cost_max, least)
