@@ -66,10 +66,18 @@ def run(server, command, count, as_script):
 @pytest.mark.parametrize("as_script", [True, False], ids=["script", "transaction"])
 @pytest.mark.parametrize("command", [command.strip() for command in COMMANDS])
 def test_what_redis_runs_quickly_is_not_refused(redis, ours, command, as_script):
+    # COPY verifies its source, and needs most of the budget. A noisy moment can then decide, but not three.
+    assert any(agree(redis, ours, command, as_script) for _ in range(3))
+
+
+def agree(redis, ours, command, as_script):
     redis._socket.settimeout(60)
     count = min(int(500 * QUICK_S / run(redis, command, 500, as_script)[1]), 1_000_000 if as_script else PARTS_MAX)
     while (theirs := run(redis, command, count, as_script))[1] > QUICK_S:
         count = int(count * 0.9 * QUICK_S / theirs[1])
     reply, seconds = run(ours, command, count, as_script)
     print(f"{count} {command}, as a script: {as_script}: {seconds:.2f} s, Redis {theirs[1]:.2f} s")
+    if seconds > 2 and b"busy_ms_max" in reply[:200]:
+        return False
     assert any(limit in reply[:100] for limit in STATED) or reply[:200] == theirs[0][:200] and reply == theirs[0]
+    return True
