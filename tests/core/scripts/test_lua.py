@@ -134,20 +134,14 @@ def test_the_clock_sees_what_steps_do_not(source: str) -> None:
     assert b"budget of 200 ms" in run(LuaEngine(clock=time.thread_time), source)
 
 
-def test_a_long_string_of_an_earlier_run_brings_the_clock_closer_until_it_is_freed():
-    ticks, loop = count(), b"for i = 1, 4000 do end return 1"
-    lua = LuaEngine(clock=lambda: next(ticks) * 1e-9)
-
-    def looks(source):
-        before = next(ticks)
-        assert lua.run([b"EVAL", source, b"0"], View()).reply == b":1\r\n"
-        return next(ticks) - before
-
-    usual = looks(loop)
-    looks(b"local s = ('x'):rep(4e6) collectgarbage() return 1")
-    assert looks(loop) > 100 > usual
-    looks(b"collectgarbage() return 1")
-    assert looks(loop) < 10
+def test_the_clock_is_seen_after_each_comparison_of_long_strings():
+    looks, lua = [], LuaEngine(clock=lambda: looks.append(1) or 1)
+    strings = [bytes(4 << 20) + end for end in (b"a", b"b")]  # Lua compares zeros one by one, for more than a tick
+    source = b"local a, b = ARGV[1], ARGV[2] return a < b and a < b and a < b and a < b and a < b and a < b and a < b"
+    for _ in range(2):  # the second time, the strings are garbage of the first, and take no new memory
+        looks.clear()
+        assert lua.run([b"EVAL", source, b"0", *strings], View()).reply == b":1\r\n"
+        assert len(looks) >= 6
 
 
 def test_an_exception_of_the_view_is_not_the_scripts_to_catch() -> None:

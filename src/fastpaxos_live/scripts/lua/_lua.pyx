@@ -12,6 +12,7 @@ from libc.string cimport (
     memchr, memcmp, memcpy, strcasecmp, strchr, strcmp, strcspn, strlen, strncasecmp, strncmp, strpbrk,
 )
 from posix.dlfcn cimport RTLD_NOW, dlerror, dlopen, dlsym
+from posix.time cimport CLOCK_MONOTONIC_COARSE, clock_gettime, timespec
 
 from hashlib import sha1
 from os import fsencode
@@ -248,7 +249,7 @@ cdef class Interpreter:
     def __cinit__(self, int64_t steps_max, size_t memory_max, double seconds_max, uint64_t seed, clock, log):
         cdef Job job
         self.box.blocks.before = self.box.blocks.after = &self.box.blocks
-        self.box.owner, self.box.memory_max, self.box.stride = <void *>self, memory_max, CLOCK_STEPS
+        self.box.owner, self.box.memory_max, self.box.stride = <void *>self, memory_max, HOOK_STEPS
         self.steps_max, self.seconds_max, self.log = steps_max, seconds_max, log
         seed_random(&self.box, <uint32_t>seed)
         self.perform(do_open, &job)

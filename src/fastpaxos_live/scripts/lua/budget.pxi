@@ -12,14 +12,14 @@ cpdef enum Limit:
     BROKEN = 5  # Python raised an exception, or Lua an error outside of a script
 
 cdef enum:
-    HOOK_STEPS = 128  # instructions between two calls of the hook
+    HOOK_STEPS = 128  # instructions between two calls of the hook, and steps between two checks, at most
     BLOCK_STEPS = 24  # to allocate a block, and to collect it
     CALL_STEPS = 16  # to call a function from C
     PRINT_STEPS = 60  # to print a number that is no integer
     STEP_BYTES = 32  # allocated or copied in one step
     CLOCK_STEPS = 4096  # between two looks at the clock; fewer for each ...
-    CLOCK_BYTES = 1 << 20  # ... so much memory, whose tables may take long to search. An instruction may compare ...
-    STRIDE_BYTES = 32 << 20  # ... or convert all of the longest string: so many bytes of that take about 0.1 s at worst
+    CLOCK_BYTES = 1 << 20  # ... so much memory, whose tables may take long to search
+    STRIDE_BYTES = 4 << 20  # that instructions may compare between two checks. Zeros are slowest, with about 30 ms
     STACK_BYTES_MIN = 720  # of a Lua stack, whose slots have ...
     SLOT_BYTES = 16  # ... this size
     SPARE_BYTES_MAX = 8192  # twice the slots that a function can have
@@ -47,7 +47,9 @@ cdef struct Sandbox:
     Limit exceeded  # which one
     int64_t steps  # that are left
     int64_t check_at  # with fewer, the limits are checked
-    int64_t stride  # the most steps between two looks at the clock, by the longest string
+    int64_t stride  # the most steps between two checks, by the longest string
+    int64_t look_at  # with fewer steps a check looks at the owner's clock, which is slow, ...
+    long tick  # ... and also if the kernel's coarse clock, which is quick, no longer has these nanoseconds
     size_t long_bytes  # in all blocks that may be long strings
     bint makes_table  # the next blocks are no strings
     size_t memory  # bytes in all blocks
@@ -79,11 +81,15 @@ cdef void escape(Sandbox *box, Limit limit) noexcept nogil:
 
 
 cdef void check_limits(Sandbox *box) noexcept nogil:
+    cdef timespec now
     if box.steps < 0:
         escape(box, STEPS)
-    if is_late(box):
-        escape(box, TIME)
-    box.check_at = max(box.steps - min(<int64_t>(CLOCK_STEPS // (1 + box.memory // CLOCK_BYTES)), box.stride), 0)
+    clock_gettime(CLOCK_MONOTONIC_COARSE, &now)
+    if box.steps < box.look_at or now.tv_nsec != box.tick:
+        if is_late(box):
+            escape(box, TIME)
+        box.tick, box.look_at = now.tv_nsec, box.steps - <int64_t>(CLOCK_STEPS // (1 + box.memory // CLOCK_BYTES))
+    box.check_at = max(box.steps - box.stride + 1, 0)
 
 
 cdef inline void charge(Sandbox *box, int64_t steps) noexcept nogil:
@@ -93,29 +99,29 @@ cdef inline void charge(Sandbox *box, int64_t steps) noexcept nogil:
 
 
 cdef inline void grant(Sandbox *box, int64_t steps) noexcept nogil:
-    box.steps, box.check_at = steps, max(steps - CLOCK_STEPS, 0)
+    box.steps, box.check_at, box.look_at = steps, max(steps - HOOK_STEPS, 0), steps - CLOCK_STEPS
 
 
 cdef void count_instructions(State *lua, Frame *frame) noexcept nogil:
     cdef Sandbox *box = sandbox_of(lua)
-    charge(box, min(box.stride, <int64_t>HOOK_STEPS))
+    charge(box, box.stride)
     if box.stride < HOOK_STEPS:
         set_hook(lua, box)  # each coroutine has its own
 
 
 cdef inline void set_hook(State *lua, Sandbox *box) noexcept nogil:
-    lua_sethook(lua, count_instructions, MASK_COUNT, <int>min(box.stride, <int64_t>HOOK_STEPS))
+    lua_sethook(lua, count_instructions, MASK_COUNT, <int>box.stride)
 
 
 cdef inline size_t long_bytes(size_t size) noexcept nogil:
     # A block may be a string, unless its size is that of a hash table: a power of two, or five times one.
-    return size if size > STRIDE_BYTES // CLOCK_STEPS and size // (size & -size) not in (1, 5) else 0
+    return size if size > STRIDE_BYTES // HOOK_STEPS and size // (size & -size) not in (1, 5) else 0
 
 
 cdef void begin_stride(Sandbox *box) noexcept nogil:
     # A string can outlast its run: as a constant, an upvalue, or garbage that the next arguments equal.
-    box.stride = min(max(box.stride, <int64_t>(STRIDE_BYTES // (box.long_bytes + 1) + 1)), <int64_t>CLOCK_STEPS)
-    box.check_at = max(box.check_at, box.steps - box.stride)
+    box.stride = min(max(box.stride, <int64_t>(STRIDE_BYTES // (box.long_bytes + 1) + 1)), <int64_t>HOOK_STEPS)
+    box.check_at = max(box.check_at, box.steps - box.stride + 1)
     set_hook(box.lua, box)
 
 
@@ -123,7 +129,7 @@ cdef void note_long_block(Sandbox *box, size_t size) noexcept nogil:
     if box.makes_table or box.lua == NULL:
         return
     box.stride = min(box.stride, <int64_t>(STRIDE_BYTES // size + 1))
-    box.check_at = max(box.check_at, box.steps - box.stride)
+    box.check_at = max(box.check_at, box.steps - box.stride + 1)
     if box.stride < HOOK_STEPS:
         set_hook(box.lua, box)
 
