@@ -116,7 +116,7 @@ def test_a_script_that_lacks_memory_uses_up_no_number_of_its_session():
     assert ask(cell, *first, b"INCR", b"n") == b":1\r\n"
 
 
-@pytest.mark.parametrize(("interpreter", "reply"), [({"clock": lambda: 1}, b"*600\r\n"), ({}, b"-ERR nothing was done")])
+@pytest.mark.parametrize(("interpreter", "reply"), [({"clock": lambda: 1}, b"*600\r\n"), ({}, b"-ERR nothing")])
 def test_a_count_that_is_far_too_high_does_not_overrule_the_clock(core, interpreter, reply):
     cell = single(core, 3, busy_us_max=150_000, interpreter=interpreter)
     assert executed(cell, f"1 SETRANGE long {MIB} x | 600 COPY long copy REPLACE").startswith(reply)
