@@ -21,6 +21,7 @@ from typing import Any
 import redis
 from rich.console import Console
 
+from fastpaxos_live import _busy
 from fastpaxos_live.server.config import Limits, convert, parse_fsync
 from fastpaxos_live.testing import Cell
 
@@ -32,11 +33,11 @@ from ..report import choice, intervals, machine, results
 from ..report.results import Row
 from ..report.tables import new_table, print_notes
 from ..systems import distance
-from ..systems.contestants import _PATIENT, CORES, REPLICAS, SHIPPED, keys_for, master_port
+from ..systems.contestants import CORES, REPLICAS, SHIPPED, keys_for, master_port
 
 CELLS_MAX = 8  # that run side by side; an idle one takes little processor time, but 200 MB of memory
 # Idle cells should be quiet, and a busy one, above all with the reference core, should keep its master.
-LEASE = {"heartbeat_ms": 100, **_PATIENT}
+LEASE = {"heartbeat_ms": 100, **_busy.LEASE}
 WARM_UP_S = 0.05
 QUICK_S = 170.0  # a quick sweep begins no round that would end later
 ROUNDS_MIN = 2  # whatever the time

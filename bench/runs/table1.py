@@ -13,6 +13,7 @@ from rich import box
 from rich.console import Console
 from rich.table import Table
 
+from fastpaxos_live import _busy
 from fastpaxos_live.testing import Cell
 
 from ..load import writes
@@ -21,7 +22,7 @@ from ..load.redis_benchmark import Shape
 from ..report import machine, paper, results
 from ..report.results import Row
 from ..report.tables import print_notes
-from ..systems.contestants import _PATIENT, CORES, SHIPPED, master_port
+from ..systems.contestants import CORES, SHIPPED, master_port
 from ..systems.snapshots import ONLY_ASKED, is_busy, settle, taken_by_all, under_way, whole
 from .against import HOW, interval
 
@@ -90,9 +91,10 @@ def _measure_cells(directory: Path, replicas: int, settings: Settings, step: Cal
     rows = []
     with ExitStack() as stack:
         cells = {}
+        limits = SHIPPED | ONLY_ASKED
         for name, core in CORES.items():
             step(f"{replicas} replicas, {name}: filling")
-            cell = Cell(directory / core, replicas, core, limits=SHIPPED | ONLY_ASKED, lease=_PATIENT, with_parent=True)
+            cell = Cell(directory / core, replicas, core, limits=limits, lease=_busy.LEASE, with_parent=True)
             cells[name] = stack.enter_context(cell)
             writes.fill(master_port(cell), settings.database_bytes // FILE_BYTES, FILE_BYTES, DATABASE_PREFIX)
         for line in settings.lines:

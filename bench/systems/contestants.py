@@ -18,8 +18,6 @@ REPLICAS = 3
 CORES = {"compiled": "cython", "reference": "python"}
 DATA_BYTES = 100 << 20  # of all values, at most
 SHIPPED = {"segment_bytes": Limits().segment_bytes}  # the default; the test kit's cells have small log files
-# A busy machine must not change the master. The timeout has no effect on speed.
-_PATIENT = {"election_timeout_ms": 10_000}
 
 
 @dataclass(frozen=True)

@@ -1,4 +1,4 @@
-"""Whether other programs keep this machine busy: a measurement should say so."""
+"""Measurements on a machine that other programs keep busy: they should finish, and say so."""
 
 import os
 import time
@@ -6,6 +6,7 @@ from pathlib import Path
 
 SAMPLE_S = 0.25  # the kernel counts in hundredths of a second
 BUSY_SHARE = 0.25
+LEASE = {"election_timeout_ms": 10_000}  # of a measured cell, so that neither the load nor py-spy changes its master
 
 
 def share() -> float:

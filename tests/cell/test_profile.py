@@ -8,8 +8,7 @@ from xml.etree import ElementTree
 import pytest
 from tests.kit.programs import assert_one_line, run
 
-from fastpaxos_live.cli.errors import CommandFailed
-from fastpaxos_live.cli.profile import find_py_spy, measure
+from fastpaxos_live.cli.profile import measure
 from fastpaxos_live.testing import HOST, Cell, connect, free_ports
 
 
@@ -93,10 +92,6 @@ def test_a_replica_that_waits_is_idle(tmp_path):
 
 @pytest.mark.long
 def test_the_flame_graph_of_a_real_master(tmp_path):
-    try:
-        find_py_spy()
-    except CommandFailed as error:
-        pytest.skip(str(error))
     done = run("profile", "--start", "--seconds", 3, "--flame", tmp_path / "master.svg")
     assert done.returncode == 0, done.stderr
     names = {text.text for text in ElementTree.parse(tmp_path / "master.svg").iterfind(".//{*}text")}

@@ -40,7 +40,6 @@ _WRITER_DOES = {"write_us": "writes groups, with their syncs", "wait_us": "a gro
 WARM_UP_S = 0.5  # of load before the first reading
 REQUESTS_MIN = 100  # with fewer requests there is no load yet
 _LOAD_S = 5.0  # for those to come
-_PATIENT = {"election_timeout_ms": 10_000}  # so that neither py-spy nor a busy machine changes the master
 
 ACCEPT_S = 2.0  # for the replica to accept a connection
 POLL_S = 0.02
@@ -105,7 +104,7 @@ def _loaded_cell(clients: int, depth: int, command: str) -> Iterator[list[Addres
     if not shutil.which("redis-benchmark"):
         raise CommandFailed("--start needs redis-benchmark (apt-get install redis-tools)")
     with ExitStack() as stack:
-        cell = Cell(stack.enter_context(tempfile.TemporaryDirectory()), lease=_PATIENT, with_parent=True)
+        cell = Cell(stack.enter_context(tempfile.TemporaryDirectory()), lease=_busy.LEASE, with_parent=True)
         logs = cell._log_output = io.StringIO()
         try:
             master = stack.enter_context(cell).wait_ready()

@@ -136,9 +136,18 @@ def use_aiocache(meanwhile: Callable[[], object]) -> None:
         @cached_stampede(lease=100, cache=Cache.REDIS, endpoint=NAME)
         async def page() -> str:
             calls.append(1)
+            is_inside.set()
+            await may_end.wait()
             return "page"
 
-        assert await asyncio.gather(page(), page(), page()) == ["page"] * 3 and calls == [1]
+        # The library lets a rival pass that hears of the lock before its holder does, so the rivals come later.
+        is_inside, may_end = asyncio.Event(), asyncio.Event()
+        holder = asyncio.create_task(page())
+        await asyncio.wait_for(is_inside.wait(), 60)
+        rivals = [asyncio.create_task(page()) for _ in range(2)]
+        assert not (await asyncio.wait(rivals, timeout=0.1))[0]
+        may_end.set()
+        assert await asyncio.gather(holder, *rivals) == ["page"] * 3 and calls == [1]
         await cache.client.aclose()
         await page.cache.client.aclose()
 
