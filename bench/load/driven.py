@@ -10,6 +10,7 @@ what the releases lack.
 import ctypes
 import json
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from random import Random
 from typing import Any, NamedTuple
@@ -205,4 +206,8 @@ def run(clients: int, depth: int, read_share: float, value_bytes: int, keys: int
 
 
 if __name__ == "__main__":
-    print(json.dumps(run(**json.loads(sys.argv[1]), callgrind=ctypes.PyDLL(sys.argv[2]) if sys.argv[2:] else None)))
+    library = ctypes.PyDLL(sys.argv[2]) if sys.argv[2:] else None
+    # glibc gives a new thread an empty arena. In the first thread's, malloc would search the holes that the imports
+    # left, which differ with the path, the environment and the cached bytecode: 0.5 % of the count.
+    with ThreadPoolExecutor(1) as thread:
+        print(json.dumps(thread.submit(run, **json.loads(sys.argv[1]), callgrind=library).result()))
