@@ -277,6 +277,10 @@ cdef uint64_t db_visits_geosearch(DbCall *call) noexcept nogil:
     return candidates.total
 
 
+cdef uint64_t db_cost_geosearch(Store *s, const Lengths *lengths, uint64_t usual) noexcept nogil:
+    return COST_GEO_SEARCH
+
+
 cdef void db_run_geosearch(DbCall *call) noexcept nogil:
     cdef GeoSearch s
     cdef Buf found

@@ -3,11 +3,12 @@
 from math import sqrt
 from typing import NamedTuple
 
+from ...codec.ops import Operation
 from ...codec.reply import array, bulk, integer
 from ...spec.collections import TYPE_ZSET
 from ...spec.errors import ERR_SYNTAX, ERR_VISITED
 from ...spec.events import EVENT_GEORADIUSSTORE, EVENT_GEOSEARCHSTORE
-from ...spec.operations import LOOKUP_VISITS, SCORE_VISITS, VISITED_MAX, VISITS_UNSURE
+from ...spec.operations import COST_GEO_SEARCH, LOOKUP_VISITS, SCORE_VISITS, VISITED_MAX, VISITS_UNSURE
 from ...spec.types.geo import (
     ERR_GEO_ANY,
     ERR_GEO_CENTER,
@@ -27,6 +28,7 @@ from ...spec.types.geo import (
     OP_GEOSEARCH,
     OP_GEOSEARCHSTORE,
 )
+from ..store.store import Store
 from ._options import Options
 from .call import Call
 from .collections import collection, new_collection
@@ -209,6 +211,10 @@ def encode_georadius(request: Request) -> Encoded:
     if not destination:
         return request.keyed(OP_GEOSEARCH, flags, 0, 1, 1)
     return request.keyed(OP_GEORADIUSSTORE, flags, destination - 3, 1, 1, destination)
+
+
+def cost_geosearch(store: Store, op: Operation, lengths: list[int], usual: int) -> int:
+    return COST_GEO_SEARCH
 
 
 def visits_geosearch(call: Call) -> int:

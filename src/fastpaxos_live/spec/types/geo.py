@@ -7,12 +7,12 @@ OP_GEOADD = row(188, WRITES, WORDS, NEEDS_MEMORY, level=2, words=3)
 OP_GEODIST = row(189, READS, WORDS, level=2, words=2)
 OP_GEOHASH = row(190, READS, WORDS, level=2, visits="words")
 OP_GEOPOS = row(191, READS, WORDS, level=2, visits="words")
-OP_GEOSEARCH = row(192, READS, WORDS, level=2, words=3, visits="geosearch")
+OP_GEOSEARCH = row(192, READS, WORDS, level=2, words=3, visits="geosearch", cost="geosearch")
 OP_GEOSEARCHSTORE = row(193, WRITES, WORDS, NEEDS_MEMORY, COPIES, level=2, keys=2, words=3, run="geosearch",
-                        visits="geosearch")  # fmt: skip
+                        visits="geosearch", cost="geosearch")  # fmt: skip
 # Here the source comes first, and `arg` is the index of the word that the destination followed.
 OP_GEORADIUSSTORE = row(194, WRITES, WORDS, NEEDS_MEMORY, COPIES, level=2, keys=2, words=3, run="geosearch",
-                        visits="geosearch")  # fmt: skip
+                        visits="geosearch", cost="geosearch")  # fmt: skip
 
 # The flags of a search: its first words are the center and a radius. With neither, options name them.
 GEO_AT_POSITION = 1
