@@ -31,6 +31,7 @@ COUNTED, COUNTED_BYTES = 100, 16 << 20
 COUNTED_OPERATIONS = 25_000
 WARM, WARM_BYTES = 300, 48 << 20  # before the count, until buffers have their size and are used again
 FILL_BYTES = 256 << 10
+SCORES = 100_000
 
 CELL = '[cell]\nname = "cost"\nid = 4711\n' + "".join(
     f'[[replica]]\nname = "r{i}"\ndata = "r{i}"\n'
@@ -171,8 +172,24 @@ def burst(keys: list[int], reads: list[bool], value: bytes) -> Burst:
     return Burst(b"".join(requests), b"".join(bulk if read else b"+OK\r\n" for read in reads))
 
 
-def run(clients: int, depth: int, read_share: float, value_bytes: int, keys: int, callgrind: Any) -> dict[str, Any]:
-    """Fill the store, warm up, then count the same rounds at the master and at a follower."""
+def _on_members(command: str, members: list[int], value: bytes, random: Random, are_new: bool) -> Burst:
+    # Gives each member of one hash a value, or each member of one sorted set another score.
+    requests = []
+    for number in members:
+        member = b"m:%012d" % number
+        last = (member, value) if command == "HSET" else (b"%012d" % random.randrange(SCORES), member)
+        words = (command.encode(), b"collection", *last)
+        requests.append(b"*4\r\n" + b"".join(b"$%d\r\n%b\r\n" % (len(word), word) for word in words))
+    return Burst(b"".join(requests), b":%d\r\n" % are_new * len(members))
+
+
+def run(
+    clients: int, depth: int, read_share: float, value_bytes: int, keys: int, callgrind: Any, command: str = ""
+) -> dict[str, Any]:
+    """Fill the store, warm up, then count the same rounds at the master and at a follower.
+
+    With the `command` HSET or ZADD, the keys are the members of one collection.
+    """
     give_back()
     random = Random(SEED)
     value = random.randbytes(value_bytes)
@@ -181,24 +198,31 @@ def run(clients: int, depth: int, read_share: float, value_bytes: int, keys: int
     each = max(1, FILL_BYTES // (value_bytes + 50))
     for first in range(0, keys, each):
         some = list(range(first, min(first + each, keys)))
-        cores.play([burst(some, [False] * len(some), value)])
+        reads = [False] * len(some)
+        cores.play([_on_members(command, some, value, random, True) if command else burst(some, reads, value)])
 
     def drawn() -> Burst:
+        if command:
+            return _on_members(command, [random.randrange(keys) for _ in range(depth)], value, random, False)
         reads = [random.random() < read_share for _ in range(depth)]
         return burst([int(random.random() * keys) for _ in range(depth)], reads, value)
 
     size = clients * depth * (value_bytes + 50)
     count = max(2, min(COUNTED, COUNTED_BYTES // size, COUNTED_OPERATIONS // (clients * depth)))
     rounds = [[drawn() for _ in range(clients)] for _ in range(count)]
+
+    def again(number: int) -> list[Burst]:  # a score that a member has already would be no change
+        return [drawn() for _ in range(clients)] if command == "ZADD" else rounds[number % count]
+
     for number in range(min(WARM, WARM_BYTES // size + 1)):
-        cores.play(rounds[number % count])
+        cores.play(again(number))
     found: dict[str, Any] = {"core": _core.__file__, "operations": count * clients * depth}
     if callgrind:
         callgrind.start()
     for role, i in (("master", cores.master), ("follower", cores.master % len(IDS) + 1)):
         cores.counted, cores.hashed, cores.copied = i, 0, 0
-        for bursts in rounds:
-            cores.play(bursts)
+        for number in range(count):
+            cores.play(again(number))
         found[role] = {"hashed_bytes": cores.hashed, "copied_bytes": cores.copied} if any(handled()) else {}
         if callgrind:
             callgrind.dump(role.encode())

@@ -23,13 +23,13 @@ from ..report.tables import new_table, print_notes
 from ..systems import commits
 from ..systems.contestants import REPLICAS
 from . import cost_cell, cost_core
-from .cost_core import ROLES, Counts
+from .cost_core import ROLES, Counts, OnMembers
 
 LOADS = (
     "SET:1x1:5", "SET:50x1", "SET:50x16", "SET:50x64", "GET50:50x16", "GET95:50x16", "GET:50x1", "GET:50x16",
-    "SET:50x1:4K", "SET:16x1:64K", "SET:4x1:1M",
+    "SET:50x1:4K", "SET:16x1:64K", "SET:4x1:1M", "HSET:50x16", "ZADD:50x16",
 )  # fmt: skip
-LOAD = re.compile(r"(SET|GET|GET\d\d?):([1-9]\d{0,3})x([1-9]\d{0,3})(?::(\d{1,8})(?:([KM])i?)?B?)?", re.I)
+LOAD = re.compile(r"(H?SET|ZADD|GET|GET\d\d?):([1-9]\d{0,3})x([1-9]\d{0,3})(?::(\d{1,8})(?:([KM])i?)?B?)?", re.I)
 UNITS = {"": 1, "K": 1 << 10, "M": 1 << 20}
 VALUE_BYTES_MAX = 4 << 20
 STORE_BYTES = KEYS * VALUE_BYTES  # of values, whatever their size: the share of snapshots depends on it
@@ -67,18 +67,22 @@ def asked(text: str, keys: int | None = None) -> Load:
     """Parse a load such as `SET:50x16`, `SET:16x1:64K` or, with 95 % of GETs, `GET95:50x16`. Raises ValueError."""
     match = LOAD.fullmatch(text.strip())
     if match is None:
-        raise ValueError(f"{text!r}: expected a load such as SET:50x16, SET:16x1:64K or GET95:50x16 (95 % GETs)")
+        raise ValueError(f"{text!r}: expected a load such as SET:50x16, SET:16x1:64K, ZADD:50x1 or GET95:50x1")
     command = match[1].upper()
     size = int(match[4] or VALUE_BYTES) * UNITS[(match[5] or "").upper()]
     if not 0 < size <= VALUE_BYTES_MAX:
         raise ValueError(f"{text!r}: values have from 1 byte to {VALUE_BYTES_MAX >> 20} MiB")
-    share = 0.0 if command == "SET" else int(command[3:] or 100) / 100
-    return Load(Shape(int(match[2]), int(match[3])), share, size, keys or STORE_BYTES // max(size, VALUE_BYTES))
+    shape, keys = Shape(int(match[2]), int(match[3])), keys or STORE_BYTES // max(size, VALUE_BYTES)
+    if command in ("HSET", "ZADD"):
+        return OnMembers(shape, 0.0, size, keys, command=command)
+    return Load(shape, 0.0 if command == "SET" else int(command[3:] or 100) / 100, size, keys)
 
 
 def name_of(load: Load) -> str:
     """Return a load as `asked` takes it."""
     command = {0.0: "SET", 1.0: "GET"}.get(load.read_share, f"GET{load.read_share * 100:.0f}")
+    if isinstance(load, OnMembers):
+        command = load.command
     unit = max((unit for unit in UNITS if load.value_bytes % UNITS[unit] == 0), key=UNITS.__getitem__)
     size = "" if load.value_bytes == VALUE_BYTES else f":{load.value_bytes // UNITS[unit]}{unit}"
     return f"{command}:{load.shape}{size}"
@@ -106,6 +110,8 @@ def run(settings: Settings, console: Console) -> dict[str, Any]:
             return cost_core.measure(sources[job[1]], job[0], library, directory)
 
         def in_cell(job: Job) -> dict[str, Counts]:
+            if isinstance(job[0], OnMembers):
+                return {}
             system_calls = "system_calls" not in skipped
             return cost_cell.measure(sources[job[1]], job[0], settings.seconds, system_calls, directory)
 

@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterable
+from dataclasses import dataclass
 from pathlib import Path
 
 from ..load.generator import Load
@@ -27,6 +28,13 @@ LIBC = re.compile(r"/(libc[.-]|ld-musl)[^/]*$")
 SHOWN = 300
 
 Counts = dict[str, float]
+
+
+@dataclass(frozen=True)
+class OnMembers(Load):
+    """HSET or ZADD of the members of one collection, which are its `keys`. Only the cores take this load."""
+
+    command: str = "HSET"
 
 
 class Unavailable(Exception):
@@ -52,6 +60,7 @@ def measure(source: Path, load: Load, library: Path | None, directory: Path) -> 
     asked = {
         "clients": load.shape.clients, "depth": load.shape.depth, "read_share": load.read_share,
         "value_bytes": load.value_bytes, "keys": load.keys,
+        "command": load.command if isinstance(load, OnMembers) else "",
     }  # fmt: skip
     command = [sys.executable, "-P", str(DRIVER), json.dumps(asked)]
     if library:

@@ -127,6 +127,15 @@ def test_a_copy_of_the_program_has_the_same_instructions(tmp_path: Path) -> None
 
 
 @pytest.mark.long
+def test_members_of_collections_are_counted_in_the_core(tmp_path):
+    done = bench(tmp_path, "--loads", "hset:2x4,ZADD:2x4", "--keys", "2000", "--at", "follower", PATH=str(tmp_path))
+    assert done.returncode == 0, done.stderr
+    hset, zadd = saved(tmp_path)["rows"]
+    assert (hset["load"], zadd["load"]) == ("HSET:2x4", "ZADD:2x4")
+    assert zadd["results"]["this"]["hashed_bytes"] > hset["results"]["this"]["hashed_bytes"] > 1000  # whole leaves
+
+
+@pytest.mark.long
 def test_without_valgrind_instructions_are_skipped(tmp_path: Path) -> None:
     options = ("--loads", "SET:2x2", "--keys", "10", "--only", "core")
     done = bench(tmp_path, *options, PATH=str(tmp_path))

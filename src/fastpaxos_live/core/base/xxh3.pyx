@@ -167,13 +167,22 @@ cdef inline uint64_t xx3_mix(const uint8_t *p, size_t at, uint64_t seed) noexcep
     return xx3_fold(xx_u64(p) ^ (xx_u64(XX3_SECRET + at) + seed), xx_u64(p + 8) ^ (xx_u64(XX3_SECRET + at + 8) - seed))
 
 
+cdef inline uint64_t xx3_inwards(const uint8_t *p, size_t size, uint64_t seed) noexcept nogil:
+    # Hash up to 128 bytes, from both ends to the middle.
+    cdef uint64_t h = size * XXP1
+    cdef size_t i
+    for i in range(4):
+        if size <= 32 * i:
+            break
+        h += xx3_mix(p + 16 * i, 32 * i, seed) + xx3_mix(p + size - 16 * (i + 1), 32 * i + 16, seed)
+    return xx3_avalanche(h)
+
+
 cdef uint64_t xx3_medium(const uint8_t *p, size_t size, uint64_t seed) noexcept nogil:
     cdef uint64_t h = size * XXP1
     cdef size_t i
-    if size <= 128:   # from both ends to the middle
-        for i in range((size + 31) // 32):
-            h += xx3_mix(p + 16 * i, 32 * i, seed) + xx3_mix(p + size - 16 * (i + 1), 32 * i + 16, seed)
-        return xx3_avalanche(h)
+    if size <= 128:   # members have no seed, which makes the secret a constant
+        return xx3_inwards(p, size, seed) if seed else xx3_inwards(p, size, 0)
     for i in range(8):
         h += xx3_mix(p + 16 * i, 16 * i, seed)
     h = xx3_avalanche(h)

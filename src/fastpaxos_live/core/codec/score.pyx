@@ -25,19 +25,26 @@ cdef bint score_read(const char *text, size_t size, double *score) noexcept nogi
 
 cdef inline bint score_read_short(const char *text, size_t size, double *score) noexcept nogil:
     # Read a few digits, perhaps with a minus and a point. One division of exact numbers rounds as strtod does.
-    cdef size_t first = size > 0 and text[0] == c'-', at, point = 0
+    cdef size_t first = size > 0 and text[0] == c'-', at = first
     cdef int64_t number = 0, scale = 1
+    cdef uint64_t digit
     if not first < size <= first + SCORE_DIGITS:
         return False
-    for at in range(first, size):
-        if c'0' <= text[at] <= c'9':
-            number = 10 * number + (text[at] - c'0')
-            scale *= 10 if point else 1
-        elif text[at] == c'.' and at > first and not point:
-            point = at
-        else:
+    while at < size:
+        digit = <uint64_t><uint8_t>text[at] - c'0'
+        if digit > 9:
+            break
+        number = 10 * number + <int64_t>digit
+        at += 1
+    score[0] = <double>number
+    if at < size:
+        if text[at] != c'.' or at == first:
             return False
-    score[0] = <double>number / <double>scale if point else <double>number
+        for at in range(at + 1, size):
+            if not c'0' <= text[at] <= c'9':
+                return False
+            number, scale = 10 * number + (text[at] - c'0'), 10 * scale
+        score[0] = <double>number / <double>scale
     if first:
         score[0] = -score[0]
     return True

@@ -53,7 +53,7 @@ cdef inline void db_run_next(
     # The same for each operation of a series, after db_prefetch_begin.
     db_prefetch_step(all, ahead)
     if db_unlikely(PUTS_MEMBER[db_op_code(op)]) and op + db_op_size(op) < ahead.end:
-        db_prefetch_member(all, op + db_op_size(op))
+        db_prefetch_member(all, ahead, op + db_op_size(op))
     db_run_hashed(all, op, db_prefetched_hash(ahead, op), time_ms, resp, out)
 
 

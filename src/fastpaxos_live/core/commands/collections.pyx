@@ -193,20 +193,27 @@ cdef void db_blame_handles(DbCall *call) noexcept nogil:
     db_blame_members(call.store, key if large == 1 else text_of(b"", 0))
 
 
-cdef void db_prefetch_member(Databases *all, const char *op) noexcept nogil:
+cdef void db_prefetch_member(Databases *all, DbPrefetch *ahead, const char *op) noexcept nogil:
     # Begin to load the leaves that the next operation will change, while the one before it runs.
     cdef bint has_score = db_op_code(op) == OP_ZADD
     cdef const Trees *trees
     cdef const Entry *entry
+    cdef Store *s = db_of(all, op)
+    cdef uint64_t hash
     cdef DbCall call
     cdef double score
+    cdef Item item
     cdef Text word
     if not PUTS_MEMBER[db_op_code(op)]:
         return
     call.items, call.count = op + OP_BYTES, 1
     db_begin_words(&call)
-    word = db_key_at(&call, 0)
-    entry = db_entry(db_of(all, op), word.at, word.size)
+    db_item(call.items, &item)
+    hash = db_hash(s, item.key, item.key_size)
+    entry = db_peek(s, &item, hash)
+    if entry != NULL and entry != ahead.verified:
+        db_verify_short(s, entry, hash)
+        ahead.verified = entry
     trees = entry_trees(entry) if entry != NULL and all.shared.fault == NULL else NULL
     if trees == NULL or call.words <= has_score:
         return

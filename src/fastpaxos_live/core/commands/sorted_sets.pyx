@@ -99,7 +99,7 @@ cdef inline void zadd_members(
     cdef double score = 0, old = 0
     cdef bint exists, taken = False
     cdef Collection *c
-    cdef Text member
+    cdef Sought sought
     if not read_score(call, first, &score):
         return
     while at < call.words:
@@ -114,8 +114,9 @@ cdef inline void zadd_members(
         if at != first:
             read_score(call, at, &score)
         at += step
-        member = db_word(call, at - 1)
-        exists = zset_get(c, member, &old)
+        zset_seek(c, db_word(call, at - 1), &sought)
+        exists = sought.exists
+        old = sought.new.record.score if exists else 0
         if options & (ZADD_NX if exists else ZADD_XX):
             continue
         if exists and options & ZADD_INCR:
@@ -127,7 +128,7 @@ cdef inline void zadd_members(
             continue
         taken = True
         if not exists or score != old:
-            zset_put(c, member, score + 0.0)   # -0 becomes 0
+            zset_put_sought(c, &sought, score + 0.0)   # -0 becomes 0
             added += not exists
             updated += exists
     db_commit(call, c, EVENT_ZINCR if options & ZADD_INCR else EVENT_ZADD)

@@ -30,6 +30,12 @@ cdef struct Collection:
     char *buffer         # NULL, or PACKED_BYTES_MAX bytes from the forest
     CollectionHead head  # room for coll_value
 
+# A member of a sorted set that was looked up. It is valid until the next change.
+cdef struct Sought:
+    TreeRecord new   # for it, with its present score
+    TreePlace place  # in the order of hashes, if the set is large
+    bint exists
+
 cdef enum:
     PACK_AT = 2  # in a packed value: after the type and the layout
 
@@ -442,9 +448,11 @@ cdef bint map_put(Collection *c, Text member, Text value) noexcept nogil:
     tree_record(&new, member, value, 0)
     tree, key = coll_tree(c, TREE_MAIN), pack_key(new.record.position, member)
     found = tree_search(&tree, &key, &place)
-    if not found or c.type != TYPE_SET:
-        place_splice(&tree, &place, found, &new)
-        c.changed = True
+    if not found:
+        place_splice(&tree, &place, 0, &new)
+    elif c.type != TYPE_SET:
+        place_update(&tree, &place, &new)
+    c.changed |= not found or c.type != TYPE_SET
     return not found
 
 
@@ -500,52 +508,75 @@ cdef bint zset_get(const Collection *c, Text member, double *score) noexcept nog
     return True
 
 
-cdef void zset_unrank(Collection *c, const TreePlace *place, Text member) noexcept nogil:
-    # Remove a member, which has that place in the order of hashes, from the order of scores.
-    cdef Tree by_score = coll_tree(c, TREE_MAIN)
+cdef inline void zset_seek(const Collection *c, Text member, Sought *sought) noexcept nogil:
     cdef PackRecord record
-    pack_read(place_pack(place), shape_of_tree(TYPE_ZSET, TREE_EXTRA), place.index, &record)
-    if not tree_delete(&by_score, pack_key(prefix_of_score(record.score), member)):
+    cdef PackKey key
+    cdef Tree tree
+    if c.trees == NULL:
+        sought.new.record.member = member
+        sought.exists = zset_get(c, member, &sought.new.record.score)
+        return
+    tree_record(&sought.new, member, text_of(NULL, 0), 0)
+    tree, key = coll_tree(c, TREE_EXTRA), pack_key(sought.new.record.position, member)
+    sought.exists = tree_search(&tree, &key, &sought.place)
+    if sought.exists:
+        pack_read(place_pack(&sought.place), shape_of_tree(TYPE_ZSET, TREE_EXTRA), sought.place.index, &record)
+        sought.new.record.score = record.score
+
+
+cdef inline void zset_unrank(Collection *c, const PackRecord *record) noexcept nogil:
+    # Remove a member from the order of scores.
+    cdef Tree by_score = coll_tree(c, TREE_MAIN)
+    if not tree_delete(&by_score, pack_key(prefix_of_score(record.score), record.member)):
         c.forest.damaged = True
+
+
+cdef void zset_put_sought(Collection *c, Sought *sought, double score) noexcept nogil:
+    # Run zset_put after zset_seek.
+    cdef Tree tree
+    if c.trees == NULL:
+        zset_put(c, sought.new.record.member, score)
+        return
+    expect(score == score, b"collection: a score is a number")
+    tree = coll_tree(c, TREE_EXTRA)
+    if sought.exists:
+        zset_unrank(c, &sought.new.record)
+    sought.new.record.score = score
+    if sought.exists:
+        place_update(&tree, &sought.place, &sought.new)
+    else:
+        place_splice(&tree, &sought.place, 0, &sought.new)
+    tree = coll_tree(c, TREE_MAIN)
+    tree_put(&tree, pack_key(prefix_of_score(score), sought.new.record.member), &sought.new)
+    c.changed = True
 
 
 cdef bint zset_put(Collection *c, Text member, double score) noexcept nogil:
     # Add a member or replace its score, which is not NaN, and return whether it is new.
-    cdef Text nothing = text_of(NULL, 0)
-    cdef TreeRecord new
-    cdef TreePlace place
-    cdef PackKey key
-    cdef Tree tree
-    cdef bint found = False
-    expect(score == score, b"collection: a score is a number")
+    cdef Sought sought
+    cdef bint found
     if c.trees == NULL:
+        expect(score == score, b"collection: a score is a number")
         found = map_delete(c, member)   # then it fits again
-        if coll_pack(c, zset_rank(c, score, member), 0, member, nothing, score):
+        if coll_pack(c, zset_rank(c, score, member), 0, member, text_of(NULL, 0), score):
             return not found
-    tree_record(&new, member, nothing, score)
-    tree, key = coll_tree(c, TREE_EXTRA), pack_key(new.record.position, member)
-    found = tree_search(&tree, &key, &place)
-    if found:
-        zset_unrank(c, &place, member)
-    place_splice(&tree, &place, found, &new)
-    tree = coll_tree(c, TREE_MAIN)
-    tree_put(&tree, pack_key(prefix_of_score(score), member), &new)
-    c.changed = True
-    return not found
+    zset_seek(c, member, &sought)
+    zset_put_sought(c, &sought, score)
+    return not sought.exists
 
 
 cdef bint zset_delete(Collection *c, Text member) noexcept nogil:
     # Remove a member, and return whether it was there.
-    cdef TreePlace place
-    cdef PackKey key
+    cdef Sought sought
     cdef Tree tree
     if c.trees == NULL:
         return map_delete(c, member)
-    tree, key = coll_tree(c, TREE_EXTRA), key_by_hash(member)
-    if not tree_search(&tree, &key, &place):
+    zset_seek(c, member, &sought)
+    if not sought.exists:
         return False
-    zset_unrank(c, &place, member)
-    place_remove(&tree, &place)
+    zset_unrank(c, &sought.new.record)
+    tree = coll_tree(c, TREE_EXTRA)
+    place_remove(&tree, &sought.place)
     c.changed = True
     return True
 

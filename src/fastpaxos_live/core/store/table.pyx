@@ -57,6 +57,7 @@ cdef struct DbPrefetch:
     uint32_t slots       # prefetched so far
     uint32_t entries     # prefetched so far
     uint32_t taken       # hashes that db_prefetched_hash has returned
+    const Entry *verified  # the last one whose trees db_prefetch_member has followed
 
 # Walks over the items of an operation, and prefetches for later ones if there are many.
 cdef struct Items:
@@ -534,6 +535,7 @@ cdef void db_prefetch_begin(Databases *all, DbPrefetch *a, const char *first, co
     a.next = first
     a.end = end
     a.slots = a.entries = a.taken = 0
+    a.verified = NULL
     for _ in range(FDB_AHEAD_SLOTS):
         db_prefetch_operation(all, a)
     for _ in range(FDB_AHEAD_ENTRIES):

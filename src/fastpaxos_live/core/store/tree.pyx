@@ -157,45 +157,69 @@ cdef inline void inner_prefetch(const TreeChild *children) noexcept nogil:
 cdef inline void leaf_prefetch(const TreeChild *child) noexcept nogil:
     # Its size is in the leaf itself, so estimate that.
     cdef size_t size = u64_min(child.sum.bytes + 16 * child.sum.count, LEAF_BYTES_MAX), at = 0
+    cdef size_t line
     while at < size:
-        tree_prefetch(<const char *>child.node + at)
-        at += 64
+        for line in range(4):
+            tree_prefetch(<const char *>child.node + at + 64 * line)
+        at += 256
+
+
+cdef inline TreeChild *inner_search(const TreeNode *node, uint64_t prefix) noexcept nogil:
+    # Return the last child without a higher prefix, or else the first one. No branch depends on the prefixes. The first
+    # comparison leaves a power of two of them, so that the other steps are constants.
+    cdef TreeChild *child = node_children(node)
+    cdef size_t count = power_within(node.size), step, half
+    cdef TreeChild *later = child + (u64_max(node.size, 1) - count)
+    child = later if later.prefix <= prefix else child
+    for step in range(TREE_FANOUT_BITS):
+        half = TREE_FANOUT // 2 >> step
+        if half < count:
+            later = <TreeChild *>xx_opaque(<size_t>(child + half))   # or GCC would branch around the addition
+            child = later if later.prefix <= prefix else child
+    return child
+
+
+cdef TreeChild *inner_search_equal(TreeChild *child, size_t count, PackShape shape, const PackKey *key) noexcept nogil:
+    # Return the last of so many children that does not begin after a key, or else the first one.
+    cdef TreeChild *middle
+    cdef size_t half
+    while count > 1:
+        half = count // 2
+        middle = child + half
+        if middle.prefix < key.prefix or not node_begins_after(middle.node, shape, key):
+            child = middle
+        count -= half
+    return child
 
 
 cdef void tree_prefetch_leaf(const TreeChild *child, uint64_t prefix) noexcept nogil:
     # Begin to load the leaf at which a search will probably end.
-    cdef size_t count, half, height = child.node.height if child.node != NULL else 0
+    cdef size_t height = child.node.height if child.node != NULL else 0
     while height:
-        height, count, child = child.node.height - 1, child.node.size, node_children(child.node)
-        while count > 1:
-            half = count // 2
-            child = child + half if child[half].prefix <= prefix else child
-            count -= half
+        height, child = child.node.height - 1, inner_search(child.node, prefix)
     leaf_prefetch(child)
 
 
 cdef bint tree_search(const Tree *tree, const PackKey *key, TreePlace *place) noexcept nogil:
     # Find the record with a key and return True, or else the gap for it.
     cdef TreeChild *child = tree.root
-    cdef TreeChild *middle
-    cdef size_t count, half, height
+    cdef TreeChild *first
+    cdef size_t height, depth = 0
+    cdef uint64_t prefix = key.prefix
     place.depth, place.index, place.path[0] = 0, 0, child
     if child.node == NULL:
         return False
     height = child.node.height
     while height:
-        height, count, child = child.node.height - 1, child.node.size, node_children(child.node)
-        inner_prefetch(child)
-        while count > 1:   # for the last child that does not begin after the key, or else the first one
-            half = count // 2
-            middle = child + half
-            if middle.prefix == key.prefix:
-                child = child if node_begins_after(middle.node, tree.shape, key) else middle
-            else:
-                child = middle if middle.prefix < key.prefix else child
-            count -= half
-        place.depth += 1
-        place.path[place.depth] = child
+        height, first = child.node.height - 1, node_children(child.node)
+        if depth:   # each search uses the root
+            inner_prefetch(first)
+        child = inner_search(child.node, prefix)
+        if db_unlikely(child.prefix == prefix):
+            child = inner_search_equal(first, child - first + 1, tree.shape, key)
+        depth += 1
+        place.path[depth] = child
+    place.depth = depth
     if child.node != tree.forest.trusted:
         leaf_prefetch(child)
     leaf_verify(tree.forest, tree.shape, child)

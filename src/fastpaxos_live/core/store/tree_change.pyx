@@ -255,6 +255,30 @@ cdef void place_splice(const Tree *tree, TreePlace *place, size_t removed, const
         place_mend(tree, place)
 
 
+cdef void place_update(const Tree *tree, TreePlace *place, const TreeRecord *new) noexcept nogil:
+    # Give the member at a place in the order of hashes another value or score. If the size stays, so does all else.
+    cdef const PackRecord *record = &new.record
+    cdef PackRecord old
+    cdef uint64_t digest
+    cdef char *pack
+    cdef size_t depth
+    place_own(tree.forest, place, place.depth + 1)
+    pack = leaf_pack(place.path[place.depth].node)
+    pack_read(pack, tree.shape, place.index, &old)
+    if old.value.size != record.value.size or old.blobs[1] != NULL:
+        place_splice(tree, place, 1, new)
+        return
+    digest = record_digest(record, new.member_hash, new.value_hash) - record_digest(
+        &old, new.member_hash, xxh3(old.value.at, old.value.size, 0) if old.value.size else 0)
+    if tree.shape.scored:
+        memcpy(pack_strings(pack, tree.shape) + pack_start(pack, place.index), &record.score, sizeof(double))
+    elif old.value.size:
+        memcpy(<char *>old.value.at, record.value.at, old.value.size)
+    for depth in range(place.depth + 1):
+        place.path[depth].sum.digest += digest
+    leaf_seal(tree.forest, place.path[place.depth].node)
+
+
 cdef uint64_t place_cut(const Tree *tree, TreePlace *place, uint64_t most) noexcept nogil:
     # Remove records from a place on: the largest subtree that begins there, or else a part of the verified leaf.
     # Return how many they were: at least one, at most `most`. The path then ends at the lowest node that has shrunk.

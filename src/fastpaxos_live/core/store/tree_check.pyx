@@ -15,7 +15,7 @@ cdef extern from *:
     static uint64_t name(const char *p, size_t size) { \
         const char *last = p + size - sizeof(Words4); \
         Words4 first = {XXP1, XXP2, XXP3, XXP4}, second = {size}, words; \
-        _Pragma("GCC unroll 4") \
+        _Pragma("GCC unroll 8") \
         for (; p < last; p += sizeof(Words4)) { FLETCHER_ADD(p) } \
         FLETCHER_ADD(last) \
         return xx3_fold(first[0], second[1]) + xx3_fold(first[1], second[2]) + xx3_fold(first[2], second[3]) \

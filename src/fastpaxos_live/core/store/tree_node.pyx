@@ -3,7 +3,8 @@
 include "tree_check.pyx"
 
 cdef enum:
-    TREE_FANOUT = 32         # children of an inner node
+    TREE_FANOUT_BITS = 5
+    TREE_FANOUT = 32         # children of an inner node: 2 to that power
     INNER_STEP = 4           # its block has room for a multiple of this
     QUEUE_LEAVES = 24        # in a tree with so many, the spare room of the two outer leaves hardly counts
     TREE_DEPTH_MAX = 18      # a level more needs TREE_FANOUT / 2 times the insertions, whatever is removed

@@ -157,14 +157,18 @@ cdef inline Text pack_member(const char *pack, PackShape shape, size_t i) noexce
     return pack_text(pack_strings(pack, shape), pack_start(pack, i) + shape.tag, pack_ends(pack)[i], &blob)
 
 
-cdef inline uint64_t pack_prefix(const char *pack, PackShape shape, size_t i) noexcept nogil:
-    cdef const char *tag = pack_strings(pack, shape) + pack_start(pack, i * shape.strings)
+cdef inline uint64_t tag_prefix(const char *tag, PackShape shape) noexcept nogil:
+    # Return the prefix of a record in the order of hashes or scores.
     cdef double score
     if shape.order == BY_HASH:
         return xx_u32(tag + shape.tag - sizeof(uint32_t))
-    if shape.order == BY_SCORE:
-        memcpy(&score, tag, sizeof(score))
-        return prefix_of_score(score)
+    memcpy(&score, tag, sizeof(score))
+    return prefix_of_score(score)
+
+
+cdef inline uint64_t pack_prefix(const char *pack, PackShape shape, size_t i) noexcept nogil:
+    if shape.order == BY_HASH or shape.order == BY_SCORE:
+        return tag_prefix(pack_strings(pack, shape) + pack_start(pack, i * shape.strings), shape)
     if shape.order == BY_MEMBER:
         return prefix_of_member(pack_member(pack, shape, i))
     return prefix_of_integer(pack_member(pack, shape, i)) if shape.order == BY_INTEGER else 0
@@ -186,23 +190,49 @@ cdef inline int pack_compare(const char *pack, PackShape shape, size_t i, const 
 
 cdef inline size_t pack_below(const char *pack, PackShape shape, uint64_t prefix) noexcept nogil:
     # Count the records with a lower prefix, without a branch that depends on them: it could not be predicted.
-    cdef size_t low = 0, count = pack_count(pack), half
-    while count > 1:
-        half = count // 2
-        low += half if pack_prefix(pack, shape, low + half - 1) < prefix else 0
-        count -= half
-    return low + 1 if count and pack_prefix(pack, shape, low) < prefix else low
+    # A record begins at the end of the one before it, so the search is among the ends of all but the last one.
+    cdef const char *strings = pack_strings(pack, shape)
+    cdef const PackEnd *first = pack_ends(pack) - 1
+    cdef const PackEnd *below = first
+    cdef const PackEnd *later
+    cdef size_t count = pack_count(pack), step = power_within(count)
+    if not count or tag_prefix(strings, shape) >= prefix:
+        return 0
+    if count > step:   # then a power of two of them is left
+        later = first + (count - step) * shape.strings
+        below = later if tag_prefix(strings + (later[0] & PACK_END), shape) < prefix else below
+    step = step // 2 * shape.strings
+    while step >= shape.strings:
+        later = <const PackEnd *>xx_opaque(<size_t>(below + step))   # or GCC may branch around the addition
+        below = later if tag_prefix(strings + (later[0] & PACK_END), shape) < prefix else below
+        step //= 2
+    return <size_t>(below - first) // shape.strings + 1
 
 
 cdef bint pack_search(const char *pack, PackShape shape, const PackKey *key, size_t *index) noexcept nogil:
-    # Count the records before a key, and return whether the next one has it.
-    cdef size_t low = 0, high = pack_count(pack), middle
+    # Count the records before a key, and return whether the next one has it. A constant shape halves the work.
+    if shape.order == BY_SCORE:
+        return pack_search_tags(pack, pack_shape(BY_SCORE, False, True), key, index)
+    if shape.order != BY_HASH:
+        return pack_bisect(pack, shape, key, 0, index)
+    if shape.strings == 2:
+        return pack_search_tags(pack, pack_shape(BY_HASH, True, False), key, index)
+    if shape.scored:
+        return pack_search_tags(pack, pack_shape(BY_HASH, False, True), key, index)
+    return pack_search_tags(pack, pack_shape(BY_HASH, False, False), key, index)
+
+
+cdef inline bint pack_search_tags(const char *pack, PackShape shape, const PackKey *key, size_t *index) noexcept nogil:
+    cdef size_t low = pack_below(pack, shape, key.prefix)
+    cdef int differs = pack_compare(pack, shape, low, key) if low < pack_count(pack) else 1
+    index[0] = low
+    return not differs if differs >= 0 else pack_bisect(pack, shape, key, low + 1, index)   # among equal prefixes
+
+
+cdef bint pack_bisect(const char *pack, PackShape shape, const PackKey *key, size_t low, size_t *index) noexcept nogil:
+    # The same from `low` on.
+    cdef size_t high = pack_count(pack), middle = (low + high) // 2
     cdef int differs
-    middle = high // 2
-    if shape.order == BY_HASH:   # unless prefixes are equal, the first look of the loop then decides
-        low = middle = pack_below(pack, shape, key.prefix)
-    elif shape.order == BY_SCORE:
-        low = middle = pack_below(pack, pack_shape(BY_SCORE, False, True), key.prefix)
     while low < high:
         differs = pack_compare(pack, shape, middle, key)
         if differs < 0:
