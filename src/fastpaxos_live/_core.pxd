@@ -29,6 +29,7 @@ cdef void replica_client_fed(ReplicaState *replica, uint32_t conn, size_t size) 
 cdef bint replica_client_wants(ReplicaState *replica, uint32_t conn) noexcept nogil
 cdef bint replica_client_closing(ReplicaState *replica, uint32_t conn) noexcept nogil
 cdef bint replica_client_awaits(ReplicaState *replica, uint32_t conn) noexcept nogil  # replies that a batch will bring
+cdef bint replica_client_calls(ReplicaState *replica, uint32_t conn) noexcept nogil   # drain_calls has a request of it
 cdef size_t replica_client_output(ReplicaState *replica, uint32_t conn, const char **data) noexcept nogil
 cdef void replica_client_sent(ReplicaState *replica, uint32_t conn, size_t size) noexcept nogil
 cdef void replica_client_end(ReplicaState *replica, uint32_t conn) noexcept nogil

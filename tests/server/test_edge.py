@@ -181,6 +181,24 @@ def test_calls_keep_their_place_among_commands(port: int) -> None:
             assert line[:1] not in b"-"
 
 
+def segments_in(connection):
+    return struct.unpack_from("I", connection.socket.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 160), 152)[0]
+
+
+def test_the_first_requests_of_a_client_get_one_packet(cell, port):
+    with Connection(port) as client:
+        client.send(request(b"CLIENT", b"SETNAME", b"a") * 3 + request(b"CLIENT", b"GETNAME"))
+        assert [client.reply() for _ in range(4)] == [b"+OK"] * 3 + [b"a"]
+        assert cell.core == "python" or segments_in(client) == 1  # tcpi_data_segs_in
+
+
+def test_a_reply_does_not_wait_for_a_call_that_is_answered_later(port):
+    with Connection(port) as client:
+        client.send(request(b"CLIENT", b"SETNAME", b"a") + request(b"DEBUG", b"SLEEP", b"3600"))
+        assert client.reply() == b"+OK"
+        reset(client)
+
+
 def test_one_client_too_many(cell: Cell, port: int) -> None:
     crowd = [Connection(port) for _ in range(CLIENTS_MAX)]
     assert all(connection.ask(b"PING") == b"+PONG" for connection in crowd)

@@ -1,7 +1,9 @@
 """Where a replica listens, by what its machine's resolver says."""
 
 import asyncio
+import os
 import socket
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +14,7 @@ from fastpaxos_live.server import listening
 from fastpaxos_live.server.environment import load_settings
 from fastpaxos_live.server.listening import binding
 from fastpaxos_live.server.sockets import Binding, Endpoint, Listener, is_ip_address, local_endpoints
+from fastpaxos_live.testing import HOST, free_ports, wait_until
 
 ELSEWHERE = "192.0.2.1"  # reserved for documentation: no machine has it
 HOSTS = {"debian": "127.0.1.1", "alias": "127.0.0.2", "far": ELSEWHERE, "localhost": "127.0.0.1"}
@@ -127,3 +130,17 @@ def test_the_wait_extends_the_start_timeout(tmp_path: Path, monkeypatch: pytest.
             lambda: bound("me=debian b=late", "peer"), lambda: monkeypatch.setitem(HOSTS, "late", "127.0.0.3"))
         assert manager.recv(1000).startswith(b"STATUS=waiting")
         assert manager.recv(1000).startswith(b"EXTEND_TIMEOUT_USEC=")
+
+
+def test_a_connection_has_its_options_from_the_listening_socket():
+    def on_socket(sock, address):
+        with sock:
+            options = socket.TCP_NODELAY, socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL
+            found.extend(sock.getsockopt(socket.IPPROTO_TCP, option) for option in options)
+            found.extend([sock.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE), os.get_blocking(sock.fileno())])
+
+    found, loop, (port,) = [], asyncio.new_event_loop(), free_ports(1)
+    with closing(loop), closing(Listener(loop, (HOST, port), on_socket)) as listener:
+        with socket.create_connection((HOST, port)):
+            wait_until(lambda: listener.accept_waiting() or found, "the connection")
+    assert found == [1, 300, 100, 1, False]

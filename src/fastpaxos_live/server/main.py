@@ -367,6 +367,8 @@ class Process:
         self.edge.start()
         self.links.start()
         self.listener.start()
+        for file in self.listener._files():
+            self.edge.yield_to(file)
 
     def _tick(self, stop: StopRequest) -> None:
         self.loop.call_later(TICK_S, self._tick, stop)

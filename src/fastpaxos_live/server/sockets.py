@@ -129,6 +129,9 @@ class Listener:
         for listening in self._sockets:
             self._loop.add_reader(listening.fileno(), self._accept, listening)
 
+    def _files(self) -> list[int]:
+        return [listening.fileno() for listening in self._sockets]
+
     def accept_waiting(self) -> None:
         """Accept the connections in the kernel's queue, which `close` would reset."""
         for listening in self._sockets * (BACKLOG // self._accepts_max + 1):
@@ -149,7 +152,7 @@ class Listener:
                 return
             self._is_failing = False
             try:
-                tune(sock)
+                sock.setblocking(False)
                 self._on_socket(sock, address)
             except OSError as error:  # the client is gone already, or resources are short
                 log.warning("could not accept a connection", reason=error_text(error))
@@ -225,7 +228,7 @@ def _listen(endpoint: Endpoint) -> socket.socket:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         if place[0] == "::":  # IPv4 has its own socket, so its clients' addresses show as such
             sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
-        sock.setblocking(False)
+        tune(sock)  # each accepted socket is a clone of this one, with all but O_NONBLOCK
         sock.bind(place)
         sock.listen(BACKLOG)
     except BaseException:

@@ -89,6 +89,11 @@ cdef bint replica_client_awaits(ReplicaState *replica, uint32_t conn) noexcept n
     return c.batch != NULL and c.pending > 0 and c.hearing == HEARING_ALL
 
 
+cdef bint replica_client_calls(ReplicaState *replica, uint32_t conn) noexcept nogil:
+    cdef Client *c = replica.clients.items[conn]
+    return c.lists & IN_CALLS != 0 and c.connection == CONNECTION_CALLING
+
+
 cdef bint replica_touched_next(ReplicaState *replica, uint32_t *conn) noexcept nogil:
     cdef Client *c
     cdef bint alive

@@ -55,10 +55,13 @@ HANDLERS: dict[str, Handler] = {
     if isinstance(one, FunctionType) and one.__module__ == group.__name__
 }
 
+_HINT_OF = {name: text for names, text in reversed(HINTS.items()) for name in names.split()}
+_handlers: dict[str, Handler] = {}  # by the name of a command, from its first request on
+
 
 def hint_of(name: str) -> str | None:
     """Return the hint for the command of that name."""
-    return next((text for names, text in HINTS.items() if name.upper() in names.split()), None)
+    return _HINT_OF.get(name.upper())
 
 
 class Hints:
@@ -161,7 +164,8 @@ class Commands:
         try:
             if command.group == "cluster" and context.cell.is_standalone:
                 raise CommandError("ERR This instance has cluster support disabled")
-            value = handler(command)(context, client, args)
+            answer = _handlers.get(command.name) or _handlers.setdefault(command.name, handler(command))
+            value = answer(context, client, args)
             return value
         finally:
             context.counters.calls[command.name] += 1  # afterwards, as in Redis: CONFIG RESETSTAT counts

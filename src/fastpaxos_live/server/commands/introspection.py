@@ -101,13 +101,12 @@ def operation_of(request: Sequence[bytes]) -> bytes:
     return dispatch.operation_of(request)
 
 
+_NAMED = {one.name.encode(): one for command in COMMANDS.values() for one in (command, *command.subcommands)}
+
+
 def lookup(asked: bytes) -> Command | None:
     """Return the command, or the "container|subcommand", of that name."""
-    name = text(asked.lower())
-    command = COMMANDS.get(name.partition("|")[0])
-    if command is None or "|" not in name:
-        return command
-    return next((sub for sub in command.subcommands if sub.name == name), None)
+    return _NAMED.get(asked.lower())
 
 
 def acl(command: Command) -> list[str]:

@@ -46,6 +46,8 @@ def encode_error(text: str) -> bytes:
 
 def encode(value: object, resp: int) -> bytes:
     """Encode `value` as a reply for a client that speaks RESP `resp` (2 or 3)."""
+    if value is OK:
+        return b"+OK\r\n"
     match value:
         case None:
             return b"_\r\n" if resp == 3 else b"$-1\r\n"

@@ -107,6 +107,7 @@ cdef enum Tag:  # upper half of an epoll tag; the lower half is an index
     TAG_PEER
     TAG_WRITER
     TAG_TIMER
+    TAG_LOOP  # the event loop has something to do
 
 cdef enum:
     FAULT = -1  # in place of an errno: the replica's memory is corrupted
@@ -129,7 +130,7 @@ cdef class Edge:
     cdef uint32_t conns_capacity, conns_used
     cdef Queue queues[QUEUES]
     cdef int peers, epoll, timer
-    cdef bint started, writing, halted, scheduled
+    cdef bint started, writing, halted, scheduled, yields
     cdef uint64_t write_end, armed_us
     cdef int shortage
     cdef epoll_event events[EVENTS_MAX]
@@ -209,6 +210,10 @@ cdef class Edge:
         pthread_mutex_lock(&self.writer.lock)
         self.writer.headroom = size
         pthread_mutex_unlock(&self.writer.lock)
+
+    def yield_to(self, int file):
+        if edge_add(self.epoll, file, <uint64_t>TAG_LOOP << 32, EPOLLIN):
+            raise OSError(errno, os.strerror(errno))
 
     def adopt_client(self, sock, address, session=None):
         cdef uint32_t conn
@@ -514,7 +519,7 @@ cdef int edge_rounds(Edge self, bint forced, bint *again) noexcept nogil:
     # events. Return an errno or FAULT; `again`: there is more to do.
     cdef int count, error = 0
     cdef uint64_t now, until = 0
-    again[0] = forced
+    again[0], self.yields = forced, False
     profile_enter(&self.profiled)
     while True:
         profile_stage(&self.profiled, STAGE_IDLE)
@@ -530,7 +535,9 @@ cdef int edge_rounds(Edge self, bint forced, bint *again) noexcept nogil:
             until = now + SECTION_US
         replica_clock(self.state, now, edge_wall_ms())
         error = edge_round(self, count, again)
-        if error or now >= until or replica_has_parts(self.state):   # the log buffers only a few snapshot frames
+        if error or now >= until or self.yields:
+            break
+        if replica_has_parts(self.state):   # the log buffers only a few snapshot frames
             break
     profile_leave(&self.profiled)
     return error
@@ -615,17 +622,15 @@ cdef int edge_dispatch(Edge self, int count) noexcept nogil:
                 edge_close_client(self, index)
                 continue
             edge_note(&self.conns[index], events)
-            if self.conns[index].hung_up and not self.conns[index].watched:
-                self.conns[index].watched = 1
-                with gil:
-                    self._watch(index)
             edge_queue(self, index)
-            if events & EPOLLOUT:
+            if events & (EPOLLOUT | EPOLLRDHUP):
                 edge_push(self, TO_SEND, index)
         elif kind == TAG_PEER:
             edge_note(&self.links[index // CHANNELS][index % CHANNELS], events)
         elif kind == TAG_TIMER:
             self.armed_us = NEVER
+        elif kind == TAG_LOOP:
+            self.yields = True
         else:
             error = edge_ask_writer(self, &busy)
             if error:

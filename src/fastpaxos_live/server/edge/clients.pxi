@@ -5,6 +5,7 @@
 cdef enum:
     CLIENT_READ_BYTES = 256 << 10  # from one client in one round; the core limits the total
     CLIENT_SEND_BYTES = 1 << 20    # to one client in one round
+    PACKET_BYTES = 1400            # fewer may wait a round for further replies
     ROUND_SEND_BYTES = 4 << 20     # to all clients in one round
     ROUND_CLIENTS = 512            # clients read from, and sent to, in one round
 

@@ -67,6 +67,9 @@ class Edge(Protocol):
     def keep_free(self, size: int) -> None:
         """Count the disk as full if the next log file would leave less than `size` bytes free."""
 
+    def yield_to(self, file: int) -> None:
+        """Return to the event loop at once whenever this descriptor becomes readable, until it is closed."""
+
     def adopt_client(self, sock: socket, address: str, session: Session | None = None) -> None:
         """Serve this connection; the edge owns the socket, and its TLS session, from now on."""
 

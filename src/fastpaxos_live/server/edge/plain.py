@@ -83,6 +83,9 @@ class Edge:
     def keep_free(self, size: int) -> None:
         self._storage.headroom = size
 
+    def yield_to(self, file: int) -> None:
+        """Do nothing: this edge runs in the event loop."""
+
     def adopt_client(self, sock: socket, address: str, session: Session | None = None) -> None:
         conn = heappop(self._free) if self._free else self.clients
         self.clients += 1

@@ -89,6 +89,11 @@ cdef void edge_send_clients(Edge self) noexcept nogil:
         conn = edge_pop(self, TO_SEND)
         if self.conns[conn].file >= 0:
             sent += edge_send_client(self, conn)
+        # Most clients that hang up are closed by now, and need no timer.
+        if self.conns[conn].file >= 0 and self.conns[conn].hung_up and not self.conns[conn].watched:
+            self.conns[conn].watched = 1
+            with gil:
+                self._watch(conn)
 
 
 cdef size_t edge_send_client(Edge self, uint32_t conn) noexcept nogil:
@@ -106,6 +111,9 @@ cdef size_t edge_send_client(Edge self, uint32_t conn) noexcept nogil:
             return total
         size = replica_client_output(self.state, conn, &data)
         if not size:
+            break
+        if size < PACKET_BYTES and replica_client_calls(self.state, conn):   # the next round adds another reply
+            edge_push(self, TO_SEND, conn)
             break
         sent = sock_send(client, data, min(size, <size_t>CLIENT_SEND_BYTES), more, self.records)
         self.profiled.send_calls += 1
