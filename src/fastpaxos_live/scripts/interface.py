@@ -1,7 +1,7 @@
 """What an interpreter gets from the master, and what it gives back. Neither side does I/O or reads a clock."""
 
 from collections.abc import Callable, Mapping
-from typing import NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 
 
 class View(Protocol):
@@ -76,7 +76,7 @@ class Engine(Protocol):
 
     cost_max: int  # of the next request in the interpreter; the runner sets it, ...
     is_late: Callable[[], bool] | None  # ... and this, which says whether its time is up
-    _has_long_steps: bool  # whether a request that is late gets more time
+    _restart_clock: Callable[[], None] | None  # gives it its time again; None: if it is late, it gets a long step
 
     def run(self, args: list[bytes], view: View) -> Outcome:
         """Execute a request, whose name comes first, as the client wrote it. Only its arity was checked.
@@ -84,6 +84,12 @@ class Engine(Protocol):
         The requests are EVAL, EVALSHA, FCALL and their _RO forms; SCRIPT LOAD, EXISTS and FLUSH; and FUNCTION LOAD,
         DELETE, FLUSH, LIST, DUMP, RESTORE and STATS.
         """
+
+    def _prepared(self) -> tuple[object, dict[bytes, Any] | None]:
+        """Return the interpreter and its scripts by their SHA-1, for a core that runs them itself; or two Nones."""
+
+    def _outcome_of(self, result: bytes | BaseException) -> Outcome:
+        """Return the outcome of such a run, from what the interpreter has returned or raised."""
 
 
 class Workspace(Protocol):
@@ -111,6 +117,12 @@ class Workspace(Protocol):
 
     def charge(self, cost: int) -> bool:
         """Add to the cost of the request; return whether it is still within its budget."""
+
+    def _is_late(self) -> bool:
+        """Return whether the time of the request is up. It counts from the first call, or the start of a long step."""
+
+    def _restart_clock(self) -> None:
+        """Let that time count from the next call."""
 
     def rewind(self) -> None:
         """Undo the writes of the request, and give it a new budget."""

@@ -13,7 +13,7 @@ from ..spec.errors import ERR_NOT_KEPT, ERR_OVERSHOOT, ERR_SCRIPT_REPLY, ERR_SCR
 from ..spec.formats import SessionRecord, packing
 from ..spec.limits import SESSION_REPLY_BYTES_MAX, SESSIONS_AT
 from .catalog import Catalog
-from .interface import _EXCESS_OF_MEMORY, _EXCESS_OF_WRITES, Engine, Workspace
+from .interface import _EXCESS_OF_MEMORY, _EXCESS_OF_WRITES, Engine, Outcome, Workspace
 from .listing import list_keys
 
 ERR_BESIDE = b"-ERR nothing was done: FPL.CURSOR and FPL.STOPCHANGES can't share a transaction with a script\r\n"
@@ -73,40 +73,32 @@ class Runner:
         """`options` are those of the interpreter, and perhaps `wall`: the clock by which the peers wait."""
         self._workspace, self._view, self._options = workspace, ScriptView(workspace), dict(options)
         self._engine: Engine | None = None
-        self._clock: Callable[[], float] | None = options.get("clock")
-        self._wall: Callable[[], float] | None = self._options.pop("wall", self._clock)
-        self._deadline = 0.0  # of the request; 0 until it has looked at the clock
+        self._options.pop("wall", None)
 
     def run_words(self, words: list[bytes]) -> bytes:
         """Run a request that is no part of another one, and return its reply. Raises nothing.
 
         An empty reply means that it has done nothing, and needs a long step.
         """
-        self._start_clock()
         return self._atomically(self._script, words)
 
     def run_compound(self, operation: bytes) -> bytes:
         """Do the same for an operation: a command, a MultiOp, or the request of a session."""
-        self._start_clock()
         return self._atomically(self._session if op_code(operation, 0) == spec.OP_SESSION else self._part, operation)
 
     def list_keys(self, read: bytes, resp: int) -> bytes | None:
         """Execute a read of all keys of a database."""
         return list_keys(self._workspace, read, resp)
 
-    def _start_clock(self) -> None:
-        self._deadline = 0.0
-        if self._workspace.is_long:  # a short request rarely needs the clock
-            self._is_late()
+    def _compiled(self) -> tuple[object, dict[bytes, Any] | None]:
+        return (None, None) if self._engine is None else self._engine._prepared()
 
-    def _is_late(self) -> bool:
-        # The peers wait in real time. But where lateness is a refusal, a busy machine must not count against a request.
-        clock = self._wall if self._workspace.is_long or self._workspace.may_be_long else self._clock
-        if clock is None:
-            return False
-        now = clock()
-        self._deadline = self._deadline or now + self._workspace.time_us_max / 1e6
-        return now > self._deadline
+    def _end_script(self, result: bytes | BaseException) -> bytes:
+        # Does the rest of `run_words` after the compiled core has run one of those scripts itself.
+        engine = self._engine
+        assert engine is not None
+        engine.cost_max = self._workspace.cost_max
+        return self._atomically(lambda result: self._reply_of(engine._outcome_of(result), False), result)
 
     def _exceeded(self) -> Undone:
         workspace = self._workspace
@@ -135,9 +127,13 @@ class Runner:
             self._engine = new_engine(**self._options)
         workspace, is_library = self._workspace, words[0].upper() == b"FUNCTION"
         # A library gets no long step, so it keeps the interpreter's own limit, in processor time.
-        self._engine.is_late = self._is_late if self._clock and not is_library else None
-        self._engine.cost_max, self._engine._has_long_steps = workspace.cost_max, workspace.may_be_long
-        reply, stands, cost = self._engine.run(words, self._view)
+        self._engine.is_late = workspace._is_late if self._options.get("clock") and not is_library else None
+        self._engine.cost_max = workspace.cost_max
+        self._engine._restart_clock = None if workspace.may_be_long else workspace._restart_clock
+        return self._reply_of(self._engine.run(words, self._view), is_library)
+
+    def _reply_of(self, outcome: Outcome, is_library: bool) -> bytes:
+        workspace, (reply, stands, cost) = self._workspace, outcome
         is_exceeded = workspace.is_exceeded
         # This may exceed the budget, but it is spent by now. So only what follows in a transaction fails.
         workspace.charge(cost + spec.COST_SCRIPT + (spec.COST_COPIED_KIB * len(reply) >> 10))

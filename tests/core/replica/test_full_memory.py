@@ -338,6 +338,7 @@ def test_replicas_on_one_machine_share_its_memory(hosts: tuple[str, ...]) -> Non
 # --- the log of the process
 @pytest.mark.parametrize(("limits", "used", "refused", "levels"), [
     ([10], [5], [0], []),
+    ([10] * 2, [1, 1], [0, 1], []),  # one request was too large
     ([10] * 5, [5, 11, 11, 10, 11], [0, 0, 3, 3, 5], ["warning"]),
     ([10] * 4, [5, 10, 10, 10], [0, 1, 1, 1], ["warning", "info"]),
     ([data_limit(128 << 20), 100 << 20, 100 << 20, 0], [0] * 4, [0] * 4, ["warning"]),  # the second one does not fit

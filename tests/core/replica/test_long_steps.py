@@ -265,3 +265,16 @@ def test_an_announcement_beyond_any_limit_ends_the_connection(core):
     master = begin(cell, cell.master())
     frame = frame_encode(CELL_ID, BUSY, master, 1, cell.sent(BUSY)[0].frame.number, sent=1 << 62)
     assert not cell.replicas[cell.others(master)[0]].feed_peer(master, 0, frame)
+
+
+def test_the_libraries_that_a_transaction_must_run_again_take_none_of_its_budget(core):
+    ticks = iter(range(1, 1 << 30))
+    cell = start(core, 2, interpreter={"clock": lambda: next(ticks) / 1000}, step_cost_max=20_000_000)
+    master = cell.master()
+    source = b"#!lua name=a%d\nfor i = 1, 1e5 do end "
+    source += b"redis.register_function('f%d', function() for i = 1, 5e3 do end end)"
+    for number in range(60):
+        assert pipeline(cell, master, request(b"FUNCTION", b"LOAD", source % (number, number)), replies=1)[:1] == b"$"
+    assert b"budget" in cell.ask(master, b'EVAL "while true do end" 0')
+    lines = "MULTI", 'EVAL "for i = 1, 5e3 do end" 0', "FCALL f0 0", "INCR n", "EXEC"
+    assert talk(cell, master, *lines)[-1] == "[- - 1]"

@@ -2,6 +2,7 @@
 
 import random
 import re
+import sys
 from hashlib import sha1
 
 import pytest
@@ -148,6 +149,82 @@ def test_a_script_sees_the_time_of_its_batch(cell: Guarded, client: Connection) 
     looks = "return {redis.call('EXISTS', 'short'), redis.call('DBSIZE'), redis.call('PEXPIRETIME', 'long') - "
     looks += "redis.call('PTTL', 'long') - redis.call('TIME')[1] * 1000 - redis.call('TIME')[2] / 1000}"
     assert say(client, script(looks)) == ["[0 1 0]"]
+
+
+@pytest.mark.parametrize(("line", "entries"), [
+    ("GET k", 0), ("SCAN 0", 0), ("PEXPIRETIME k", 0), ("NOTHING", 0), ("TIME", 1), ("PTTL k", 1), ("PUBLISH c m", 1),
+    ("DEL missing", 1),
+])  # fmt: skip
+def test_a_script_that_only_reads_needs_no_entry_unless_it_sees_the_time(cell, client, line, entries):
+    client.must("SET k v EX 100")
+    client.ask(script(ANY, "0 PING"))
+    before = cell[cell.serving].glance().applied
+    client.ask(f"EVALSHA {sha(ANY)} 0 {line}")
+    assert cell[cell.serving].glance().applied - before == entries
+
+
+def test_a_script_that_finds_a_key_expired_makes_that_known(cell):
+    client = cell.connect(cell.serving)
+    client.ask(script(ANY, "0 SET k v PX 20"))
+    cell.now += 21_000
+    assert say(client, script(ANY, "0 EXISTS k")) == ["0"]
+    assert cell[cell.serving].counts()["expired"] == 1
+
+
+def test_a_deposed_master_answers_no_script_that_only_reads(cell):
+    old = cell.serving
+    client = cell.connect(old)
+    client.ask(script(ANY, "0 SET k old"))
+    cell.cut = {(*pair, channel) for id in cell.ids for pair in ((old, id), (id, old)) for channel in (0, 1)}
+    cell.fail_over()
+    cell.connect(cell.serving).must("SET k new")
+    cell.down = set()
+    client.send(script(ANY, "0 GET k"))
+    cell.run(20)
+    assert b"old" not in cell[old].drain_client(client.conn)
+
+
+def test_scripts_that_only_read_starve_no_script(cell):
+    busy, other = (cell.connect(cell.serving) for _ in range(2))
+    busy.ask(script(ANY, "0 PING"))
+    busy.send(*[f"EVALSHA {sha(ANY)} 0 EXISTS k"] * 5000)
+    other.must(script(ANY, "0 SET k v"))
+    replies = bytearray()
+    cell.until(lambda: replies.extend(cell[busy.id].drain_client(busy.conn)) or len(replies) == 5000 * 4)
+    assert replies.startswith(b":0\r\n") and replies.endswith(b":1\r\n")
+
+
+def test_evalsha_runs_no_python():
+    cell, called = Guarded("cython"), []
+    client, master = cell.connect(cell.serving), cell[cell.serving]
+    client.ask(f"SCRIPT LOAD {word(ADD)}")
+    master.feed_client(client.conn, request(b"evalsha", sha(ADD).encode(), b"1", b"n"))
+    sys.setprofile(lambda frame, event, _: event == "call" and called.append(frame.f_code.co_name))
+    try:
+        master.turn(cell.now, 1)
+    finally:
+        sys.setprofile(None)
+    assert not called and master.counts()["calls"]["set"] == 1
+
+
+def test_evalsha_of_a_compiled_script_ends_as_in_the_reference():
+    sources = [ANY, "#!lua flags=no-writes\n" + ANY, "#!lua\n" + ANY, "while true do end", "return {err='x y'}"]
+    sources.append("redis.call('SET', 'k', 2) return redis.error_reply('ERR nothing was done')")
+    found = []
+    for core in ("python", "cython"):
+        cell = Guarded(core, step_cost_max=1_000_000, busy_us_max=0)
+        client, replies = cell.connect(cell.serving), []
+        for source in sources:
+            for command in ("EVALSHA", "evalsha_ro"):
+                for rest in ("0 INCR k", "0 GET k", "0 LPOP k", "1 a GET k", "3 a", "-1", "x", "00"):
+                    cell[client.id].feed_client(client.conn, request(b"SCRIPT", b"LOAD", source.encode()))
+                    client.reply()
+                    replies.append(client.ask(f"{command} {sha(source)} {rest}"))
+        client.ask(f"SCRIPT LOAD {word(ANY)}")
+        assert say(client, "SCRIPT FLUSH", f"EVALSHA {sha(ANY)} 0 PING", "GET k") == ["OK", "-NOSCRIPT", "2"]
+        assert say(client, f"EVALSHA {sha(ANY)} 0 PING") == ["-NOSCRIPT"]
+        found.append(replies)
+    assert found[0] == found[1]
 
 
 def test_an_error_keeps_the_writes_before_it(cell: Guarded, client: Connection) -> None:

@@ -144,6 +144,18 @@ def test_the_clock_is_seen_after_each_comparison_of_long_strings():
         assert len(looks) >= 6
 
 
+def test_the_checks_become_rare_again_when_a_long_string_is_freed():
+    def steps(lua):  # they are counted at the checks, so a short script shows them only if those are frequent
+        return lua.run([b"EVAL", b"for i = 1, 100 do end", b"0"], View()).cost
+
+    lua = LuaEngine()
+    usual = [steps(lua) for _ in range(2)][1]
+    lua.run([b"EVAL", b"return 1", b"0", bytes(4 << 20)], View())
+    assert steps(lua) > usual
+    run(lua, "collectgarbage()")
+    assert steps(lua) <= usual
+
+
 def test_an_exception_of_the_view_is_not_the_scripts_to_catch() -> None:
     lua, view = LuaEngine(), View()
     view.call = lambda args, resp: b"%d" % (1 // 0)

@@ -11,8 +11,7 @@ cdef struct Listing:
 
 cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
     cdef int what
-    if c.sending == SENDING_HELD and c.held_since:
-        # Replies of earlier reads wait for a heartbeat. This one would need a later heartbeat, and delay them, too.
+    if client_awaits_heartbeat(c):
         return request_park(replica, c, WAITS_TURN)
     what = connection_read(c)
     if not what:
@@ -40,6 +39,11 @@ cdef bint replica_read(ReplicaState *replica, Client *c) noexcept nogil:
             watch_renew(replica, request_op(c), 0, True)
     replica_answer_read(replica, c, c.request.command, request_op(c), request_size(c), replica_shown_ms(replica), True)
     return True
+
+
+cdef inline bint client_awaits_heartbeat(const Client *c) noexcept nogil:
+    # Whether replies of earlier reads do. Another read would need a later heartbeat, and delay them, too.
+    return c.sending == SENDING_HELD and c.held_since != 0
 
 
 cdef inline bint db_publishes_after_tests(const char *read) noexcept nogil:

@@ -124,6 +124,10 @@ cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
         replica.scripts.phase = ENDED
         return False
     replica.scripts.ran += 1
+    replica.admitted_at = replica.now
+    if scripts_has_only_read(replica, c):
+        scripts_answer_read(replica, c)
+        return True
     if c.request.needs & NEEDS_LONG_STEP:
         long_step_note_run(replica)
     if c.marks and c.request.has_read:
@@ -142,8 +146,27 @@ cdef bint scripts_run(ReplicaState *replica, Client *c) noexcept nogil:
     b.force = True   # also without writes: that the batch is chosen proves that the script saw the last state
     b.reply_bytes += buf_size(&b.extra) - before - sizeof(written)
     c.hooked_bytes += buf_size(&b.extra) - before - sizeof(written)
-    replica.admitted_at = replica.now
     return True
+
+
+cdef bint scripts_has_only_read(ReplicaState *replica, Client *c) noexcept nogil:
+    # Whether the script that has just run has seen no more than a read would now, so that the lease can cover it.
+    if replica.open.count or db_op_code(request_op(c)) != OP_SCRIPT or c.request.needs & NEEDS_LONG_STEP or c.marks:
+        return False
+    if client_awaits_heartbeat(c) or connection_read(c) != DO_RUN:
+        return False
+    return not workspace_needs_entry(replica.scripts.workspace)
+
+
+cdef void scripts_answer_read(ReplicaState *replica, Client *c) noexcept nogil:
+    cdef Buf *output = client_begin_reply(c)
+    cdef size_t before
+    expect(output != NULL, b"a read needs an open connection")
+    before = buf_size(output)
+    workspace_move_reply(replica, output)
+    count_reply(&replica.counts, output, before, c.request.command)
+    replica.reads += 1
+    replica_hold(replica, c)
 
 
 cdef size_t scripts_apply(
@@ -182,6 +205,8 @@ cdef bint scripts_fill(ReplicaState *replica) noexcept nogil:
         with gil:   # once for all of them
             scripts_run_waiting(replica)
     scripts.yields = scripts.ran and scripts_leave_no_room(replica)
+    if scripts.ran and buf_size(&scripts.waiting):   # the others keep their order, and go on when this entry is applied
+        replica.open.force = True
     if replica.long_steps.phase == LONG_ANNOUNCED:   # nothing may come before its run
         scripts.phase = GATHERING
         replica.work += work

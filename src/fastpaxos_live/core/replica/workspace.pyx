@@ -1,6 +1,8 @@
 # The workspace of scripts: it runs their commands on scratch databases, and adds the writes to the open batch.
 # `scripts/interface.py` documents the methods that the runner uses. The runner is imported with the first script.
 
+cimport cython
+
 cdef enum Excess:  # as in scripts/interface.py
     NO_EXCESS
     EXCESS_OF_TIME
@@ -16,7 +18,8 @@ cdef void workspace_init(ReplicaState *replica, object options) noexcept:
     # `options` are those of the interpreter.
     cdef Workspace workspace = Workspace()
     workspace.replica, workspace.options = replica, options
-    workspace.long_times = COST_CLOCKED_TIMES if options.get("clock") else COST_LONG_TIMES
+    workspace.clock, workspace.wall = options.get("clock"), options.get("wall", options.get("clock"))
+    workspace.long_times = COST_CLOCKED_TIMES if workspace.clock else COST_LONG_TIMES
     Py_INCREF(workspace)
     replica.scripts.workspace = <void *>workspace
 
@@ -42,6 +45,12 @@ cdef void workspace_move_reply(ReplicaState *replica, Buf *out) noexcept with gi
     workspace.answer = None
 
 
+cdef inline bint workspace_needs_entry(void *workspace) noexcept with gil:
+    # Whether that request has seen a time that only a log entry makes known to the next master.
+    cdef uint64_t due = db_next_deadline(&(<Workspace>workspace).replica.dbs)
+    return (<Workspace>workspace).has_seen_time or 0 < due <= (<Workspace>workspace).time_ms
+
+
 cdef bint workspace_reply_former(ReplicaState *replica, Client *c) noexcept with gil:
     # Reply as a cell of level 1 does. Return False if the request has to wait.
     cdef bytes reply = REPLY_ERR_LEVEL
@@ -63,15 +72,20 @@ cdef bint workspace_charge(void *workspace, uint64_t cost) noexcept:
 
 
 cdef void workspace_free(void *workspace) noexcept with gil:
-    (<Workspace>workspace).runner = None   # it refers back
+    cdef Workspace freed = <Workspace>workspace
+    freed.runner = freed.interpreter = freed.is_overdue = None   # these refer back
     Py_DECREF(<object>workspace)
 
 
+@cython.final
 cdef class Workspace:
     """That of one replica. Between `open` and `close` it belongs to one batch, and during `run` to one request."""
     cdef ReplicaState *replica
     cdef Scratch scratch
-    cdef object options, runner
+    cdef object options, runner, clock, wall
+    cdef object interpreter, is_overdue     # for stored_scripts.pyx: the runner's, or None, ...
+    cdef dict routines                      # ... its scripts by their SHA-1, ...
+    cdef uint64_t run_ns, step_ns           # ... and what they cost
     cdef uint64_t long_times                # a long step may count this many times its time
     cdef uint8_t is_barred[RESP_ROWS + 1]   # by command: its flags have "noscript"
     cdef readonly uint64_t time_ms          # of the batch, ...
@@ -85,6 +99,8 @@ cdef class Workspace:
     cdef readonly uint64_t cost_max, time_us_max
     cdef uint64_t memory_max                # of the store after it
     cdef uint64_t look_at                   # the cost at which the clock and the memory are checked next
+    cdef double deadline                    # by the clock; 0 until it has looked at that
+    cdef bint has_seen_time                 # or how much is left to a key, or an idle time
     cdef bytes answer                       # its reply
     cdef uint64_t spent                     # its cost
     cdef size_t first                       # where its writes begin in the batch, ...
@@ -106,11 +122,13 @@ cdef class Workspace:
         buf_trim(&self.reply, keep)
 
     cdef int load(self) except -1:
+        from .scripts.lua.limits import RUN_NS, STEP_NS
         from .scripts.runner import Runner
         from .spec.commands import COMMANDS
         for name, command in COMMANDS.items():
             word = name.encode()
             self.is_barred[1 + (resp_named(word) - resp_commands)] = "noscript" in command.flags.split()
+        self.run_ns, self.step_ns, self.is_overdue = RUN_NS, STEP_NS, (<object>self)._is_late if self.clock else None
         self.runner = Runner(self, self.options)
         return 0
 
@@ -139,6 +157,7 @@ cdef class Workspace:
             self.cost_max = u64_max(s.step_cost_max, 0 if self.may_be_long or has_script else COST_MAX)
             self.time_us_max = (self.cost_max + s.step_cost_max) // 1000
         self.memory_max, self.look_at = replica_memory_allowed(self.replica, memory), COST_LOOK
+        self.deadline, self.has_seen_time = 0, False
 
     cdef bytes run(self, Client *c):
         cdef Shared *shared = &self.replica.dbs.shared
@@ -153,10 +172,15 @@ cdef class Workspace:
         try:
             if self.runner is None:
                 self.load()
+            if self.is_long:   # a short request rarely needs the clock
+                self._is_late()
             if db_op_code(op) == OP_SCRIPT:
-                reply = self.runner.run_words(workspace_words(op))
+                words = workspace_words(op)
+                reply = stored_script_run(self, words)
+                if reply is None:
+                    reply = self.delegate(self.runner.run_words, words)
             else:
-                reply = self.runner.run_compound(op[:db_op_size(op)])
+                reply = self.delegate(self.runner.run_compound, op[:db_op_size(op)])
         except BaseException:   # such as a failed import, while no file can be opened
             self.rewind()
             reply = b"-ERR nothing was done: the interpreter could not be started\r\n"
@@ -172,7 +196,25 @@ cdef class Workspace:
         self.settle()
         return reply
 
+    cdef bytes delegate(self, method, argument):
+        # Call the runner, which may replace its interpreter.
+        self.interpreter = None
+        reply = method(argument)
+        self.interpreter, self.routines = self.runner._compiled()
+        return reply
+
     # For the runner.
+    cpdef bint _is_late(self) except -1:
+        clock = self.wall if self.is_long or self.may_be_long else self.clock
+        if clock is None:
+            return False
+        cdef double now = clock()
+        self.deadline = self.deadline or now + self.time_us_max / 1e6
+        return now > self.deadline
+
+    def _restart_clock(self):
+        self.deadline = 0
+
     cpdef bint charge(self, uint64_t cost) noexcept:
         self.spent += cost
         if self.spent > self.cost_max:
@@ -181,7 +223,7 @@ cdef class Workspace:
             self.look_at = self.spent + COST_LOOK
             if self.scratch.memory() + self.scratch.copied > self.memory_max + GROWN_MEANWHILE:
                 self.exceed(EXCESS_OF_MEMORY)
-            elif self.runner._is_late():
+            elif self._is_late():
                 self.exceed(EXCESS_OF_TIME)
         return not self.is_exceeded
 
@@ -212,6 +254,7 @@ cdef class Workspace:
 
     cdef bytes execute_at(self, const char *op, int resp):
         cdef bytes reply
+        self.has_seen_time |= db_part_asks_time(op)
         if ON_ALL_KEYS[db_op_code(op)]:
             return self.runner.list_keys(op[:db_op_size(op)], resp)
         if not self.is_exceeded and READS[db_op_code(op)] and self.scratch.is_untouched(op):
@@ -291,11 +334,14 @@ cdef class Workspace:
 
     def stored(self, uint32_t database, bytes key):
         cdef bytes value = None if self.is_exceeded else self.scratch.value(database % STORES_MAX, key)
-        self.charge(COST_READ_KEY + (<uint64_t>COST_KEPT_KIB * (0 if value is None else len(value)) >> 10))
+        self.charge_stored(0 if value is None else len(value))
         return value
 
+    cdef void charge_stored(self, uint64_t size) noexcept:
+        self.charge(COST_READ_KEY + (COST_KEPT_KIB * size >> 10))
+
     # For the interpreter.
-    def begin(self, bint read_only, bint may_exceed_memory):
+    cpdef begin(self, bint read_only, bint may_exceed_memory):
         self.selected, self.is_read_only = self.database, read_only
         self.may_grow = may_exceed_memory or not self.is_memory_full
 
@@ -321,6 +367,7 @@ cdef class Workspace:
         if self.replica.tap.shows_all:
             self.show()
         if kind == RESP_CALL:
+            self.has_seen_time = True
             seconds, micros = b"%d" % (self.time_ms // 1000), b"%d" % (self.time_ms % 1000 * 1000)
             reply = b"*2\r\n$%d\r\n%b\r\n$%d\r\n%b\r\n" % (len(seconds), seconds, len(micros), micros)
         elif kind == RESP_SELECT:

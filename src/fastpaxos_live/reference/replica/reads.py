@@ -23,6 +23,11 @@ def _publishes_after_tests(read: bytes) -> bool:
     return op_code(read, 0) in MULTIOPS and op_counts(op_decode(read, 0).arg)[0] > 0 and op_has(read, PUBLISHES)
 
 
+def _awaits_heartbeat(client: Client) -> bool:
+    # Whether replies of earlier reads do. Another read would need a later heartbeat, and delay them, too.
+    return client.sending == machine.SENDING_HELD and client.held_since > 0
+
+
 class Reads:
     """The reads of one replica's clients."""
 
@@ -37,8 +42,7 @@ class Reads:
 
     def read(self, client: Client) -> bool:
         """Execute a read, or defer it behind the client's writes; return False if it has to wait."""
-        if client.sending == machine.SENDING_HELD and client.held_since:
-            # Replies of earlier reads wait for a heartbeat. This one would need a later one, and delay them, too.
+        if _awaits_heartbeat(client):
             return self.scheduler.park(client, _WAITS_TURN)
         what = machine.connection_read(client)
         if not what:

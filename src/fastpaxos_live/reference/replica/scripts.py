@@ -7,10 +7,10 @@ that batch behind the scripts. docs/internals/scripts.md has the argument.
 from collections import deque
 from collections.abc import Callable
 
-from ...codec.ops import op_counts, op_decode, op_places, op_size
+from ...codec.ops import op_code, op_counts, op_decode, op_places, op_size
 from ...spec.errors import ERR_OVERSHOOT
 from ...spec.limits import BATCH_REPLIES_MAX, HOOKED_BYTES_MAX
-from ...spec.operations import COST_MAX, SCRIPTS_COST_MAX
+from ...spec.operations import COST_MAX, OP_SCRIPT, SCRIPTS_COST_MAX
 from ..commands.request import NOTHING
 from ..log.paxos import PaxosLog
 from ..store.databases import Databases
@@ -29,7 +29,8 @@ from .client import (
     is_exec,
 )
 from .clock import Clock
-from .connection import connection_hears
+from .connection import DO_RUN, connection_hears, connection_read
+from .reads import _awaits_heartbeat
 from .watch import renew
 from .workspace import Workspace
 
@@ -144,6 +145,12 @@ class Scripts:
             reply = ERR_OVERSHOOT
             self.workspace.undo()
         self.admission.refused_memory += reply == ERR_OVERSHOOT
+        self.admission.admitted_at = self.clock.now
+        if self._has_only_read(client, self.workspace):
+            self.admission.replies.write_result(client, client.command, reply)
+            client.counts.reads += 1
+            self.admission.replies.hold(client)
+            return True
         if client.marks and client.has_read:  # its writes come later
             self.admission.replies.pushes.note_operation(client, client.data, is_executed=False)
         writes = bytes(batch.body[first:])
@@ -154,9 +161,16 @@ class Scripts:
         batch.force = True  # also without writes: that the batch is chosen proves that the script saw the last state
         batch.reply_bytes += len(reply)
         client.hooked_bytes += len(reply)
-        self.admission.admitted_at = self.clock.now
         batch.hook(SCRIPT_HOOK, client, client.command, len(writes).to_bytes(4, "little") + reply)
         return True
+
+    def _has_only_read(self, client: Client, workspace: Workspace) -> bool:
+        # Whether the script that has just run has seen no more than a read would now, so that the lease can cover it.
+        if self.batches.open.count or op_code(client.data, 0) != OP_SCRIPT:
+            return False
+        if client.needs & _NEEDS_LONG_STEP or client.marks:
+            return False
+        return not _awaits_heartbeat(client) and connection_read(client) == DO_RUN and not workspace._needs_entry()
 
     def _allow(self, client: Client, workspace: Workspace, memory: int) -> None:
         # Gives the request its budget. Without long steps, one that has no script may cost as much as a logged one.
@@ -187,6 +201,8 @@ class Scripts:
         if not self.yields or not self.held_back:
             self._run_scripts(run)
         self.yields = self.ran > 0 and self._leave_no_room()
+        if self.ran and self.waiting:  # the others keep their order, and go on when this entry is applied
+            self.batches.open.force = True
         if self._long_steps.phase == ANNOUNCED:  # nothing may come before its run
             self.phase = GATHERING
             self.scheduler.spent += spent

@@ -14,6 +14,7 @@ from ...codec.ops import (
     op_place,
     op_places,
     op_size,
+    part_asks_time,
 )
 from ...codec.reply import OK, array, bulk, integer
 from ...scripts.interface import _EXCESS_OF_MEMORY, _EXCESS_OF_TIME, _EXCESS_OF_WRITES, _NO_EXCESS
@@ -52,7 +53,10 @@ class Workspace:
 
         self._dbs, self._access, self._tap, self._pushes = dbs, access, tap, pushes
         self._scratch = Scratch(dbs, config.get("hash_seed", config["cell_id"]))
-        self._runner = Runner(self, config.get("interpreter", {}))
+        options = config.get("interpreter", {})
+        self._runner = Runner(self, options)
+        self._clock, self._wall = options.get("clock"), options.get("wall", options.get("clock"))
+        self._deadline, self._has_seen_time = 0.0, False  # of the request; 0 until it has looked at the clock
         self.time_ms = self.cost = 0  # of the batch; `cost` is that of its requests that have ended
         self.resp, self.database, self.is_memory_full, self.is_exceeded = 2, 0, False, False
         self._spent = self._first = self._count = 0  # of the request: its cost, and where its writes begin
@@ -80,6 +84,9 @@ class Workspace:
         self.database, client.has_read = op_database(operation, 0), op_code(operation, 0) != spec.OP_SCRIPT
         shared = self._dbs.shared
         log_time, shared.time_ms = shared.time_ms, self.time_ms  # hides what will have expired
+        self._deadline, self._has_seen_time = 0.0, False
+        if self.is_long:  # a short request rarely needs the clock
+            self._is_late()
         if op_code(operation, 0) == spec.OP_SCRIPT:
             reply = self._runner.run_words([word for word, _ in op_decode(operation, 0).items])
         else:
@@ -91,6 +98,10 @@ class Workspace:
         shared.time_ms = log_time
         self._settle()
         return reply
+
+    def _needs_entry(self) -> bool:
+        # Whether that request has seen a time that only a log entry makes known to the next master.
+        return self._has_seen_time or 0 < self._dbs.next_deadline <= self.time_ms
 
     def memory(self) -> int:
         """Return about the memory of the store after the writes of the batch."""
@@ -104,6 +115,18 @@ class Workspace:
         shared.time_ms = log_time
 
     # --- for the runner
+    def _is_late(self) -> bool:
+        # The peers wait in real time. But where lateness is a refusal, a busy machine must not count against a request.
+        clock = self._wall if self.is_long or self.may_be_long else self._clock
+        if clock is None:
+            return False
+        now: float = clock()
+        self._deadline = self._deadline or now + self.time_us_max / 1e6
+        return now > self._deadline
+
+    def _restart_clock(self) -> None:
+        self._deadline = 0.0
+
     def charge(self, cost: int) -> bool:
         self._spent += cost
         if self._spent > self.cost_max:
@@ -112,7 +135,7 @@ class Workspace:
             self._look_at = self._spent + spec.COST_LOOK
             if self._scratch.memory() + self._scratch._copied > self._memory_max + GROWN_MEANWHILE:
                 self._exceed(_EXCESS_OF_MEMORY)
-            elif self._runner._is_late():
+            elif self._is_late():
                 self._exceed(_EXCESS_OF_TIME)
         return not self.is_exceeded
 
@@ -137,6 +160,7 @@ class Workspace:
 
     def execute(self, operation: bytes, resp: int) -> bytes | None:
         opcode = op_code(operation, 0)
+        self._has_seen_time |= part_asks_time(operation)
         if opcode in spec.ON_ALL_KEYS:
             return self._runner.list_keys(operation, resp)
         if not self.is_exceeded and is_read(opcode) and self._scratch._is_untouched(operation):
@@ -223,6 +247,7 @@ class Workspace:
             self._tap.shown.append(Tapped(SCRIPTED, 0, self._selected, False, b"", list(args)))
         reply: bytes | None = data
         if kind == CALL:
+            self._has_seen_time = True
             reply = array([bulk(b"%d" % (self.time_ms // 1000)), bulk(b"%d" % (self.time_ms % 1000 * 1000))])
         elif kind == SELECT:
             self._selected, reply = data[0], OK

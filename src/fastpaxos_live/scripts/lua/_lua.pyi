@@ -44,3 +44,9 @@ class Interpreter:
 
     def run(self, function: int, name: bytes, is_callback: bool, args: list[bytes], keys: int, view: View) -> bytes:
         """Run a script, or the callback of a function, for a request; return its reply."""
+
+    def _run_anew(
+        self, function: int, name: bytes, args: list[bytes], keys: int, view: View, steps_max: int,
+        is_overdue: Callable[[], bool] | None,
+    ) -> bytes:
+        """Run a script with a new budget."""

@@ -214,7 +214,7 @@ cdef Limit answer(State *lua, Sandbox *box, Question question) noexcept with gil
 
 cdef list words_on_stack(State *lua, Sandbox *box):
     # None stands for values other than strings and numbers. Raises MemoryError if the copies would be too large.
-    cdef list words = []
+    cdef list words = [None] * lua_gettop(lua)
     cdef char digits[NUMBER_BYTES]
     cdef const char *text
     cdef size_t size, total = 0
@@ -225,13 +225,12 @@ cdef list words_on_stack(State *lua, Sandbox *box):
         elif lua_type(lua, index) == NUMBER:
             text, size = digits, print_number(box, digits, lua_tonumber(lua, index), 17)
         else:
-            words.append(None)
             continue
         total += size
         if total > box.memory_max:
             raise MemoryError
         box.steps -= FIELD_STEPS + size // STEP_BYTES
-        words.append(PyBytes_FromStringAndSize(text, size))
+        words[index - 1] = PyBytes_FromStringAndSize(text, size)
     return words
 
 
@@ -282,7 +281,16 @@ cdef class Interpreter:
             raise LuaError(output)
 
     def run(self, int function, bytes name not None, bint is_callback, list args not None, Py_ssize_t keys, view):
-        cdef int mode = CALLBACK if is_callback else SCRIPT
+        return self.reply_to(CALLBACK if is_callback else SCRIPT, function, name, args, keys, view)
+
+    def _run_anew(
+        self, int function, bytes name not None, list args not None, Py_ssize_t keys, view, int64_t steps_max,
+        is_overdue
+    ):
+        self.steps, self.steps_max, self.deadline, self.is_overdue = 0, steps_max, 0, is_overdue
+        return self.reply_to(SCRIPT, function, name, args, keys, view)
+
+    cdef bytes reply_to(self, int mode, int function, bytes name, list args, Py_ssize_t keys, view):
         cdef Job job = Job(mode, function, name, <PyObject *>args, 3 + keys, len(args), False)
         if not 0 <= keys <= job.end - 3:
             raise ValueError("the request does not have that many keys")

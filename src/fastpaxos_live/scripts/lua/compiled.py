@@ -1,6 +1,6 @@
 """The scripts and libraries that one interpreter has compiled. It is only a cache: the view says which exist."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from hashlib import sha1
 from typing import NamedTuple
 
@@ -32,25 +32,26 @@ class Compiled:
     def __init__(self, interpreter: Interpreter) -> None:
         self.interpreter = interpreter
         self.scripts: dict[bytes, Routine] = {}  # by their sources, the oldest first
+        self._by_name: dict[bytes, Routine] = {}  # the same
         self._script_bytes = 0
         self._libraries: dict[bytes, Library] = {}
         self._functions: dict[bytes, Routine] = {}
         self._stored: Mapping[bytes, bytes] | None = None  # what those two agree with
-        self._has_long_steps = False
+        self._restart_clock: Callable[[], None] | None = None  # see `interface.Engine`
 
     def add_script(self, source: bytes) -> Routine:
         """Compile a script that is not in `scripts`. Raises Refused."""
         flags, body = parse_script(source)
         while self.scripts and (len(self.scripts) >= COMPILED_MAX or self._script_bytes > COMPILED_BYTES_MAX):
             oldest = next(iter(self.scripts))
-            self.interpreter.release(self.scripts.pop(oldest).function)
+            self.interpreter.release(self._by_name.pop(self.scripts.pop(oldest).name).function)
             self._script_bytes -= len(oldest)
         try:
             function = self.interpreter.compile(body, b"@user_script")
         except LuaError as error:
             raise Refused(b"ERR Error compiling script (new function): " + error.args[0]) from None
         name = sha1(source, usedforsecurity=False).hexdigest().encode()
-        script = self.scripts[source] = Routine(name, function, flags)
+        script = self.scripts[source] = self._by_name[name] = Routine(name, function, flags)
         self._script_bytes += len(source)
         return script
 
@@ -68,11 +69,14 @@ class Compiled:
         return self._libraries
 
     def _reload(self, code: bytes) -> Library:
-        # It was accepted alone, so it has its own time, unless the request can get a long step for all of them.
-        interpreter, is_overdue = self.interpreter, self.interpreter.is_overdue
-        if not self._has_long_steps:
+        # It was accepted alone, so it has its own budget, unless the request can get a long step for all of them.
+        interpreter, is_overdue, steps = self.interpreter, self.interpreter.is_overdue, self.interpreter.steps
+        if self._restart_clock:
             interpreter.is_overdue = None
         library = self.load(code)
+        if self._restart_clock:
+            self._restart_clock()
+            interpreter.steps = steps
         interpreter.deadline, interpreter.is_overdue = 0, is_overdue
         return library
 

@@ -114,7 +114,7 @@ class LuaEngine:
         self._compiled: Compiled | None = None
         self.cost_max = STEPS_MAX * STEP_NS
         self.is_late: Callable[[], bool] | None = None  # in place of `clock` and SECONDS_MAX
-        self._has_long_steps = False
+        self._restart_clock: Callable[[], None] | None = lambda: None
 
     def run(self, args: list[bytes], view: View) -> Outcome:
         compiled = self._compiled
@@ -125,17 +125,34 @@ class LuaEngine:
         self._compiled = None  # until it has survived the request
         interpreter = compiled.interpreter
         interpreter.steps, interpreter.steps_max, interpreter.is_overdue = 0, self.cost_max // STEP_NS, self.is_late
-        interpreter.deadline, compiled._has_long_steps = 0, self._has_long_steps
+        interpreter.deadline, compiled._restart_clock = 0, self._restart_clock
         try:
             reply = _COMMANDS[args[0].lower()](compiled, args, view)
         except Refused as error:
             reply = b"-%b\r\n" % c_text(error.args[0]).strip(b"\r\n").replace(b"\r", b" ").replace(b"\n", b" ")
         except Exceeded as error:
             what = b"FUNCTION LOAD timeout: the library" if args[0].lower() == b"function" else b"the script"
-            limit = error.args[0]
-            budget = b"%d steps" % interpreter.steps_max if limit == Limit.STEPS else BUDGETS[limit]
-            reply = b"-ERR %b exceeded its budget of %b, and has changed nothing\r\n" % (what, budget)
-            has_no_time = limit in (Limit.STEPS, Limit.TIME)
-            return Outcome(reply, False, self.cost_max if has_no_time else interpreter.steps * STEP_NS)
+            return self._stopped(interpreter, what, error.args[0])
+        return self._survived(compiled, reply)
+
+    def _prepared(self) -> tuple[Interpreter | None, dict[bytes, Routine] | None]:
+        return (None, None) if self._compiled is None else (self._compiled.interpreter, self._compiled._by_name)
+
+    def _outcome_of(self, result: bytes | BaseException) -> Outcome:
+        compiled, self._compiled = self._compiled, None
+        assert compiled is not None
+        if isinstance(result, Exceeded):
+            return self._stopped(compiled.interpreter, b"the script", result.args[0])
+        if isinstance(result, BaseException):
+            raise result
+        return self._survived(compiled, result)
+
+    def _survived(self, compiled: Compiled, reply: bytes) -> Outcome:
         self._compiled = compiled
-        return Outcome(reply, True, RUN_NS + interpreter.steps * STEP_NS)
+        return Outcome(reply, True, RUN_NS + compiled.interpreter.steps * STEP_NS)
+
+    def _stopped(self, interpreter: Interpreter, what: bytes, limit: Limit) -> Outcome:
+        budget = b"%d steps" % interpreter.steps_max if limit == Limit.STEPS else BUDGETS[limit]
+        reply = b"-ERR %b exceeded its budget of %b, and has changed nothing\r\n" % (what, budget)
+        has_no_time = limit in (Limit.STEPS, Limit.TIME)
+        return Outcome(reply, False, self.cost_max if has_no_time else interpreter.steps * STEP_NS)
