@@ -58,7 +58,7 @@ class BuildModules(build_py):
     def run(self) -> None:
         super().run()
         for source in [] if is_workshop(self) else sorted(BENCH.rglob("*")):
-            if source.suffix in (".py", ".c") and source.name not in BENCH_TESTS:
+            if source.suffix in (".py", ".c", ".cjs") and source.name not in BENCH_TESTS:
                 target = Path(self.build_lib, "fastpaxos_live", source)
                 self.mkpath(str(target.parent))
                 self.copy_file(str(source), str(target))

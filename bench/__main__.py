@@ -33,6 +33,7 @@ from .runs import catchup as catchup_run
 from .runs import churn as churn_run
 from .runs import collections as collections_run
 from .runs import cost as cost_run
+from .runs import docs as docs_run
 from .runs import duels as duels_run
 from .runs import failover as failover_run
 from .runs import hotpath as hotpath_run
@@ -51,6 +52,7 @@ from .systems.commits import CommitError
 from .systems.faults import Fault
 
 AGAIN_S = 0.05
+INTERRUPTED = 128 + signal.SIGINT  # typer's exit code
 DELAY_MAX_MS = 100  # the default lease is too short for much more
 FILE_WIDTH = 132  # columns of the output when it goes to a file
 
@@ -70,9 +72,12 @@ class Client(StrEnum):
 class Beside(StrEnum):
     """The systems that `peers` can compare with, as an option."""
 
+    cell_alone = peers_run.ONE
     redis_alone = "redis alone"
     valkey_alone = "valkey alone"
     redis = "redis"
+    valkey = "valkey"
+    floor = "floor"
     etcd = "etcd"
     pysyncobj = "pysyncobj"
     zookeeper = "zookeeper"
@@ -259,7 +264,7 @@ def peers(
     client: Annotated[Client, typer.Option(help="Load generator for the systems that speak RESP.")] = Client.loadgen,
     replicas: Annotated[int, typer.Option(min=1, max=9, help="Size of the compiled cell; others have 3.")] = 3,
     beside: Annotated[list[Beside] | None, typer.Option(help="Compare only with this system; repeatable.")] = None,
-    alone: Annotated[bool, typer.Option("--alone", help="Compare only with Redis and Valkey, each alone.")] = False,
+    alone: Annotated[bool, typer.Option("--alone", help="Only the cells, and Redis and Valkey each alone.")] = False,
     load: Annotated[str | None, typer.Option(help=f"Separated by commas: {workloads.EXAMPLES}.")] = None,
     delay: Delay = 0.0,
     redis: Annotated[str, typer.Option(help="Path of redis-server; by default the newest in PATH.")] = "",
@@ -267,10 +272,10 @@ def peers(
     etcd: Annotated[str, typer.Option(help="Path of etcd; by default the newest in PATH or from PyPI.")] = "",
     io_threads: Annotated[int, typer.Option(min=1, max=128, help="Of Redis and Valkey alone, for spare cores.")] = 1,
 ) -> None:
-    """Compare the compiled cell with Redis, Valkey, etcd, PySyncObj and ZooKeeper; show which targets are met."""
+    """Compare a cell with replicated systems (Valkey, Redis, etcd, ZooKeeper, PySyncObj), and with lone servers."""
     rounds = rounds or (3 if quick else 5)
     seconds = seconds or (0.5 if quick else None)
-    named = [*(one.value for one in beside or ()), *(peers_run.ALONE if alone else ())]
+    named = [*(one.value for one in beside or ()), *((peers_run.ONE, *peers_run.ALONE) if alone else ())]
     try:
         loads = workloads.parse(load) if load else []
     except ValueError as error:
@@ -423,7 +428,7 @@ def large(
 def latency(
     as_json: AsJson = False, out: Out = OUT, rounds: Rounds = None, seconds: Seconds = None, delay: Delay = 0.0
 ) -> None:
-    """Compare one worker's SET with disk and loopback, and p99 with p50 at half of the peak; check the targets."""
+    """Compare one worker's SET with disk and loopback, and p99 with p50 at half of the peak."""
     _run(
         lambda console: latency_run.run(rounds or 5, seconds or 2.0, console, delay),
         latency_run.show, as_json, out, () if delay else REDIS,
@@ -550,7 +555,7 @@ def snapshot(
     load: Annotated[str, typer.Option(help="Loads, such as 50x1,50x16: clients x depth.")] = "50x1",
     seconds: Seconds = None,
 ) -> None:
-    """Compare the p99 of writes while replicas take snapshots with the p99 at other times; check the targets."""
+    """Compare the p99 of writes while replicas take snapshots with the p99 at other times."""
     sizes = _integers(megabytes)
     _run(
         lambda console: snapshot_run.run(sizes, _shapes(load), pairs, seconds or 10.0, console),
@@ -623,7 +628,7 @@ def tables(
 ) -> None:
     """Make the Markdown tables and the pictures of the documentation from the newest results."""
     try:
-        made = markdown.make(files or [OUT], out)
+        made = markdown.make(files or [OUT], out, docs_run.SHOWS)
         for page in into or ():
             stale = markdown.put(page, made)
             print(f"{page}: updated" + (f", except for lack of a result: {', '.join(stale)}" if stale else ""))
@@ -631,6 +636,38 @@ def tables(
         _fail(str(error), 1)
     if not into:
         print(*(f"<!-- bench: {name} -->\n{table}\n<!-- end -->" for name, table in made.items()), sep="\n\n")
+
+
+@app.command()
+def docs(
+    only: Annotated[list[str] | None, typer.Option(help="Run only this command; repeatable.")] = None,
+    out: Annotated[Path, typer.Option(help="Directory for the results.")] = OUT / "docs",
+    pages: Annotated[Path | None, typer.Option(help="Another directory with README.md and docs/.")] = None,
+) -> None:
+    """Measure all that the documentation shows, and write its tables and pictures."""
+    _need_checkout("`docs`")
+    root = pages or CHECKOUT or Path()
+    try:
+        lines = docs_run.chosen(only or ())
+    except ValueError as error:
+        _fail(str(error), 2)
+    marked = [page for page in (root / "README.md", *sorted(root.glob("docs/*.md"))) if markdown._has_places(page)]
+    if not marked:
+        _fail(f"{root} has no page with a place for a table", 2)
+    places = [out / "-".join(word.lstrip("-") for word in line if "," not in word) for line in lines]
+
+    def execute(line: list[str]) -> bool:
+        place = places[lines.index(line)]
+        (place / f"{line[0]}.json").unlink(missing_ok=True)  # or a failed run would leave an older result
+        if (code := app([*line, "--out", str(place)], standalone_mode=False)) == INTERRUPTED:
+            raise typer.Exit(code)
+        return not code
+
+    failed = docs_run.run(lines, execute, Console(stderr=True))
+    if found := [path for place, line in zip(places, lines, strict=True) for path in place.glob(f"{line[0]}.json")]:
+        tables(found, root / "docs", marked)
+    if failed:
+        _fail(f"these failed, and their tables are as before: {'; '.join(failed)}", 1)
 
 
 def _interrupted_again(unraisable: Any) -> None:

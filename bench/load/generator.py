@@ -44,6 +44,7 @@ class Load:
     """The load to generate: `rate` requests/s, or with 0 as many as the server answers; `read_share` of them are reads.
 
     With `wait_replicas`, each burst ends with a WAIT for that many replicas, and counts as answered when the WAIT is.
+    With `waits_for_disks` too, that is a WAITAOF, for the master's disk and for theirs.
     With `transactions`, each burst is one: its requests are between MULTI and EXEC, which do not count.
     With `zipf`, the nth key has a probability in proportion to n ** -zipf; otherwise all have the same.
     """
@@ -56,6 +57,7 @@ class Load:
     wait_replicas: int = 0
     transactions: bool = False
     zipf: float = 0.0
+    waits_for_disks: bool = False
 
     def requests(self) -> list[tuple[bytes, int]]:
         """Return the write and the read, each with the offset of its key's digits."""
@@ -130,7 +132,8 @@ class Measured:
 def measure(port: int, load: Load, seconds: float, host: str = HOST) -> Measured:
     """Load the server on `port` for `seconds`. Raises LoadError if it can't be reached or answers nothing."""
     check(load)
-    tail = request(b"WAIT", b"%d" % load.wait_replicas, b"%d" % WAIT_MS) if load.wait_replicas else b""
+    wait = (b"WAITAOF", b"1") if load.waits_for_disks else (b"WAIT",)
+    tail = request(*wait, b"%d" % load.wait_replicas, b"%d" % WAIT_MS) if load.wait_replicas else b""
     head = b""
     if load.transactions:
         head, tail = request(b"MULTI"), request(b"EXEC")

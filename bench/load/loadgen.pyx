@@ -79,6 +79,7 @@ ctypedef struct Conn:
     int fd
     bint is_open
     bint wants_out
+    bint has_pair  # the next line is the first of two numbers
     uint32_t unanswered  # replies of this burst still to come, including the tail's
     uint32_t at  # index of the request that the next reply answers
     int64_t since_ns
@@ -109,7 +110,7 @@ ctypedef struct Run:
     double read_share
     const uint8_t *head  # MULTI if each burst is a transaction, which ends with the tail
     size_t head_bytes
-    const uint8_t *tail  # a request after each burst, whose reply must be an integer of at least tail_min
+    const uint8_t *tail  # a request after each burst, whose reply is an integer of at least tail_min, or two
     size_t tail_bytes
     int64_t tail_min
     uint64_t keys
@@ -349,6 +350,12 @@ cdef bint take_line(Run *run, Conn *conn, int64_t now_ns) noexcept nogil:
     cdef char kind = conn.line[0]
     cdef bint is_results = kind == c'*' and run.head_bytes
     cdef int64_t number = number_of(conn.line, conn.line_bytes) if kind == c':' or kind == c'$' or is_results else 0
+    if kind == c'*' and run.tail_bytes and not run.head_bytes:   # of WAITAOF: the master's disk, and the replicas'
+        conn.has_pair, conn.line_bytes = True, 0
+        return True
+    if conn.has_pair and kind == c':':
+        conn.has_pair, conn.line_bytes = False, 0
+        return number == 1
     if kind == c'$' and number >= 0:
         conn.skip = number + 2
         conn.line_bytes = 0

@@ -111,7 +111,7 @@ def names_in(rows: Sequence[Row], key: str) -> list[str]:
 def rest(rows: Sequence[Row], shown: Sequence[str]) -> list[str]:
     """Return the keys of plain values that are not shown yet."""
     keys = dict.fromkeys(key for row in rows for key, value in row.items() if not isinstance(value, dict | list))
-    return [key for key in keys if key not in shown]
+    return [key for key in keys if key not in (*shown, "target", "met")]  # those two are only for programs
 
 
 # --- cells side by side: quick, peers
@@ -124,14 +124,6 @@ def _contest_points(result: Result) -> dict[str, Number]:
     }
 
 
-def _verdict(ratio: Any, target: Any) -> str:
-    """Return a ratio as text, and whether it reaches the target."""
-    found, least = number(ratio), number(target)
-    if found is None or least is None:
-        return ratio_text(ratio)
-    return f"{ratio_text(ratio)} ({'met' if found >= least else 'missed'}: {least:g})"
-
-
 def _percentiles(figures: Any) -> str:
     if not isinstance(figures, dict):
         return GAP
@@ -142,7 +134,7 @@ def _contest_tables(result: Result) -> list[Table]:
     rows = result["rows"]
     names, compared = names_in(rows, "results"), names_in(rows, "ratios")
     old_ratios = [key for key in rest(rows, ()) if key.startswith("compiled_to_")]
-    others = rest(rows, ("load", "faster", "command", "clients", "depth", "value_bytes", *old_ratios))
+    others = rest(rows, ("load", "faster", "alone", "command", "clients", "depth", "value_bytes", *old_ratios))
     ratios = [f"compiled / {key[len('compiled_to_') :]}" for key in old_ratios]
     ratios += [f"ratio to {name}" for name in compared]
     speed = [
@@ -150,7 +142,7 @@ def _contest_tables(result: Result) -> list[Table]:
             load_text(row),
             *(figure_text(inner(row, "results", name, "rps")) for name in names),
             *(ratio_text(row.get(key)) for key in old_ratios),
-            *(_verdict(inner(row, "ratios", name), inner(row, "targets", name)) for name in compared),
+            *(ratio_text(inner(row, "ratios", name)) for name in compared),
             *(figure_text(row.get(key)) for key in others),
         ]
         for row in rows
@@ -544,7 +536,7 @@ KINDS = {
         "requests/s", True, _contest_points, _contest_tables, _contest_figures("quick"),
     ),
     "peers": Kind(
-        "Peers", "The same loads on a cell and on other systems, with the ratios to reach.",
+        "Peers", "The same loads on a cell and on other systems.",
         "requests/s", True, _contest_points, _contest_tables, _contest_figures("peers"),
     ),
     "table1": Kind(
@@ -552,8 +544,8 @@ KINDS = {
         "operations/s", True, _table1_points, _table1_tables, _table1_figures,
     ),
     "latency": Kind(
-        "Latency", "Ratios with the target that each has to keep.",
-        "value", False, _latency_points, lambda result: plain_tables(result, "Ratios and targets"), _no_figures,
+        "Latency", "One client beside the disk and the loopback, and tails at half of the peak.",
+        "value", False, _latency_points, lambda result: plain_tables(result, "Times and ratios"), _no_figures,
     ),
     "failover": Kind(
         "Failover", "How long no write is answered after the master failed.",

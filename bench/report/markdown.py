@@ -3,10 +3,14 @@
 A page marks the place of a table with `<!-- bench: NAME -->` and `<!-- end -->`.
 """
 
+import io
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
+
+from rich.console import Console
+from rich.table import Table
 
 from . import choice
 from .figures import Axis, Bars, to_png
@@ -16,21 +20,38 @@ from .report import ReportError, need, read
 from .results import Row
 
 OURS = "compiled"
+ONE = "compiled alone"
 ALONE = ("redis alone", "valkey alone")
 FASTER = "redis or valkey"
-TITLES = {"redis WAIT 1": "Redis, WAIT 1", "redis WAIT 2": "Redis, WAIT 2", "zookeeper": "ZooKeeper"}
+TITLES = {
+    "redis WAIT 1": "Redis, WAIT 1", "redis WAIT 2": "Redis, WAIT 2", "zookeeper": "ZooKeeper", ONE: "cell of 1",
+    "valkey WAITAOF": "Valkey, WAITAOF",
+}  # fmt: skip
+# What the README shows.
+_ALIKE = ("valkey WAITAOF", "etcd")
+_ALIKE_LOADS = ("SET 1 x 1, 5 B", "SET 50 x 1, 100 B", "SET 50 x 16, 100 B", "GET 50 x 1, 100 B")
+_MAIN_LOADS = (
+    *_ALIKE_LOADS, "GET 50 x 16, 100 B", "SET 16 x 1, 64 KiB", "HSET 50 x 1", "ZADD 50 x 16", "script of a GET 50 x 1",
+    "script of 2 writes 50 x 16", "connect, GET, close 50 x 1", "BullMQ jobs 50 x 1",
+)  # fmt: skip
 PLACE = re.compile(r"(<!-- bench: ([\w-]+) -->\r?\n).*?(<!-- end -->)", re.S)
 
 
-def make(paths: Sequence[Path], out: Path) -> dict[str, str]:
+Show = Callable[[Result, Console], None]
+
+
+def make(paths: Sequence[Path], out: Path, shows: Mapping[str, Show] | None = None) -> dict[str, str]:
     """Draw the pictures into `out`, and return the tables by name, each from the newest run that has it.
 
-    Raises ReportError.
+    The kinds of `shows` get the tables that these functions print. Raises ReportError.
     """
     need("matplotlib")
     runs = sorted(read(paths), key=lambda run: str(run.get("date")))
     try:
         tables = _tables(runs)
+        for kind, show in (shows or {}).items():
+            if run := _newest(runs, kind, lambda run: True):
+                tables[kind] = _printed(show, run)
         if not tables:
             raise ReportError(f"no current result of peers, sweep, latency or failover in {', '.join(map(str, paths))}")
         out.mkdir(parents=True, exist_ok=True)
@@ -58,13 +79,19 @@ def put(page: Path, tables: dict[str, str]) -> list[str]:
     return [name for name in names if name not in tables]
 
 
+def _has_places(page: Path) -> bool:
+    return page.is_file() and PLACE.search(page.read_text(errors="replace")) is not None
+
+
 def _tables(runs: Sequence[Result]) -> dict[str, str]:
     tables = {}
     if run := _newest(runs, "peers", _has_rivals):
         tables |= {"headline": _headline(run), "machine": _machine(run), "throughput": _throughput(run)}
         tables["costs"] = _costs(run)
     if run := _newest(runs, "peers", lambda run: "load" in run["rows"][0] and bool(_others(run))):
-        tables["others"] = _replicated(run)
+        tables["others"] = _replicated(run, _others(run), run["rows"])
+        if names := [name for name in _others(run) if name in _ALIKE]:
+            tables["alike"] = _replicated(run, names, [row for row in run["rows"] if row["load"] in _ALIKE_LOADS])
     if run := _newest(runs, "sweep", _has_intervals):
         tables["sweep"] = f"{_sweep(run)}\n\n![Throughput against p99, by fsync policy and batch limit](sweep.png)"
     if run := _newest(runs, "latency", lambda run: True):
@@ -96,6 +123,29 @@ def _table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return "\n".join([lines[0], "|---" * len(columns) + "|", *lines[1:]])
 
 
+class _Recorder(Console):
+    """Keeps the tables that are printed, and drops the rest."""
+
+    def __init__(self) -> None:
+        super().__init__(file=io.StringIO())
+        self.tables: list[Table] = []
+
+    def print(self, *things: Any, **how: Any) -> None:
+        self.tables += [thing for thing in things if isinstance(thing, Table) and thing.rows]
+
+
+def _printed(show: Show, run: Result) -> str:
+    def line(cells: Iterable[object]) -> list[str]:
+        return [" ".join(str(cell).split()) for cell in cells]
+
+    show(run, recorder := _Recorder())
+    parts = []
+    for table in recorder.tables:
+        rows = map(line, zip(*(column.cells for column in table.columns), strict=True))
+        parts += [f"*{table.title}*", _table(line(column.header for column in table.columns), rows)]
+    return "\n\n".join(parts)
+
+
 def _rounded(value: float) -> str:
     """Return three significant digits: no figure here is more exact."""
     value = float(f"{value:.3g}")
@@ -111,11 +161,11 @@ def _title(run: Result, name: str) -> str:
 
 
 def _names(run: Result) -> list[str]:
-    return [name for name in (OURS, *ALONE) if name in run["settings"]["guarantees"]]
+    return [name for name in (OURS, ONE, *ALONE) if name in run["settings"]["guarantees"]]
 
 
 def _others(run: Result) -> list[str]:
-    return [name for name in run["settings"]["guarantees"] if name not in (OURS, *ALONE)]
+    return [name for name in run["settings"]["guarantees"] if name not in (OURS, ONE, *ALONE)]
 
 
 def _cells(row: Row, names: Sequence[str], text: Callable[[dict[str, Any]], str]) -> list[str]:
@@ -126,28 +176,37 @@ def _rate(figures: dict[str, Any]) -> str:
     return _rounded(figures["rps"])
 
 
-def _ratio(row: Row) -> str:
-    faster = row["faster"]
-    return f"{faster['ratio']:.2f} ({faster['low']:.2f} to {faster['high']:.2f})"
+def _ratio(of: dict[str, Any] | None) -> str:
+    return f"{of['ratio']:.2f} ({of['low']:.2f} to {of['high']:.2f})" if of else ""
 
 
 def _main_rows(run: Result) -> list[Row]:
     rows = [row for row in run["rows"] if row["faster"]]
-    return [row for row in rows if FASTER in row["targets"] or row["load"].startswith("YCSB")] or rows
+    return [row for row in rows if row["load"] in _MAIN_LOADS] or rows
+
+
+def _versus(run: Result) -> dict[str, str]:
+    # Returns the keys of a row's ratios to the faster lone server, by the title of their cell.
+    return {_title(run, name): key for name, key in ((ONE, "alone"), (OURS, "faster")) if name in _names(run)}
 
 
 def _headline(run: Result) -> str:
-    names = _names(run)
-    rows = ([row["load"], *_cells(row, names, _rate), _ratio(row)] for row in _main_rows(run))
-    return _table(["load", *(_title(run, name) for name in names), "cell / the faster (range of rounds)"], rows)
+    def ratios(row: Row) -> list[str]:
+        return [f"{row[key]['ratio']:.2f}" for key in _versus(run).values()]
+
+    names = [name for name in _names(run) if name in ALONE]
+    rows = ([row["load"], *_cells(row, names, _rate), *ratios(row)] for row in _main_rows(run))
+    cells = (f"{title} / the faster" for title in _versus(run))
+    return _table(["requests/s", *(_title(run, name) for name in names), *cells], rows)
 
 
 def _ratios_picture(run: Result) -> Bars:
-    rows, rivals = _main_rows(run), " and ".join(_title(run, name) for name in _names(run)[1:])
-    title = f"A {_title(run, OURS)} against the faster of {rivals}, each alone. Every write is synced."
-    ratios, lows, highs = ([row["faster"][key] for row in rows] for key in ("ratio", "low", "high"))
+    rows, rivals = _main_rows(run), " and ".join(_title(run, name) for name in _names(run) if name in ALONE)
+    shown = {f"{row['load']}: {cell}": row[key] for cell, key in _versus(run).items() for row in rows}
+    title = f"Cells against the faster of {rivals}, each alone. Every write is synced."
+    ratios, lows, highs = ([of[key] for of in shown.values()] for key in ("ratio", "low", "high"))
     axis = Axis(f"ratio of requests/s: median and range of {run['settings']['rounds']} rounds")
-    return Bars("throughput", title, [row["load"] for row in rows], ratios, lows, highs, axis)
+    return Bars("throughput", title, list(shown), ratios, lows, highs, axis)
 
 
 def _machine(run: Result) -> str:
@@ -160,12 +219,12 @@ def _machine(run: Result) -> str:
 
 
 def _throughput(run: Result) -> str:
-    names = _names(run)
+    names, versus = [name for name in _names(run) if name in ALONE], _versus(run)
     rows = (
-        [row["load"], *_cells(row, names, _rate), _ratio(row), f"{row['targets'].get(FASTER, '')}"]
-        for row in run["rows"]
+        [row["load"], *_cells(row, names, _rate), *(_ratio(row[key]) for key in versus.values())] for row in run["rows"]
     )
-    return _table(["load", *(_title(run, name) for name in names), "cell / the faster (range)", "target"], rows)
+    cells = (f"{title} / the faster (range)" for title in versus)
+    return _table(["requests/s", *(_title(run, name) for name in names), *cells], rows)
 
 
 def _costs(run: Result) -> str:
@@ -177,14 +236,13 @@ def _costs(run: Result) -> str:
     return _table(["p99 ms / CPU \N{MICRO SIGN}s / snapshots", *(_title(run, name) for name in names)], rows)
 
 
-def _replicated(run: Result) -> str:
+def _replicated(run: Result, names: Sequence[str], rows: Sequence[Row]) -> str:
     def cells(row: Row) -> list[str]:
         ours = row["results"][OURS]["rps"]
-        return _cells(row, names, lambda of: f"{_rate(of)} ({ours / of['rps']:.1f})")
+        return [_rounded(ours), *_cells(row, names, lambda of: f"{_rate(of)} ({_rounded(ours / of['rps'])})")]
 
-    names = _others(run)
-    rows = ([row["load"], *cells(row)] for row in run["rows"] if row["results"].keys() & names)
-    return _table(["requests/s (cell / it)", *(_title(run, name) for name in names)], rows)
+    lines = ([row["load"], *cells(row)] for row in rows if row["results"].keys() & names)
+    return _table(["requests/s (cell / it)", *(_title(run, name) for name in (OURS, *names))], lines)
 
 
 # --- sweep, latency, failover

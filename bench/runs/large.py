@@ -130,10 +130,10 @@ def _measure(kind: str, members: int) -> Row:
 
 def show(result: dict[str, Any], console: Console) -> None:
     """Print the longest steps, then the growth."""
-    members, aim = result["settings"]["members"], result["settings"]["aim_ms"]
+    members = result["settings"]["members"]
     table = new_table(f"the longest step with {members:,} members, ms", "type", *PHASES)
     for row in result["rows"]:
-        table.add_row(row["type"], *(f"{ms:.2f}" + " (missed)" * (ms >= aim) for ms in row["longest_ms"].values()))
+        table.add_row(row["type"], *(f"{ms:.2f}" for ms in row["longest_ms"].values()))
     console.print(table)
     table = new_table("for each member", "type", "members", "ns to add", "resident bytes", "counted bytes")
     for row in result["rows"]:

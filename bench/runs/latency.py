@@ -182,14 +182,11 @@ def _row(name: str, values: list[float], target: float | None = None) -> dict[st
 
 
 def show(result: dict[str, Any], console: Console) -> None:
-    """Print all rows, and for those with a target whether it is met."""
+    """Print all rows."""
     settings = result["settings"]
-    table = new_table(f"median of {settings['rounds']} rounds of {settings['seconds']:g} s", "", "value", "target", "")
+    table = new_table(f"median of {settings['rounds']} rounds of {settings['seconds']:g} s", "", "value")
     for row in result["rows"]:
-        bound = row["target"] is not None
-        value = f"{row['value']:,.{2 if row['value'] < 100 else 0}f}"
-        target = (f"<= {row['target']:g}", "met" if row["met"] else "missed") if bound else ("", "")
-        table.add_row(row["name"], value, *target)
+        table.add_row(row["name"], f"{row['value']:,.{2 if row['value'] < 100 else 0}f}")
     console.print(table)
     if "distance" in result:
         print_notes(console, *distance.lines(result), *machine.lines(result))

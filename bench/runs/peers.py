@@ -1,5 +1,6 @@
 """`python -m bench peers`: compares a compiled cell with other systems under the same loads, on this machine."""
 
+import shutil
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
@@ -12,21 +13,22 @@ from rich.console import Console
 
 from fastpaxos_live.testing import connect
 
-from ..load import generator, redis_benchmark, writes
+from ..load import bullmq, generator, redis_benchmark, writes
 from ..load.measuring import Steps, medians, steady
-from ..load.redis_benchmark import LoadError
+from ..load.redis_benchmark import LoadError, Shape
 from ..report import machine, results
 from ..report.tables import new_table, print_notes
-from ..systems import contestants, distance, etcd, programs, pysyncobj_peer, zookeeper
+from ..systems import contestants, distance, etcd, floor, programs, pysyncobj_peer, zookeeper
 from ..systems.contestants import Contestant, Peer, Workload
 from ..systems.programs import Program
-from .workloads import COMMON, FASTER, TARGETS
+from .workloads import ALL, COMMON, FASTER, JOBS, TARGETS
 
 OURS = "compiled"
+ONE = "compiled alone"  # a cell of one
 ALONE = ("redis alone", "valkey alone")
 LOADGEN, REDIS_BENCHMARK = "loadgen", "redis-benchmark"
 WINDOW_S = 2.0  # the rounds of a load then include snapshots and rewrites of the append-only file ...
-BUDGET_S = 540.0  # ... but the windows of a run are shorter if they would add up to more
+BUDGET_S = 720.0  # ... but the windows of a run are shorter if they would add up to more
 WARM_UP = 0.25  # part of a window
 SETTLE_S = 3.0  # the longest wait for the snapshots that a window leaves behind
 POLL_S = 0.02
@@ -53,45 +55,62 @@ class Setup:
 PLAIN = Setup()
 
 
-def resp_peer(system: Contestant, name: str, write_means: str, read_means: str, client: str, wait: int = 0) -> Peer:
+def resp_peer(
+    system: Contestant, name: str, write_means: str, read_means: str, client: str, wait: int = 0, on_disks: bool = False
+) -> Peer:
     """Return a system that speaks RESP.
 
-    With `wait`, each burst of a connection ends with a WAIT for that many replicas, which only `loadgen` supports.
+    With `wait`, each burst of a connection ends with a WAIT for that many replicas, which only `loadgen` supports;
+    with `on_disks`, that is a WAITAOF.
     Errors or lost connections make a measurement void.
     """
     counts: dict[tuple[Workload, float], int] = {}
 
     def by_loadgen(port: int, workload: Workload, seconds: float) -> dict[str, float]:
-        asked = replace(workload.generated(), wait_replicas=wait)
+        asked = replace(workload.generated(), wait_replicas=wait, waits_for_disks=on_disks)
         found = generator.measure(port, asked, seconds).flawless(f"{name}: {workload}")
         return found.figures() | {"requests": found.answered}
 
     def by_redis_benchmark(port: int, workload: Workload, seconds: float) -> dict[str, float]:
+        words = workload.words  # they take the place of the test that is named
+        command, size = "set" if words else workload.command.lower(), workload.value_bytes
+        if workload.script:
+            with connect(port) as connection:
+                words = ("EVALSHA", connection.script_load(workload.script), *words)
+
         def send(requests: int) -> dict[str, float]:
-            command, size = workload.command.lower(), workload.value_bytes
-            return redis_benchmark.measure(port, command, workload.shape, requests, seconds, size, workload.keys)
+            return redis_benchmark.measure(port, command, workload.shape, requests, seconds, size, workload.keys, words)
 
         if (workload, seconds) not in counts:
             counts[workload, seconds] = redis_benchmark.requests_for(send, workload.shape, seconds)
         return send(counts[workload, seconds]) | {"requests": counts[workload, seconds]}
 
-    send_by = by_redis_benchmark if client == REDIS_BENCHMARK else by_loadgen
+    def by_bullmq(port: int, workload: Workload, seconds: float) -> dict[str, float]:
+        return bullmq.measure(port, workload.shape.clients, seconds)
 
     def measure(workload: Workload, seconds: float) -> dict[str, float]:
+        send_by = by_redis_benchmark if client == REDIS_BENCHMARK or workload.words else by_loadgen
+        send_by = by_bullmq if workload == JOBS else send_by
         send = partial(send_by, workload=workload, seconds=seconds)
         return steady(name, system.port, partial(_accounted, system, send))
 
     @lru_cache(1)
-    def fill(keys: int, value_bytes: int) -> None:
+    def fill(keys: int, value_bytes: int, alone: Workload | None) -> None:
         with connect(port := system.port()) as connection:
             connection.flushall()
         writes.fill(port, keys, value_bytes)
+        if alone and alone.words[0] in ("HSET", "ZADD"):  # most members then exist, however fast a system is
+            shape = Shape(redis_benchmark.FILL_CLIENTS, redis_benchmark.FILL_DEPTH)
+            redis_benchmark.measure(port, "set", shape, 2 * keys, keys=keys, options=alone.words)
 
-    waits = ", a WAIT after each burst of a connection" if wait else ""
+    def prepare(workload: Workload) -> None:  # another command leaves keys behind, which no later load should meet
+        fill(workload.keys, workload.value_bytes, workload if workload.words else None)
+
+    waits = f", a {'WAITAOF' if on_disks else 'WAIT'} after each burst of a connection" if wait else ""
     how = f"{client}, {redis_benchmark.KEYS:,} random keys (fewer with large values){waits}"
     return Peer(
         name, measure, write_means, read_means, how, transactions=client == LOADGEN and not wait,
-        mixes=client == LOADGEN and not wait, prepare=lambda workload: fill(workload.keys, workload.value_bytes),
+        mixes=client == LOADGEN and not wait, prepare=prepare, is_redis=not wait,
     )  # fmt: skip
 
 
@@ -115,11 +134,13 @@ def _accounted(system: Contestant, send: Callable[[int], dict[str, float]], port
 
 
 @contextmanager
-def our_cell(directory: Path, client: str, replicas: int, delay_ms: float = 0.0) -> Iterator[list[Peer]]:
+def our_cell(
+    directory: Path, client: str, replicas: int, delay_ms: float = 0.0, name: str = OURS
+) -> Iterator[list[Peer]]:
     """Run a cell with the compiled core."""
-    disks = f"on the disks of {replicas // 2 + 1} of {replicas}"
+    disks = f"on the disks of {replicas // 2 + 1} of {replicas}" if replicas > 1 else "on its one disk"
     with contestants.cell(directory, "cython", replicas, delay_ms) as system:
-        yield [resp_peer(system, OURS, disks, "linearizable: the master's lease", client)]
+        yield [resp_peer(system, name, disks, "linearizable: the master's lease", client)]
 
 
 @contextmanager
@@ -150,6 +171,13 @@ def redis_and_wait(directory: Path, path: str = "redis-server", delay_ms: float 
         ]
 
 
+@contextmanager
+def _valkey_and_waitaof(directory: Path, path: str, delay_ms: float) -> Iterator[list[Peer]]:
+    means = "on the disks of the master and of 1 of its 2 replicas; a failover may still choose the other one"
+    with contestants.redis_replicated(directory, program=path, delay_ms=delay_ms) as system:
+        yield [resp_peer(system, "valkey WAITAOF", means, "", LOADGEN, 1, on_disks=True)]
+
+
 def systems(client: str, replicas: int = contestants.REPLICAS, setup: Setup = PLAIN) -> dict[str, System]:
     """Return all systems that can be measured. Raises LoadError if a path of the setup is not what it should be.
 
@@ -171,8 +199,11 @@ def systems(client: str, replicas: int = contestants.REPLICAS, setup: Setup = PL
     no_valkey = "" if valkey else "Valkey is not installed (conda-forge: valkey-server; or --valkey PATH)"
     return {
         OURS: System(lambda: "", partial(our_cell, client=client, replicas=replicas, delay_ms=delay_ms)),
+        ONE: System(lambda: "", partial(our_cell, client=client, replicas=1, name=ONE)),
         ALONE[0]: of(redis, no_redis, redis_alone, client=client, options=options),
         ALONE[1]: of(valkey, no_valkey, redis_alone, client=client, name=ALONE[1], options=options),
+        "valkey": of(valkey, no_valkey, _valkey_and_waitaof, delay_ms=delay_ms),
+        floor.NAME: System(lambda: "the floor has no --delay" if delay_ms else floor.missing(), floor.processes),
         "etcd": of(newest_etcd, etcd.missing(newest_etcd), etcd.members, delay_ms=delay_ms),
         "redis": of(redis, no_redis, redis_and_wait, delay_ms=delay_ms),
         "pysyncobj": System(
@@ -196,23 +227,27 @@ def run(
 
     `beside` names the systems to compare with the compiled cell, and `workloads` the loads; all if they are empty. A
     row is a workload. `results` has the medians and single rates of each system's rounds, `ratios` the compiled cell's
-    rate as a multiple of each other system's, and `targets` the least ratios to reach.
+    rate as a multiple of each other system's, and `ranges` the lowest and highest such ratio within a round.
     """
     for workload in workloads:
         generator.check(workload.generated())
     known = {
         name: system
         for name, system in systems(client, replicas, setup).items()
-        if name == OURS or not beside or name in beside
+        if name == OURS or (not beside or name in beside) and (name, replicas) != (ONE, 1)
     }
     skipped = {name: why for name in known if (why := known[name].missing())}
+    lacking = _lacking(workloads or ALL)
+    if lacking and lacking.keys() >= set(workloads or ALL):
+        raise LoadError(next(iter(lacking.values())))
+    print_notes(console, *(f"skipped: {why}" for why in dict.fromkeys(lacking.values())))
     print_notes(console, *(f"skipped: {why}" for why in dict.fromkeys(skipped.values())))
     with results.workspace() as (directory, facts), ExitStack() as stack:
         peers: list[Peer] = []
         for name in [name for name in known if name not in skipped]:
             print_notes(console, f"starting {name}")
             peers += stack.enter_context(known[name].start(directory / name.replace(" ", "-")))
-        planned = plan(peers, workloads)
+        planned = {one: those for one, those in plan(peers, workloads).items() if one not in lacking}
         seconds = seconds or round(min(WINDOW_S, BUDGET_S / sum(map(len, planned.values())) / (rounds + WARM_UP)), 1)
         rows = _measure_all(planned, rounds, max(seconds, 0.05), console)
     if replicas != contestants.REPLICAS or setup.delay_ms:
@@ -227,6 +262,7 @@ def run(
         "guarantees": {peer.name: peer.guarantee() for peer in peers},
         "load": {peer.name: peer.load for peer in peers},
         "skipped": skipped,
+        "skipped_loads": {str(one): why for one, why in lacking.items()},
         "versions": {"etcd": "", "h2load": machine.first_line("h2load", "--version"), "pysyncobj": "", **versions},
         "where": "all processes and the load share this machine; the others idle meanwhile",
     }
@@ -234,18 +270,25 @@ def run(
     result = results.result("peers", facts, settings, rows)
     if setup.delay_ms:
         judged = dict(zip(planned, rows, strict=True)).get(Workload("SET", distance.SHAPE, 100), {"results": {}})
-        p50 = {name: figures["p50_ms"] for name, figures in judged["results"].items() if name not in ALONE}
+        p50 = {name: figures["p50_ms"] for name, figures in judged["results"].items() if name not in (ONE, *ALONE)}
         result["distance"] = distance.judge(facts, setup.delay_ms, p50)
     return result
+
+
+def _lacking(workloads: Sequence[Workload]) -> dict[Workload, str]:
+    # Returns why loads can't be generated here.
+    advice = "" if shutil.which(REDIS_BENCHMARK) else f"{REDIS_BENCHMARK} is not installed (Debian: apt install redis)"
+    found = {one: bullmq.missing() if one == JOBS else advice if one.words else "" for one in workloads}
+    return {one: why for one, why in found.items() if why}
 
 
 def plan(peers: Sequence[Peer], workloads: Sequence[Workload]) -> dict[Workload, list[Peer]]:
     """Return who takes each load; the first of the peers is the cell. Raises LoadError if it can take none."""
 
     def takes(peer: Peer, workload: Workload) -> bool:
-        return peer.takes(workload) and (bool(workloads) or workload in COMMON or peer.name in (OURS, *ALONE))
+        return peer.takes(workload) and (bool(workloads) or workload in COMMON or peer.is_redis)
 
-    found = {one: [peer for peer in peers if takes(peer, one)] for one in workloads or TARGETS if peers[0].takes(one)}
+    found = {one: [peer for peer in peers if takes(peer, one)] for one in workloads or ALL if peers[0].takes(one)}
     if not found:
         raise LoadError(f"{REDIS_BENCHMARK} sends neither transactions nor mixed loads")
     return found
@@ -262,7 +305,7 @@ def _measure_all(
                 step(f"{workload} {peer.name} (warm-up)")
                 peer.prepare(workload)
                 # redis-benchmark's first window of a length finds out how many requests fill it.
-                peer.measure(workload, seconds if REDIS_BENCHMARK in peer.load else seconds * WARM_UP)
+                peer.measure(workload, seconds if REDIS_BENCHMARK in peer.load or workload.words else seconds * WARM_UP)
             for done in range(rounds):  # alternating, so that a slow minute hits all alike; each is first in its turn
                 first = done % len(those)
                 for peer in those[first:] + those[:first]:
@@ -275,7 +318,8 @@ def _measure_all(
 def row(workload: Workload, found: dict[str, list[dict[str, float]]]) -> dict[str, Any]:
     """Return a line of the result, from the rounds of each system.
 
-    `faster` is the faster of Redis and Valkey, with the lowest and the highest ratio to it within a round.
+    `faster` is the faster of Redis and Valkey, with the lowest and the highest ratio to it within a round. `alone` is
+    the same for the cell of one.
     """
     of: dict[str, dict[str, Any]] = {}
     for name, rounds in found.items():
@@ -283,11 +327,16 @@ def row(workload: Workload, found: dict[str, list[dict[str, float]]]) -> dict[st
         if "snapshots" in of[name]:
             of[name]["snapshots"] = sum(one["snapshots"] for one in rounds)
     ratios = {name: of[OURS]["rps"] / of[name]["rps"] for name in of if name != OURS}
-    faster = None
+
+    def versus(cell: str, other: str) -> dict[str, Any]:
+        each = [ours["rps"] / theirs["rps"] for ours, theirs in zip(found[cell], found[other], strict=False)]
+        return {"name": other, "ratio": of[cell]["rps"] / of[other]["rps"], "low": min(each), "high": max(each)}
+
+    ranges = {name: [versus(OURS, name)[end] for end in ("low", "high")] for name in ratios}
+    faster = alone = None
     if rival := min((name for name in ALONE if name in of), key=ratios.__getitem__, default=None):
         ratios[FASTER] = ratios[rival]
-        each = [ours["rps"] / theirs["rps"] for ours, theirs in zip(found[OURS], found[rival], strict=True)]
-        faster = {"name": rival, "ratio": ratios[rival], "low": min(each), "high": max(each)}
+        faster, alone = versus(OURS, rival), versus(ONE, rival) if ONE in of else None
     targets = {name: target for name, target in TARGETS.get(workload, {}).items() if name in ratios}
     return {
         "load": str(workload),
@@ -297,7 +346,9 @@ def row(workload: Workload, found: dict[str, list[dict[str, float]]]) -> dict[st
         "value_bytes": workload.value_bytes,
         "results": of,
         "ratios": ratios,
+        "ranges": ranges,
         "faster": faster,
+        "alone": alone,
         "targets": targets,
         "met": {name: ratios[name] >= target for name, target in targets.items()},
     }
@@ -308,34 +359,34 @@ def show(result: dict[str, Any], console: Console) -> None:
     settings, rows = result["settings"], result["rows"]
     title = f"median of {settings['rounds']} rounds of {settings['seconds']:g} s"
     rates = new_table(title, "", "requests/s", "lowest", "highest", "p50 ms", "p99 ms", "CPU us", "snap-\nshots")
-    ratios = new_table(f"{OURS}: its rate relative to others", "", "other", "ratio", "rounds", "target")
+    cell = f"cell of {settings['replicas']}"
+    replicated = new_table(f"{cell} / replicated systems (range of rounds)", "", "other", "ratio")
+    lone = new_table("cell / the faster lone server (range of rounds)", "", "other", "cell of 1", cell)
     for line in rows:
         rates.add_row(line["load"], style="bold")
         for name, of in line["results"].items():
             rps = (f"{rate:,.0f}" for rate in (of["rps"], min(of["rps_of_rounds"]), max(of["rps_of_rounds"])))
             more = (f"{of[key]:,.{places}f}" if key in of else "" for key, places in (("cpu_us", 2), ("snapshots", 0)))
             rates.add_row(f" {name}", *rps, f"{of['p50_ms']:.3g}", f"{of['p99_ms']:.3g}", *more)
+        others = [name for name in line["ranges"] if name not in (ONE, *ALONE)]
+        for name in others:
+            ratio = _ratio_text(line["ratios"][name], *line["ranges"][name])
+            replicated.add_row(line["load"] if name == others[0] else "", name, ratio)
         if faster := line["faster"]:
-            spread = f"{faster['low']:.2f} to {faster['high']:.2f}"
-            target = _target(line, FASTER) or _target(line, faster["name"])
-            ratios.add_row(line["load"], faster["name"].split()[0], f"{faster['ratio']:.2f}", spread, target)
-            if not target and ALONE[0] in line["targets"]:
-                ratios.add_row("", "redis", f"{line['ratios'][ALONE[0]]:.2f}", "", _target(line, ALONE[0]))
-        if "etcd" in line["ratios"]:
-            ratio = f"{line['ratios']['etcd']:.1f}"
-            ratios.add_row("" if faster else line["load"], "etcd", ratio, "", _target(line, "etcd"))
-    console.print(rates)
-    if ratios.rows:
-        console.print(ratios)
+            both = (_ratio_text(of["ratio"], of["low"], of["high"]) if of else "" for of in (line["alone"], faster))
+            lone.add_row(line["load"], faster["name"].split()[0], *both)
+    for table in (rates, replicated, lone):
+        if table.rows:
+            console.print(table)
     print_notes(
         console,
         *distance.lines(result),
         "CPU us: processor time of the master a request, with its snapshots; Redis's are rewrites of its AOF",
         *(f"{name}: {text}. Load: {settings['load'][name]}" for name, text in settings["guarantees"].items()),
-        *(f"skipped: {why}" for why in dict.fromkeys(settings["skipped"].values())),
+        *(f"skipped: {why}" for why in dict.fromkeys((settings["skipped"] | settings["skipped_loads"]).values())),
         *machine.lines(result),
     )
 
 
-def _target(line: dict[str, Any], name: str) -> str:
-    return f"{line['targets'][name]:g} {'met' if line['met'][name] else 'missed'}" if name in line["targets"] else ""
+def _ratio_text(ratio: float, low: float, high: float) -> str:
+    return f"{ratio:.2f} ({low:.2f} to {high:.2f})"

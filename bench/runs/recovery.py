@@ -1,7 +1,6 @@
 """`python -m bench recovery`: how long a start takes with many keys, and how much memory they take."""
 
 import json
-import math
 import re
 import statistics
 import subprocess
@@ -221,7 +220,4 @@ def show(result: dict[str, Any], console: Console) -> None:
 
 
 def _cell(row: Row, key: str, unit: int, form: str) -> str:
-    if key not in row:
-        return ""
-    target = row.get("targets", {}).get(key, math.inf)
-    return format(row[key] / unit, form) + (f" (missed: {target:g})" if row[key] > target else "")
+    return format(row[key] / unit, form) if key in row else ""

@@ -170,6 +170,5 @@ def show(result: dict[str, Any], console: Console) -> None:
     """Print one line for each phase."""
     table = new_table("how long a batch blocks a replica, ms", "phase", "steps", "p50", "longest")
     for row in result["rows"]:
-        late = " (missed)" if row["longest_ms"] > result["settings"]["aim_ms"] else ""
-        table.add_row(row["phase"], f"{row['steps']:,}", f"{row['p50_ms']:.3f}", f"{row['longest_ms']:.2f}{late}")
+        table.add_row(row["phase"], f"{row['steps']:,}", f"{row['p50_ms']:.3f}", f"{row['longest_ms']:.2f}")
     console.print(table)

@@ -227,7 +227,7 @@ def show(result: dict[str, Any], console: Console) -> None:
         "Paxos, 3DB: the paper's Chubby of about 2006 on its Paxos and on 3DB; five servers, which may not",
         "share a machine there as they do here. A range: with and without a snapshot being taken.",
         f"*: {settings['latency_of_the_paper']}",
-        f"with snapshots: {settings['snapshots']}; target {settings['snapshot_target']:g}; {settings['interval']}",
+        f"with snapshots: {settings['snapshots']}; {settings['interval']}",
         *machine.lines(result),
     )
 

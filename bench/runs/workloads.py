@@ -1,4 +1,4 @@
-"""The loads of `peers`, their targets, and their names on the command line."""
+"""The loads of `peers`, and their names on the command line."""
 
 import re
 
@@ -13,8 +13,8 @@ YCSB = {
     "ycsb-b": Workload("MIXED", Shape(50, 1), YCSB_BYTES, 0.95, YCSB_ZIPF, "YCSB B"),
 }
 
-# Targets of the compiled cell of three: its rate as a multiple of the named system's. Loads with the same data are
-# neighbours, since each change of the data takes time.
+# The loads of the generator. Those with the same data are neighbours, since each change of the data takes time. The
+# numbers are only for the keys `targets` and `met` of the JSON: rates of a cell of three as multiples of another's.
 TARGETS: dict[Workload, dict[str, float]] = {
     Workload("SET", Shape(1, 1), 5): {FASTER: 0.65, "redis alone": 0.45, "etcd": 2},
     Workload("SET", Shape(20, 1), 5): {"redis alone": 0.55, "etcd": 3},
@@ -35,10 +35,44 @@ TARGETS: dict[Workload, dict[str, float]] = {
 # The systems other than Redis and Valkey alone take only these, unless the user names the loads.
 COMMON = [one for one in TARGETS if one.command in ("SET", "GET") and one.value_bytes <= 100 and one.shape.depth <= 16]
 
+NUMBER = "__rand_int__"  # redis-benchmark puts 12 random digits there, below 100,000
+_KEY, _MEMBER, _VALUE = f"key:{NUMBER}", f"m:{NUMBER}", "x" * VALUE_BYTES
+
+
+def _other(name: str, depth: int, *words: str, script: str = "") -> Workload:
+    return Workload("OTHER", Shape(50, depth), VALUE_BYTES, name=name, words=words, script=script)
+
+
+COMMANDS = [
+    _other("INCR", 1, "INCR", f"counter:{NUMBER}"),
+    _other("LPUSH", 1, "LPUSH", "list", _VALUE),
+    _other("HSET", 1, "HSET", "hash", _MEMBER, _VALUE),
+    _other("ZADD", 1, "ZADD", "sorted", NUMBER, _MEMBER),
+    _other("ZADD", 16, "ZADD", "sorted", NUMBER, _MEMBER),
+    _other("XADD", 1, "XADD", "stream", "*", "field", _VALUE),
+    _other("PUBLISH", 16, "PUBLISH", "channel", _VALUE),
+    _other("connect, GET, close", 1, "-k", "0", "GET", _KEY),
+    _other("CLIENT SETNAME", 4, "CLIENT", "SETNAME", "name"),
+]
+SCRIPTS = [
+    _other("script of a GET", 1, "1", _KEY, script="return redis.call('GET', KEYS[1])"),
+    _other(
+        "script of 2 writes", 16, "2", _KEY, "counter", _VALUE,
+        script="redis.call('SET', KEYS[1], ARGV[1]) return redis.call('INCR', KEYS[2])"),
+    _other(
+        "script of 20 HSET", 1, "1", f"hash:{NUMBER}",
+        script="for i = 1, 20 do redis.call('HSET', KEYS[1], 'field:' .. i, 'value') end"),
+]  # fmt: skip
+JOBS = Workload("JOBS", Shape(50, 1), 0, name="BullMQ jobs")
+ALL = [*TARGETS, *COMMANDS, *SCRIPTS, JOBS]
+
 GROUPS = {
     "main": [workload for workload, targets in TARGETS.items() if FASTER in targets],
     "ycsb": list(YCSB.values()),
-    "all": list(TARGETS),
+    "commands": COMMANDS,
+    "scripts": SCRIPTS,
+    "bullmq": [JOBS],
+    "all": ALL,
     **{name: [workload] for name, workload in YCSB.items()},
 }
 LOAD = re.compile(r"(set|multi|get([1-9]\d?)?):([1-9]\d{0,3})x([1-9]\d{0,3})(?::(\d+)(?:([km])(?:i?b)?|b?))?")
@@ -59,4 +93,4 @@ def parse(text: str) -> list[Workload]:
             named.append(Workload("MIXED" if percent else command.upper(), shape, value_bytes, int(percent or 0) / 100))
         else:
             raise ValueError(f"{word!r}: expected {EXAMPLES}")
-    return [*(one for one in TARGETS if one in named), *dict.fromkeys(one for one in named if one not in TARGETS)]
+    return [*(one for one in ALL if one in named), *dict.fromkeys(one for one in named if one not in ALL)]

@@ -122,7 +122,8 @@ class Workload:
     """A load: the command, the number of connections and of requests under way on each, and the size of values.
 
     The command is SET, GET, MIXED (`read_share` of the requests are GETs), or MULTI: then the requests under way on a
-    connection are SETs in one transaction.
+    connection are SETs in one transaction. With OTHER, redis-benchmark sends `words`; with JOBS, BullMQ runs a job for
+    each client at a time.
     """
 
     command: str
@@ -131,6 +132,8 @@ class Workload:
     read_share: float = 0.0
     zipf: float = 0.0  # the skew of the keys, as in `Load`
     name: str = ""  # instead of the command
+    words: tuple[str, ...] = ()  # arguments of redis-benchmark: a request, perhaps after options
+    script: str = ""  # the request begins with EVALSHA of this
 
     @property
     def keys(self) -> int:
@@ -145,6 +148,8 @@ class Workload:
     def __str__(self) -> str:
         name = self.name or (f"{self.read_share * 100:.0f} % GET" if self.command == "MIXED" else self.command)
         size = self.value_bytes
+        if self.command in ("OTHER", "JOBS"):
+            return f"{name} {self.shape.clients} x {self.shape.depth}"
         shift, unit = (0, "B") if size % 1024 or not size else (10, "KiB") if size % (1 << 20) else (20, "MiB")
         return f"{name} {self.shape.clients} x {self.shape.depth}, {size >> shift} {unit}"
 
@@ -166,11 +171,12 @@ class Peer:
     mixes: bool = False  # it takes reads and writes in one load
     value_bytes_max: int = 1 << 62
     prepare: Callable[[Workload], None] = lambda workload: None
+    is_redis: bool = False  # it takes all of Redis's commands, and needs no WAIT for its guarantee
 
     def takes(self, workload: Workload) -> bool:
         """Return whether it can be measured with this load."""
         commands = {"SET": True, "GET": bool(self.read_means), "MULTI": self.transactions, "MIXED": self.mixes}
-        return commands[workload.command] and workload.value_bytes <= self.value_bytes_max
+        return commands.get(workload.command, self.is_redis) and workload.value_bytes <= self.value_bytes_max
 
     def guarantee(self) -> str:
         """Return the guarantees of its answers, in one line."""

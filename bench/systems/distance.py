@@ -106,10 +106,9 @@ def lines(result: dict[str, Any]) -> list[str]:
     """Return the lines to print about the distance of a result, if it has one."""
     if not (found := result.get("distance")):
         return []
-    target = f"; the target is at most {found['target']:g}" if found["target"] else ""
     return [
         f"--delay {found['delay_ms']:g}: a round trip between replicas takes {found['round_trip_ms']:.2f} ms, and a "
-        f"sync {found['sync_ms']:.2f} ms{target}",
+        f"sync {found['sync_ms']:.2f} ms",
         *(
             f"  {name}: p50 of SET {SHAPE} is {p50:.2f} ms, {found['ratios'][name]:.2f} times (round trip + sync)"
             for name, p50 in found["p50_ms"].items()

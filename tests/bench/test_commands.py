@@ -19,6 +19,7 @@ from bench.runs.failover import Acknowledged
 from bench.systems import etcd
 from bench.systems.contestants import Workload
 from rich.console import Console
+from tests.compat.queues.test_queues import installed
 from tests.compat.recorded import lost_keys
 from tests.kit import ROOT
 from tests.kit.programs import require_tool
@@ -66,18 +67,22 @@ def test_peers(tmp_path: Path) -> None:
     known = peers.systems(peers.LOADGEN)
     assert settings["skipped"] == {name: why for name in known if (why := known[name].missing())}
     measured = set(settings["guarantees"])
-    assert measured >= {"compiled", "redis alone", "redis WAIT 1", "redis WAIT 2"}
-    assert measured >= known.keys() - settings["skipped"] - {"redis"}
+    assert measured >= {"compiled", "compiled alone", "redis alone", "redis WAIT 1", "redis WAIT 2"}
+    assert measured >= known.keys() - settings["skipped"] - {"redis", "valkey"}
+    assert ("valkey WAITAOF" in measured) == ("valkey" not in settings["skipped"])
     assert settings["guarantees"]["compiled"].startswith("SET: on the disks of 2 of 3;")
-    assert len(result["rows"]) == len(peers.TARGETS)
-    for row, (workload, targets) in zip(result["rows"], peers.TARGETS.items(), strict=True):
+    assert settings["skipped_loads"].keys() <= {str(workloads.JOBS)}
+    loads = [one for one in workloads.ALL if str(one) not in settings["skipped_loads"]]
+    for row, workload in zip(result["rows"], loads, strict=True):
+        targets = peers.TARGETS.get(workload, {})
         shape = Shape(row["clients"], row["depth"])
         assert (row["command"], shape, row["value_bytes"]) == (workload.command, workload.shape, workload.value_bytes)
         rates = {name: figures["rps"] for name, figures in row["results"].items()}
         assert row["command"] != "SET" or workload not in workloads.COMMON or rates.keys() == measured
-        assert rates.keys() >= {"compiled", "redis alone"} and min(rates.values()) > 0
+        assert rates.keys() >= {"compiled", "compiled alone", "redis alone"} and min(rates.values()) > 0
         assert row["results"]["compiled"]["cpu_us"] >= 0
         rates[workloads.FASTER] = max(rates.get(name, 0) for name in peers.ALONE)
+        assert row["alone"]["ratio"] == rates["compiled alone"] / rates[workloads.FASTER]
         for name, ratio in row["ratios"].items():
             assert ratio == rates["compiled"] / rates[name]
         assert row["targets"] == {name: target for name, target in targets.items() if name in rates}
@@ -95,8 +100,33 @@ def test_peers_of_a_choice(tmp_path: Path) -> None:
     assert all(row["targets"] == {} for row in result["rows"])
     assert "3 of 5" in result["settings"]["guarantees"]["compiled"]
     assert all(load.startswith("redis-benchmark") for load in result["settings"]["load"].values())
-    count = sum(workload.command in ("SET", "GET") for workload in peers.TARGETS)
+    count = sum(workload.command in ("SET", "GET", "OTHER", "JOBS") for workload in workloads.ALL)
+    count -= len(result["settings"]["skipped_loads"])
     assert [row["results"].keys() for row in result["rows"]] == [{"compiled", "redis alone"}] * count
+
+
+@pytest.mark.long
+@pytest.mark.usefixtures("redis_tools")
+def test_peers_with_bullmq(tmp_path, monkeypatch):
+    monkeypatch.setenv("NODE_PATH", str(installed("bullmq") / "node_modules"))
+    done = bench("peers", "--alone", "--load", "bullmq", "--rounds", "1", "--seconds", "0.1", "--out", str(tmp_path))
+    assert done.returncode == 0, done.stderr
+    assert "BullMQ jobs 50 x 1" in done.stdout and "cell of 1" in done.stdout and "target" not in done.stdout
+    (row,) = json.loads((tmp_path / "peers.json").read_text())["rows"]
+    assert all(of["requests"] >= 50 for of in row["results"].values())
+
+
+@pytest.mark.long
+def test_docs_measures_and_writes_the_marked_tables(tmp_path):
+    (tmp_path / "docs").mkdir()
+    page = tmp_path / "docs/page.md"
+    page.write_text("<!-- bench: hotpath -->\nold\n<!-- end -->\n<!-- bench: scale -->\nkept\n<!-- end -->\n")
+    done = bench("docs", "--only", "hotpath", "--pages", str(tmp_path), "--out", str(tmp_path / "out"))
+    assert done.returncode == 0, done.stderr
+    assert "\nold\n" not in page.read_text() and "\nkept\n" in page.read_text()
+    assert "| part | compiled |" in page.read_text() and "| store put |" in page.read_text()
+    done = bench("docs", "--only", "nothing")
+    assert done.returncode == 2 and "expected one of peers" in done.stderr
 
 
 def test_the_option_names_all_other_systems() -> None:

@@ -28,12 +28,14 @@ def rounds(*rates: float) -> list[dict[str, float]]:
 
 def sets_row() -> results.Row:
     found = {"compiled": (1300, 900, 1500), "redis alone": (800, 2000, 700), "valkey alone": (1000, 1000, 750)}
+    found["compiled alone"] = (1500, 1500, 1500)
     return peers.row(SETS, {name: rounds(*rates) for name, rates in found.items()})
 
 
 def test_the_ratio_is_to_the_faster_of_redis_and_valkey() -> None:
     row = sets_row()
     assert row["faster"] == {"name": "valkey alone", "ratio": 1.3, "low": 0.9, "high": 2.0}
+    assert row["alone"] == {"name": "valkey alone", "ratio": 1.5, "low": 1.5, "high": 2.0}
     assert (row["targets"], row["met"]) == ({workloads.FASTER: 1.2}, {workloads.FASTER: True})
     assert row["results"]["compiled"]["snapshots"] == 3
 
@@ -118,7 +120,7 @@ def test_the_table_and_the_picture_of_the_readme(tmp_path: Path) -> None:
     facts = results.Facts(machine, "", "2026-01-01T10:00:00+00:00")
     results.save(results.result("peers", facts, settings, [sets_row()]), tmp_path)
     assert markdown.make([tmp_path], tmp_path)["headline"].splitlines()[::2] == [
-        "| load | cell of 3 | Redis 8.8 | Valkey 9.1 | cell / the faster (range of rounds) |",
-        "| SET 50 x 1, 100 B | 1,300 | 800 | 1,000 | 1.30 (0.90 to 2.00) |",
+        "| requests/s | Redis 8.8 | Valkey 9.1 | cell of 1 / the faster | cell of 3 / the faster |",
+        "| SET 50 x 1, 100 B | 800 | 1,000 | 1.50 | 1.30 |",
     ]
     assert (tmp_path / "throughput.png").read_bytes().startswith(b"\x89PNG")

@@ -1,0 +1,40 @@
+"""`python -m bench docs`: the commands whose results the documentation shows, with their options."""
+
+from collections.abc import Callable, Sequence
+
+from rich.console import Console
+
+from ..report.markdown import Show
+from . import catchup, collections, hotpath, reads, recovery, scale, snapshot, table1, tls
+
+COMMANDS = (
+    "peers", "sweep --quick", "latency --seconds 1", "latency --seconds 1 --delay 1", "latency --seconds 1 --delay 10",
+    *(f"failover --times 5 --fault {fault}" for fault in ("kill", "stop", "cut", "hang", "transfer")),
+    "collections", "tls", "reads", "recovery", "snapshot --pairs 5 --seconds 6", "catchup --seconds 5",
+    "scale --rounds 1 --seconds 2", "table1 --quick --replicas 5 --no-snapshots", "hotpath --seconds 0.05",
+    "cost --seconds 8 --loads SET:50x1,SET:50x64,GET:50x16,SET:16x1:64K,SET:4x1:1M,HSET:50x16,ZADD:50x16",
+)  # fmt: skip
+# The documentation has the tables of these kinds as their commands print them.
+SHOWS: dict[str, Show] = {
+    module.__name__.rpartition(".")[2]: module.show
+    for module in (catchup, collections, hotpath, reads, recovery, scale, snapshot, table1, tls)
+}
+
+
+def chosen(only: Sequence[str]) -> list[list[str]]:
+    """Return the arguments of the commands with these names, or of all. Raises ValueError."""
+    lines = [line.split() for line in COMMANDS]
+    names = dict.fromkeys(line[0] for line in lines)
+    if unknown := [name for name in only if name not in names]:
+        raise ValueError(f"{unknown[0]!r}: expected one of {', '.join(names)}")
+    return [line for line in lines if not only or line[0] in only]
+
+
+def run(lines: Sequence[list[str]], execute: Callable[[list[str]], bool], console: Console) -> list[str]:
+    """Execute each command, also after one has failed, and return those that have."""
+    failed = []
+    for number, line in enumerate(lines, 1):
+        console.rule(f"{number} of {len(lines)}: {' '.join(line)}", align="left")
+        if not execute(line):
+            failed.append(" ".join(line))
+    return failed
