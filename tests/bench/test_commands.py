@@ -119,7 +119,7 @@ def test_peers_with_bullmq(tmp_path, monkeypatch):
 @pytest.mark.long
 def test_docs_measures_and_writes_the_marked_tables(tmp_path):
     (tmp_path / "docs").mkdir()
-    page = tmp_path / "docs/page.md"
+    page = tmp_path / "docs" / "page.md"
     page.write_text("<!-- bench: hotpath -->\nold\n<!-- end -->\n<!-- bench: scale -->\nkept\n<!-- end -->\n")
     done = bench("docs", "--only", "hotpath", "--pages", str(tmp_path), "--out", str(tmp_path / "out"))
     assert done.returncode == 0, done.stderr

@@ -34,7 +34,7 @@ cdef struct Collection:
 cdef struct Sought:
     TreeRecord new   # for it, with its present score
     TreePlace place  # in the order of hashes, if the set is large
-    bint exists
+    bint exists      # the set has it
 
 cdef enum:
     PACK_AT = 2  # in a packed value: after the type and the layout
