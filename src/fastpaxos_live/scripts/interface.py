@@ -76,7 +76,7 @@ class Engine(Protocol):
 
     cost_max: int  # of the next request in the interpreter; the runner sets it, ...
     is_late: Callable[[], bool] | None  # ... and this, which says whether its time is up
-    _restart_clock: Callable[[], None] | None  # gives it its time again; None: if it is late, it gets a long step
+    _must_pause: Callable[[], bool]  # asked between the stored libraries that run again; then the reply is empty
 
     def run(self, args: list[bytes], view: View) -> Outcome:
         """Execute a request, whose name comes first, as the client wrote it. Only its arity was checked.

@@ -278,3 +278,23 @@ def test_the_libraries_that_a_transaction_must_run_again_take_none_of_its_budget
     assert b"budget" in cell.ask(master, b'EVAL "while true do end" 0')
     lines = "MULTI", 'EVAL "for i = 1, 5e3 do end" 0', "FCALL f0 0", "INCR n", "EXEC"
     assert talk(cell, master, *lines)[-1] == "[- - 1]"
+
+
+@pytest.mark.parametrize("line", [b"FCALL f0 0", b"FUNCTION DELETE a1"])
+def test_libraries_that_outlast_a_long_step_hold_up_no_request_longer_and_are_not_begun_anew(core, line):
+    now = [0.0]
+
+    def log(level, text):  # each library takes 0.15 s
+        now[0] += 0.15
+
+    interpreter = {"clock": lambda: now[0], "log": log}
+    cell = start(core, interpreter=interpreter, step_cost_max=100_000_000, busy_us_max=2_000_000)
+    master = cell.master()
+    source = b"#!lua name=a%d\nredis.log(0, '') redis.register_function('f%d', function() return 7 end)"
+    for number in range(25):
+        assert pipeline(cell, master, request(b"FUNCTION", b"LOAD", source % (number, number)), replies=1)[:1] == b"$"
+    assert b"budget" in cell.ask(master, b'EVAL "local s = \'x\' while true do s = s .. s end" 0')
+    began, steps = now[0], count(cell, master)
+    assert b"busy_ms_max sets" in cell.ask(master, line)
+    assert count(cell, master) == steps + 1 and now[0] - began < 0.2 + 2 + 2 * 0.15
+    assert cell.ask(master, line) in (b":7\r\n", b"+OK\r\n")

@@ -26,6 +26,10 @@ class Library(NamedTuple):
     functions: dict[bytes, Routine]  # by their names in lower case
 
 
+class _Paused(Exception):
+    """The time of a request is up between two libraries. Those that have run stay."""
+
+
 class Compiled:
     """Each method may raise Exceeded, after which the object is of no use."""
 
@@ -37,7 +41,7 @@ class Compiled:
         self._libraries: dict[bytes, Library] = {}
         self._functions: dict[bytes, Routine] = {}
         self._stored: Mapping[bytes, bytes] | None = None  # what those two agree with
-        self._restart_clock: Callable[[], None] | None = None  # see `interface.Engine`
+        self._must_pause: Callable[[], bool] = lambda: False  # see `interface.Engine`
 
     def add_script(self, source: bytes) -> Routine:
         """Compile a script that is not in `scripts`. Raises Refused."""
@@ -56,29 +60,29 @@ class Compiled:
         return script
 
     def libraries(self, stored: Mapping[bytes, bytes]) -> dict[bytes, Library]:
-        """Return the stored libraries by name; those that are new to this interpreter run first."""
+        """Return the stored libraries by name; those that are new to this interpreter run first. Raises _Paused."""
         if stored is not self._stored:
             self._stored = None
             for name, library in list(self._libraries.items()):
                 if stored.get(name) != library.code:
                     self.release(self._libraries.pop(name))
             for name in sorted(stored.keys() - self._libraries.keys()):
-                self._libraries[name] = self._reload(stored[name])
+                self._reload(name, stored[name])
             self._functions = {key: one for each in self._libraries.values() for key, one in each.functions.items()}
             self._stored = stored
         return self._libraries
 
-    def _reload(self, code: bytes) -> Library:
-        # It was accepted alone, so it has its own budget, unless the request can get a long step for all of them.
+    def _reload(self, name: bytes, code: bytes) -> None:
+        # It was accepted alone, so it has its own budget. That of the request would end the interpreter, and with it
+        # the libraries before this one.
         interpreter, is_overdue, steps = self.interpreter, self.interpreter.is_overdue, self.interpreter.steps
-        if self._restart_clock:
-            interpreter.is_overdue = None
-        library = self.load(code)
-        if self._restart_clock:
-            self._restart_clock()
-            interpreter.steps = steps
-        interpreter.deadline, interpreter.is_overdue = 0, is_overdue
-        return library
+        if self._must_pause():
+            raise _Paused
+        interpreter.deadline, interpreter.is_overdue = 0, None
+        self._libraries[name] = self.load(code)
+        interpreter.deadline, interpreter.is_overdue, interpreter.steps = 0, is_overdue, steps
+        if self._must_pause():
+            raise _Paused
 
     def function(self, stored: Mapping[bytes, bytes], name: bytes) -> Routine | None:
         """Return a function of the stored libraries by its name, in any case."""

@@ -6,7 +6,7 @@ from ...codec.integer import parse_integer
 from ...codec.reply import OK, array, bulk, integer
 from ..interface import Outcome, View
 from ._lua import Exceeded, Interpreter, Limit
-from .compiled import Compiled, Routine
+from .compiled import Compiled, Routine, _Paused
 from .functions import OUT_OF_MEMORY, SUBCOMMANDS, c_text
 from .limits import MEMORY_BYTES_MAX, RUN_NS, SECONDS_MAX, STEP_NS, STEPS_MAX
 from .shebang import ALLOW_OOM, NO_WRITES, Refused
@@ -114,7 +114,7 @@ class LuaEngine:
         self._compiled: Compiled | None = None
         self.cost_max = STEPS_MAX * STEP_NS
         self.is_late: Callable[[], bool] | None = None  # in place of `clock` and SECONDS_MAX
-        self._restart_clock: Callable[[], None] | None = lambda: None
+        self._must_pause: Callable[[], bool] = lambda: False
 
     def run(self, args: list[bytes], view: View) -> Outcome:
         compiled = self._compiled
@@ -125,11 +125,14 @@ class LuaEngine:
         self._compiled = None  # until it has survived the request
         interpreter = compiled.interpreter
         interpreter.steps, interpreter.steps_max, interpreter.is_overdue = 0, self.cost_max // STEP_NS, self.is_late
-        interpreter.deadline, compiled._restart_clock = 0, self._restart_clock
+        interpreter.deadline, compiled._must_pause = 0, self._must_pause
         try:
             reply = _COMMANDS[args[0].lower()](compiled, args, view)
         except Refused as error:
             reply = b"-%b\r\n" % c_text(error.args[0]).strip(b"\r\n").replace(b"\r", b" ").replace(b"\n", b" ")
+        except _Paused:
+            self._compiled = compiled
+            return Outcome(b"", False, self.cost_max)
         except Exceeded as error:
             what = b"FUNCTION LOAD timeout: the library" if args[0].lower() == b"function" else b"the script"
             return self._stopped(interpreter, what, error.args[0])
