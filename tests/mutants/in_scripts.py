@@ -30,6 +30,12 @@ MUTANTS = (
     _in(
         "read a key in the store that a script has written", "reference/commands/scratch",
         "return not any(key in self.seen[database] for key, _ in items)", "return True"),
+    *(Mutant(*bug, "script_reads") for bug in (
+        ("send the reply of a script that only reads without a lease check", WHEN,
+         "self.admission.replies.hold(client)", "self.admission.replies.clients.touch(client)"),
+        ("answer a script as a read although a key is due", "reference/replica/workspace",
+         " or 0 < self._dbs.next_deadline <= self.time_ms", ""),
+    )),
     *(Mutant(*bug, "long_steps") for bug in (
         ("keep the error of a run that is repeated in a long step", "scripts/runner",
          "(reply == _NEEDS_LONG_STEP or ", "("),

@@ -171,6 +171,17 @@ def test_a_script_that_finds_a_key_expired_makes_that_known(cell):
     assert cell[cell.serving].counts()["expired"] == 1
 
 
+def test_a_script_that_reads_the_writes_of_its_batch_waits_for_them(cell):
+    writer, reader = (cell.connect(cell.serving) for _ in range(2))
+    cell.hanging = set(cell.ids)
+    writer.send(script(ANY, "0 SET k v"))
+    reader.send(script(ANY, "0 GET k"))
+    cell.run(5)
+    assert not cell[reader.id].drain_client(reader.conn)
+    cell.hanging = set()
+    assert reader.reply() == bulk(b"v")
+
+
 def test_a_deposed_master_answers_no_script_that_only_reads(cell):
     old = cell.serving
     client = cell.connect(old)

@@ -51,6 +51,8 @@ class Transactions:
             self.forms += [self._transfer, self._transfer, self._compare_and_set, self._compare_and_set, self._guard]
             self.forms += [self._watch, self._watch]
             self.forms += [self._renew] * 2 * (scripts > 0)
+        if only_reads and scripts == 1:  # any other read would wait for a heartbeat, and hold up the scripts behind it
+            self.share, self.forms = 1.0, [self._read_key]
         if only_watches:
             self.share, self.forms = 1.0, [self._watch]
 
@@ -103,6 +105,9 @@ class Transactions:
         if self.random.random() < 0.5:
             return self.new(Kind.MGET, ACCOUNTS)
         return self._multiop((), [self.new(Kind.GET, (key,)) for key in ACCOUNTS], ())
+
+    def _read_key(self) -> Request:
+        return _altered(self.new(Kind.MULTIOP, ()), parts=Parts((), (self.new(Kind.GET, (self._key(),)),)))
 
     def _read_number(self) -> Request:
         if self.random.random() < 0.5:

@@ -460,6 +460,11 @@ def scripts_plan(random: Random) -> Plan:
         think_us=max(plan.think_us, 20_000))
 
 
+def script_reads_plan(random: Random) -> Plan:
+    """Draw a plan in which readers send only scripts, also to masters that were cut off with no entry in flight."""
+    return replace(failover_plan(random), clients=5, pipeline=1, think_us=15_000, scripts=1.0, sessions=0.0)
+
+
 def long_steps_plan(random: Random) -> Plan:
     """Draw a plan in which some scripts hold up the cell for several leases, and nothing fails: the master stays."""
     return _with_long_steps(random, replace(hand_over_plan(random), faults={}, watches=False))
@@ -877,5 +882,5 @@ PLANS.update((draw.__name__.removesuffix("_plan"), draw) for draw in (
     watches_plan, steady_plan, small_disk_plan, distant_plan, runbook_plan, upgrade_plan, heavy_plan, bootstrap_plan,
     members_plan, changes_plan, sub_leases_plan, masked_plan, lost_snapshot_plan, outdated_plan, scripts_plan,
     pushes_plan, feed_plan, collections_plan, queues_plan, slips_plan, late_nack_plan,
-    long_steps_plan, troubled_long_steps_plan,
+    long_steps_plan, troubled_long_steps_plan, script_reads_plan,
 ))  # fmt: skip
