@@ -657,14 +657,13 @@ def docs(
     places = [out / "-".join(word.lstrip("-") for word in line if "," not in word) for line in lines]
 
     def execute(line: list[str]) -> bool:
-        place = places[lines.index(line)]
-        (place / f"{line[0]}.json").unlink(missing_ok=True)  # or a failed run would leave an older result
-        if (code := app([*line, "--out", str(place)], standalone_mode=False)) == INTERRUPTED:
+        if (code := app([*line, "--out", str(places[lines.index(line)])], standalone_mode=False)) == INTERRUPTED:
             raise typer.Exit(code)
         return not code
 
     failed = docs_run.run(lines, execute, Console(stderr=True))
-    if found := [path for place, line in zip(places, lines, strict=True) for path in place.glob(f"{line[0]}.json")]:
+    lacking = {line.split()[0] for line in failed}  # several commands may share a table
+    if found := [at / f"{line[0]}.json" for at, line in zip(places, lines, strict=True) if line[0] not in lacking]:
         tables(found, root / "docs", marked)
     if failed:
         _fail(f"these failed, and their tables are as before: {'; '.join(failed)}", 1)

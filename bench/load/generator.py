@@ -44,7 +44,8 @@ class Load:
     """The load to generate: `rate` requests/s, or with 0 as many as the server answers; `read_share` of them are reads.
 
     With `wait_replicas`, each burst ends with a WAIT for that many replicas, and counts as answered when the WAIT is.
-    With `waits_for_disks` too, that is a WAITAOF, for the master's disk and for theirs.
+    With `waits_for_disks` too, a WAITAOF follows, for the master's disk and for theirs. Without the WAIT it would take
+    up to a second: a replica answers the master's question before it syncs, and is not asked again.
     With `transactions`, each burst is one: its requests are between MULTI and EXEC, which do not count.
     With `zipf`, the nth key has a probability in proportion to n ** -zipf; otherwise all have the same.
     """
@@ -132,8 +133,9 @@ class Measured:
 def measure(port: int, load: Load, seconds: float, host: str = HOST) -> Measured:
     """Load the server on `port` for `seconds`. Raises LoadError if it can't be reached or answers nothing."""
     check(load)
-    wait = (b"WAITAOF", b"1") if load.waits_for_disks else (b"WAIT",)
-    tail = request(*wait, b"%d" % load.wait_replicas, b"%d" % WAIT_MS) if load.wait_replicas else b""
+    wait = b"%d" % load.wait_replicas, b"%d" % WAIT_MS
+    tail = request(b"WAIT", *wait) if load.wait_replicas else b""
+    tail += request(b"WAITAOF", b"1", *wait) if load.waits_for_disks else b""
     head = b""
     if load.transactions:
         head, tail = request(b"MULTI"), request(b"EXEC")
@@ -197,6 +199,7 @@ def drive(
         head=head,
         tail=tail,
         tail_min=load.wait_replicas,
+        tail_passed=3 * load.waits_for_disks,  # the reply to WAIT, and the head and first number of an array
         zookeeper=zookeeper,
         skewed=skewed(load.keys, load.zipf) if load.zipf else b"",
     )

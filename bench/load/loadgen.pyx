@@ -79,7 +79,7 @@ ctypedef struct Conn:
     int fd
     bint is_open
     bint wants_out
-    bint has_pair  # the next line is the first of two numbers
+    uint32_t passed  # lines of the tail's replies
     uint32_t unanswered  # replies of this burst still to come, including the tail's
     uint32_t at  # index of the request that the next reply answers
     int64_t since_ns
@@ -110,9 +110,10 @@ ctypedef struct Run:
     double read_share
     const uint8_t *head  # MULTI if each burst is a transaction, which ends with the tail
     size_t head_bytes
-    const uint8_t *tail  # a request after each burst, whose reply is an integer of at least tail_min, or two
+    const uint8_t *tail  # requests after each burst, whose replies must end with an integer of at least tail_min
     size_t tail_bytes
     int64_t tail_min
+    uint32_t tail_passed  # lines before that
     uint64_t keys
     const uint32_t *skewed  # keys to draw from, each as often as it is popular; NULL: all are equally likely
     size_t skewed_count
@@ -255,7 +256,7 @@ cdef void burst(Run *run, uint32_t index, int64_t since_ns) noexcept nogil:
     conn.out_bytes = out - conn.out
     conn.out_sent = 0
     conn.unanswered = run.depth + (1 if run.tail_bytes else 0) + (1 + run.depth if run.head_bytes else 0)
-    conn.at = 0
+    conn.at = conn.passed = 0
     conn.since_ns = since_ns
     run.busy += 1
     run.bursts += 1
@@ -350,12 +351,9 @@ cdef bint take_line(Run *run, Conn *conn, int64_t now_ns) noexcept nogil:
     cdef char kind = conn.line[0]
     cdef bint is_results = kind == c'*' and run.head_bytes
     cdef int64_t number = number_of(conn.line, conn.line_bytes) if kind == c':' or kind == c'$' or is_results else 0
-    if kind == c'*' and run.tail_bytes and not run.head_bytes:   # of WAITAOF: the master's disk, and the replicas'
-        conn.has_pair, conn.line_bytes = True, 0
+    if conn.at == run.depth and conn.passed < run.tail_passed and kind != c'-':
+        conn.passed, conn.line_bytes = conn.passed + 1, 0
         return True
-    if conn.has_pair and kind == c':':
-        conn.has_pair, conn.line_bytes = False, 0
-        return number == 1
     if kind == c'$' and number >= 0:
         conn.skip = number + 2
         conn.line_bytes = 0
@@ -583,7 +581,7 @@ cdef void release(Run *run) noexcept:
 
 def run(list descriptors, *, list requests, double read_share, uint32_t depth, uint64_t keys, double rate,
         double seconds, double drain_seconds, uint64_t seed, bytes head=b"", bytes tail=b"", int64_t tail_min=0,
-        bint zookeeper=False, bytes skewed=b""):
+        bint zookeeper=False, bytes skewed=b"", uint32_t tail_passed=0):
     """Load a server over connected sockets; return a mapping of the measurements.
 
     `requests` are the write and the read, each (bytes, offset of its key's twelve digits). `rate` 0 is the closed loop.
@@ -610,6 +608,7 @@ def run(list descriptors, *, list requests, double read_share, uint32_t depth, u
     r.skewed = <const uint32_t *> <char *> skewed if r.skewed_count else NULL
     r.head, r.head_bytes = <const uint8_t *> <char *> head, len(head)
     r.tail, r.tail_bytes, r.tail_min = <const uint8_t *> <char *> tail, len(tail), tail_min
+    r.tail_passed = tail_passed
     r.period_ns = depth * 1e9 / rate if rate else 0
     r.random = seed * 2 + 1
     try:

@@ -73,6 +73,8 @@ def asked(text: str, keys: int | None = None) -> Load:
     if not 0 < size <= VALUE_BYTES_MAX:
         raise ValueError(f"{text!r}: values have from 1 byte to {VALUE_BYTES_MAX >> 20} MiB")
     shape, keys = Shape(int(match[2]), int(match[3])), keys or STORE_BYTES // max(size, VALUE_BYTES)
+    if command == "ZADD" and match[4]:
+        raise ValueError(f"{text!r}: ZADD has no values; --keys sets the number of members")
     if command in ("HSET", "ZADD"):
         return OnMembers(shape, 0.0, size, keys, command=command)
     return Load(shape, 0.0 if command == "SET" else int(command[3:] or 100) / 100, size, keys)
@@ -206,6 +208,8 @@ def show(result: dict[str, Any], console: Console) -> None:
     settings = result["settings"]
     columns = {name: heading for part in settings["parts"] for name, heading in COLUMNS[part].items()}
     notes = [HOW[part] for part in settings["parts"]]
+    if any(one["load"].startswith(("HSET", "ZADD")) for one in result["rows"]):
+        notes.append("HSET, ZADD: a member of one collection gets a value of the same size, or another score")
     if CELL in settings["parts"]:
         columns["snapshot_cycles"] = "cycles"
         notes.append(CYCLES)

@@ -61,7 +61,7 @@ def resp_peer(
     """Return a system that speaks RESP.
 
     With `wait`, each burst of a connection ends with a WAIT for that many replicas, which only `loadgen` supports;
-    with `on_disks`, that is a WAITAOF.
+    with `on_disks`, a WAITAOF follows.
     Errors or lost connections make a measurement void.
     """
     counts: dict[tuple[Workload, float], int] = {}
@@ -106,7 +106,7 @@ def resp_peer(
     def prepare(workload: Workload) -> None:  # another command leaves keys behind, which no later load should meet
         fill(workload.keys, workload.value_bytes, workload if workload.words else None)
 
-    waits = f", a {'WAITAOF' if on_disks else 'WAIT'} after each burst of a connection" if wait else ""
+    waits = f", a {'WAIT and a WAITAOF' if on_disks else 'WAIT'} after each burst of a connection" if wait else ""
     how = f"{client}, {redis_benchmark.KEYS:,} random keys (fewer with large values){waits}"
     return Peer(
         name, measure, write_means, read_means, how, transactions=client == LOADGEN and not wait,
@@ -361,7 +361,8 @@ def show(result: dict[str, Any], console: Console) -> None:
     rates = new_table(title, "", "requests/s", "lowest", "highest", "p50 ms", "p99 ms", "CPU us", "snap-\nshots")
     cell = f"cell of {settings['replicas']}"
     replicated = new_table(f"{cell} / replicated systems (range of rounds)", "", "other", "ratio")
-    lone = new_table("cell / the faster lone server (range of rounds)", "", "other", "cell of 1", cell)
+    cells = {"alone": "cell of 1", "faster": cell} if ONE in settings["guarantees"] else {"faster": cell}
+    lone = new_table("cell / the faster lone server (range of rounds)", "", "other", *cells.values())
     for line in rows:
         rates.add_row(line["load"], style="bold")
         for name, of in line["results"].items():
@@ -373,7 +374,7 @@ def show(result: dict[str, Any], console: Console) -> None:
             ratio = _ratio_text(line["ratios"][name], *line["ranges"][name])
             replicated.add_row(line["load"] if name == others[0] else "", name, ratio)
         if faster := line["faster"]:
-            both = (_ratio_text(of["ratio"], of["low"], of["high"]) if of else "" for of in (line["alone"], faster))
+            both = (_ratio_text(of["ratio"], of["low"], of["high"]) for of in map(line.get, cells))
             lone.add_row(line["load"], faster["name"].split()[0], *both)
     for table in (rates, replicated, lone):
         if table.rows:

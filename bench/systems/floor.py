@@ -1,4 +1,4 @@
-"""floor.c as a system: three processes that only move and sync the bytes of SETs. No cell of three can do less."""
+"""floor.c as a system: three processes that only move and sync the bytes of SETs, one batch at a time."""
 
 import shutil
 import subprocess
