@@ -153,10 +153,11 @@ def test_the_page_has_each_figure_and_the_pngs_are_drawn(report: Path) -> None:
 def test_the_page_has_the_values(report: Path) -> None:
     page = Page((report / PAGE).read_text())
     for text in (
-        "8,642", "19,752", "0.5x (met: 0.45)", "6,000", "1.43", "410", "2.25", "5.62", "a<b", "a <fast> one",
+        "8,642", "19,752", "0.5x", "6,000", "1.43", "410", "2.25", "5.62", "a<b", "a <fast> one",
         "8,642 (+100%)", "42.8 (-50%)", "2026-01-02 10:00 22222222", "fdatasync of a small append 86",
     ):  # fmt: skip
         assert text in page.text, text
+    assert "0.45" not in page.text  # a target
 
 
 def test_runs_are_compared_oldest_first_and_once(tmp_path: Path) -> None:
