@@ -20,8 +20,8 @@ from fastpaxos_live.testing import connect, free_ports
 
 pytestmark = pytest.mark.long
 BUILD_S = 1200.0
-# `bench cost` and `bench failover --fault hang` compile them.
-C_FILES = ["fastpaxos_live/bench/load/callgrind.c", "fastpaxos_live/bench/systems/faulty_disk.c"]
+# `bench cost`, `bench failover --fault hang` and `bench peers` compile them.
+C_FILES = [f"fastpaxos_live/bench/{name}.c" for name in ("load/callgrind", "systems/faulty_disk", "systems/floor")]
 
 
 def run(*command: str | Path) -> str:
@@ -82,6 +82,7 @@ def test_the_wheel_has_no_code_of_tests(built: Path) -> None:
     assert sorted(name for name in names if re.search(r"\.(pyx|pxd|pxi|c|h)$", name)) == C_FILES
     assert sum(name.endswith(".so") for name in names) == 6  # core, edge, Lua, model check, and two of the benchmarks
     assert {"fastpaxos_live/py.typed", "fastpaxos_live/reference/replica/state.py"} <= set(names)
+    assert "fastpaxos_live/bench/load/bullmq.cjs" in names
     assert {f"fastpaxos_live/server/admin/page.{suffix}" for suffix in ("html", "css", "js")} <= set(names)
 
 
