@@ -144,6 +144,30 @@ def test_the_clock_is_seen_after_each_comparison_of_long_strings():
         assert len(looks) >= 6
 
 
+@pytest.mark.parametrize("size", [5 << 20, (8 << 20) - 25, (5 << 20) - 25], ids=["any", "as an array", "as a hash"])
+@pytest.mark.parametrize("source", [
+    "local s = {get} {compare}",
+    "return coroutine.wrap(function() local s = {get} {compare} end)()",
+    "local f = coroutine.wrap(function() local s = coroutine.yield() {compare} end) f() return f({get})",
+    "local s = coroutine.wrap(function() return {get} end)() {compare}",
+], ids=["main", "in a coroutine", "into a coroutine", "out of a coroutine"])  # fmt: skip
+def test_no_long_string_is_compared_unseen(source, size):
+    looks, view = [], View(b"$%d\r\n%b\r\n" % (size, bytes(size)))
+    source = source.format(get="redis.call('get')", compare="return " + " and ".join(["s <= s"] * 9))
+    assert run(LuaEngine(clock=lambda: looks.append(1) or 1), source, view) == b":1\r\n"
+    assert len(looks) >= 8
+
+
+def test_a_large_table_leaves_the_checks_rare():
+    def steps(lua):
+        return lua.run([b"EVAL", b"for i = 1, 100 do end", b"0"], View()).cost
+
+    lua = LuaEngine()
+    usual = [steps(lua) for _ in range(2)][1]
+    run(lua, "local t = {} for i = 1, 1e5 do t[i], t[-i] = i, i end")
+    assert steps(lua) <= usual
+
+
 def test_the_checks_become_rare_again_when_a_long_string_is_freed():
     def steps(lua):  # they are counted at the checks, so a short script shows them only if those are frequent
         return lua.run([b"EVAL", b"for i = 1, 100 do end", b"0"], View()).cost

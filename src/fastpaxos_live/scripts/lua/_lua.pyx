@@ -136,7 +136,7 @@ cdef void do_release(Sandbox *box, Job *job) noexcept nogil:
 
 cdef void push_words(State *lua, PyObject *words, Py_ssize_t first, Py_ssize_t end) noexcept nogil:
     cdef Py_ssize_t i
-    create_array(lua, <int>(end - first))
+    lua_createtable(lua, <int>(end - first), 0)
     for i in range(first, end):
         lua_pushlstring(lua, data_of(item_of(words, i)), size_of(item_of(words, i)))
         lua_rawseti(lua, -2, <int>(i - first + 1))

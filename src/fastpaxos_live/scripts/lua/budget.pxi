@@ -20,6 +20,7 @@ cdef enum:
     CLOCK_STEPS = 4096  # between two looks at the clock; fewer for each ...
     CLOCK_BYTES = 1 << 20  # ... so much memory, whose tables may take long to search
     STRIDE_BYTES = 4 << 20  # that instructions may compare between two checks. Zeros are slowest, with about 30 ms
+    SHORT_BYTES_MAX = STRIDE_BYTES // HOOK_STEPS  # of a block that is not long
     STACK_BYTES_MIN = 720  # of a Lua stack, whose slots have ...
     SLOT_BYTES = 16  # ... this size
     SPARE_BYTES_MAX = 8192  # twice the slots that a function can have
@@ -28,6 +29,12 @@ cdef enum:
 cdef struct Block:
     Block *before  # in the ring of all blocks
     Block *after  # the same
+
+cdef struct StringHeader:  # Lua's TString, which the bytes and a zero follow
+    void *next  # in its chain of the table of strings
+    unsigned char tags[3]  # its type, its colour for the collector, and whether it is a reserved word
+    unsigned int hash  # of some of its bytes
+    size_t length  # without the zero
 
 cdef struct JsonOptions:
     int sparse_convert  # an array with many holes becomes an object, not an error
@@ -50,8 +57,10 @@ cdef struct Sandbox:
     int64_t stride  # the most steps between two checks, by the longest string
     int64_t look_at  # with fewer steps a check looks at the owner's clock, which is slow, ...
     long tick  # ... and also if the kernel's coarse clock, which is quick, no longer has these nanoseconds
-    size_t long_bytes  # in all blocks that may be long strings
-    bint makes_table  # the next blocks are no strings
+    int64_t hook_steps  # instructions of the main thread between two calls of the hook
+    size_t long_bytes  # in all long strings
+    Block *unknown  # a new long block that may be a string, or NULL
+    size_t unknown_size  # its bytes
     size_t memory  # bytes in all blocks
     size_t memory_max  # their limit
     size_t memory_kept  # after the last full collection
@@ -104,34 +113,46 @@ cdef inline void grant(Sandbox *box, int64_t steps) noexcept nogil:
 
 cdef void count_instructions(State *lua, Frame *frame) noexcept nogil:
     cdef Sandbox *box = sandbox_of(lua)
-    charge(box, box.stride)
-    if box.stride < HOOK_STEPS:
-        set_hook(lua, box)  # each coroutine has its own
+    cdef int64_t steps = box.hook_steps if lua == box.lua else 1  # see `creating`
+    identify_block(box)
+    if lua == box.lua and steps != box.stride:
+        set_hook(box, box.stride)
+    charge(box, steps)
 
 
-cdef inline void set_hook(State *lua, Sandbox *box) noexcept nogil:
-    lua_sethook(lua, count_instructions, MASK_COUNT, <int>box.stride)
+cdef inline void set_hook(Sandbox *box, int64_t steps) noexcept nogil:
+    box.hook_steps = steps
+    lua_sethook(box.lua, count_instructions, MASK_COUNT, <int>steps)
 
 
-cdef inline size_t long_bytes(size_t size) noexcept nogil:
-    # A block may be a string, unless its size is that of a hash table: a power of two, or five times one.
-    return size if size > STRIDE_BYTES // HOOK_STEPS and size // (size & -size) not in (1, 5) else 0
+cdef inline void set_stride(Sandbox *box, int64_t steps) noexcept nogil:
+    box.stride, box.check_at = steps, max(box.check_at, box.steps - steps + 1)
 
 
 cdef void begin_stride(Sandbox *box) noexcept nogil:
     # A string can outlast its run: as a constant, an upvalue, or garbage that the next arguments equal.
-    box.stride = min(max(box.stride, <int64_t>(STRIDE_BYTES // (box.long_bytes + 1) + 1)), <int64_t>HOOK_STEPS)
-    box.check_at = max(box.check_at, box.steps - box.stride + 1)
-    set_hook(box.lua, box)
+    identify_block(box)
+    set_stride(box, min(max(box.stride, <int64_t>(STRIDE_BYTES // (box.long_bytes + 1) + 1)), <int64_t>HOOK_STEPS))
+    set_hook(box, box.stride)
 
 
-cdef void note_long_block(Sandbox *box, size_t size) noexcept nogil:
-    if box.makes_table or box.lua == NULL:
+cdef inline void identify_block(Sandbox *box) noexcept nogil:
+    # Lua does not tell the allocator what a block is for. But it has filled a string before its next instruction or
+    # allocation. What only looks like one makes the checks more frequent, and that is all.
+    cdef Block *block = box.unknown
+    cdef size_t size = box.unknown_size
+    if block == NULL:
         return
-    box.stride = min(box.stride, <int64_t>(STRIDE_BYTES // size + 1))
-    box.check_at = max(box.check_at, box.steps - box.stride + 1)
-    if box.stride < HOOK_STEPS:
-        set_hook(box.lua, box)
+    box.unknown = NULL
+    if (<StringHeader *>(block + 1)).length == size - sizeof(StringHeader) - 1:
+        string_flag(block, size)[0] = True
+        box.long_bytes += size
+        set_stride(box, min(box.stride, <int64_t>(STRIDE_BYTES // size + 1)))
+
+
+cdef inline char *string_flag(Block *block, size_t size) noexcept nogil:
+    # The last byte of a long block: whether it counts in `long_bytes`.
+    return <char *>block + block_bytes(size) - 1
 
 
 cdef int panic(State *lua) noexcept nogil:
@@ -142,16 +163,17 @@ cdef int panic(State *lua) noexcept nogil:
 cdef inline size_t block_bytes(size_t size) noexcept nogil:
     # Lua 5.1.5 writes past its stack when a vararg function gets fewer arguments than it names (CVE-2014-5461), by
     # less than the stack's size. So whatever may be a stack has spare room.
-    if size >= STACK_BYTES_MIN and size % SLOT_BYTES == 0:
-        size += min(size, <size_t>SPARE_BYTES_MAX)
-    return sizeof(Block) + size
+    cdef size_t spare = min(size, <size_t>SPARE_BYTES_MAX) if size >= STACK_BYTES_MIN and size % SLOT_BYTES == 0 else 0
+    return sizeof(Block) + size + spare + (size > SHORT_BYTES_MAX)
 
 
 cdef void *allocate(void *sandbox, void *old, size_t old_size, size_t size) noexcept nogil:
     cdef Sandbox *box = <Sandbox *>sandbox
     cdef Block *block = <Block *>old - 1 if old != NULL else NULL
     cdef size_t others = box.memory - (block_bytes(old_size) if old != NULL else 0)
-    box.long_bytes += long_bytes(size) - (long_bytes(old_size) if old != NULL else 0)
+    identify_block(box)
+    if old != NULL and old_size > SHORT_BYTES_MAX and string_flag(block, old_size)[0]:
+        box.long_bytes -= old_size
     if size == 0:
         if block != NULL:
             block.before.after, block.after.before = block.after, block.before
@@ -161,8 +183,6 @@ cdef void *allocate(void *sandbox, void *old, size_t old_size, size_t size) noex
     if size > box.memory_max or others + block_bytes(size) > box.memory_max:
         escape(box, MEMORY)
     charge(box, BLOCK_STEPS + size // STEP_BYTES)
-    if old == NULL and long_bytes(size):
-        note_long_block(box, size)
     block = <Block *>realloc(block, block_bytes(size))
     if block == NULL:
         escape(box, MEMORY)
@@ -171,14 +191,13 @@ cdef void *allocate(void *sandbox, void *old, size_t old_size, size_t size) noex
     block.before.after = block
     block.after.before = block
     box.memory = others + block_bytes(size)
+    if size > SHORT_BYTES_MAX:
+        string_flag(block, size)[0] = False
+        if old == NULL:
+            (<StringHeader *>(block + 1)).length = 0  # or a freed string would show through
+            box.unknown, box.unknown_size = block, size
+            set_hook(box, 1)
     return block + 1
-
-
-cdef inline void create_array(State *lua, int count) noexcept nogil:
-    cdef Sandbox *box = sandbox_of(lua)
-    box.makes_table = True
-    lua_createtable(lua, count, 0)
-    box.makes_table = False
 
 
 cdef void free_blocks(Sandbox *box) noexcept nogil:
@@ -188,7 +207,7 @@ cdef void free_blocks(Sandbox *box) noexcept nogil:
         box.blocks.after = block.after
         free(block)
     box.blocks.before = &box.blocks
-    box.lua = box.output = NULL
+    box.lua = box.output = box.unknown = NULL
     box.memory = box.long_bytes = box.size = box.room = 0
 
 

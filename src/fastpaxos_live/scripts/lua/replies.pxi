@@ -6,7 +6,7 @@ cdef enum:
 
 cdef const char *push_aggregate(State *lua, char kind, int count, const char *at, const char *end) noexcept nogil:
     cdef int i
-    create_array(lua, count if kind == c'*' else 0)
+    lua_createtable(lua, count if kind == c'*' else 0, 0)
     for i in range(count):
         at = push_reply(lua, at, end)
         if kind == c'*':

@@ -4,7 +4,7 @@
 
 cdef enum:
     RESULTS_MAX = 8000  # of a C function, in Lua
-    COROUTINE_STEPS = 2 * HOOK_STEPS  # the hook does not see the first instructions of one
+    COROUTINE_STEPS = 2 * HOOK_STEPS  # to make one, and for the instructions that the hook has not yet counted
     FIELD_STEPS = 4  # to visit a field of a table
     COLLECT_STEP_BYTES = 8  # of memory that a collection visits in one step
     SOURCE_PIECE_BYTES = 1024
@@ -166,6 +166,8 @@ cdef int printing(State *lua) noexcept nogil:
 
 
 cdef int creating(State *lua) noexcept nogil:
+    # A coroutine inherits the hook, and keeps it: the allocator can't tell which one runs when a long string is made.
+    set_hook(sandbox_of(lua), 1)
     charge(sandbox_of(lua), COROUTINE_STEPS)
     return original(lua)
 
