@@ -46,6 +46,7 @@ from .runs import recovery, sweep, table1, workloads
 from .runs import scale as scale_run
 from .runs import scripts as scripts_run
 from .runs import snapshot as snapshot_run
+from .runs import stages as stages_run
 from .runs import tls as tls_run
 from .runs.hotpath import HotpathError
 from .systems.commits import CommitError
@@ -605,6 +606,12 @@ def hotpath(
     _run(
         lambda console: hotpath_run.run(seconds, select, console), hotpath_run.show, as_json, out, (), hotpath_run.WIDTH
     )
+
+
+@app.command()
+def stages(as_json: AsJson = False, out: Out = OUT, seconds: Seconds = None) -> None:
+    """Measure where the master's loop spends its time under SET 50x16."""
+    _run(lambda console: stages_run.run(seconds or 5.0, console), stages_run.show, as_json, out, REDIS[1:])
 
 
 @app.command()

@@ -4,21 +4,31 @@ from collections.abc import Callable, Sequence
 
 from rich.console import Console
 
+from ..report.kinds import Result
 from ..report.markdown import Show
-from . import catchup, collections, hotpath, reads, recovery, scale, snapshot, table1, tls
+from . import catchup, collections, hotpath, reads, recovery, scale, snapshot, stages, table1, tls
 
 COMMANDS = (
     "peers", "sweep --quick", "latency --seconds 1", "latency --seconds 1 --delay 1", "latency --seconds 1 --delay 10",
     *(f"failover --times 5 --fault {fault}" for fault in ("kill", "stop", "cut", "hang", "transfer")),
     "collections", "tls", "reads", "recovery", "snapshot --pairs 5 --seconds 6", "catchup --seconds 5",
     "scale --rounds 1 --seconds 2", "table1 --quick --replicas 5 --no-snapshots", "hotpath --seconds 0.05",
+    "stages", "large",
     "cost --seconds 8 --loads SET:50x1,SET:50x64,GET:50x16,SET:16x1:64K,SET:4x1:1M,HSET:50x16,ZADD:50x16",
 )  # fmt: skip
+
+
+def _show_large(result: Result, console: Console) -> None:
+    from . import large  # imports the probe, which only a whole build has
+
+    large.show(result, console)
+
+
 # The documentation has the tables of these kinds as their commands print them.
 SHOWS: dict[str, Show] = {
     module.__name__.rpartition(".")[2]: module.show
-    for module in (catchup, collections, hotpath, reads, recovery, scale, snapshot, table1, tls)
-}
+    for module in (catchup, collections, hotpath, reads, recovery, scale, snapshot, stages, tls)
+} | {"large": _show_large, "table1": lambda result, console: console.print(table1._throughput(result["rows"]))}
 
 
 def chosen(only: Sequence[str]) -> list[list[str]]:

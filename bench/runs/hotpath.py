@@ -100,8 +100,8 @@ def show(result: dict[str, Any], console: Console) -> None:
 
 def show_rows(rows: Sequence[Row], console: Console) -> None:
     """Print one line for each part."""
-    columns = "compiled", "", "reference", "", "speed-up", "ops a call"
-    table = new_table("the hot path in parts: ns per operation, MB/s", "part", *columns)
+    columns = "compiled", "MB/s", "reference", "MB/s", "speed-up", "ops a call"
+    table = new_table("the hot path in parts, ns per operation", "part", *columns)
     parts: dict[str, dict[str, Row]] = {}
     for one in rows:
         parts.setdefault(one["part"], {})[one["core"]] = one

@@ -129,6 +129,13 @@ def test_docs_measures_and_writes_the_marked_tables(tmp_path):
     assert done.returncode == 2 and "expected one of peers" in done.stderr
 
 
+@pytest.mark.long
+@pytest.mark.usefixtures("redis_tools")
+def test_stages(tmp_path):
+    shares = {row["stage"]: row["share"] for row in result_of(tmp_path, "stages", "--seconds", "0.3")["rows"]}
+    assert sum(shares.values()) == pytest.approx(1, abs=0.02) and shares["clients"] > 0
+
+
 def test_the_option_names_all_other_systems() -> None:
     assert {one.value for one in Beside} == peers.systems(peers.LOADGEN).keys() - {peers.OURS}
 

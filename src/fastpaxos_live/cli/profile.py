@@ -98,13 +98,13 @@ def profile(
 
 
 @contextmanager
-def _loaded_cell(clients: int, depth: int, command: str) -> Iterator[list[Address]]:
+def _loaded_cell(clients: int, depth: int, command: str, below: Path | None = None) -> Iterator[list[Address]]:
     from ..testing import HOST, Cell, wait_until  # needed only with --start
 
     if not shutil.which("redis-benchmark"):
         raise CommandFailed("--start needs redis-benchmark (apt-get install redis-tools)")
     with ExitStack() as stack:
-        cell = Cell(stack.enter_context(tempfile.TemporaryDirectory()), lease=_busy.LEASE, with_parent=True)
+        cell = Cell(stack.enter_context(tempfile.TemporaryDirectory(dir=below)), lease=_busy.LEASE, with_parent=True)
         logs = cell._log_output = io.StringIO()
         try:
             master = stack.enter_context(cell).wait_ready()
