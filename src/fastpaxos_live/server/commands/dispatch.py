@@ -56,6 +56,7 @@ HANDLERS: dict[str, Handler] = {
 }
 
 _HINT_OF = {name: text for names, text in reversed(HINTS.items()) for name in names.split()}
+_HINTED = {name.encode() for name in _HINT_OF}
 _handlers: dict[str, Handler] = {}  # by the name of a command, from its first request on
 
 
@@ -130,21 +131,19 @@ class Commands:
 
         None: the reply comes later.
         """
-        self.context.tools.drain()
+        context = self.context
+        context.tools.drain()
         if conn == TAPPED:
             return None
-        client = self.context.clients[conn]
-        counters = self.context.counters
+        client, counters = context.clients[conn], context.counters
         try:
-            if self.context.roster is not None:
-                self.context.roster.poll()
-            if (hint := hint_of(text(args[0]))) is not None:
-                self._hints.tell(client.address, text(args[0]), hint)
+            if context.roster is not None:
+                context.roster.poll()
+            if args[0].upper() in _HINTED:
+                self._hints.tell(client.address, text(args[0]), hint_of(text(args[0])))
             command = find(args)
             client.last, client.container = command.name, command.name.partition("|")[0]
-            if denied := refusal(self.context, client, command, args) or pubsub.context_error(
-                self.context, client, command
-            ):
+            if denied := refusal(context, client, command, args) or pubsub.context_error(context, client, command):
                 raise NoCommand(denied, command.name)
             value = self._execute(client, command, args)
             return None if value is LATER else (encode(value, client.resp), client.ends, False)
@@ -188,7 +187,7 @@ def find(args: Args) -> Command:
     if command is None:
         raise NoCommand(text(unknown(args)))
     if command.subcommands and len(args) > 1:
-        sub = lookup(b"%b|%b" % (command.name.encode(), args[1]))
+        sub = lookup(args[0] + b"|" + args[1])
         if sub is None:
             raise NoCommand(
                 f"ERR unknown subcommand '{c_text(args[1][:128])}'. Try {command.name.upper()} HELP."

@@ -48,6 +48,9 @@ def encode(value: object, resp: int) -> bytes:
     """Encode `value` as a reply for a client that speaks RESP `resp` (2 or 3)."""
     if value is OK:
         return b"+OK\r\n"
+    if type(value) is str:  # the most common value; each pattern below takes its time
+        data = value.encode("utf-8", "surrogateescape")
+        return b"$%d\r\n%s\r\n" % (len(data), data)
     match value:
         case None:
             return b"_\r\n" if resp == 3 else b"$-1\r\n"
@@ -68,7 +71,7 @@ def encode(value: object, resp: int) -> bytes:
             return b"$%d\r\n%s\r\n" % (len(value), value)
         case dict():
             head = b"%%%d\r\n" % len(value) if resp == 3 else b"*%d\r\n" % (2 * len(value))
-            pairs = (encode(key, resp) + encode(item, resp) for key, item in value.items())
+            pairs = [encode(key, resp) + encode(item, resp) for key, item in value.items()]
             return head + b"".join(pairs)
         case frozenset() | Members():
             head = b"~" if resp == 3 else b"*"
@@ -80,4 +83,4 @@ def encode(value: object, resp: int) -> bytes:
 
 
 def join(values: list | tuple, resp: int) -> bytes:
-    return b"".join(encode(value, resp) for value in values)
+    return b"".join([encode(value, resp) for value in values])

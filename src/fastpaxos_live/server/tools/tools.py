@@ -58,8 +58,9 @@ class Tools:
         self.percentiles: list[str] = []  # for INFO
         self.is_tracking = True  # the histograms get new samples
         self._slow_us = INSTANCE_MAX
+        self._wanted_us = INSTANCE_MAX  # from this time on the slow log or the latency monitor wants a request
         self._sampled: dict[str, int] = {}  # by command: its calls at its last sample
-        self._begun: dict[int, Begun] = {}  # by connection
+        self._begun: dict[int, tuple[str, list[bytes], int]] = {}  # by connection: the fields of Begun
         self._failures = RateLimit("suppressed messages about failed tools")
 
     def configure(self, settings: Mapping[str, str]) -> None:
@@ -79,11 +80,8 @@ class Tools:
         self._begin_period()
 
     def _begin_period(self) -> None:
-        self._replica.time_requests(1 if self._slow_us <= EVERY_US else SAMPLE_US, self._reported_us())
-
-    def _reported_us(self) -> int:
-        # From this time on the slow log or the latency monitor wants a request.
-        return min(self._slow_us, self.spikes.threshold_ms * 1000 or INSTANCE_MAX)
+        self._wanted_us = min(self._slow_us, self.spikes.threshold_ms * 1000 or INSTANCE_MAX)
+        self._replica.time_requests(1 if self._slow_us <= EVERY_US else SAMPLE_US, self._wanted_us)
 
     # --- connections
     def set_monitor(self, conn: int, on: bool) -> None:
@@ -161,7 +159,7 @@ class Tools:
     # --- requests that Python answers
     def begin(self, client: Caller, command: str, args: list[bytes]) -> None:
         """Note that a request is about to be executed; `end` follows when it has its reply."""
-        self._begun[client.conn] = Begun(command, args, time.monotonic_ns())
+        self._begun[client.conn] = command, args, time.monotonic_ns()
 
     def show(self, client: Caller, command: str, args: list[bytes]) -> None:
         """Show that request to the monitors."""
@@ -173,8 +171,9 @@ class Tools:
     def end(self, client: Caller) -> None:
         if (begun := self._begun.pop(client.conn, None)) is None:
             return
-        took_us = (time.monotonic_ns() - begun.at_ns) // 1000
-        self.timings[begun.command].add(took_us, 1, self.is_tracking)
-        if took_us >= self._reported_us():
-            args = redacted(begun.command, begun.args)
-            self._on_slow(client, begun.command, took_us, shortened(args, [*map(len, args)], len(args)))
+        command, args, at_ns = begun
+        took_us = (time.monotonic_ns() - at_ns) // 1000
+        self.timings[command].add(took_us, 1, self.is_tracking)
+        if took_us >= self._wanted_us:
+            args = redacted(command, args)
+            self._on_slow(client, command, took_us, shortened(args, [*map(len, args)], len(args)))
