@@ -126,11 +126,12 @@ class Runner:
         if self._engine is None:
             self._engine = new_engine(**self._options)
             self._engine._must_pause = self._must_pause
-        workspace, is_library = self._workspace, words[0].upper() == b"FUNCTION"
-        # A new library gets no long step, so it keeps the interpreter's own limit, in processor time.
-        self._engine.is_late = workspace._is_late if self._options.get("clock") and not is_library else None
+        workspace = self._workspace
+        # At its last try a new library has the interpreter's own limit, in processor time, and not a long step's.
+        has_own_limit = words[0].upper() == b"FUNCTION" and (workspace.is_long or not workspace.may_be_long)
+        self._engine.is_late = workspace._is_late if self._options.get("clock") and not has_own_limit else None
         self._engine.cost_max = workspace.cost_max
-        return self._reply_of(self._engine.run(words, self._view), is_library)
+        return self._reply_of(self._engine.run(words, self._view), has_own_limit)
 
     def _must_pause(self) -> bool:
         if self._workspace.may_be_long:
@@ -138,12 +139,12 @@ class Runner:
         self._workspace._restart_clock()  # without long steps a pause would refuse what earlier releases took
         return False
 
-    def _reply_of(self, outcome: Outcome, is_library: bool) -> bytes:
+    def _reply_of(self, outcome: Outcome, has_own_limit: bool) -> bytes:
         workspace, (reply, stands, cost) = self._workspace, outcome
         is_exceeded = workspace.is_exceeded
         # This may exceed the budget, but it is spent by now. So only what follows in a transaction fails.
         workspace.charge(cost + spec.COST_SCRIPT + (spec.COST_COPIED_KIB * len(reply) >> 10))
-        if is_exceeded or not reply or not stands and workspace.is_exceeded and not is_library:
+        if is_exceeded or not reply or not stands and workspace.is_exceeded and not has_own_limit:
             raise self._exceeded()
         if not stands or reply.startswith(_NOT_DONE):  # the client will believe that, whoever has said it
             raise Undone(reply)

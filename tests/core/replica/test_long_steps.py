@@ -298,3 +298,58 @@ def test_libraries_that_outlast_a_long_step_hold_up_no_request_longer_and_are_no
     assert b"busy_ms_max sets" in cell.ask(master, line)
     assert count(cell, master) == steps + 1 and now[0] - began < 0.2 + 2 + 2 * 0.15
     assert cell.ask(master, line) in (b":7\r\n", b"+OK\r\n")
+
+
+def with_slow_log(core):
+    """Return a cell in which redis.log takes the seconds of its text, times the factor in the list."""
+    now, factor = [0.0], [1]
+
+    def log(level, text):
+        now[0] += float(text) * factor[0]
+
+    interpreter = {"clock": lambda: now[0], "log": log}
+    return start(core, interpreter=interpreter, step_cost_max=100_000_000, busy_us_max=2_000_000), now, factor
+
+
+def load(cell, name, code):
+    source = f"#!lua name={name}\n{code} redis.register_function('f{name}', function() return 7 end)"
+    return pipeline(cell, cell.master(), request(b"FUNCTION", b"LOAD", source.encode()), replies=1)
+
+
+def end_interpreter(cell):
+    assert b"of memory" in cell.ask(cell.master(), b'EVAL "return string.rep(\'x\', 2e8)" 0')
+
+
+TAKES = "for i = 1, 5e3 do end redis.log(0, '%s') for i = 1, 5e3 do end"
+
+
+@pytest.mark.parametrize("line", [b"FCALL fa 0", b"FUNCTION STATS"])
+def test_a_stored_library_that_has_become_slow_gets_a_long_step(core, line):
+    cell, _, factor = with_slow_log(core)
+    assert load(cell, "a", TAKES % 0.05)[:1] == b"$"
+    factor[0] = 10  # as on a slower machine, or beside a long string
+    end_interpreter(cell)
+    assert cell.ask(cell.master(), line)[:1] in b":*"
+
+
+def test_a_new_library_has_no_more_steps_in_a_long_step(core, monkeypatch):
+    monkeypatch.setattr("fastpaxos_live.scripts.lua.functions.STEPS_MAX", 100_000)
+    cell, _, _ = with_slow_log(core)
+    for name in "abcd":
+        assert load(cell, name, TAKES % 0.08)[:1] == b"$"
+    end_interpreter(cell)
+    steps = count(cell, cell.master())
+    assert b"budget of 100000 steps" in load(cell, "e", "for i = 1, 2e5 do end")
+    assert count(cell, cell.master()) == steps + 1
+
+
+def test_a_new_library_stretches_no_ordinary_step(core):
+    cell, now, _ = with_slow_log(core)
+    assert load(cell, "a", TAKES % 0.09)[:1] == b"$"
+    end_interpreter(cell)
+    steps = count(cell, cell.master())
+    assert load(cell, "b", TAKES % 0.19)[:1] == b"$"
+    assert count(cell, cell.master()) == steps + 1
+    began = now[0]
+    assert b"FUNCTION LOAD timeout" in load(cell, "c", f"while true do {TAKES % 0.01} end")
+    assert now[0] - began < 1

@@ -4,8 +4,8 @@ from collections.abc import Callable, Mapping
 from hashlib import sha1
 from typing import NamedTuple
 
-from ._lua import Interpreter, LuaError
-from .limits import COMPILED_BYTES_MAX, COMPILED_MAX
+from ._lua import Exceeded, Interpreter, Limit, LuaError
+from .limits import COMPILED_BYTES_MAX, COMPILED_MAX, SECONDS_MAX
 from .shebang import BAD_NAME, FLAGS, Refused, flag_bits, is_name, parse_library, parse_script
 
 
@@ -30,11 +30,16 @@ class _Paused(Exception):
     """The time of a request is up between two libraries. Those that have run stay."""
 
 
+class _Outlasted(Exception):
+    """A stored library has outlasted the step. The interpreter is of no use any more."""
+
+
 class Compiled:
     """Each method may raise Exceeded, after which the object is of no use."""
 
-    def __init__(self, interpreter: Interpreter) -> None:
+    def __init__(self, interpreter: Interpreter, _clock: Callable[[], float] | None = None) -> None:
         self.interpreter = interpreter
+        self._clock = _clock or (lambda: 0.0)
         self.scripts: dict[bytes, Routine] = {}  # by their sources, the oldest first
         self._by_name: dict[bytes, Routine] = {}  # the same
         self._script_bytes = 0
@@ -60,7 +65,10 @@ class Compiled:
         return script
 
     def libraries(self, stored: Mapping[bytes, bytes]) -> dict[bytes, Library]:
-        """Return the stored libraries by name; those that are new to this interpreter run first. Raises _Paused."""
+        """Return the stored libraries by name; those that are new to this interpreter run first.
+
+        Raises _Paused and _Outlasted.
+        """
         if stored is not self._stored:
             self._stored = None
             for name, library in list(self._libraries.items()):
@@ -73,13 +81,19 @@ class Compiled:
         return self._libraries
 
     def _reload(self, name: bytes, code: bytes) -> None:
-        # It was accepted alone, so it has its own budget. That of the request would end the interpreter, and with it
-        # the libraries before this one.
+        # To stop a library ends the interpreter, and with it those before this one. So it has its own budget. It may be
+        # slower than when it was accepted, so it also has the rest of the step.
         interpreter, is_overdue, steps = self.interpreter, self.interpreter.is_overdue, self.interpreter.steps
         if self._must_pause():
             raise _Paused
-        interpreter.deadline, interpreter.is_overdue = 0, None
-        self._libraries[name] = self.load(code)
+        end = self._clock() + SECONDS_MAX
+        interpreter.is_overdue = lambda: self._clock() > end and self._must_pause()
+        try:
+            self._libraries[name] = self.load(code)
+        except Exceeded as error:
+            if error.args[0] in (Limit.STEPS, Limit.TIME):
+                raise _Outlasted from None
+            raise
         interpreter.deadline, interpreter.is_overdue, interpreter.steps = 0, is_overdue, steps
         if self._must_pause():
             raise _Paused

@@ -6,7 +6,7 @@ from ...codec.integer import parse_integer
 from ...codec.reply import OK, array, bulk, integer
 from ..interface import Outcome, View
 from ._lua import Exceeded, Interpreter, Limit
-from .compiled import Compiled, Routine, _Paused
+from .compiled import Compiled, Routine, _Outlasted, _Paused
 from .functions import OUT_OF_MEMORY, SUBCOMMANDS, c_text
 from .limits import MEMORY_BYTES_MAX, RUN_NS, SECONDS_MAX, STEP_NS, STEPS_MAX
 from .shebang import ALLOW_OOM, NO_WRITES, Refused
@@ -121,7 +121,8 @@ class LuaEngine:
         if compiled is None:
             # The seed keeps a new master from repeating the random numbers of the last one.
             seed = view.time_ms
-            compiled = Compiled(Interpreter(STEPS_MAX, MEMORY_BYTES_MAX, SECONDS_MAX, seed, self._clock, self._log))
+            interpreter = Interpreter(STEPS_MAX, MEMORY_BYTES_MAX, SECONDS_MAX, seed, self._clock, self._log)
+            compiled = Compiled(interpreter, self._clock)
         self._compiled = None  # until it has survived the request
         interpreter = compiled.interpreter
         interpreter.steps, interpreter.steps_max, interpreter.is_overdue = 0, self.cost_max // STEP_NS, self.is_late
@@ -132,6 +133,8 @@ class LuaEngine:
             reply = b"-%b\r\n" % c_text(error.args[0]).strip(b"\r\n").replace(b"\r", b" ").replace(b"\n", b" ")
         except _Paused:
             self._compiled = compiled
+            return Outcome(b"", False, self.cost_max)
+        except _Outlasted:
             return Outcome(b"", False, self.cost_max)
         except Exceeded as error:
             what = b"FUNCTION LOAD timeout: the library" if args[0].lower() == b"function" else b"the script"

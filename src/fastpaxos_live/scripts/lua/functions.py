@@ -43,6 +43,7 @@ def _add(compiled: Compiled, view: View, codes: list[bytes], policy: bytes) -> b
     old = {} if policy == b"FLUSH" else compiled.libraries(view.libraries())
     new: dict[bytes, Library] = {}
     steps_max = compiled.interpreter.steps + STEPS_MAX
+    compiled.interpreter.steps_max = min(compiled.interpreter.steps_max, STEPS_MAX)  # each new master runs them again
     try:
         for code in codes:
             name = parse_library(code)[0]
